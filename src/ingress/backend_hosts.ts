@@ -50,7 +50,9 @@ export function parseBackendHost(host: string, clusterDomain = defaultClusterDom
   if (!/^[a-z0-9_-]+(\.[a-z0-9_-]+)*$/.test(name) || /(^|\.)(\d+|0x[0-9a-f]*)$/.test(name))
     return { type: "rejected", problem: `${JSON.stringify(host)} is neither a DNS name nor an IP address` };
   // Manifests spell out "cluster.local" even where the cluster has another domain.
-  const domain = [clusterDomain.toLowerCase(), defaultClusterDomain].find((one) => name.endsWith(`.${one}`));
+  const domain = [clusterDomain.toLowerCase(), defaultClusterDomain].find((candidate) =>
+    name.endsWith(`.${candidate}`),
+  );
   const labels = (domain === undefined ? name : name.slice(0, -domain.length - 1)).split(".");
   const [zone, namespace, first, hostname, ...more] = labels.toReversed();
   if (namespace === undefined || first === undefined || more.length > 0) return { type: "name", name };

@@ -17,13 +17,13 @@ export interface ServedCertificate {
 export type ReadCertificate = ServedCertificate | { readonly problem: string };
 
 /** Parsed once for each version of a Secret, because routes are translated at every change of an endpoint. */
-const read = new WeakMap<Observed<Secret>, ReadCertificate>();
+const parsed = new WeakMap<Observed<Secret>, ReadCertificate>();
 
 export function certificateIn(secret: Observed<Secret>): ReadCertificate {
-  let found = read.get(secret);
+  let found = parsed.get(secret);
   if (found === undefined) {
     found = parse(secret);
-    read.set(secret, found);
+    parsed.set(secret, found);
   }
   return found;
 }

@@ -26,10 +26,10 @@ export interface ObjectReader {
 /** Computes the routes as the nodes do, because the events about closed routes expire. */
 export async function findClosedRoutes(
   reader: ObjectReader,
-  only: string | undefined,
+  onlyNamespace: string | undefined,
   nowMs: number,
 ): Promise<ClosedRoute[]> {
-  const ingresses = await reader.list(ingressKind, only);
+  const ingresses = await reader.list(ingressKind, onlyNamespace);
   if (ingresses.length === 0) return [];
   const [classes, nodes, services, namespaces] = await Promise.all([
     reader.list(ingressClassKind, undefined),

@@ -107,7 +107,10 @@ test("a sign-in request reaches the server that it names, behind the same access
   const ingress = published(undefined, { [`${nginx}/whitelist-source-range`]: "198.51.100.0/24" });
   const routes = routesOf([ingress], { servers: ["192.0.2.11", "192.0.2.12"] }).secure.at(-1)?.routes ?? [];
   expect(
-    routes.map(({ query, backends }) => [query?.[0]?.value, backends[0]?.endpoints.map((one) => one.address)]),
+    routes.map(({ query, backends }) => [
+      query?.[0]?.value,
+      backends[0]?.endpoints.map((endpoint) => endpoint.address),
+    ]),
   ).toEqual([
     ["192.0.2.11", ["192.0.2.11"]],
     ["192.0.2.12", ["192.0.2.12"]],

@@ -40,7 +40,7 @@ export function withConsoleHosts(
   if (reserved.length === 0) return hosts;
   return [
     ...hosts.filter((host) => !reserved.includes(host.name)),
-    ...reserved.map((host) => ({ name: host, routes: own.find((one) => one.name === host)?.routes ?? [] })),
+    ...reserved.map((host) => ({ name: host, routes: own.find((candidate) => candidate.name === host)?.routes ?? [] })),
   ];
 }
 

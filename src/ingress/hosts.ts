@@ -36,7 +36,7 @@ function compareRegexes({ path: a }: HttpRoute, { path: b }: HttpRoute): number 
  */
 export function ingressHosts(
   rules: readonly HostRoute[],
-  lastResorts: readonly HostRoute[],
+  fallbacks: readonly HostRoute[],
   owners: HostOwners,
 ): HttpHost[] {
   const byHost = new Map<string, HttpRoute[]>();
@@ -45,15 +45,15 @@ export function ingressHosts(
     if (routes) routes.push(route);
     else byHost.set(host, [route]);
   }
-  for (const { host } of lastResorts) if (!byHost.has(host)) byHost.set(host, []);
+  for (const { host } of fallbacks) if (!byHost.has(host)) byHost.set(host, []);
   for (const routes of byHost.values()) routes.sort((a, b) => compareRoutes(a, b) || compareRegexes(a, b));
-  const resorts = Map.groupBy(lastResorts, ({ host }) => host);
+  const fallbacksByHost = Map.groupBy(fallbacks, ({ host }) => host);
   // Hosts without Ingress rules are included, so that a table with another namespace's routes does not serve them.
   return [...new Set([...byHost.keys(), ...owners.hosts()])].sort().flatMap((name) => {
-    const lessExact = [...new Set([name, name.replace(/^[^.]+/, "*"), ""])];
+    const candidates = [...new Set([name, name.replace(/^[^.]+/, "*"), ""])];
     const routes = [
-      ...lessExact.flatMap((one) => byHost.get(one) ?? []),
-      ...lessExact.flatMap((one) => resorts.get(one)?.map(({ route }) => route) ?? []),
+      ...candidates.flatMap((host) => byHost.get(host) ?? []),
+      ...candidates.flatMap((host) => fallbacksByHost.get(host)?.map(({ route }) => route) ?? []),
     ];
     const admitted = routes.filter((route) => {
       const namespace = namespaceOfRoute(route);

@@ -29,35 +29,35 @@ export class HostCertificates {
       for (const host of hosts) if (this.#owners.allows(namespace, host)) this.#wanted.add(host);
       if (!secretName) continue;
       const secret = secretOf(secretName);
-      const named = `Secret "${secretName}"`;
+      const secretLabel = `Secret "${secretName}"`;
       if (secret === undefined) {
         // The certificate controller creates this Secret, and reports its own progress.
         if (tlsModeOf(ingress) !== undefined) continue;
         report(
           "TLSSecretMissing",
-          `${named} does not exist: create it with "kubectl create secret tls". Until then, HTTPS uses a self-signed certificate`,
+          `${secretLabel} does not exist: create it with "kubectl create secret tls". Until then, HTTPS uses a self-signed certificate`,
         );
         continue;
       }
       const found = certificateIn(secret);
       if ("problem" in found) {
-        report("TLSSecretUnusable", `${named} ${found.problem}`);
+        report("TLSSecretUnusable", `${secretLabel} ${found.problem}`);
         continue;
       }
       if (found.notAfterMs < this.#nowMs) {
-        const ended = new Date(found.notAfterMs).toISOString().slice(0, 10);
+        const expiryDate = new Date(found.notAfterMs).toISOString().slice(0, 10);
         report(
           "TLSCertificateEnded",
-          `the certificate in ${named} expired on ${ended}, so browsers reject it: renew it`,
+          `the certificate in ${secretLabel} expired on ${expiryDate}, so browsers reject it: renew it`,
         );
       }
-      const names = (hosts.length > 0 ? hosts : found.names).map((one) => one.toLowerCase());
+      const names = (hosts.length > 0 ? hosts : found.names).map((host) => host.toLowerCase());
       this.offers.push({ namespace, hosts: names, certificate: found.certificate, key: found.key });
       for (const host of names) {
         if (!matchesHost(found.names, host))
           report(
             "TLSHostMismatch",
-            `the certificate in ${named} is for ${found.names.join(", ") || "no name"}, not for ${host}, so browsers reject it`,
+            `the certificate in ${secretLabel} is for ${found.names.join(", ") || "no name"}, not for ${host}, so browsers reject it`,
           );
         this.#byHost.set(host, (this.#byHost.get(host) ?? new Set<string>()).add(namespace));
       }

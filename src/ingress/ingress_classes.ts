@@ -33,14 +33,14 @@ export type Serving = "own" | "adopted" | undefined;
 /** Returns a function that decides whether Wherry serves an Ingress. Those of other installed controllers are not. */
 export function servedIngresses(classes: Iterable<Observed<IngressClass>>): (ingress: Observed<Ingress>) => Serving {
   const controllers = new Map<string, string | undefined>();
-  let othersAreDefault = false;
-  for (const one of classes) {
-    controllers.set(one.metadata.name, one.spec.controller);
-    if (isDefault(one) && one.spec.controller !== ingressController) othersAreDefault = true;
+  let hasOtherDefault = false;
+  for (const ingressClass of classes) {
+    controllers.set(ingressClass.metadata.name, ingressClass.spec.controller);
+    if (isDefault(ingressClass) && ingressClass.spec.controller !== ingressController) hasOtherDefault = true;
   }
   return (ingress) => {
     const name = classNameOf(ingress);
-    if (name === undefined) return othersAreDefault ? undefined : "own";
+    if (name === undefined) return hasOtherDefault ? undefined : "own";
     if (controllers.has(name)) return controllers.get(name) === ingressController ? "own" : undefined;
     if (name === ownClassName) return "own";
     return adoptedClassNames.has(name) ? "adopted" : undefined;

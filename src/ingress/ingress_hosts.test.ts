@@ -22,7 +22,7 @@ test("a host counts as HTTPS however its Ingress gets the certificate", () => {
 });
 
 test("a host that only the default backend serves counts as HTTPS", () => {
-  const base = ingressOf("web", { otherwise: "web", tls: [{ secretName: "tls" }] });
+  const base = ingressOf("web", { defaultBackend: "web", tls: [{ secretName: "tls" }] });
   const ingress = { ...base, spec: { ...base.spec, rules: [{ host: "shop.test" }] } };
   const objects = clusterOf([ingress], { secrets: [certificateSecret("tls", "other.test")] });
   expect([...ingressHostsOf(ingressRoutes(objects, Date.now())).withTls]).toEqual(["shop.test"]);

@@ -20,21 +20,21 @@ const nowMs = 1_700_000_000_000;
 const host = "shop.example.com";
 
 /** `responses` maps "HOST PATH" to the expected Service or status. */
-function expectAnswers(ingresses: readonly Observed<Ingress>[], answers: Readonly<Record<string, string>>): void {
+function expectResponses(ingresses: readonly Observed<Ingress>[], responses: Readonly<Record<string, string>>): void {
   const { plain } = ingressRoutes(clusterOf(ingresses), nowMs);
-  const found = Object.keys(answers).map((call) => {
-    const [name = "", path = ""] = call.split(" ");
-    return [call, responseFor(plain, name, path)];
+  const found = Object.keys(responses).map((request) => {
+    const [name = "", path = ""] = request.split(" ");
+    return [request, responseFor(plain, name, path)];
   });
-  expect(Object.fromEntries(found)).toEqual(answers);
+  expect(Object.fromEntries(found)).toEqual(responses);
 }
 
-const messages = (specs: IngressSpecs, more?: Parameters<typeof clusterOf>[1], atMs = nowMs) =>
-  ingressRoutes(clusterOf([ingressOf("web", specs)], more), atMs).findings.map(
+const messages = (specs: IngressSpecs, objects?: Parameters<typeof clusterOf>[1], atMs = nowMs) =>
+  ingressRoutes(clusterOf([ingressOf("web", specs)], objects), atMs).findings.map(
     ({ reason, message }) => `${reason}: ${message}`,
   );
 
-test("Paths match as Kubernetes defines them: exact ones first, then the longest prefix by elements", () => {
+test("paths match as Kubernetes defines: exact paths first, then the longest prefix by segments", () => {
   const paths = [
     { host, path: "/", to: "root" },
     { host, path: "/x", to: "prefix" },
@@ -42,7 +42,7 @@ test("Paths match as Kubernetes defines them: exact ones first, then the longest
     { host, path: "/x/y/", to: "long" },
     { host, path: "/any", type: "ImplementationSpecific", to: "any" },
   ] as const;
-  expectAnswers([ingressOf("web", { paths })], {
+  expectResponses([ingressOf("web", { paths })], {
     [`${host} /`]: "root",
     [`${host} /xx`]: "root",
     [`${host} /x`]: "exact",
@@ -54,13 +54,13 @@ test("Paths match as Kubernetes defines them: exact ones first, then the longest
   });
 });
 
-test("A host given in full wins over a wildcard, which stands for one label; a rule without a host holds for each", () => {
+test("an exact host wins over a wildcard, which matches one label, and a rule without a host applies to all hosts", () => {
   const paths = [
     { host: "*.example.com", path: "/a", to: "wild" },
     { host: "Shop.Example.com", path: "/", to: "shop" },
     { path: "/a/b", to: "everywhere" },
   ];
-  expectAnswers([ingressOf("web", { paths })], {
+  expectResponses([ingressOf("web", { paths })], {
     [`${host} /a`]: "shop",
     "other.example.com /a": "wild",
     "other.example.com /": "404",
@@ -71,10 +71,13 @@ test("A host given in full wins over a wildcard, which stands for one label; a r
   });
 });
 
-test("What no rule matches goes to the default back end: the Ingress's own first, then the oldest one", () => {
-  const first = ingressOf("first", { otherwise: "first", paths: [{ host, path: "/a", to: "a" }] });
-  const second = ingressOf("second", { otherwise: "second", paths: [{ host: "b.example.com", path: "/b", to: "b" }] });
-  expectAnswers([second, first], {
+test("an unmatched request goes to its Ingress's default backend, or else to the oldest default backend", () => {
+  const first = ingressOf("first", { defaultBackend: "first", paths: [{ host, path: "/a", to: "a" }] });
+  const second = ingressOf("second", {
+    defaultBackend: "second",
+    paths: [{ host: "b.example.com", path: "/b", to: "b" }],
+  });
+  expectResponses([second, first], {
     [`${host} /a`]: "a",
     [`${host} /x`]: "first",
     "b.example.com /b": "b",
@@ -83,7 +86,7 @@ test("What no rule matches goes to the default back end: the Ingress's own first
   });
 });
 
-test("Ingresses share a host; of two that claim one path the older has it, and the other is told", () => {
+test("Ingresses can share a host; the older one wins a contested path, and the other gets an event", () => {
   const older = ingressOf("older", { paths: [{ host, path: "/a", to: "older" }] });
   const younger = ingressOf("younger", {
     paths: [
@@ -91,18 +94,18 @@ test("Ingresses share a host; of two that claim one path the older has it, and t
       { host, path: "/b", to: "younger" },
     ],
   });
-  expectAnswers([younger, older], { [`${host} /a`]: "older", [`${host} /b`]: "younger" });
+  expectResponses([younger, older], { [`${host} /a`]: "older", [`${host} /b`]: "younger" });
   const [finding, ...others] = ingressRoutes(clusterOf([younger, older]), nowMs).findings;
   expect(others).toEqual([]);
   expect(finding).toMatchObject({ ingress: younger, reason: "PathTaken", type: "Warning" });
   expect(finding?.message).toContain("the older Ingress shop/older has it");
 });
 
-test("A back end is found by its port's number or name; one that is missing answers 503 and is told", () => {
+test("a backend port is found by number or name, and a missing one gives 503 and an event", () => {
   const [web, named, missing] = ["web", "web:http", "no-service"].map((to) => ({ path: `/${to}`, to }));
   if (!web || !named || !missing) throw new Error("three paths");
   const specs = { paths: [web, named, missing, { path: "/port", to: "web:81" }] };
-  expectAnswers([ingressOf("web", specs)], {
+  expectResponses([ingressOf("web", specs)], {
     "x /web": "web",
     "x /web:http": "web",
     "x /no-service": "503",
@@ -114,27 +117,27 @@ test("A back end is found by its port's number or name; one that is missing answ
   ]);
 });
 
-test("Classes say who serves: Wherry its own, those without one, and nginx's and traefik's while nobody else does", () => {
+test("Wherry serves its own classes, Ingresses without a class, and nginx and traefik unless those classes exist", () => {
   const classOf = (name: string, controller: string, isDefault = false): Observed<IngressClass> =>
     stored<IngressClass>({
       metadata: { name, annotations: { "ingressclass.kubernetes.io/is-default-class": `${isDefault}` } },
       spec: { controller },
     });
-  const of = (className?: string) =>
-    ingressOf(className ?? "none", { otherwise: "web", ...(className && { className }) });
-  const ingresses = [of(), ...["wherry", "mine", "nginx", "traefik", "other"].map(of)];
+  const withClass = (className?: string) =>
+    ingressOf(className ?? "none", { defaultBackend: "web", ...(className && { className }) });
+  const ingresses = [withClass(), ...["wherry", "mine", "nginx", "traefik", "other"].map(withClass)];
   const servedWith = (...classes: Observed<IngressClass>[]) =>
     ingressRoutes(clusterOf(ingresses, { classes }), nowMs).served.map(({ metadata }) => metadata.name);
   const mine = classOf("mine", ingressController);
   expect(servedWith(mine)).toEqual(["none", "wherry", "mine", "nginx", "traefik"]);
   expect(servedWith(classOf("nginx", "k8s.io/ingress-nginx"))).toEqual(["none", "wherry", "traefik"]);
   expect(servedWith(classOf("other", "example.com/other", true))).toEqual(["wherry", "nginx", "traefik"]);
-  expect(messages({ otherwise: "web", className: "nginx" })).toEqual([
+  expect(messages({ defaultBackend: "web", className: "nginx" })).toEqual([
     'ServedByWherry: there is no IngressClass "nginx", so Wherry serves this Ingress',
   ]);
 });
 
-test("Certificates are served by their hosts, names in full first, and what is wrong with one is told", () => {
+test("certificates are served by host, exact names first, and their problems are reported", () => {
   const [wild, shop] = [certificateSecret("wild", "*.example.com"), certificateSecret("shop", host)];
   const mixed = stored({
     metadata: { name: "mixed" },
@@ -142,7 +145,7 @@ test("Certificates are served by their hosts, names in full first, and what is w
   });
   const secrets = [wild, shop, mixed];
   const withTls = (secretName: string, hosts?: string[]) => ({
-    otherwise: "web",
+    defaultBackend: "web",
     tls: [{ secretName, ...(hosts && { hosts }) }],
   });
   const both = [ingressOf("wild", withTls("wild")), ingressOf("shop", withTls("shop", [host]))];
@@ -157,28 +160,28 @@ test("Certificates are served by their hosts, names in full first, and what is w
   expect(reason(withTls("shop", ["other.example.com"]))).toContain(`is for ${host}, not for other.example.com`);
 });
 
-test("Plain HTTP is served beside HTTPS, unless the Ingress is written for ingress-nginx, which sends it there", () => {
+test("plain HTTP is served alongside HTTPS, but redirected if the Ingress is written for ingress-nginx", () => {
   const secrets = [certificateSecret("tls", host)];
-  const answer = (specs: IngressSpecs, path = "/") => {
+  const plainResponse = (specs: IngressSpecs, path = "/") => {
     const ingress = ingressOf("web", { tls: [{ secretName: "tls", hosts: [host] }], ...specs });
     const { plain, secure } = ingressRoutes(clusterOf([ingress], { secrets }), nowMs);
     expect(responseFor(secure, host, path)).toBe("web");
     return responseFor(plain, host, path);
   };
   const paths = [{ host, to: "web" }];
-  const ask = (name: string) => ({ [`nginx.ingress.kubernetes.io/${name}`]: "true" });
-  expect(answer({ paths })).toBe("web");
-  expect(answer({ paths, className: "nginx" })).toBe("308");
+  const enable = (name: string) => ({ [`nginx.ingress.kubernetes.io/${name}`]: "true" });
+  expect(plainResponse({ paths })).toBe("web");
+  expect(plainResponse({ paths, className: "nginx" })).toBe("308");
   const challenge = "/.well-known/acme-challenge/token";
-  expect(answer({ paths: [{ host, path: challenge, type: "Exact", to: "web" }], className: "nginx" }, challenge)).toBe(
-    "web",
-  );
-  expect(answer({ paths, annotations: ask("ssl-redirect") })).toBe("308");
-  expect(answer({ paths, className: "nginx", tls: [{ secretName: "not-yet", hosts: [host] }] })).toBe("web");
-  expect(answer({ paths, annotations: ask("force-ssl-redirect"), tls: [] })).toBe("308");
+  expect(
+    plainResponse({ paths: [{ host, path: challenge, type: "Exact", to: "web" }], className: "nginx" }, challenge),
+  ).toBe("web");
+  expect(plainResponse({ paths, annotations: enable("ssl-redirect") })).toBe("308");
+  expect(plainResponse({ paths, className: "nginx", tls: [{ secretName: "not-yet", hosts: [host] }] })).toBe("web");
+  expect(plainResponse({ paths, annotations: enable("force-ssl-redirect"), tls: [] })).toBe("308");
 });
 
-test("A rewrite takes groups of a regular expression, or replaces the whole path", () => {
+test("a rewrite can use the groups of a regular expression", () => {
   const annotations = { "nginx.ingress.kubernetes.io/rewrite-target": "/$2" };
   const paths = [{ host, path: "/api(/|$)(.*)", type: "ImplementationSpecific", to: "api" }] as const;
   const { plain } = ingressRoutes(clusterOf([ingressOf("web", { annotations, paths })]), nowMs);
@@ -189,17 +192,17 @@ test("A rewrite takes groups of a regular expression, or replaces the whole path
   ]);
 });
 
-test("use-regex makes regular expressions of the host's other paths, but only in Ingresses for ingress-nginx", () => {
+test("use-regex turns the host's other paths into regular expressions, but only in Ingresses for ingress-nginx", () => {
   const annotations = { "nginx.ingress.kubernetes.io/use-regex": "true" };
   const ingresses = [
     ingressOf("regex", { annotations, paths: [{ host, path: "/v[0-9]", to: "regex" }] }),
     ingressOf("nginx", {
       className: "nginx",
-      paths: [host, "other.example"].map((one) => ({ host: one, path: "/docs", to: "docs" })),
+      paths: [host, "other.example"].map((name) => ({ host: name, path: "/docs", to: "docs" })),
     }),
     ingressOf("plain", { paths: [{ host, path: "/plain", to: "plain" }] }),
   ];
-  expectAnswers(ingresses, {
+  expectResponses(ingresses, {
     [`${host} /V1x`]: "regex",
     [`${host} /DOCSx`]: "docs",
     "other.example /DOCS": "404",
@@ -208,13 +211,13 @@ test("use-regex makes regular expressions of the host's other paths, but only in
   });
 });
 
-test("An ImplementationSpecific path with a trailing slash also handles the path without it", () => {
+test("an ImplementationSpecific path with a trailing slash also handles the path without it", () => {
   const paths = [{ host, path: "/docs/", type: "ImplementationSpecific", to: "docs" }] as const;
-  expectAnswers([ingressOf("web", { paths })], { [`${host} /docs`]: "docs", [`${host} /docsx`]: "404" });
-  expectAnswers([ingressOf("web", { paths, className: "nginx" })], { [`${host} /docs`]: "301" });
+  expectResponses([ingressOf("web", { paths })], { [`${host} /docs`]: "docs", [`${host} /docsx`]: "404" });
+  expectResponses([ingressOf("web", { paths, className: "nginx" })], { [`${host} /docs`]: "301" });
 });
 
-test("An Ingress that only redirects needs no paths, and other rules of its host come first", () => {
+test("an Ingress that only redirects needs no paths, and other rules of its host come first", () => {
   for (const [name, status] of [
     ["permanent-redirect", "301"],
     ["temporal-redirect", "302"],

@@ -44,7 +44,7 @@ export interface IngressRoutes {
   /** The Ingresses that Wherry serves, the oldest first. */
   readonly served: readonly Observed<Ingress>[];
   /** The UIDs of Ingresses that get no routes, because another namespace owns their hosts or theirs is at its limit. */
-  readonly refused: ReadonlySet<string>;
+  readonly rejected: ReadonlySet<string>;
   readonly owners: HostOwners;
   /** The hosts for plain HTTP and for HTTPS. */
   readonly plain: readonly HttpHost[];
@@ -74,20 +74,20 @@ export function ingressRoutes(
       findings.set(`${namespace}/${name} ${reason} ${message}`, { ingress, type, reason, message });
   };
   const certificates = new HostCertificates(nowMs, owners);
-  const ofConsole = served.filter((ingress) => consoleHosts(ingress).length > 0);
-  const reservedHosts = ofConsole.flatMap(consoleHosts);
+  const consoleIngresses = served.filter((ingress) => consoleHosts(ingress).length > 0);
+  const reservedHosts = consoleIngresses.flatMap(consoleHosts);
   const oversized = oversizedIngresses(served);
-  const refused = new Set<string>();
+  const rejected = new Set<string>();
   const others = served.flatMap((ingress) => {
-    if (ofConsole.includes(ingress)) return [];
+    if (consoleIngresses.includes(ingress)) return [];
     const report = reporter(ingress);
     reportReservedHosts(ingress, reservedHosts, report);
     if (oversized.has(ingress)) report(tooManyRoutesReason, `this Ingress is not served: ${limitMessage}`);
     const allowed = oversized.has(ingress) ? undefined : withOwnHosts(ingress, owners, reservedHosts, report);
-    if (allowed === undefined) refused.add(ingress.metadata.uid);
+    if (allowed === undefined) rejected.add(ingress.metadata.uid);
     return allowed ?? [];
   });
-  for (const ingress of [...ofConsole, ...others]) {
+  for (const ingress of [...consoleIngresses, ...others]) {
     const { namespace = "" } = ingress.metadata;
     certificates.add(ingress, (name) => objects.secret(namespace, name, "certificate"), reporter(ingress));
     if (servingOf(ingress) === "adopted")
@@ -119,10 +119,10 @@ export function ingressRoutes(
   };
   const shared = tablesOf(others);
   // Translated alone, so that no other Ingress can add a path, a canary or a host-wide annotation to it.
-  const own = tablesOf(ofConsole, { schemes: { http: false, https: true } });
+  const own = tablesOf(consoleIngresses, { schemes: { http: false, https: true } });
   return {
     served,
-    refused,
+    rejected,
     owners,
     plain: withConsoleHosts(shared.plain, reservedHosts, own.plain),
     secure: withConsoleHosts(shared.secure, reservedHosts, own.secure.map(withSignInRoutes)),
@@ -139,12 +139,12 @@ const solverAdvice =
 
 function withOwnHosts(ingress: Observed<Ingress>, owners: HostOwners, reserved: readonly string[], report: Report) {
   const { namespace = "" } = ingress.metadata;
-  const { allowed, refusedRules, refusedCertificates } = allowedIngress(ingress, owners);
+  const { allowed, rejectedRules, rejectedCertificates } = allowedIngress(ingress, owners);
   const reported = (hosts: readonly string[]) =>
     hosts.filter((host) => !reserved.includes(host)).slice(0, maxReportedHosts);
   const isSolver = ingress.spec.rules?.every(({ http }) => http?.paths.every(({ path = "" }) => isChallengePath(path)));
-  for (const host of reported(refusedRules))
-    report(hostTakenReason, owners.refusal(namespace, host) + (isSolver ? solverAdvice : ""));
+  for (const host of reported(rejectedRules))
+    report(hostTakenReason, owners.rejectionMessage(namespace, host) + (isSolver ? solverAdvice : ""));
   const issued = tlsModeOf(ingress) === "internal" ? tlsOf(ingress).flatMap(({ hosts = [] }) => hosts) : [];
   for (const wildcard of reported(issued.filter((host) => host.startsWith("*.")))) {
     const foreign = owners.foreignHostUnder(namespace, wildcard.toLowerCase());
@@ -154,8 +154,8 @@ function withOwnHosts(ingress: Observed<Ingress>, owners: HostOwners, reserved: 
         `${wildcard} would cover a host of namespace "${owners.ownerOf(foreign)}", so new certificates list this namespace's hosts instead. For a wildcard, ask that namespace to add "${namespace}" to its annotation ${shareHostsAnnotation}`,
       );
   }
-  for (const host of reported(refusedCertificates))
-    report("TLSHostTaken", `a certificate is neither served nor issued: ${owners.refusal(namespace, host)}`);
+  for (const host of reported(rejectedCertificates))
+    report("TLSHostTaken", `a certificate is neither served nor issued: ${owners.rejectionMessage(namespace, host)}`);
   return allowed;
 }
 
@@ -167,9 +167,9 @@ function olderFirst({ metadata: a }: Observed<Ingress>, { metadata: b }: Observe
 /** The responses to pending ACME challenges. They take precedence over every Ingress. */
 function challengeRoutes(objects: IngressObjects): HostRoute[] {
   const { namespace, name } = challengeSecret;
-  return challengesIn(objects.secret(namespace, name, "challenges")?.data).map(({ host, token, answer }) => {
+  return challengesIn(objects.secret(namespace, name, "challenges")?.data).map(({ host, token, keyAuthorization }) => {
     const path = { type: "exact", value: `${challengePath}${token}` } as const;
-    const filters: HttpFilter[] = [{ type: "answer", status: 200, body: answer, contentType: "text/plain" }];
+    const filters: HttpFilter[] = [{ type: "answer", status: 200, body: keyAuthorization, contentType: "text/plain" }];
     return { host, route: { key: `acme/${host}`, path, filters, backends: [] } };
   });
 }

@@ -15,10 +15,10 @@ export function tlsOf(ingress: Observed<Ingress>): readonly DeepReadonly<Ingress
   const secretName = `${ingress.metadata.name}-tls`;
   const hosts = [...new Set(rules.flatMap(({ host }) => host || []))];
   if (tls.length === 0) return hosts.length === 0 ? [] : [{ hosts, secretName }];
-  return tls.map((one) => ({
-    ...one,
-    hosts: one.hosts?.length ? one.hosts : hosts,
-    secretName: one.secretName || secretName,
+  return tls.map((entry) => ({
+    ...entry,
+    hosts: entry.hosts?.length ? entry.hosts : hosts,
+    secretName: entry.secretName || secretName,
   }));
 }
 
@@ -35,12 +35,16 @@ export const isChallengePath = (path: string): boolean => `${path}/`.startsWith(
 export interface Challenge {
   readonly host: string;
   readonly token: string;
-  readonly answer: string;
+  readonly keyAuthorization: string;
 }
 
 export function challengesIn(data: Readonly<Record<string, string>> = {}): Challenge[] {
   return Object.entries(data).map(([key, value]) => {
     const at = key.indexOf("_");
-    return { host: key.slice(0, at), token: key.slice(at + 1), answer: Buffer.from(value, "base64").toString() };
+    return {
+      host: key.slice(0, at),
+      token: key.slice(at + 1),
+      keyAuthorization: Buffer.from(value, "base64").toString(),
+    };
   });
 }

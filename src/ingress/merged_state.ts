@@ -40,9 +40,9 @@ export function mergedState(
   };
 }
 
-function merged(ofIngresses: readonly HttpHost[], ofGateways: readonly HttpHost[]): HttpHost[] {
-  const hosts = new Map(ofIngresses.map((host) => [host.name, host]));
-  for (const host of ofGateways) {
+function merged(fromIngresses: readonly HttpHost[], fromGateways: readonly HttpHost[]): HttpHost[] {
+  const hosts = new Map(fromIngresses.map((host) => [host.name, host]));
+  for (const host of fromGateways) {
     const before = hosts.get(host.name);
     if (before === undefined) hosts.set(host.name, host);
     else hosts.set(host.name, { ...host, routes: interleaved(before.routes, host.routes) });
@@ -54,10 +54,10 @@ function merged(ofIngresses: readonly HttpHost[], ofGateways: readonly HttpHost[
  * Each list keeps its order. Sorting them together would move a rule without a host ahead of the host's own rules, and
  * so past their access control.
  */
-function interleaved(ofIngresses: readonly HttpRoute[], ofGateways: readonly HttpRoute[]): HttpRoute[] {
+function interleaved(fromIngresses: readonly HttpRoute[], fromGateways: readonly HttpRoute[]): HttpRoute[] {
   const routes: HttpRoute[] = [];
-  const waiting = [...ofGateways];
-  for (const route of ofIngresses) {
+  const waiting = [...fromGateways];
+  for (const route of fromIngresses) {
     const stop = waiting.findIndex((other) => compareRoutes(other, route) >= 0);
     routes.push(...waiting.splice(0, stop < 0 ? waiting.length : stop), route);
   }

@@ -51,7 +51,7 @@ export class NamedObjects<T extends KubeObject> {
   }
 
   /** Stops watching the objects that were not requested since the last call. */
-  forgetOthers(): void {
+  unwatchUnused(): void {
     for (const [key, watched] of this.#watched) {
       if (!watched.isWanted) {
         watched.abort.abort();

@@ -5,23 +5,23 @@ import { ingressRoutes } from "./ingress_routes.ts";
 import { ingressSettings } from "./nginx_annotations.ts";
 import { clusterOf, ingressOf, responseFor, routeFor, stored } from "./objects.test_support.ts";
 
-const ingressWith = (words: Readonly<Record<string, string>>, className?: string) => {
+const ingressWith = (values: Readonly<Record<string, string>>, className?: string) => {
   const annotations = Object.fromEntries(
-    Object.entries(words).map(([name, value]) => [`nginx.ingress.kubernetes.io/${name}`, value]),
+    Object.entries(values).map(([name, value]) => [`nginx.ingress.kubernetes.io/${name}`, value]),
   );
   return ingressOf("web", { annotations, paths: [{ to: "web" }], ...(className && { className }) });
 };
-const settingsOf = (words: Readonly<Record<string, string>>) => {
-  const ingress = ingressWith(words);
-  const given = new Annotations(ingress.metadata.annotations ?? {});
+const settingsOf = (values: Readonly<Record<string, string>>) => {
+  const ingress = ingressWith(values);
+  const annotations = new Annotations(ingress.metadata.annotations ?? {});
   const context = { ingress, objects: clusterOf([]), report() {} };
-  const settings = ingressSettings(given, context);
-  accessFilters(given, context);
-  return { ...settings, ...given.rest() };
+  const settings = ingressSettings(annotations, context);
+  accessFilters(annotations, context);
+  return { ...settings, ...annotations.rest() };
 };
 
-test("Sizes and times are read as nginx writes them", () => {
-  const limits = (words: Readonly<Record<string, string>>) => settingsOf(words).upstream.limits;
+test("sizes and times are parsed in nginx's syntax", () => {
+  const limits = (values: Readonly<Record<string, string>>) => settingsOf(values).upstream.limits;
   expect(limits({ "proxy-body-size": "8m", "proxy-read-timeout": "3600", "proxy-connect-timeout": "5s" })).toEqual({
     maxBodyBytes: 8 * 1024 * 1024,
     readTimeoutMs: 3_600_000,
@@ -33,13 +33,13 @@ test("Sizes and times are read as nginx writes them", () => {
   ]);
 });
 
-const routeWith = (words: Readonly<Record<string, string>>, scheme: "plain" | "secure" = "plain") => {
+const routeWith = (values: Readonly<Record<string, string>>, scheme: "plain" | "secure" = "plain") => {
   const ca = stored({ metadata: { name: "ca" }, data: { "ca.crt": btoa(caPem) } });
-  return routeFor(ingressRoutes(clusterOf([ingressWith(words)], { secrets: [ca] }), 0)[scheme], "x", "/");
+  return routeFor(ingressRoutes(clusterOf([ingressWith(values)], { secrets: [ca] }), 0)[scheme], "x", "/");
 };
 const caPem = "-----BEGIN CERTIFICATE-----\nAAAA\n-----END CERTIFICATE-----\n";
 
-test("A cookie and the backend's protocol have ingress-nginx's defaults", () => {
+test("the affinity cookie and the backend's protocol have ingress-nginx's defaults", () => {
   expect(routeWith({ affinity: "cookie", "backend-protocol": "grpc" })?.backends).toMatchObject([
     { protocol: "h2c", affinityCookie: { name: "INGRESSCOOKIE", path: "/" } },
   ]);
@@ -50,7 +50,7 @@ test("A cookie and the backend's protocol have ingress-nginx's defaults", () => 
   ]);
 });
 
-test("Retries are limited as the annotations ask", () => {
+test("the annotations limit retries", () => {
   expect(routeWith({ "proxy-next-upstream": "off", "proxy-next-upstream-tries": "5" })?.retries).toEqual({
     maxAttempts: 1,
   });
@@ -63,7 +63,7 @@ test("Retries are limited as the annotations ask", () => {
   ).toBeUndefined();
 });
 
-test("A backend's certificate is verified against the Secret's CA, or the route is closed", () => {
+test("a backend's certificate is verified against the Secret's CA, or the route is closed", () => {
   const verified = { "backend-protocol": "HTTPS", "proxy-ssl-verify": "on", "proxy-ssl-secret": "shop/ca" };
   expect(routeWith(verified)?.backends[0]?.tls).toEqual({ verify: { name: "web.shop.svc", ca: caPem } });
   expect(
@@ -114,12 +114,12 @@ test.each<[string, string, Record<string, string>?]>([
   expect(ignored[0]).toContain(value);
 });
 
-test("A line break in a value never reaches a header", () => {
+test("a line break in a value never reaches a header", () => {
   for (const name of ["app-root", "permanent-redirect", "rewrite-target", "upstream-vhost"])
     expect(routeWith({ [name]: "/a\r\nx-injected: 1" })?.filters).toBeUndefined();
 });
 
-test("What only concerns nginx is passed over in silence, what is not known is named", () => {
+test("annotations that match Wherry's behaviour raise no event, and other unused ones are reported", () => {
   const { ignored, missingGuards } = settingsOf({
     "proxy-buffering": "off",
     "websocket-services": "web",
@@ -130,12 +130,12 @@ test("What only concerns nginx is passed over in silence, what is not known is n
   expect(missingGuards).toEqual([]);
 });
 
-test("The root of an app is where its annotation says, for each host", () => {
+test("app-root redirects requests for / on every host", () => {
   const { plain } = ingressRoutes(clusterOf([ingressWith({ "app-root": "/app" })]), 0);
   expect([responseFor(plain, "x", "/"), responseFor(plain, "x", "/app")]).toEqual(["302", "web"]);
 });
 
-test("Traefik's middlewares close an Ingress, for a password may be among them", () => {
+test("Traefik middlewares close an Ingress, because they may include authentication", () => {
   const annotations = { "traefik.ingress.kubernetes.io/router.middlewares": "default-auth@kubernetescrd" };
   const ingress = ingressOf("web", { annotations, className: "traefik", paths: [{ to: "web" }] });
   expect(responseFor(ingressRoutes(clusterOf([ingress]), 0).plain, "x", "/")).toBe("503");

@@ -19,13 +19,13 @@ export interface IngressSettings {
 }
 
 /** Never throws. A value that cannot be honoured is recorded in `annotations`. */
-export function ingressSettings(given: Annotations, context: AnnotationContext): IngressSettings {
+export function ingressSettings(annotations: Annotations, context: AnnotationContext): IngressSettings {
   return {
-    redirects: redirectSettings(given, context),
-    rewrites: rewriteSettings(given, context),
-    cors: corsFilter(given),
-    balancing: balancingSettings(given, context),
-    upstream: upstreamSettings(given, context),
-    canary: canarySettings(given),
+    redirects: redirectSettings(annotations, context),
+    rewrites: rewriteSettings(annotations, context),
+    cors: corsFilter(annotations),
+    balancing: balancingSettings(annotations, context),
+    upstream: upstreamSettings(annotations, context),
+    canary: canarySettings(annotations),
   };
 }

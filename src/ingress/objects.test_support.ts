@@ -12,14 +12,20 @@ import { matchesHost } from "./certificates.ts";
 import type { HttpHost, HttpRoute } from "./http_state.ts";
 import type { IngressObjects } from "./ingress_routes.ts";
 
-let made = 0;
+let created = 0;
 
 /** The object as the API server would return it. Each call gives a later creation time. */
 export function stored<T extends KubeObject>(object: T): Observed<T> {
-  made++;
+  created++;
   const { metadata } = object;
-  const creationTimestamp = new Date(1_700_000_000_000 + made * 1000).toISOString();
-  const full = { uid: `uid-${made}`, resourceVersion: `${made}`, namespace: "shop", creationTimestamp, ...metadata };
+  const creationTimestamp = new Date(1_700_000_000_000 + created * 1000).toISOString();
+  const full = {
+    uid: `uid-${created}`,
+    resourceVersion: `${created}`,
+    namespace: "shop",
+    creationTimestamp,
+    ...metadata,
+  };
   // The cast is sound, because tests supply every field that the code under test reads.
   return { status: {}, ...object, metadata: full } as unknown as Observed<T>;
 }
@@ -39,20 +45,20 @@ const backendOf = (to: string) => {
 
 export interface IngressSpecs {
   readonly paths?: readonly PathSpec[];
-  readonly otherwise?: string;
+  readonly defaultBackend?: string;
   readonly className?: string;
   readonly annotations?: Readonly<Record<string, string>>;
   readonly tls?: readonly { readonly hosts?: string[]; readonly secretName: string }[];
 }
 
 export function ingressOf(name: string, specs: IngressSpecs): Observed<Ingress> {
-  const { paths = [], otherwise, className, annotations, tls } = specs;
+  const { paths = [], defaultBackend, className, annotations, tls } = specs;
   return stored<Ingress>({
     metadata: { name, ...(annotations ? { annotations: { ...annotations } } : {}) },
     spec: {
       ...(className ? { ingressClassName: className } : {}),
-      ...(otherwise ? { defaultBackend: backendOf(otherwise) } : {}),
-      ...(tls ? { tls: tls.map((one) => ({ ...one })) } : {}),
+      ...(defaultBackend ? { defaultBackend: backendOf(defaultBackend) } : {}),
+      ...(tls ? { tls: tls.map((entry) => ({ ...entry })) } : {}),
       rules: paths.map(({ host, path = "/", type = "Prefix", to }) => ({
         ...(host ? { host } : {}),
         http: { paths: [{ path, pathType: type, backend: backendOf(to) }] },
@@ -64,9 +70,9 @@ export function ingressOf(name: string, specs: IngressSpecs): Observed<Ingress> 
 /** Each Service has port 80, named http, and one pod on port 8080. */
 export function clusterOf(
   ingresses: readonly Observed<Ingress>[],
-  more: { readonly classes?: readonly Observed<IngressClass>[]; readonly secrets?: readonly Observed<Secret>[] } = {},
+  extra: { readonly classes?: readonly Observed<IngressClass>[]; readonly secrets?: readonly Observed<Secret>[] } = {},
 ): IngressObjects {
-  const { classes = [], secrets = [] } = more;
+  const { classes = [], secrets = [] } = extra;
   return {
     ingresses,
     classes,
@@ -96,11 +102,11 @@ export function routeFor(hosts: readonly HttpHost[], host: string, path: string)
     hosts.find(({ name }) => name === host) ??
     hosts.find(({ name, wildcardLabels }) => wildcard(name, wildcardLabels)) ??
     hosts.find(({ name }) => name === "");
-  return table?.routes.find(({ path: { type, value, ...more } }) => {
+  return table?.routes.find(({ path: { type, value, ...extra } }) => {
     if (type === "exact") return path === value;
     if (type === "textPrefix") return path.startsWith(value);
     if (type === "prefix") return value === "/" || path === value || path.startsWith(`${value}/`);
-    return new RegExp(`^(?:${value})`, "ignoreCase" in more ? "i" : "").test(path);
+    return new RegExp(`^(?:${value})`, "ignoreCase" in extra ? "i" : "").test(path);
   });
 }
 
@@ -117,9 +123,9 @@ export function responseFor(hosts: readonly HttpHost[], host: string, path: stri
 
 /** A Secret with a self-signed certificate that is valid for 30 days. */
 export function certificateSecret(name: string, host: string): Observed<Secret> {
-  const folder = mkdtempSync(join(tmpdir(), "wherry-certificate-"));
+  const directory = mkdtempSync(join(tmpdir(), "wherry-certificate-"));
   try {
-    const [key, certificate] = [join(folder, "key"), join(folder, "certificate")];
+    const [key, certificate] = [join(directory, "key"), join(directory, "certificate")];
     const subject = ["-subj", `/CN=${host}`, "-addext", `subjectAltName=DNS:${host}`];
     const newKey = ["-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:prime256v1", "-nodes"];
     const days = ["-days", "30"];
@@ -129,6 +135,6 @@ export function certificateSecret(name: string, host: string): Observed<Secret> 
     const data = { "tls.crt": readFileSync(certificate, "base64"), "tls.key": readFileSync(key, "base64") };
     return stored<Secret>({ metadata: { name }, type: "kubernetes.io/tls", data });
   } finally {
-    rmSync(folder, { recursive: true });
+    rmSync(directory, { recursive: true });
   }
 }

@@ -83,7 +83,7 @@ export class ObservedRoutes {
   routes(): { readonly ingresses: IngressRoutes; readonly gateways: GatewayRoutes } {
     const { services, slices, clock, clusterDomain, portProblem, outdatedNodes } = this.#options;
     this.#secretUses.clear();
-    const named = {
+    const lookups = {
       clusterDomain,
       serviceByClusterIp: (address: string) => services.list().find(({ spec }) => spec.clusterIP === address),
       service: (namespace: string, name: string) => services.get(namespace, name),
@@ -96,11 +96,11 @@ export class ObservedRoutes {
       configMap: (namespace: string, name: string) => this.#configMaps.get(namespace, name),
     };
     const { hosts } = this;
-    const ofIngresses = { ingresses: hosts.ingresses.list(), classes: hosts.classes.list() };
-    const ingresses = ingressRoutes({ ...named, ...ofIngresses }, clock.now(), this.owners());
+    const ingressObjects = { ingresses: hosts.ingresses.list(), classes: hosts.classes.list() };
+    const ingresses = ingressRoutes({ ...lookups, ...ingressObjects }, clock.now(), this.owners());
     const { all, withTls } = ingressHostsOf(ingresses);
     const objects = {
-      ...named,
+      ...lookups,
       ...hosts.gateways.objects(),
       ingressTlsHosts: withTls,
       hasAddressPool: this.#hasAddressPool(),
@@ -108,8 +108,8 @@ export class ObservedRoutes {
       ...(portProblem && { portProblem }),
     };
     const gateways = gatewayRoutes(objects, this.owners(), all);
-    this.#secrets.forgetOthers();
-    this.#configMaps.forgetOthers();
+    this.#secrets.unwatchUnused();
+    this.#configMaps.unwatchUnused();
     return { ingresses, gateways };
   }
 

@@ -13,11 +13,11 @@ const alias = (externalName: string, ports?: Spec["ports"]): Spec => ({
 });
 
 /** A cluster with `extra`, plus the Services "web" and "db" in namespace "blog". "db" is headless. */
-function cluster(more: Record<string, Spec> = {}, clusterDomain?: string): ServiceObjects {
+function cluster(extra: Record<string, Spec> = {}, clusterDomain?: string): ServiceObjects {
   const specs: Record<string, Spec> = {
     "blog/web": { clusterIP: "10.43.0.7", ports: [{ name: "http", port: 80, targetPort: 8080 }] },
     "blog/db": { clusterIP: "None", ports: [{ name: "http", port: 80, targetPort: 8080 }] },
-    ...more,
+    ...extra,
   };
   const service = (namespace: string, name: string) => {
     const spec = specs[`${namespace}/${name}`];
@@ -41,14 +41,16 @@ function cluster(more: Record<string, Spec> = {}, clusterDomain?: string): Servi
 function destination(found: ReturnType<typeof findBackendForHost>): string {
   if ("problem" in found) return found.problem;
   const { dnsName, endpoints } = found.target;
-  return dnsName ? `dns ${dnsName.name}:${dnsName.port}` : endpoints.map((one) => `${one.address}:${one.port}`).join();
+  return dnsName
+    ? `dns ${dnsName.name}:${dnsName.port}`
+    : endpoints.map((endpoint) => `${endpoint.address}:${endpoint.port}`).join();
 }
 
 const webPods = "10.42.0.5:8080,10.42.0.6:8080";
 
 describe("an ExternalName backend", () => {
-  const resolve = (spec: Spec, port: string | number = 80, more = {}, domain?: string) =>
-    destination(findServicePort(cluster({ "shop/far": spec, ...more }, domain), "shop", "far", port));
+  const resolve = (spec: Spec, port: string | number = 80, extra = {}, domain?: string) =>
+    destination(findServicePort(cluster({ "shop/far": spec, ...extra }, domain), "shop", "far", port));
 
   test.each([
     ["web.blog.svc.cluster.local", webPods],
@@ -67,7 +69,7 @@ describe("an ExternalName backend", () => {
     expect(resolve(alias(name))).toBe(expected);
   });
 
-  test("knows the cluster's own domain", () => {
+  test("supports a custom cluster domain", () => {
     expect(resolve(alias("web.blog.svc.k8s.example"), 80, {}, "k8s.example")).toBe(webPods);
   });
 

@@ -144,7 +144,7 @@ function endpointsOfPort(
 ): Endpoint[] {
   return usableEndpoints(
     objects.slices(metadata.namespace ?? "", metadata.name),
-    ({ ports }) => ports?.find((one) => (one.name ?? "") === name && (one.protocol ?? "TCP") === protocol)?.port,
+    ({ ports }) => ports?.find((item) => (item.name ?? "") === name && (item.protocol ?? "TCP") === protocol)?.port,
   );
 }
 
@@ -153,7 +153,7 @@ function podsAt(objects: ServiceObjects, { metadata }: Observed<Service>, port: 
   const slices = objects.slices(metadata.namespace ?? "", metadata.name).map((slice) => ({
     ...slice,
     endpoints: slice.endpoints.filter(
-      (one) => hostname === undefined || hostname === (one.hostname ?? one.addresses[0]?.replaceAll(".", "-")),
+      (item) => hostname === undefined || hostname === (item.hostname ?? item.addresses[0]?.replaceAll(".", "-")),
     ),
   }));
   return usableEndpoints(slices, () => port);

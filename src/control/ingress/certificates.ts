@@ -55,7 +55,7 @@ export async function runCertificates(
       secrets.get(namespace, secretName);
       queues[mode].add(key);
     }
-    secrets.forgetOthers();
+    secrets.unwatchUnused();
   };
   const secrets = new NamedSecrets(context, enqueueAll, signal);
   const hosts = new ObservedHosts(informers, enqueueAll);

@@ -1,6 +1,12 @@
 import { rfc3339 } from "../../env/clock.ts";
 import type { PolicyReport } from "../../ingress/gateway/backend_tls.ts";
-import { type Finding, fails, gatewayController, holds, withRemark } from "../../ingress/gateway/gateway_objects.ts";
+import {
+  falseCondition,
+  type GatewayCondition,
+  gatewayController,
+  trueCondition,
+  withRemark,
+} from "../../ingress/gateway/gateway_objects.ts";
 import type { RouteReport } from "../../ingress/gateway/placement.ts";
 import { type GatewayReport, insecureValidation, isTrue, type ListenerReport } from "../../ingress/gateway/reports.ts";
 import type { BackendTLSPolicy } from "../../kinds/gateway/backend_tls_policy.ts";
@@ -18,7 +24,7 @@ type Conditions = readonly DeepReadonly<Condition>[];
  * Builds conditions with their lastTransitionTime. Conditions of other types, from other controllers, are preserved.
  */
 function conditionsOf(
-  findings: readonly Finding[],
+  findings: readonly GatewayCondition[],
   before: Conditions,
   generation: number | bigint,
   nowMs: number,
@@ -89,7 +95,7 @@ export function classStatus(
   nowMs: number,
 ): DeepReadonly<GatewayClass["status"]> {
   const remark = spec.parametersRef && "parametersRef is not supported and has no effect";
-  const findings = [withRemark(holds("Accepted", "Accepted", "Wherry serves Gateways of this class"), remark)];
+  const findings = [withRemark(trueCondition("Accepted", "Accepted", "Wherry serves Gateways of this class"), remark)];
   return {
     ...status,
     conditions: conditionsOf(findings, status?.conditions ?? [], metadata.generation ?? 0, nowMs),
@@ -98,16 +104,16 @@ export function classStatus(
 }
 
 /** Why the Gateway is not reachable at the addresses that it should have. */
-function addressProblem({ spec }: Observed<Gateway>, addresses: readonly string[]): Finding | undefined {
+function addressProblem({ spec }: Observed<Gateway>, addresses: readonly string[]): GatewayCondition | undefined {
   const missing = spec.addresses?.find(({ value }) => value && !addresses.includes(value))?.value;
   if (missing !== undefined)
-    return fails(
+    return falseCondition(
       "Programmed",
       "AddressNotUsable",
       `${missing} is not assigned: a Gateway has one free address of --load-balancer-pool, or else the nodes' addresses`,
     );
   return addresses.length === 0
-    ? fails("Programmed", "AddressNotAssigned", "no node is ready, or no address is free")
+    ? falseCondition("Programmed", "AddressNotAssigned", "no node is ready, or no address is free")
     : undefined;
 }
 
@@ -117,14 +123,14 @@ function listenerStatuses(
   generation: number | bigint,
   nowMs: number,
 ) {
-  return listeners.map(({ findings, ...listener }) => {
+  return listeners.map(({ conditions: findings, ...listener }) => {
     const old = before?.find(({ name }) => name === listener.name);
     return { ...listener, conditions: conditionsOf(findings, old?.conditions ?? [], generation, nowMs) };
   });
 }
 
 export function gatewayStatus(
-  { gateway, findings, listeners, sets }: GatewayReport,
+  { gateway, conditions: findings, listeners, sets }: GatewayReport,
   addresses: readonly string[],
   nowMs: number,
 ): DeepReadonly<Gateway["status"]> {
@@ -132,7 +138,8 @@ export function gatewayStatus(
   const generation = metadata.generation ?? 0;
   const problem = addressProblem(gateway, addresses);
   const all = findings.map((one) => (one.type === "Programmed" && one.reason !== "Invalid" ? (problem ?? one) : one));
-  const isCurrent = ({ type }: DeepReadonly<Condition>) => type !== insecureValidation || isTrue({ findings }, type);
+  const isCurrent = ({ type }: DeepReadonly<Condition>) =>
+    type !== insecureValidation || isTrue({ conditions: findings }, type);
   return {
     ...status,
     // The CRD allows at most 16 addresses.
@@ -147,7 +154,7 @@ export function gatewayStatus(
 }
 
 export function listenerSetStatus(
-  { set, findings, listeners }: GatewayReport["sets"][number],
+  { set, conditions: findings, listeners }: GatewayReport["sets"][number],
   nowMs: number,
 ): DeepReadonly<ListenerSet["status"]> {
   const { metadata, status } = set;
@@ -168,7 +175,7 @@ export function routeStatus(
 ): DeepReadonly<Route<unknown>["status"]> | undefined {
   const before = route.status?.parents ?? [];
   if (parents.length === 0 && !before.some(isOurs)) return undefined;
-  const ours = parents.map(({ parentRef, findings }) => {
+  const ours = parents.map(({ parentRef, conditions: findings }) => {
     const key = keyOf(parentRef);
     const old = before.find((one) => isOurs(one) && keyOf(one.parentRef) === key);
     const conditions = conditionsOf(findings, old?.conditions ?? [], route.metadata.generation ?? 0, nowMs);
@@ -184,7 +191,7 @@ export function policyStatus(
 ): DeepReadonly<BackendTLSPolicy["status"]> | undefined {
   const before = policy.status?.ancestors ?? [];
   if (ancestors.length === 0 && !before.some(isOurs)) return undefined;
-  const ours = ancestors.map(({ gateway: { metadata }, findings }) => {
+  const ours = ancestors.map(({ gateway: { metadata }, conditions: findings }) => {
     const ancestorRef = {
       group: gatewayGroup,
       kind: "Gateway",

@@ -42,7 +42,7 @@ export class IngressStatusWriter {
 
   /** Resolves to the delay before the next reconcile, if one is needed. */
   async update(
-    { served, refused, findings }: IngressRoutes,
+    { served, rejected: refused, findings }: IngressRoutes,
     all: readonly Observed<Ingress>[],
     { addresses, portProblems }: { readonly addresses: readonly string[]; readonly portProblems: readonly string[] },
     failures: Failures,

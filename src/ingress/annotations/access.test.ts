@@ -10,13 +10,13 @@ const secret = (name: string, auth: string, namespace = "shop") =>
 const secrets = [
   secret("users", "ann:{PLAIN}a\n\nbob:{PLAIN}b\n"),
   secret("mixed", `ann:{PLAIN}a\nbob:hunter2\ncy:$y$j9T$salt$hash\ndi:$2y$20$${"a".repeat(53)}\n`),
-  secret("blank", "# nobody\n"),
+  secret("blank", "# no users\n"),
   secret("staff", "eve:hunter2", "other"),
   stored<Secret>({ metadata: { name: "keyless" } }),
 ];
 
-function served(given: Texts) {
-  const all = Object.entries(given).map(([name, value]) => [`nginx.ingress.kubernetes.io/${name}`, value]);
+function served(annotations: Texts) {
+  const all = Object.entries(annotations).map(([name, value]) => [`nginx.ingress.kubernetes.io/${name}`, value]);
   const ingress = ingressOf("web", { annotations: Object.fromEntries(all), paths: [{ to: "web" }] });
   const { secure, findings } = ingressRoutes(clusterOf([ingress], { secrets }), 0);
   return {

@@ -6,18 +6,18 @@ import { clientCertificateFilter } from "./client_certificates.ts";
 import type { AnnotationContext } from "./context.ts";
 import { authServiceOf } from "./forward_auth.ts";
 import type { Annotations } from "./reader.ts";
-import { defined, wholeNumber, words } from "./values.ts";
+import { commaSeparated, defined, wholeNumber } from "./values.ts";
 
 const defaultBurstMultiplier = 5;
 
 /** The filters that decide which clients an Ingress serves, in the order in which nginx runs them. */
-export function accessFilters(given: Annotations, context: AnnotationContext): HttpFilter[] {
-  const before = [clientCertificateFilter(given, context), rateLimitOf(given, context)];
-  const checks = combined(given, {
-    denied: deniedRanges(given),
-    allowed: allowedRanges(given),
-    basicAuth: basicAuthOf(given, context),
-    service: authServiceOf(given, context),
+export function accessFilters(annotations: Annotations, context: AnnotationContext): HttpFilter[] {
+  const before = [clientCertificateFilter(annotations, context), rateLimitOf(annotations, context)];
+  const checks = combined(annotations, {
+    denied: deniedRanges(annotations),
+    allowed: allowedRanges(annotations),
+    basicAuth: basicAuthOf(annotations, context),
+    service: authServiceOf(annotations, context),
   });
   return [...before, ...checks].filter((filter) => filter !== undefined);
 }
@@ -29,9 +29,9 @@ interface Checks {
   readonly service: AuthService | undefined;
 }
 
-function combined(given: Annotations, checks: Checks): (HttpAccessFilter | undefined)[] {
+function combined(annotations: Annotations, checks: Checks): (HttpAccessFilter | undefined)[] {
   const { denied, allowed, basicAuth, service } = checks;
-  const satisfy = given.read("satisfy", (text) => (text === "any" || text === "all" ? text : undefined));
+  const satisfy = annotations.read("satisfy", (text) => (text === "any" || text === "all" ? text : undefined));
   if (satisfy === "any" && (basicAuth !== undefined || service !== undefined))
     return [
       {
@@ -50,8 +50,8 @@ function combined(given: Annotations, checks: Checks): (HttpAccessFilter | undef
   ];
 }
 
-function rangesOf(given: Annotations, name: string): { valid: string[]; problem?: string } {
-  const all = words(given.take(name) ?? "");
+function rangesOf(annotations: Annotations, name: string): { valid: string[]; problem?: string } {
+  const all = commaSeparated(annotations.take(name) ?? "");
   const valid = all.filter((range) => parseCidr(range) !== undefined);
   const invalid = all.filter((range) => !valid.includes(range)).map((range) => JSON.stringify(range));
   if (all.length === 0) return { valid, problem: "it is empty" };
@@ -59,43 +59,44 @@ function rangesOf(given: Annotations, name: string): { valid: string[]; problem?
 }
 
 /** The spelling that applies. As in ingress-nginx, "allowlist" wins over "whitelist" unless it is empty. */
-function spellingOf(given: Annotations, allowlist: string, whitelist: string): string | undefined {
-  const present = [allowlist, whitelist].filter((name) => given.has(name));
-  const used = present.find((name) => given.peek(name) !== undefined) ?? present[0];
-  for (const name of present.filter((one) => one !== used)) {
-    const value = given.take(name);
-    if (value !== undefined && value !== given.peek(allowlist)) given.ignore(name, `${allowlist} applies instead`);
+function spellingOf(annotations: Annotations, allowlist: string, whitelist: string): string | undefined {
+  const present = [allowlist, whitelist].filter((name) => annotations.has(name));
+  const used = present.find((name) => annotations.peek(name) !== undefined) ?? present[0];
+  for (const name of present.filter((spelling) => spelling !== used)) {
+    const value = annotations.take(name);
+    if (value !== undefined && value !== annotations.peek(allowlist))
+      annotations.ignore(name, `${allowlist} applies instead`);
   }
   return used;
 }
 
 /** Omitting an invalid allowlist entry admits no additional client, so the valid entries still apply. */
-function allowedRanges(given: Annotations): string[] | undefined {
-  const name = spellingOf(given, "allowlist-source-range", "whitelist-source-range");
+function allowedRanges(annotations: Annotations): string[] | undefined {
+  const name = spellingOf(annotations, "allowlist-source-range", "whitelist-source-range");
   if (name === undefined) return undefined;
-  const { valid, problem } = rangesOf(given, name);
-  if (valid.length === 0) given.guard(name, problem);
-  else if (problem !== undefined) given.ignore(name, `${problem}; the other entries apply`);
+  const { valid, problem } = rangesOf(annotations, name);
+  if (valid.length === 0) annotations.guard(name, problem);
+  else if (problem !== undefined) annotations.ignore(name, `${problem}; the other entries apply`);
   return valid.length === 0 ? undefined : valid;
 }
 
-function deniedRanges(given: Annotations): string[] | undefined {
+function deniedRanges(annotations: Annotations): string[] | undefined {
   const name = "denylist-source-range";
-  if (!given.has(name)) return undefined;
-  const { valid, problem } = rangesOf(given, name);
-  if (problem !== undefined) given.guard(name, problem);
+  if (!annotations.has(name)) return undefined;
+  const { valid, problem } = rangesOf(annotations, name);
+  if (problem !== undefined) annotations.guard(name, problem);
   return valid.length === 0 ? undefined : valid;
 }
 
-function rateLimitOf(given: Annotations, { ingress }: AnnotationContext): HttpAccessFilter | undefined {
-  const multiplier = given.read("limit-burst-multiplier", count) ?? defaultBurstMultiplier;
+function rateLimitOf(annotations: Annotations, { ingress }: AnnotationContext): HttpAccessFilter | undefined {
+  const multiplier = annotations.read("limit-burst-multiplier", count) ?? defaultBurstMultiplier;
   const rate = (name: string, perMs: number) => {
-    const requests = limitOf(given, name);
+    const requests = limitOf(annotations, name);
     return requests === undefined ? [] : [{ requests, perMs, burst: requests * multiplier }];
   };
   const rates = [...rate("limit-rps", 1000), ...rate("limit-rpm", 60_000)];
-  const connections = limitOf(given, "limit-connections");
-  const exempt = exemptRanges(given);
+  const connections = limitOf(annotations, "limit-connections");
+  const exempt = exemptRanges(annotations);
   if (rates.length === 0 && connections === undefined) return undefined;
   const zone = `${ingress.metadata.namespace}/${ingress.metadata.name}`;
   return { type: "rateLimit", zone, rates, ...defined("connections", connections), exempt };
@@ -104,18 +105,18 @@ function rateLimitOf(given: Annotations, { ingress }: AnnotationContext): HttpAc
 const count = (text: string): number | undefined => (text.length <= 9 ? wholeNumber(text) : undefined);
 
 /** Undefined if there is no limit. A value of 0 also means no limit. */
-function limitOf(given: Annotations, name: string): number | undefined {
-  const text = given.take(name);
+function limitOf(annotations: Annotations, name: string): number | undefined {
+  const text = annotations.take(name);
   if (text === undefined) return undefined;
   const limit = count(text);
-  if (limit === undefined) given.guard(name, `${JSON.stringify(text)} is not a whole number from 0 to 999999999`);
+  if (limit === undefined) annotations.guard(name, `${JSON.stringify(text)} is not a whole number from 0 to 999999999`);
   return limit || undefined;
 }
 
-function exemptRanges(given: Annotations): string[] {
-  const name = spellingOf(given, "limit-allowlist", "limit-whitelist");
-  if (name === undefined || given.take(name) === undefined) return [];
-  const { valid, problem } = rangesOf(given, name);
-  if (problem !== undefined) given.ignore(name, `${problem}; the other entries apply`);
+function exemptRanges(annotations: Annotations): string[] {
+  const name = spellingOf(annotations, "limit-allowlist", "limit-whitelist");
+  if (name === undefined || annotations.take(name) === undefined) return [];
+  const { valid, problem } = rangesOf(annotations, name);
+  if (problem !== undefined) annotations.ignore(name, `${problem}; the other entries apply`);
   return valid;
 }

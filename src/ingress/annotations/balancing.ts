@@ -15,15 +15,16 @@ const sameSiteValues = ["None", "Lax", "Strict"] as const;
 const cookiePath = matching(/^\/[!-:<-~]*$/);
 const seconds = (text: string) => (/^-?\d{1,10}$/.test(text) ? Number(text) : undefined);
 
-export function balancingSettings(given: Annotations, context: AnnotationContext): BalancingSettings {
-  const algorithm = given.take("load-balance");
+export function balancingSettings(annotations: Annotations, context: AnnotationContext): BalancingSettings {
+  const algorithm = annotations.take("load-balance");
   if (algorithm !== undefined && algorithm !== "round_robin")
-    given.ignore("load-balance", `${JSON.stringify(algorithm)}: only round_robin is supported`);
+    annotations.ignore("load-balance", `${JSON.stringify(algorithm)}: only round_robin is supported`);
   // Hashing the address as text is equivalent to hashing its binary form.
-  const hashesAddress = given.peek("upstream-hash-by") === "$binary_remote_addr" && given.take("upstream-hash-by");
-  const hashBy = hashesAddress ? "$remote_addr" : takeTemplate(given, "upstream-hash-by", context);
-  const cookie = cookieOf(given);
-  if (cookie !== undefined && hashBy !== undefined) given.ignore("upstream-hash-by", "affinity takes precedence");
+  const hashesAddress =
+    annotations.peek("upstream-hash-by") === "$binary_remote_addr" && annotations.take("upstream-hash-by");
+  const hashBy = hashesAddress ? "$remote_addr" : takeTemplate(annotations, "upstream-hash-by", context);
+  const cookie = cookieOf(annotations);
+  if (cookie !== undefined && hashBy !== undefined) annotations.ignore("upstream-hash-by", "affinity takes precedence");
   return { cookie, hashBy };
 }
 
@@ -38,23 +39,23 @@ export function balancingOf(
 }
 
 /** As in ingress-nginx, the session-cookie-* annotations do nothing without affinity. */
-function cookieOf(given: Annotations): AffinityCookie | undefined {
-  const isEnabled = given.read("affinity", matching(/^cookie$/)) !== undefined;
-  const mode = given.read("affinity-mode", matching(/^(?:balanced|persistent)$/));
+function cookieOf(annotations: Annotations): AffinityCookie | undefined {
+  const isEnabled = annotations.read("affinity", matching(/^cookie$/)) !== undefined;
+  const mode = annotations.read("affinity-mode", matching(/^(?:balanced|persistent)$/));
   if (isEnabled && mode === "balanced")
-    given.ignore("affinity-mode", '"balanced": sessions stay on their pod when pods are added');
-  if (given.flag("session-cookie-change-on-failure") === false && isEnabled)
-    given.ignore("session-cookie-change-on-failure", '"false": a session moves if its pod cannot be reached');
-  const sameSite = (text: string) => sameSiteValues.find((one) => one.toLowerCase() === text.toLowerCase());
+    annotations.ignore("affinity-mode", '"balanced": sessions stay on their pod when pods are added');
+  if (annotations.flag("session-cookie-change-on-failure") === false && isEnabled)
+    annotations.ignore("session-cookie-change-on-failure", '"false": a session moves if its pod cannot be reached');
+  const sameSite = (text: string) => sameSiteValues.find((value) => value.toLowerCase() === text.toLowerCase());
   const cookie = {
-    name: given.read("session-cookie-name", token) ?? "INGRESSCOOKIE",
-    ...defined("path", given.read("session-cookie-path", cookiePath)),
-    ...defined("domain", given.read("session-cookie-domain", matching(/^[\w.-]+$/))),
-    ...defined("maxAgeSeconds", given.read("session-cookie-max-age", seconds)),
-    ...defined("expiresSeconds", given.read("session-cookie-expires", seconds)),
-    ...defined("secure", given.flag("session-cookie-secure")),
-    ...defined("sameSite", given.read("session-cookie-samesite", sameSite)),
-    ...defined("conditionalSameSiteNone", given.flag("session-cookie-conditional-samesite-none")),
+    name: annotations.read("session-cookie-name", token) ?? "INGRESSCOOKIE",
+    ...defined("path", annotations.read("session-cookie-path", cookiePath)),
+    ...defined("domain", annotations.read("session-cookie-domain", matching(/^[\w.-]+$/))),
+    ...defined("maxAgeSeconds", annotations.read("session-cookie-max-age", seconds)),
+    ...defined("expiresSeconds", annotations.read("session-cookie-expires", seconds)),
+    ...defined("secure", annotations.flag("session-cookie-secure")),
+    ...defined("sameSite", annotations.read("session-cookie-samesite", sameSite)),
+    ...defined("conditionalSameSiteNone", annotations.flag("session-cookie-conditional-samesite-none")),
   };
   return isEnabled ? cookie : undefined;
 }

@@ -7,14 +7,14 @@ import { decoded, foreignProblem, parseReference, type Reference } from "./refer
 const maxReportedUsers = 10;
 
 /** Undefined if the Ingress has no basic authentication, or is closed because it cannot be enforced. */
-export function basicAuthOf(given: Annotations, context: AnnotationContext): BasicAuth | undefined {
-  const type = given.take("auth-type");
-  const secret = given.take("auth-secret");
-  const secretType = given.take("auth-secret-type") ?? "auth-file";
-  const realm = given.take("auth-realm") ?? "";
-  const close = (name: string, reason: string) => void given.guard(name, reason);
+export function basicAuthOf(annotations: Annotations, context: AnnotationContext): BasicAuth | undefined {
+  const type = annotations.take("auth-type");
+  const secret = annotations.take("auth-secret");
+  const secretType = annotations.take("auth-secret-type") ?? "auth-file";
+  const realm = annotations.take("auth-realm") ?? "";
+  const close = (name: string, reason: string) => void annotations.guard(name, reason);
   if (type === undefined) {
-    if (secret !== undefined) given.ignore("auth-secret", 'no password is required unless auth-type is "basic"');
+    if (secret !== undefined) annotations.ignore("auth-secret", 'no password is required unless auth-type is "basic"');
     return undefined;
   }
   if (type !== "basic") return close("auth-type", `${JSON.stringify(type)} is not supported; use "basic"`);

@@ -12,42 +12,42 @@ export interface CanarySettings {
 const ruleNames = ["weight", "weight-total", "by-header", "by-header-value", "by-header-pattern", "by-cookie"];
 
 /** Undefined if the Ingress is not a canary. */
-export function canarySettings(given: Annotations): CanarySettings | undefined {
-  const isSticky = given.read("affinity-canary-behavior", matching(/^(?:sticky|legacy)$/)) !== "legacy";
+export function canarySettings(annotations: Annotations): CanarySettings | undefined {
+  const isSticky = annotations.read("affinity-canary-behavior", matching(/^(?:sticky|legacy)$/)) !== "legacy";
   // If the flag is invalid, treat the Ingress as a canary, so that it cannot replace the main Ingress.
-  const isCanary = given.flag("canary") ?? given.peek("canary") !== undefined;
+  const isCanary = annotations.flag("canary") ?? annotations.peek("canary") !== undefined;
   if (!isCanary) {
     for (const name of ruleNames.map((rule) => `canary-${rule}`))
-      if (given.take(name) !== undefined) given.ignore(name, 'it applies only with canary: "true"');
+      if (annotations.take(name) !== undefined) annotations.ignore(name, 'it applies only with canary: "true"');
     return undefined;
   }
-  const weight = given.read("canary-weight", wholeNumber) ?? 0;
-  const total = given.read("canary-weight-total", wholeNumber) ?? 100;
-  if (total < 100) given.ignore("canary-weight-total", `${total} is below the minimum of 100`);
+  const weight = annotations.read("canary-weight", wholeNumber) ?? 0;
+  const total = annotations.read("canary-weight-total", wholeNumber) ?? 100;
+  if (total < 100) annotations.ignore("canary-weight-total", `${total} is below the minimum of 100`);
   const rule = {
-    ...defined("header", headerOf(given)),
-    ...defined("cookie", given.read("canary-by-cookie", token)),
+    ...defined("header", headerOf(annotations)),
+    ...defined("cookie", annotations.read("canary-by-cookie", token)),
     share: Math.min(1, weight / Math.max(100, total)),
   };
   return { rule, isSticky };
 }
 
-function headerOf(given: Annotations): HttpCanary["header"] {
-  const name = given.read("canary-by-header", token)?.toLowerCase();
-  const value = given.take("canary-by-header-value");
-  const pattern = given.take("canary-by-header-pattern");
+function headerOf(annotations: Annotations): HttpCanary["header"] {
+  const name = annotations.read("canary-by-header", token)?.toLowerCase();
+  const value = annotations.take("canary-by-header-value");
+  const pattern = annotations.take("canary-by-header-pattern");
   if (name === undefined) {
     for (const option of ["canary-by-header-value", "canary-by-header-pattern"])
-      if (given.peek(option) !== undefined) given.ignore(option, "it applies only with canary-by-header");
+      if (annotations.peek(option) !== undefined) annotations.ignore(option, "it applies only with canary-by-header");
     return undefined;
   }
   if (pattern === undefined) return { name, ...defined("value", value) };
   if (value !== undefined) {
-    given.ignore("canary-by-header-pattern", "canary-by-header-value takes precedence");
+    annotations.ignore("canary-by-header-pattern", "canary-by-header-value takes precedence");
     return { name, value };
   }
   const plan = planRegex(pattern, "anywhere");
   if (!("problem" in plan)) return { name, pattern };
-  given.ignore("canary-by-header-pattern", `"${pattern}": ${plan.problem}`);
+  annotations.ignore("canary-by-header-pattern", `"${pattern}": ${plan.problem}`);
   return undefined;
 }

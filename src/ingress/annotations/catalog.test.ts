@@ -51,7 +51,7 @@ function takenKeys(): Set<string> {
   }
 }
 
-test("the table calls an annotation implemented exactly if a parser takes it", () => {
+test("the table marks an annotation as implemented if and only if a parser takes it", () => {
   const taken = takenKeys();
   // It is taken only because auth-url replaces it.
   taken.delete(`${nginxPrefix}enable-global-auth`);

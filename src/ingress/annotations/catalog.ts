@@ -5,7 +5,7 @@
  */
 import { nginxPrefix, traefikPrefix } from "../ingress_classes.ts";
 import { isSecurityHeader, snippetRisk } from "./snippets.ts";
-import { words } from "./values.ts";
+import { commaSeparated } from "./values.ts";
 
 export interface Classification {
   /** Whether ignoring the annotation could admit a request that it is meant to block. */
@@ -66,7 +66,7 @@ function requestHeaderRisk(separator: string) {
 }
 
 const portRisk = (port: string) => (value: string) =>
-  words(value).includes(port) ? undefined : `Wherry would serve it on port ${port} instead`;
+  commaSeparated(value).includes(port) ? undefined : `Wherry would serve it on port ${port} instead`;
 
 const notes = {
   balancing: "Wherry uses its own load balancing",
@@ -392,7 +392,7 @@ export function classify(key: string): Classification | undefined {
   const name = canonicalName(key);
   const known = byName.get(name);
   if (known !== undefined) return known;
-  const prefix = catalog.flatMap(({ prefixes }) => prefixes).find((one) => name.startsWith(one));
+  const prefix = catalog.flatMap(({ prefixes }) => prefixes).find((candidate) => name.startsWith(candidate));
   // Keys such as "traefik.io/..." are not Traefik 1 labels.
   if (prefix === undefined || name.includes("/", prefix.length)) return undefined;
   const shortName = name.slice(prefix.length);

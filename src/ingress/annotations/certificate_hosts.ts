@@ -36,7 +36,9 @@ export function certificateHosts(
         if (filter === closed || !requirements.has(key)) requirements.set(key, { cause, filter });
   if (requirements.size === 0) return (hosts) => hosts;
   const requirementsOf: RequirementsOf = (namespace, host) =>
-    [...new Set([namespace, owners.ownerOf(host)])].flatMap((one) => requirements.get(`${one} ${host}`) ?? []);
+    [...new Set([namespace, owners.ownerOf(host)])].flatMap(
+      (candidate) => requirements.get(`${candidate} ${host}`) ?? [],
+    );
   for (const [ingress, own] of filters)
     if (own !== closed)
       for (const host of hostsOf(ingress))
@@ -51,7 +53,7 @@ export function certificateHosts(
 /** The default host has no owner, so its handshake uses the oldest CA of any namespace. */
 function reportDefaultHostConflicts(all: readonly Requirement[], reporter: (ingress: Observed<Ingress>) => Report) {
   let oldestCa: string | undefined;
-  for (const { cause, filter } of new Map(all.map((one) => [one.cause, one])).values()) {
+  for (const { cause, filter } of new Map(all.map((candidate) => [candidate.cause, candidate])).values()) {
     if (filter.type !== "clientCertificate" || !hostsOf(cause).includes("")) continue;
     oldestCa ??= filter.ca;
     if (filter.ca !== oldestCa)
@@ -66,10 +68,10 @@ function reportDefaultHostConflicts(all: readonly Requirement[], reporter: (ingr
 type RequirementsOf = (namespace: string | undefined, host: string) => Requirement[];
 
 function filterOf(ingress: Observed<Ingress>, objects: AnnotationContext["objects"]): HttpFilter | undefined {
-  const given = new Annotations(ingress.metadata.annotations ?? {});
-  const problems = () => given.rest().missingGuards.filter((entry) => /^\S*\/auth-tls-/.test(entry));
-  const filter = clientCertificateFilter(given, { ingress, objects, report() {} });
-  if (given.has("auth-tls-secret") && problems().length > 0) return closed;
+  const annotations = new Annotations(ingress.metadata.annotations ?? {});
+  const problems = () => annotations.rest().missingGuards.filter((entry) => /^\S*\/auth-tls-/.test(entry));
+  const filter = clientCertificateFilter(annotations, { ingress, objects, report() {} });
+  if (annotations.has("auth-tls-secret") && problems().length > 0) return closed;
   return filter?.type === "clientCertificate" ? filter : undefined;
 }
 

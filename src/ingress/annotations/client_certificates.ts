@@ -31,31 +31,34 @@ const withoutCertificate: HttpFilter = {
 };
 
 /** Undefined if the Ingress has no client certificates, or is closed because they cannot be enforced. */
-export function clientCertificateFilter(given: Annotations, context: AnnotationContext): HttpFilter | undefined {
-  const mode = given.take("auth-tls-verify-client");
-  const secret = given.take("auth-tls-secret");
-  if (mode === "off" || mode === "false" || !given.has("auth-tls-secret")) {
+export function clientCertificateFilter(annotations: Annotations, context: AnnotationContext): HttpFilter | undefined {
+  const mode = annotations.take("auth-tls-verify-client");
+  const secret = annotations.take("auth-tls-secret");
+  if (mode === "off" || mode === "false" || !annotations.has("auth-tls-secret")) {
     const isOff = mode === "off" || mode === "false";
-    if (mode !== undefined && !isOff) given.guard("auth-tls-verify-client", "auth-tls-secret is missing");
-    if (given.take("auth-tls-match-cn") !== undefined)
-      given.guard("auth-tls-match-cn", "client certificates are not verified");
-    for (const name of options) given.take(name);
+    if (mode !== undefined && !isOff) annotations.guard("auth-tls-verify-client", "auth-tls-secret is missing");
+    if (annotations.take("auth-tls-match-cn") !== undefined)
+      annotations.guard("auth-tls-match-cn", "client certificates are not verified");
+    for (const name of options) annotations.take(name);
     return isOff && secret !== undefined ? withoutCertificate : undefined;
   }
   const verify = modes.find((known) => known === (mode ?? "on"));
   if (verify === undefined)
-    given.ignore("auth-tls-verify-client", `${JSON.stringify(mode)} is not one of ${modes.join(", ")}; "on" applies`);
+    annotations.ignore(
+      "auth-tls-verify-client",
+      `${JSON.stringify(mode)} is not one of ${modes.join(", ")}; "on" applies`,
+    );
   const settings = {
     verify: verify === undefined || verify === "off" ? "on" : verify,
-    depth: depthOf(given),
-    ...defined("subjectPattern", subjectPatternOf(given)),
-    ...defined("errorPage", errorPageOf(given)),
-    passCertificate: given.flag("auth-tls-pass-certificate-to-upstream") === true,
+    depth: depthOf(annotations),
+    ...defined("subjectPattern", subjectPatternOf(annotations)),
+    ...defined("errorPage", errorPageOf(annotations)),
+    passCertificate: annotations.flag("auth-tls-pass-certificate-to-upstream") === true,
     ...defined("createdAt", context.ingress.metadata.creationTimestamp),
   } satisfies Partial<ClientCertificate>;
   const trust = trustOf(secret ?? "", context);
   if (!("problem" in trust)) return { type: "clientCertificate", ...trust, ...settings };
-  given.guard("auth-tls-secret", trust.problem);
+  annotations.guard("auth-tls-secret", trust.problem);
   return undefined;
 }
 
@@ -86,25 +89,28 @@ function isCertificate(pem: string): boolean {
   }
 }
 
-function depthOf(given: Annotations): number {
-  const depth = given.read("auth-tls-verify-depth", wholeNumber);
+function depthOf(annotations: Annotations): number {
+  const depth = annotations.read("auth-tls-verify-depth", wholeNumber);
   if (depth !== undefined)
-    given.ignore("auth-tls-verify-depth", `${depth} is enforced only for the intermediate CAs that ca.crt contains`);
+    annotations.ignore(
+      "auth-tls-verify-depth",
+      `${depth} is enforced only for the intermediate CAs that ca.crt contains`,
+    );
   return depth || 1;
 }
 
-function subjectPatternOf(given: Annotations): string | undefined {
-  const pattern = given.take("auth-tls-match-cn");
+function subjectPatternOf(annotations: Annotations): string | undefined {
+  const pattern = annotations.take("auth-tls-match-cn");
   if (pattern === undefined) return undefined;
   const plan = pattern.startsWith("CN=") ? planRegex(pattern, "anywhere") : { problem: 'it must start with "CN="' };
   if (!("problem" in plan)) return pattern;
-  given.guard("auth-tls-match-cn", `${JSON.stringify(pattern)}: ${plan.problem}`);
+  annotations.guard("auth-tls-match-cn", `${JSON.stringify(pattern)}: ${plan.problem}`);
   return undefined;
 }
 
-function errorPageOf(given: Annotations): string | undefined {
-  const url = given.take("auth-tls-error-page");
+function errorPageOf(annotations: Annotations): string | undefined {
+  const url = annotations.take("auth-tls-error-page");
   if (url === undefined || /^https?:\/\/[!-#%-~]+$/.test(url)) return url;
-  given.ignore("auth-tls-error-page", `${JSON.stringify(url)} is not an http or https URL without variables`);
+  annotations.ignore("auth-tls-error-page", `${JSON.stringify(url)} is not an http or https URL without variables`);
   return undefined;
 }

@@ -37,12 +37,12 @@ export function closedHosts(
       if (closure.names.has(host)) continue;
       closure.names.add(host);
       for (const { ingress } of byHost.get(host) ?? []) {
-        const { namespace: reader = "" } = ingress.metadata;
-        if (ingress === cause || !owners.governs(namespace, reader, host)) continue;
+        const { namespace: otherNamespace = "" } = ingress.metadata;
+        if (ingress === cause || !owners.governs(namespace, otherNamespace, host)) continue;
         closure.affected.add(ingress);
         reporter(ingress)(
           closedReason,
-          `${host || "the default host"} returns 503 because ${describeIngress(cause, reader)} ` +
+          `${host || "the default host"} returns 503 because ${describeIngress(cause, otherNamespace)} ` +
             `restricts the whole host with ${keys.join(", ")}, which cannot be enforced. ` +
             `Fix that Ingress, or annotate it with ${waiverAnnotation}=${keys.join(",")}`,
         );

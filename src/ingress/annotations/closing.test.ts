@@ -81,7 +81,7 @@ describe("an annotation that is not implemented", () => {
   });
 });
 
-test("a waiver opens nothing but what it names", () => {
+test("a waiver applies only to the annotations that it names", () => {
   const guards = {
     "nginx.com/jwt-key": "keys",
     "nginx.org/policies": "acl",
@@ -144,7 +144,7 @@ describe("an annotation for the whole host", () => {
   test("leaves a neighbour's other hosts open, but not its default backend under a foreign host", () => {
     const paths = ["shop.test", "blog.test"].map((host) => ({ host, path: "/b", to: "b" }));
     const guarded = ingressOf("guarded", { annotations: snippet, paths: [{ host: "shop.test", to: "a" }] });
-    const { secure } = ingressRoutes(clusterOf([guarded, ingressOf("neighbour", { paths, otherwise: "b" })]), 0);
+    const { secure } = ingressRoutes(clusterOf([guarded, ingressOf("neighbour", { paths, defaultBackend: "b" })]), 0);
     const hosts = ["shop.test", "blog.test", "foreign.test"];
     expect(hosts.map((host) => responseFor(secure, host, "/b"))).toEqual(["503", "b", "503"]);
   });

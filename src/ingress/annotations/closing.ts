@@ -17,9 +17,13 @@ export const closedReason = "NotServed";
  * Reports the annotations that have no effect. Call it after every parser has run. If it returns true, no route of the
  * Ingress may be served. If `annotations` belong to a backend's Service, `serviceName` names it.
  */
-export function mustClose(given: Annotations, { ingress, report }: AnnotationContext, serviceName?: string): boolean {
+export function mustClose(
+  annotations: Annotations,
+  { ingress, report }: AnnotationContext,
+  serviceName?: string,
+): boolean {
   const waiver = ingress.metadata.annotations?.[waiverAnnotation] ?? "";
-  const { ignored, missingGuards, waived } = given.rest(waiver);
+  const { ignored, missingGuards, waived } = annotations.rest(waiver);
   const where = serviceName === undefined ? "" : ` on Service "${serviceName}"`;
   if (ignored.length > 0) report("AnnotationIgnored", `annotations${where} that have no effect: ${ignored.join(", ")}`);
   if (waived.length > 0)

@@ -5,7 +5,7 @@ import type { AnnotationContext } from "./context.ts";
 import type { Annotations } from "./reader.ts";
 import { foreignProblem, parseReference } from "./references.ts";
 import { parseSnippet } from "./snippets.ts";
-import { defined, words } from "./values.ts";
+import { commaSeparated, defined } from "./values.ts";
 
 type Header = AuthSubrequest["headers"][number];
 
@@ -27,22 +27,23 @@ const dependents = [
 ];
 
 /** Undefined if the Ingress has no forward authentication, or is closed because it cannot be enforced. */
-export function authServiceOf(given: Annotations, context: AnnotationContext): AuthService | undefined {
-  const global = given.take("enable-global-auth");
-  if (!given.has("auth-url")) {
+export function authServiceOf(annotations: Annotations, context: AnnotationContext): AuthService | undefined {
+  const global = annotations.take("enable-global-auth");
+  if (!annotations.has("auth-url")) {
     // These rely on the global-auth-url of ingress-nginx's ConfigMap.
     const reason = "there is no global authentication service; set auth-url";
-    if (global !== undefined && !/^(false|f|0|off)$/i.test(global)) given.guard("enable-global-auth", reason);
-    if (given.take("auth-signin") !== undefined) given.guard("auth-signin", reason);
-    for (const name of dependents) if (given.take(name) !== undefined) given.ignore(name, "auth-url is not set");
+    if (global !== undefined && !/^(false|f|0|off)$/i.test(global)) annotations.guard("enable-global-auth", reason);
+    if (annotations.take("auth-signin") !== undefined) annotations.guard("auth-signin", reason);
+    for (const name of dependents)
+      if (annotations.take(name) !== undefined) annotations.ignore(name, "auth-url is not set");
     return undefined;
   }
-  const text = withConstants(given.take("auth-url") ?? "", context);
+  const text = withConstants(annotations.take("auth-url") ?? "", context);
   const url = parseAuthUrl(text);
-  const subrequest = subrequestOf(given, "problem" in url ? "/" : url.target, context);
+  const subrequest = subrequestOf(annotations, "problem" in url ? "/" : url.target, context);
   const service = "problem" in url ? url : locate(url, subrequest, context);
   if (!("problem" in service)) return service;
-  given.guard("auth-url", service.problem);
+  annotations.guard("auth-url", service.problem);
   return undefined;
 }
 
@@ -109,55 +110,55 @@ function locate(
   return { subrequest, backend, authority: host };
 }
 
-function subrequestOf(given: Annotations, target: string, context: AnnotationContext): AuthSubrequest {
-  const method = given.take("auth-method") ?? "GET";
+function subrequestOf(annotations: Annotations, target: string, context: AnnotationContext): AuthSubrequest {
+  const method = annotations.take("auth-method") ?? "GET";
   if (!methods.includes(method))
-    given.guard("auth-method", `${JSON.stringify(method)} is not one of ${methods.join(", ")}`);
-  const redirect = harmlessTemplate(given, "auth-request-redirect", context);
+    annotations.guard("auth-method", `${JSON.stringify(method)} is not one of ${methods.join(", ")}`);
+  const redirect = harmlessTemplate(annotations, "auth-request-redirect", context);
   return {
     method: methods.includes(method) ? method : "GET",
     target,
     headers: [
       ...(redirect === undefined ? [] : [{ name: "x-auth-request-redirect", value: redirect }]),
-      ...checkedHeaders(given, "auth-proxy-set-headers", context, (text) => configMapHeaders(text, context)),
-      ...checkedHeaders(given, "auth-snippet", context, snippetHeaders),
+      ...checkedHeaders(annotations, "auth-proxy-set-headers", context, (text) => configMapHeaders(text, context)),
+      ...checkedHeaders(annotations, "auth-snippet", context, snippetHeaders),
     ],
-    responseHeaders: responseHeadersOf(given),
-    ...defined("signInUrl", signInUrlOf(given, context)),
-    alwaysSetCookie: given.flag("auth-always-set-cookie") === true,
+    responseHeaders: responseHeadersOf(annotations),
+    ...defined("signInUrl", signInUrlOf(annotations, context)),
+    alwaysSetCookie: annotations.flag("auth-always-set-cookie") === true,
     timeoutMs,
-    ...defined("cache", cacheOf(given, context)),
+    ...defined("cache", cacheOf(annotations, context)),
   };
 }
 
 /** Reads a template annotation that can be ignored without admitting any additional client. */
-function harmlessTemplate(given: Annotations, name: string, context: AnnotationContext): string | undefined {
-  const template = withConstants(given.take(name) ?? "", context);
+function harmlessTemplate(annotations: Annotations, name: string, context: AnnotationContext): string | undefined {
+  const template = withConstants(annotations.take(name) ?? "", context);
   const problem = templateProblem(template);
-  if (problem !== undefined) given.ignore(name, problem);
+  if (problem !== undefined) annotations.ignore(name, problem);
   return problem === undefined && template !== "" ? template : undefined;
 }
 
-function responseHeadersOf(given: Annotations): string[] {
-  const names = [...new Set(words(given.take("auth-response-headers")?.toLowerCase() ?? ""))];
+function responseHeadersOf(annotations: Annotations): string[] {
+  const names = [...new Set(commaSeparated(annotations.take("auth-response-headers")?.toLowerCase() ?? ""))];
   const isValid = (name: string) => headerName.test(name) && !framingHeader.test(name) && name !== "host";
   const invalid = names.find((name) => !isValid(name));
   if (invalid !== undefined)
-    given.guard("auth-response-headers", `${JSON.stringify(invalid)} is not a header that can be copied`);
+    annotations.guard("auth-response-headers", `${JSON.stringify(invalid)} is not a header that can be copied`);
   return names.filter(isValid);
 }
 
 /** The service may base its decision on these headers, so a problem with one of them closes the Ingress. */
 function checkedHeaders(
-  given: Annotations,
+  annotations: Annotations,
   annotation: string,
   context: AnnotationContext,
   read: (text: string) => readonly Header[] | { problem: string },
 ): Header[] {
-  const text = given.take(annotation);
+  const text = annotations.take(annotation);
   const found = text === undefined ? [] : read(text);
   if ("problem" in found) {
-    given.guard(annotation, found.problem);
+    annotations.guard(annotation, found.problem);
     return [];
   }
   const headers = found.map(({ name, value }) => ({
@@ -169,7 +170,7 @@ function checkedHeaders(
     // The value may be a credential, so the event does not show it.
     const problem = isSettable ? templateProblem(value)?.replace(/^".*"/s, "its value") : "it cannot be set";
     if (problem === undefined) continue;
-    given.guard(annotation, `header ${JSON.stringify(name)}: ${problem}`);
+    annotations.guard(annotation, `header ${JSON.stringify(name)}: ${problem}`);
     return [];
   }
   return headers;
@@ -194,9 +195,9 @@ function snippetHeaders(text: string): Header[] | { problem: string } {
 }
 
 /** Adds the URL of the request as a query parameter, unless the sign-in URL already has that parameter. */
-function signInUrlOf(given: Annotations, context: AnnotationContext): string | undefined {
-  const parameter = given.read("auth-signin-redirect-param", (text) => /^[\w.~-]+$/.exec(text)?.[0]) ?? "rd";
-  const template = harmlessTemplate(given, "auth-signin", context);
+function signInUrlOf(annotations: Annotations, context: AnnotationContext): string | undefined {
+  const parameter = annotations.read("auth-signin-redirect-param", (text) => /^[\w.~-]+$/.exec(text)?.[0]) ?? "rd";
+  const template = harmlessTemplate(annotations, "auth-signin", context);
   if (template === undefined) return undefined;
   const [, url = "", query = "", fragment = ""] = /^([^?#]*)\??([^#]*)(.*)$/.exec(template) ?? [];
   if (new URLSearchParams(query).get(parameter)) return template;
@@ -204,14 +205,17 @@ function signInUrlOf(given: Annotations, context: AnnotationContext): string | u
   return `${url}?${query === "" ? "" : `${query}&`}${added}${fragment}`;
 }
 
-function cacheOf(given: Annotations, context: AnnotationContext): AuthCacheSettings | undefined {
-  const key = harmlessTemplate(given, "auth-cache-key", context);
-  const text = given.take("auth-cache-duration");
-  const durations = words(text ?? "200 202 401 5m").map(cacheDuration);
+function cacheOf(annotations: Annotations, context: AnnotationContext): AuthCacheSettings | undefined {
+  const key = harmlessTemplate(annotations, "auth-cache-key", context);
+  const text = annotations.take("auth-cache-duration");
+  const durations = commaSeparated(text ?? "200 202 401 5m").map(cacheDuration);
   if (durations.includes(undefined))
-    given.ignore("auth-cache-duration", `${JSON.stringify(text)} is not like "200 202 5m, 401 30s"; nothing is cached`);
+    annotations.ignore(
+      "auth-cache-duration",
+      `${JSON.stringify(text)} is not like "200 202 5m, 401 30s"; nothing is cached`,
+    );
   else if (key !== undefined) return { key, durations: durations.filter((duration) => duration !== undefined) };
-  else if (text !== undefined) given.ignore("auth-cache-duration", "nothing is cached without auth-cache-key");
+  else if (text !== undefined) annotations.ignore("auth-cache-duration", "nothing is cached without auth-cache-key");
   return undefined;
 }
 

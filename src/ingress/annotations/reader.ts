@@ -37,7 +37,7 @@ export class Annotations {
   readonly #values: Readonly<Record<string, string>>;
   /** For each name that parsers use, the keys that spell it. The first one applies. */
   readonly #keys = new Map<string, string[]>();
-  readonly #left = new Set<string>();
+  readonly #untaken = new Set<string>();
   readonly #omissions: Omission[] = [];
 
   constructor(annotations: Readonly<Record<string, string>>) {
@@ -50,7 +50,7 @@ export class Annotations {
       if (classification === undefined || isRepeated) continue;
       const name = classification.sameAs ?? canonicalName(key).replace(nginxPrefix, "");
       this.#keys.set(name, [...(this.#keys.get(name) ?? []), key]);
-      this.#left.add(key);
+      this.#untaken.add(key);
     }
   }
 
@@ -72,7 +72,7 @@ export class Annotations {
   /** Marks the annotation as honoured. Another spelling of it with a different value is left for `rest`. */
   take(name: string): string | undefined {
     const value = this.peek(name);
-    for (const key of this.#keys.get(name) ?? []) if (this.#valueOf(key) === (value ?? "")) this.#left.delete(key);
+    for (const key of this.#keys.get(name) ?? []) if (this.#valueOf(key) === (value ?? "")) this.#untaken.delete(key);
     return value;
   }
 
@@ -105,7 +105,7 @@ export class Annotations {
 
   /** Everything that is not honoured so far, sorted by key. */
   omissions(): Omission[] {
-    const untaken = [...this.#left].flatMap((key) => this.#omissionOf(key) ?? []);
+    const untaken = [...this.#untaken].flatMap((key) => this.#omissionOf(key) ?? []);
     return [...this.#omissions, ...untaken].sort((a, b) => (a.key < b.key ? -1 : a.key > b.key ? 1 : 0));
   }
 

@@ -26,19 +26,19 @@ export interface Redirect {
 const redirectStatuses = [301, 302, 303, 307, 308];
 const sameOrigin = "$scheme://$http_host";
 
-export function redirectSettings(given: Annotations, context: AnnotationContext): RedirectSettings {
-  const wantsHttps = given.flag("ssl-redirect") ?? isForNginx(context.ingress);
-  if (given.flag("preserve-trailing-slash") === false)
-    given.ignore("preserve-trailing-slash", '"false": a redirect always keeps a trailing slash');
-  const temporal = redirectOf(given, "temporal-redirect", 302, context);
-  const permanent = redirectOf(given, "permanent-redirect", 301, context);
-  if (temporal && permanent) given.ignore("permanent-redirect", "temporal-redirect takes precedence");
+export function redirectSettings(annotations: Annotations, context: AnnotationContext): RedirectSettings {
+  const wantsHttps = annotations.flag("ssl-redirect") ?? isForNginx(context.ingress);
+  if (annotations.flag("preserve-trailing-slash") === false)
+    annotations.ignore("preserve-trailing-slash", '"false": a redirect always keeps a trailing slash');
+  const temporal = redirectOf(annotations, "temporal-redirect", 302, context);
+  const permanent = redirectOf(annotations, "permanent-redirect", 301, context);
+  if (temporal && permanent) annotations.ignore("permanent-redirect", "temporal-redirect takes precedence");
   return {
-    https: given.flag("force-ssl-redirect") ? "always" : wantsHttps ? "withTls" : "never",
+    https: annotations.flag("force-ssl-redirect") ? "always" : wantsHttps ? "withTls" : "never",
     everything: temporal ?? permanent,
-    appRoot: appRootOf(given, context),
-    fromToWww: given.flag("from-to-www-redirect") === true,
-    isRelative: given.flag("relative-redirects") === true,
+    appRoot: appRootOf(annotations, context),
+    fromToWww: annotations.flag("from-to-www-redirect") === true,
+    isRelative: annotations.flag("relative-redirects") === true,
   };
 }
 
@@ -66,20 +66,26 @@ export function slashRedirect(isRelative: boolean): NginxRedirect {
   return { type: "nginxRedirect", status: 301, url: [...origin, { variable: "uri" }, "/"], keepsQuery: true };
 }
 
-function redirectOf(given: Annotations, name: string, usual: number, context: AnnotationContext): Redirect | undefined {
-  const status = given.read(`${name}-code`, (text) => redirectStatuses.find((one) => `${one}` === text)) ?? usual;
-  const url = takeTemplate(given, name, context);
+function redirectOf(
+  annotations: Annotations,
+  name: string,
+  defaultStatus: number,
+  context: AnnotationContext,
+): Redirect | undefined {
+  const status =
+    annotations.read(`${name}-code`, (text) => redirectStatuses.find((code) => `${code}` === text)) ?? defaultStatus;
+  const url = takeTemplate(annotations, name, context);
   if (url === undefined) return undefined;
   if (/^(?:\/|(?:https?|\$scheme|\$\{scheme\}):\/\/[^/])/i.test(url)) return { url, status };
-  given.ignore(name, `${JSON.stringify(url)} must start with http://, https:// or /`);
+  annotations.ignore(name, `${JSON.stringify(url)} must start with http://, https:// or /`);
   return undefined;
 }
 
-function appRootOf(given: Annotations, context: AnnotationContext): Redirect | undefined {
-  const path = takeTemplate(given, "app-root", context);
+function appRootOf(annotations: Annotations, context: AnnotationContext): Redirect | undefined {
+  const path = takeTemplate(annotations, "app-root", context);
   if (path === undefined) return undefined;
   if (/^\/[^?#]/.test(path)) return { url: sameOrigin + path, status: 302 };
   const problem = path.startsWith("/") ? "would redirect to itself" : "must be a path that starts with /";
-  given.ignore("app-root", `${JSON.stringify(path)} ${problem}`);
+  annotations.ignore("app-root", `${JSON.stringify(path)} ${problem}`);
   return undefined;
 }

@@ -13,17 +13,17 @@ export interface RewriteSettings {
   readonly host: string | undefined;
 }
 
-export function rewriteSettings(given: Annotations, context: AnnotationContext): RewriteSettings {
-  const target = takeTemplate(given, "rewrite-target", context);
-  const forwardedPrefix = takeTemplate(given, "x-forwarded-prefix", context);
+export function rewriteSettings(annotations: Annotations, context: AnnotationContext): RewriteSettings {
+  const target = takeTemplate(annotations, "rewrite-target", context);
+  const forwardedPrefix = takeTemplate(annotations, "x-forwarded-prefix", context);
   if (forwardedPrefix !== undefined && target === undefined)
-    given.ignore("x-forwarded-prefix", `${JSON.stringify(forwardedPrefix)} applies only with rewrite-target`);
+    annotations.ignore("x-forwarded-prefix", `${JSON.stringify(forwardedPrefix)} applies only with rewrite-target`);
   return {
-    useRegex: given.flag("use-regex") === true,
-    requestedTarget: given.peek("rewrite-target"),
+    useRegex: annotations.flag("use-regex") === true,
+    requestedTarget: annotations.peek("rewrite-target"),
     target,
     forwardedPrefix,
-    host: upstreamHost(given, context),
+    host: upstreamHost(annotations, context),
   };
 }
 
@@ -55,9 +55,9 @@ export function headerFilters(settings: RewriteSettings, rule: RuleVariables, is
   return [...set("host", settings.host), ...(isRewritten ? set("x-forwarded-prefix", settings.forwardedPrefix) : [])];
 }
 
-function upstreamHost(given: Annotations, context: AnnotationContext): string | undefined {
-  const host = takeTemplate(given, "upstream-vhost", context);
+function upstreamHost(annotations: Annotations, context: AnnotationContext): string | undefined {
+  const host = takeTemplate(annotations, "upstream-vhost", context);
   if (host === undefined || /^[\w.:[\]${}~-]+$/.test(host)) return host;
-  given.ignore("upstream-vhost", `${JSON.stringify(host)} is not a hostname with an optional port`);
+  annotations.ignore("upstream-vhost", `${JSON.stringify(host)} is not a hostname with an optional port`);
   return undefined;
 }

@@ -14,28 +14,28 @@ const token = /\s+|#[^\n]*|([;{}])|"((?:[^"\\]|\\.)*)"|'((?:[^'\\]|\\.)*)'|((?![
 export function parseSnippet(text: string): Directive[] | undefined {
   const top: Directive[] = [];
   const open = [top];
-  let words: string[] = [];
+  let tokens: string[] = [];
   let parsedLength = 0;
   const finish = (block?: Directive[]) => {
-    const [name = "", ...args] = words;
+    const [name = "", ...args] = tokens;
     open.at(-1)?.push({ name, args, ...(block === undefined ? {} : { block }) });
     if (block !== undefined) open.push(block);
-    words = [];
+    tokens = [];
   };
   for (const [all, punctuation, doubleQuoted, singleQuoted, bare] of text.matchAll(token)) {
     parsedLength += all.length;
-    const word = doubleQuoted ?? singleQuoted ?? bare;
-    if (word !== undefined) words.push(word.replace(/\\(["'\\])/g, "$1"));
+    const value = doubleQuoted ?? singleQuoted ?? bare;
+    if (value !== undefined) tokens.push(value.replace(/\\(["'\\])/g, "$1"));
     else if (punctuation === "}") {
-      if (words.length > 0 || open.length === 1) return undefined;
+      if (tokens.length > 0 || open.length === 1) return undefined;
       open.pop();
     } else if (punctuation !== undefined) {
-      if (words.length === 0 || open.length > maxDepth) return undefined;
+      if (tokens.length === 0 || open.length > maxDepth) return undefined;
       finish(punctuation === "{" ? [] : undefined);
     }
   }
   if (parsedLength < text.length || open.length > 1) return undefined;
-  if (words.length > 0) finish();
+  if (tokens.length > 0) finish();
   return top;
 }
 

@@ -32,8 +32,12 @@ const variablePattern = /(\$(?:\d|\{\w+\}|\w*))/;
 const nameOf = (variable: string) => variable.replace(/[${}]/g, "").toLowerCase();
 
 /** Takes an annotation whose value may contain variables. If one of them is not supported, the value is ignored. */
-export function takeTemplate(given: Annotations, name: string, { ingress }: AnnotationContext): string | undefined {
-  const text = given.take(name);
+export function takeTemplate(
+  annotations: Annotations,
+  name: string,
+  { ingress }: AnnotationContext,
+): string | undefined {
+  const text = annotations.take(name);
   if (text === undefined) return undefined;
   const paths = (ingress.spec.rules ?? []).flatMap(({ http }) => http?.paths ?? []);
   const isKnown = (variable: string) =>
@@ -45,7 +49,7 @@ export function takeTemplate(given: Annotations, name: string, { ingress }: Anno
   if (unknown === undefined && !hasControlCharacter) return text;
   const problem =
     unknown === undefined ? "it contains a control character" : `the variable ${unknown} is not supported`;
-  given.ignore(name, `${JSON.stringify(text)}: ${problem}`);
+  annotations.ignore(name, `${JSON.stringify(text)}: ${problem}`);
   return undefined;
 }
 

@@ -28,10 +28,10 @@ test.each<[Values, string]>([
   [{ "router.entrypoints": "web", "router.tls": "true" }, "closed"],
   [{ "frontend-entry-points": "internal" }, "closed"],
 ])("%j is served on: %s", (values, expected) => {
-  const given = new Annotations(prefixed(values));
-  const { http, https } = servedSchemes(given);
+  const annotations = new Annotations(prefixed(values));
+  const { http, https } = servedSchemes(annotations);
   const schemes = [http && "http", https && "https"].filter(Boolean).join(" ");
-  expect(given.rest().missingGuards.length > 0 ? "closed" : schemes).toBe(expected);
+  expect(annotations.rest().missingGuards.length > 0 ? "closed" : schemes).toBe(expected);
 });
 
 test("each listener serves only the Ingresses of its entry point", () => {

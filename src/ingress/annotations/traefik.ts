@@ -1,7 +1,7 @@
 /** Traefik's annotations on an Ingress that choose between HTTP and HTTPS. */
 import { traefikPrefix } from "../ingress_classes.ts";
 import type { Annotations } from "./reader.ts";
-import { words } from "./values.ts";
+import { commaSeparated } from "./values.ts";
 
 export interface Schemes {
   readonly http: boolean;
@@ -21,33 +21,37 @@ const redirectNames = spellings("redirect-entry-point", "traefik.frontend.redire
 const tlsName = `${traefikPrefix}router.tls`;
 
 /** At least one scheme is true, so that a closed Ingress still has routes that keep its paths from other Ingresses. */
-export function servedSchemes(given: Annotations): Schemes {
-  let schemes = { http: !requiresTls(given), https: true };
+export function servedSchemes(annotations: Annotations): Schemes {
+  let schemes = { http: !requiresTls(annotations), https: true };
   for (const name of entryPointNames) {
-    const listed = words(given.take(name) ?? "");
+    const listed = commaSeparated(annotations.take(name) ?? "");
     if (listed.length === 0) continue;
-    const http = schemes.http && listed.some((one) => httpEntryPoints.includes(one));
-    const https = schemes.https && listed.some((one) => httpsEntryPoints.includes(one));
-    const others = listed.filter((one) => !httpEntryPoints.includes(one) && !httpsEntryPoints.includes(one)).join(", ");
+    const http = schemes.http && listed.some((entryPoint) => httpEntryPoints.includes(entryPoint));
+    const https = schemes.https && listed.some((entryPoint) => httpsEntryPoints.includes(entryPoint));
+    const others = listed
+      .filter((entryPoint) => !httpEntryPoints.includes(entryPoint) && !httpsEntryPoints.includes(entryPoint))
+      .join(", ");
     if (http || https) {
       schemes = { http, https };
-      if (others !== "") given.ignore(name, `there is no entry point ${others}`);
+      if (others !== "") annotations.ignore(name, `there is no entry point ${others}`);
     } else if (others !== "")
-      given.guard(name, `the entry point ${others} may be private; only web and websecure exist`);
-    else given.guard(name, `the entry point ${listed.join(", ")} contradicts the Ingress's other annotations`);
+      annotations.guard(name, `the entry point ${others} may be private; only web and websecure exist`);
+    else annotations.guard(name, `the entry point ${listed.join(", ")} contradicts the Ingress's other annotations`);
   }
   for (const name of redirectNames) {
-    const target = given.take(name);
+    const target = annotations.take(name);
     if (target === undefined) continue;
     if (httpsEntryPoints.includes(target)) schemes = { http: false, https: true };
-    else given.guard(name, `cannot redirect to the entry point ${target}`);
+    else annotations.guard(name, `cannot redirect to the entry point ${target}`);
   }
   return schemes;
 }
 
 /** In Traefik, any `router.tls.*` option makes a router accept only TLS. An unreadable value counts as true. */
-function requiresTls(given: Annotations): boolean {
-  const hasOption = given.names().some((name) => name.startsWith(`${tlsName}.`) && given.peek(name) !== undefined);
-  const isSet = given.peek(tlsName) !== undefined;
-  return (given.flag(tlsName) ?? isSet) || hasOption;
+function requiresTls(annotations: Annotations): boolean {
+  const hasOption = annotations
+    .names()
+    .some((name) => name.startsWith(`${tlsName}.`) && annotations.peek(name) !== undefined);
+  const isSet = annotations.peek(tlsName) !== undefined;
+  return (annotations.flag(tlsName) ?? isSet) || hasOption;
 }

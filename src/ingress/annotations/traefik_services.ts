@@ -20,35 +20,37 @@ export function traefikBackend({ service, port }: Found, context: AnnotationCont
   const { ingress } = context;
   if (classNameOf(ingress) === "nginx") return {};
   const { namespace, name, annotations = {} } = service.metadata;
-  const given = new Annotations(Object.fromEntries(Object.entries(annotations).filter(([key]) => isTraefiks(key))));
-  const scheme = given.read(`${traefikPrefix}service.serversscheme`, (text) => schemes.find((one) => one === text));
+  const reader = new Annotations(Object.fromEntries(Object.entries(annotations).filter(([key]) => isTraefikKey(key))));
+  const scheme = reader.read(`${traefikPrefix}service.serversscheme`, (text) =>
+    schemes.find((value) => value === text),
+  );
   const looksLikeHttps = isForTraefik(ingress) && (port.port === 443 || port.name?.startsWith("https") === true);
   const hasOwnProtocol = new Annotations(ingress.metadata.annotations ?? {}).peek("backend-protocol") !== undefined;
   const protocol = hasOwnProtocol ? undefined : (scheme ?? (looksLikeHttps ? "https" : undefined));
-  const affinityCookie = stickyCookie(given, `${namespace}/${name}`);
+  const affinityCookie = stickyCookie(reader, `${namespace}/${name}`);
   return {
     ...defined("protocol", protocol),
     ...defined("affinityCookie", affinityCookie),
-    ...(mustClose(given, context, name) ? { filters: [closed] } : {}),
+    ...(mustClose(reader, context, name) ? { filters: [closed] } : {}),
   };
 }
 
-const isTraefiks = (key: string) => key.startsWith("traefik.");
+const isTraefikKey = (key: string) => key.startsWith("traefik.");
 
 /** Any option of the cookie enables it. */
-function stickyCookie(given: Annotations, serviceKey: string): HttpBackend["affinityCookie"] {
-  const hasOption = given.names().some((name) => name.startsWith(`${sticky}.`));
-  if (!(given.flag(sticky) ?? hasOption)) return undefined;
-  const option = (name: string, pattern: RegExp) => given.read(`${sticky}.${name}`, matching(pattern));
-  const sameSite = (text: string) => sameSiteValues.find((one) => one.toLowerCase() === text.toLowerCase());
-  if (given.flag(`${sticky}.httponly`) === false) given.ignore(`${sticky}.httponly`, "the cookie is always HttpOnly");
+function stickyCookie(reader: Annotations, serviceKey: string): HttpBackend["affinityCookie"] {
+  const hasOption = reader.names().some((name) => name.startsWith(`${sticky}.`));
+  if (!(reader.flag(sticky) ?? hasOption)) return undefined;
+  const option = (name: string, pattern: RegExp) => reader.read(`${sticky}.${name}`, matching(pattern));
+  const sameSite = (text: string) => sameSiteValues.find((value) => value.toLowerCase() === text.toLowerCase());
+  if (reader.flag(`${sticky}.httponly`) === false) reader.ignore(`${sticky}.httponly`, "the cookie is always HttpOnly");
   const defaultName = `_${createHash("sha256").update(serviceKey).digest("hex").slice(0, 5)}`;
   return {
-    name: given.read(`${sticky}.name`, token) ?? defaultName,
+    name: reader.read(`${sticky}.name`, token) ?? defaultName,
     path: option("path", /^\/[!-:<-~]*$/) ?? "/",
     ...defined("domain", option("domain", /^[\w.-]+$/)),
     ...defined("maxAgeSeconds", Number(option("maxage", /^\d{1,10}$/) ?? 0) || undefined),
-    ...defined("secure", given.flag(`${sticky}.secure`)),
-    ...defined("sameSite", given.read(`${sticky}.samesite`, sameSite)),
+    ...defined("secure", reader.flag(`${sticky}.secure`)),
+    ...defined("sameSite", reader.read(`${sticky}.samesite`, sameSite)),
   };
 }

@@ -1,10 +1,10 @@
 /** Parsers for annotation values. Each returns undefined for a value that it cannot read. */
 
-export const words = (text: string): string[] =>
+export const commaSeparated = (text: string): string[] =>
   text
     .split(",")
-    .map((word) => word.trim())
-    .filter((word) => word !== "");
+    .map((item) => item.trim())
+    .filter((item) => item !== "");
 
 export const wholeNumber = (text: string): number | undefined => (/^\d{1,15}$/.test(text) ? Number(text) : undefined);
 

@@ -10,13 +10,20 @@ import { matchesSelector } from "../../kinds/meta/label_selector.ts";
 import type { DeepReadonly } from "../../kinds/schema.ts";
 import type { HostOwners } from "../owners/host_owners.ts";
 import { limitMessage, RouteCount } from "../owners/namespace_limits.ts";
-import { type Finding, fails, type GatewayObjects, gatewayController, holds, olderFirst } from "./gateway_objects.ts";
+import {
+  falseCondition,
+  type GatewayCondition,
+  type GatewayObjects,
+  gatewayController,
+  olderFirst,
+  trueCondition,
+} from "./gateway_objects.ts";
 import { type LiveListener, listenersOf } from "./listeners.ts";
 
 export interface Attachment {
   /** The listeners, with the hosts that each has in common with the route. "" means every host. */
   readonly listeners: readonly { readonly listener: LiveListener; readonly hosts: readonly string[] }[];
-  readonly accepted: Finding;
+  readonly accepted: GatewayCondition;
 }
 
 /** The classes and Gateways that Wherry serves, the oldest first, with their ListenerSets and listeners. */
@@ -60,12 +67,12 @@ function referredKey(ref: DeepReadonly<ParentRef>, ownNamespace: string | undefi
   return `${group}/${kind}/${namespace}/${name}`;
 }
 
-type KindOfRoute =
+type TypedRoute =
   | { readonly kind: "HTTPRoute"; readonly route: Observed<HTTPRoute> }
   | { readonly kind: "GRPCRoute"; readonly route: Observed<GRPCRoute> }
   | { readonly kind: "TLSRoute" | "TCPRoute" | "UDPRoute"; readonly route: Observed<StreamRoute> };
 
-export type AttachedRoute = KindOfRoute & {
+export type AttachedRoute = TypedRoute & {
   /** Only the Gateways that Wherry serves. */
   readonly parents: readonly (Attachment & { readonly parentRef: DeepReadonly<ParentRef> })[];
 };
@@ -75,7 +82,7 @@ export function attachments(
   objects: GatewayObjects,
   listeners: ReadonlyMap<string, readonly LiveListener[]>,
 ): AttachedRoute[] {
-  const all: KindOfRoute[] = [
+  const all: TypedRoute[] = [
     ...objects.httpRoutes.toSorted(olderFirst).map((route) => ({ kind: "HTTPRoute", route }) as const),
     ...objects.grpcRoutes.toSorted(olderFirst).map((route) => ({ kind: "GRPCRoute", route }) as const),
     ...(objects.tlsRoutes ?? []).toSorted(olderFirst).map((route) => ({ kind: "TLSRoute", route }) as const),
@@ -83,12 +90,12 @@ export function attachments(
     ...(objects.udpRoutes ?? []).toSorted(olderFirst).map((route) => ({ kind: "UDPRoute", route }) as const),
   ];
   const counts = new Map<string | undefined, RouteCount>();
-  return all.map((one) => {
-    const { metadata, spec } = one.route;
+  return all.map((entry) => {
+    const { metadata, spec } = entry.route;
     const parents = (spec.parentRefs ?? []).flatMap((parentRef) => {
-      const there = listeners.get(referredKey(parentRef, metadata.namespace));
-      if (there === undefined) return [];
-      return { parentRef, ...attach(one, parentRef, there, objects) };
+      const parentListeners = listeners.get(referredKey(parentRef, metadata.namespace));
+      if (parentListeners === undefined) return [];
+      return { parentRef, ...attach(entry, parentRef, parentListeners, objects) };
     });
     const routes =
       (spec.rules ?? [])
@@ -97,9 +104,9 @@ export function attachments(
     const hosts = parents.flatMap((parent) => parent.listeners.flatMap((listener) => listener.hosts));
     const count = counts.get(metadata.namespace) ?? new RouteCount();
     counts.set(metadata.namespace, count);
-    if (count.tryAdd(hosts.map((host) => ({ host, routes })))) return { ...one, parents };
-    const accepted = fails("Accepted", "TooManyRoutes", limitMessage);
-    return { ...one, parents: parents.map(({ parentRef }) => ({ parentRef, listeners: [], accepted })) };
+    if (count.tryAdd(hosts.map((host) => ({ host, routes })))) return { ...entry, parents };
+    const accepted = falseCondition("Accepted", "TooManyRoutes", limitMessage);
+    return { ...entry, parents: parents.map(({ parentRef }) => ({ parentRef, listeners: [], accepted })) };
   });
 }
 
@@ -109,21 +116,21 @@ export function coversHost(pattern: string, host: string): boolean {
 }
 
 /** The intersection of two hostname patterns, or undefined if they do not overlap. */
-function common(a: string, b: string): string | undefined {
+function intersectHosts(a: string, b: string): string | undefined {
   if (coversHost(a, b)) return b;
   return coversHost(b, a) ? a : undefined;
 }
 
 /** Finds the listeners that one of a route's parentRefs attaches it to, or the reason why there are none. */
 function attach(
-  { kind, route }: KindOfRoute,
+  { kind, route }: TypedRoute,
   parent: DeepReadonly<ParentRef>,
   listeners: readonly LiveListener[],
   objects: GatewayObjects,
 ): Attachment {
   const none = (reason: string, message: string): Attachment => ({
     listeners: [],
-    accepted: fails("Accepted", reason, message),
+    accepted: falseCondition("Accepted", reason, message),
   });
   const named = listeners.filter(
     ({ spec }) =>
@@ -134,7 +141,7 @@ function attach(
   const open = named.filter(
     (listener) =>
       listener.isAccepted &&
-      listener.kinds.some((one) => one.kind === kind && (one.group ?? gatewayGroup) === gatewayGroup) &&
+      listener.kinds.some((allowed) => allowed.kind === kind && (allowed.group ?? gatewayGroup) === gatewayGroup) &&
       allowsNamespace(
         listener.spec.allowedRoutes?.namespaces,
         listener.parent.metadata.namespace,
@@ -148,13 +155,15 @@ function attach(
       "no listener allows routes of this kind from this namespace: check the listeners' allowedRoutes",
     );
   const wanted = (route.spec.hostnames ?? []).map((host) => host.toLowerCase());
-  const fitting = open.flatMap((listener) => {
-    const hosts = (wanted.length === 0 ? [""] : wanted).flatMap((host) => common(listener.hostname, host) ?? []);
+  const matching = open.flatMap((listener) => {
+    const hosts = (wanted.length === 0 ? [""] : wanted).flatMap(
+      (host) => intersectHosts(listener.hostname, host) ?? [],
+    );
     return hosts.length === 0 ? [] : [{ listener, hosts: [...new Set(hosts)] }];
   });
-  if (fitting.length === 0)
+  if (matching.length === 0)
     return none("NoMatchingListenerHostname", `no listener has a hostname that matches ${wanted.join(", ")}`);
-  return { listeners: fitting, accepted: holds("Accepted") };
+  return { listeners: matching, accepted: trueCondition("Accepted") };
 }
 
 function allowsNamespace(

@@ -4,12 +4,12 @@ import type { Gateway } from "../../kinds/gateway/gateway.ts";
 import type { Observed } from "../../kinds/kind.ts";
 import type { HttpBackend } from "../http_state.ts";
 import {
-  type Finding,
-  fails,
+  falseCondition,
+  type GatewayCondition,
   type GatewayObjects,
-  holds,
   olderFirst,
   outdatedNodesMessage,
+  trueCondition,
   withRemark,
 } from "./gateway_objects.ts";
 import { resolveCas } from "./tls_references.ts";
@@ -26,14 +26,17 @@ export interface PolicyTarget {
 export interface PolicyReport {
   readonly policy: Policy;
   /** The Gateways with a route to one of the policy's Services. */
-  readonly ancestors: readonly { readonly gateway: Observed<Gateway>; readonly findings: readonly Finding[] }[];
+  readonly ancestors: readonly {
+    readonly gateway: Observed<Gateway>;
+    readonly conditions: readonly GatewayCondition[];
+  }[];
 }
 
 interface Resolved {
   /** Undefined if the policy is invalid. */
   readonly tls: HttpBackend["tls"];
-  readonly accepted: Finding;
-  readonly resolvedRefs: Finding;
+  readonly accepted: GatewayCondition;
+  readonly resolvedRefs: GatewayCondition;
 }
 
 /** The CRD's limit on the number of ancestors in a status. */
@@ -80,7 +83,7 @@ export class BackendTlsPolicies {
   /** Reports on every policy. One without ancestors is included, because its status may still list some. */
   reports(): PolicyReport[] {
     const unapplied = outdatedNodesMessage(this.#objects, "connects to the backend without this policy");
-    const outdated = unapplied === undefined ? undefined : fails("Accepted", "Pending", unapplied);
+    const outdated = unapplied === undefined ? undefined : falseCondition("Accepted", "Pending", unapplied);
     return this.#all.map((policy) => {
       const uses = [...(this.#uses.get(policy) ?? [])].sort(([a], [b]) => olderFirst(a, b)).slice(0, maxAncestors);
       const ancestors = uses.map(([gateway, applied]) => {
@@ -88,25 +91,27 @@ export class BackendTlsPolicies {
         const remark = "the policy does not apply to TCPRoutes, UDPRoutes and TLS passthrough";
         const verdict = applied.has(true)
           ? withRemark(this.#targetProblem(policy) ?? outdated ?? accepted, applied.has(false) ? remark : undefined)
-          : fails("Accepted", "Invalid", remark);
-        return { gateway, findings: [verdict, resolvedRefs] };
+          : falseCondition("Accepted", "Invalid", remark);
+        return { gateway, conditions: [verdict, resolvedRefs] };
       });
       return { policy, ancestors };
     });
   }
 
-  #targetProblem(policy: Policy): Finding | undefined {
+  #targetProblem(policy: Policy): GatewayCondition | undefined {
     const { namespace = "" } = policy.metadata;
     for (const target of policy.spec.targetRefs) {
       const { kind, name, sectionName } = target;
       if (!isService(target))
-        return fails("Accepted", "Invalid", `${kind} "${name}" is not supported as a target: use a Service`);
+        return falseCondition("Accepted", "Invalid", `${kind} "${name}" is not supported as a target: use a Service`);
       const ports = this.#objects.service(namespace, name)?.spec.ports;
       if (sectionName !== undefined && ports?.every((port) => port.name !== sectionName))
-        return fails("Accepted", "TargetNotFound", `Service "${name}" has no port named "${sectionName}"`);
-      const first = this.#byService.get(`${namespace}/${name}`)?.find((one) => one.sectionName === sectionName)?.policy;
+        return falseCondition("Accepted", "TargetNotFound", `Service "${name}" has no port named "${sectionName}"`);
+      const first = this.#byService
+        .get(`${namespace}/${name}`)
+        ?.find((entry) => entry.sectionName === sectionName)?.policy;
       if (first !== policy)
-        return fails(
+        return falseCondition(
           "Accepted",
           "Conflicted",
           `the older policy "${first?.metadata.name}" applies to Service "${name}"`,
@@ -133,10 +138,10 @@ function resolvePolicy({ metadata: { namespace = "" }, spec }: Policy, objects: 
     "InvalidKind",
     objects,
   );
-  const resolvedRefs = problem ?? holds("ResolvedRefs");
+  const resolvedRefs = problem ?? trueCondition("ResolvedRefs");
   const invalid = (reason: string, message: string) => ({
     tls: undefined,
-    accepted: fails("Accepted", reason, message),
+    accepted: falseCondition("Accepted", reason, message),
     resolvedRefs,
   });
   if (problem !== undefined && ca === "") return invalid("NoValidCACertificate", problem.message);
@@ -151,7 +156,10 @@ function resolvePolicy({ metadata: { namespace = "" }, spec }: Policy, objects: 
   const hasOptions = Object.keys(spec.options ?? {}).length > 0;
   return {
     tls: { serverName: hostname, verify },
-    accepted: withRemark(holds("Accepted"), hasOptions ? "options are not supported and have no effect" : undefined),
+    accepted: withRemark(
+      trueCondition("Accepted"),
+      hasOptions ? "options are not supported and have no effect" : undefined,
+    ),
     resolvedRefs,
   };
 }

@@ -1,8 +1,8 @@
 import type { HeaderChange, PathModifier, RouteFilter } from "../../kinds/gateway/route.ts";
 import type { DeepReadonly } from "../../kinds/schema.ts";
 import type { HttpFilter, HttpHeaderChange, HttpPathChange } from "../http_state.ts";
-import { backendOf, type Referring } from "./backends.ts";
-import { fails, type GatewayObjects } from "./gateway_objects.ts";
+import { backendOf, type ReferringRoute } from "./backends.ts";
+import { falseCondition, type GatewayObjects } from "./gateway_objects.ts";
 
 type Filter = DeepReadonly<RouteFilter>;
 
@@ -11,22 +11,28 @@ type Filter = DeepReadonly<RouteFilter>;
  */
 export function filtersOf(
   filters: readonly Filter[],
-  by: Referring,
+  referrer: ReferringRoute,
   objects: GatewayObjects,
 ): readonly HttpFilter[] | undefined {
   const found: HttpFilter[] = [];
   for (const filter of filters) {
-    const made = filterOf(filter, by, objects);
-    if (made === undefined) {
-      by.report(fails("Accepted", "UnsupportedValue", `filters of type ${filter.type} are not supported`));
+    const converted = filterOf(filter, referrer, objects);
+    if (converted === undefined) {
+      referrer.report(
+        falseCondition("Accepted", "UnsupportedValue", `filters of type ${filter.type} are not supported`),
+      );
       return undefined;
     }
-    found.push(...made);
+    found.push(...converted);
   }
   return found;
 }
 
-function filterOf(filter: Filter, by: Referring, objects: GatewayObjects): readonly HttpFilter[] | undefined {
+function filterOf(
+  filter: Filter,
+  referrer: ReferringRoute,
+  objects: GatewayObjects,
+): readonly HttpFilter[] | undefined {
   const { requestHeaderModifier, responseHeaderModifier, requestRedirect, urlRewrite, requestMirror, cors } = filter;
   switch (filter.type) {
     case "RequestHeaderModifier":
@@ -53,7 +59,7 @@ function filterOf(filter: Filter, by: Referring, objects: GatewayObjects): reado
     case "RequestMirror": {
       if (requestMirror === undefined) return [];
       const { backendRef, percent, fraction } = requestMirror;
-      const backend = backendOf(backendRef, 1, by, objects);
+      const backend = backendOf(backendRef, 1, referrer, objects);
       const share = percent ?? (fraction && (100 * fraction.numerator) / (fraction.denominator ?? 100));
       return backend === undefined
         ? []

@@ -68,20 +68,20 @@ export function outdatedNodesMessage({ outdatedNodes = [] }: GatewayObjects, eff
 }
 
 /** A status condition without its transition time, which the status writer adds. */
-export interface Finding {
+export interface GatewayCondition {
   readonly type: string;
   readonly status: "True" | "False";
   readonly reason: string;
   readonly message: string;
 }
 
-export const holds = (type: string, reason = type, message = ""): Finding => ({
+export const trueCondition = (type: string, reason = type, message = ""): GatewayCondition => ({
   type,
   status: "True",
   reason,
   message,
 });
-export const fails = (type: string, reason: string, message: string): Finding => ({
+export const falseCondition = (type: string, reason: string, message: string): GatewayCondition => ({
   type,
   status: "False",
   reason,
@@ -89,20 +89,22 @@ export const fails = (type: string, reason: string, message: string): Finding =>
 });
 
 /** Adds a remark about a setting that has no effect, without changing the condition's status. */
-export function withRemark(finding: Finding, remark: string | undefined): Finding {
-  return remark === undefined ? finding : { ...finding, message: [finding.message, remark].filter(Boolean).join("; ") };
+export function withRemark(condition: GatewayCondition, remark: string | undefined): GatewayCondition {
+  return remark === undefined
+    ? condition
+    : { ...condition, message: [condition.message, remark].filter(Boolean).join("; ") };
 }
 
 /** Sorts the oldest first, and then by namespace and name, as the Gateway API specifies. */
 export function olderFirst(
-  { metadata: a }: { readonly metadata: Stamp },
-  { metadata: b }: { readonly metadata: Stamp },
+  { metadata: a }: { readonly metadata: SortKey },
+  { metadata: b }: { readonly metadata: SortKey },
 ): number {
   if (a.creationTimestamp !== b.creationTimestamp) return a.creationTimestamp < b.creationTimestamp ? -1 : 1;
   return `${a.namespace}/${a.name}` < `${b.namespace}/${b.name}` ? -1 : 1;
 }
 
-interface Stamp {
+interface SortKey {
   readonly creationTimestamp: string;
   readonly namespace?: string | undefined;
   readonly name: string;

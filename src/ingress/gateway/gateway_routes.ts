@@ -8,7 +8,12 @@ import { HostOwners } from "../owners/host_owners.ts";
 import type { OfferedCertificate } from "../owners/owned_certificates.ts";
 import { attachments, type ServedGateway, servedGateways } from "./attachment.ts";
 import type { PolicyReport } from "./backend_tls.ts";
-import { type Finding, type GatewayObjects, outdatedNodesMessage, type PortProblem } from "./gateway_objects.ts";
+import {
+  type GatewayCondition,
+  type GatewayObjects,
+  outdatedNodesMessage,
+  type PortProblem,
+} from "./gateway_objects.ts";
 import { gatewayServiceName, portServiceName } from "./gateway_service.ts";
 import { type LiveListener, portProtocol } from "./listeners.ts";
 import { Placements, type RouteReport } from "./placement.ts";
@@ -51,23 +56,23 @@ export function gatewayRoutes(
   const { classes, gateways, listeners } = servedGateways(objects, owners);
   const client = clientCertificatesOf(gateways, objects);
   const placements = new Placements(objects, owners, client.ids);
-  const routes = attachments(objects, listeners).map((one) => placements.add(one));
-  const programmed = gateways.flatMap((one) => one.listeners).filter(({ isProgrammed }) => isProgrammed);
-  const { open, refused } = portsOf(programmed);
+  const routes = attachments(objects, listeners).map((route) => placements.add(route));
+  const programmed = gateways.flatMap((served) => served.listeners).filter(({ isProgrammed }) => isProgrammed);
+  const { open, rejected } = portsOf(programmed);
   return {
     listeners: [...open].map(([port, live]) =>
       proxyListener(port, live, placements, port === 443 ? ingressHosts : [], owners),
     ),
     forwardedPorts: programmed
       .filter(({ nodePort }) => nodePort === undefined)
-      .map((one) => forwardedPort(one, placements)),
+      .map((listener) => forwardedPort(listener, placements)),
     certificates: certificatesOf([...open.values()].flat()),
     clientCertificates: client.certificates,
     classes,
     gateways: gateways.map((served) =>
       gatewayReport(served, {
         attachedRoutes: (listener) => placements.attachedRoutes(listener),
-        portProblem: (listener) => refused.get(listener) ?? portProblem(listener, objects),
+        portProblem: (listener) => rejected.get(listener) ?? portProblem(listener, objects),
         clientCertificateProblem: client.problems.get(served.gateway),
       }),
     ),
@@ -95,9 +100,9 @@ function proxyListener(
   ingressHosts: readonly string[],
   owners: HostOwners,
 ): HttpListener {
-  const here = new Set(live);
-  const routes = placements.routes.filter(({ listener }) => here.has(listener));
-  const streams = placements.streams.filter(({ listener }) => here.has(listener));
+  const onPort = new Set(live);
+  const routes = placements.routes.filter(({ listener }) => onPort.has(listener));
+  const streams = placements.streams.filter(({ listener }) => onPort.has(listener));
   const { port: publicPort = port, protocol = "HTTP" } = live[0]?.spec ?? {};
   const hasTlsRoutes = live.some(({ spec }) => spec.protocol === "TLS");
   return {
@@ -119,32 +124,33 @@ function forwardedPort(listener: LiveListener, { streams }: Placements): Forward
     services: names.map((name) => `${gateway.metadata.namespace}/${name}`),
     port,
     protocol: transport,
-    backends: streams.find((one) => one.listener === listener)?.backends ?? [],
+    backends: streams.find((stream) => stream.listener === listener)?.backends ?? [],
   };
 }
 
 /** The Gateways share the ingress proxy's ports, also with Ingresses: a port has the older Gateway's protocol. */
 function portsOf(listeners: readonly LiveListener[]) {
   const open = new Map<number, LiveListener[]>();
-  const refused = new Map<LiveListener, PortProblem>();
+  const rejected = new Map<LiveListener, PortProblem>();
   for (const listener of listeners) {
     const { nodePort: port, spec } = listener;
     if (port === undefined || listener.awaitsService) continue;
     const [first] = open.get(port) ?? [];
-    const spoken = { 80: "HTTP", 443: "HTTPS" }[port] ?? first?.spec.protocol ?? spec.protocol;
-    if (portProtocol(spoken) === portProtocol(spec.protocol)) open.set(port, [...(open.get(port) ?? []), listener]);
+    const portsProtocol = { 80: "HTTP", 443: "HTTPS" }[port] ?? first?.spec.protocol ?? spec.protocol;
+    if (portProtocol(portsProtocol) === portProtocol(spec.protocol))
+      open.set(port, [...(open.get(port) ?? []), listener]);
     else
-      refused.set(listener, {
+      rejected.set(listener, {
         state: "unavailable",
-        message: `port ${port} on the nodes is already used for ${spoken}`,
+        message: `port ${port} on the nodes is already used for ${portsProtocol}`,
       });
   }
-  return { open, refused };
+  return { open, rejected };
 }
 
 function clientCertificatesOf(gateways: readonly ServedGateway[], objects: GatewayObjects) {
   const ids = new Map<Observed<Gateway>, string>();
-  const problems = new Map<Observed<Gateway>, Finding>();
+  const problems = new Map<Observed<Gateway>, GatewayCondition>();
   const certificates = new Map<string, HttpCertificate>();
   for (const { gateway } of gateways) {
     const ref = gateway.spec.tls?.backend?.clientCertificateRef;

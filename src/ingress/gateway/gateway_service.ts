@@ -23,5 +23,6 @@ export function nodePortsOf(
   { service }: Pick<ServiceObjects, "service">,
 ): (port: number) => number | undefined {
   const ports = service(gateway.metadata.namespace ?? "", gatewayServiceName(gateway))?.spec.ports ?? [];
-  return (port) => ports.find((one) => one.port === port && one.protocol !== "UDP")?.nodePort || undefined;
+  return (port) =>
+    ports.find((servicePort) => servicePort.port === port && servicePort.protocol !== "UDP")?.nodePort || undefined;
 }

@@ -17,7 +17,11 @@ export function isGranted(grants: readonly Observed<ReferenceGrant>[], from: Ref
   return grants.some(
     ({ metadata, spec }) =>
       metadata.namespace === to.namespace &&
-      spec.from.some((one) => one.group === from.group && one.kind === from.kind && one.namespace === from.namespace) &&
-      spec.to.some((one) => one.group === to.group && one.kind === to.kind && (!one.name || one.name === to.name)),
+      spec.from.some(
+        (entry) => entry.group === from.group && entry.kind === from.kind && entry.namespace === from.namespace,
+      ) &&
+      spec.to.some(
+        (entry) => entry.group === to.group && entry.kind === to.kind && (!entry.name || entry.name === to.name),
+      ),
   );
 }

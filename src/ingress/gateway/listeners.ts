@@ -6,7 +6,14 @@ import type { DeepReadonly } from "../../kinds/schema.ts";
 import type { ServedCertificate } from "../certificates.ts";
 import type { ClientCertificate } from "../http_access.ts";
 import type { HostOwners } from "../owners/host_owners.ts";
-import { type Finding, fails, type GatewayObjects, type GatewayPort, holds, withRemark } from "./gateway_objects.ts";
+import {
+  falseCondition,
+  type GatewayCondition,
+  type GatewayObjects,
+  type GatewayPort,
+  trueCondition,
+  withRemark,
+} from "./gateway_objects.ts";
 import { nodePortsOf } from "./gateway_service.ts";
 import { resolveCas, resolveCertificate } from "./tls_references.ts";
 
@@ -36,7 +43,7 @@ export interface LiveListener extends GatewayPort {
   readonly isAccepted: boolean;
   /** Its configuration is complete. Its port may still be unavailable. */
   readonly isProgrammed: boolean;
-  readonly findings: readonly Finding[];
+  readonly conditions: readonly GatewayCondition[];
 }
 
 const routeKinds: ReadonlyMap<string, readonly string[]> = new Map([
@@ -70,17 +77,18 @@ export function listenersOf(
     const unsupported = unsupportedSetting(spec);
     const taken =
       owners?.allows(namespace, hostname, id) === false
-        ? fails("Accepted", "HostnameConflict", owners.refusal(namespace, hostname))
+        ? falseCondition("Accepted", "HostnameConflict", owners.rejectionMessage(namespace, hostname))
         : undefined;
     const conflict = unsupported ? undefined : (conflictWith(earlier, protocol, hostname) ?? taken);
-    const { kinds, problem: kindsProblem } = takenKinds(spec);
+    const { kinds, problem: kindsProblem } = supportedKinds(spec);
     const isPassthrough = protocol === "TLS" && spec.tls?.mode === "Passthrough";
     const { certificates, problem: tlsProblem } =
       portProtocol(protocol) === "HTTPS" && !isPassthrough
         ? certificatesOf({ kind: parent === gateway ? "Gateway" : "ListenerSet", namespace }, spec, objects)
         : { certificates: [], problem: undefined };
     const { filter, problem: caProblem } = clientValidationOf(gateway, spec, objects);
-    const noCa = filter?.ca === "" ? fails("Accepted", "NoValidCACertificate", caProblem?.message ?? "") : undefined;
+    const noCa =
+      filter?.ca === "" ? falseCondition("Accepted", "NoValidCACertificate", caProblem?.message ?? "") : undefined;
     const resolved = kindsProblem ?? tlsProblem ?? caProblem;
     const rejection = unsupported ?? conflict ?? noCa;
     const isProgrammed = rejection === undefined && tlsProblem === undefined && kinds.length > 0;
@@ -102,16 +110,19 @@ export function listenersOf(
       // A missing CA is ignored here, because the owners of hosts are computed without reading ConfigMaps.
       isAccepted: (unsupported ?? conflict) === undefined,
       isProgrammed,
-      findings: [
+      conditions: [
         rejection ??
-          withRemark(holds("Accepted"), hasOptions ? "tls.options are not supported and have no effect" : undefined),
+          withRemark(
+            trueCondition("Accepted"),
+            hasOptions ? "tls.options are not supported and have no effect" : undefined,
+          ),
         isProgrammed
-          ? holds("Programmed")
-          : fails("Programmed", conflict?.reason ?? "Invalid", (rejection ?? resolved)?.message ?? ""),
-        resolved ?? holds("ResolvedRefs"),
+          ? trueCondition("Programmed")
+          : falseCondition("Programmed", conflict?.reason ?? "Invalid", (rejection ?? resolved)?.message ?? ""),
+        resolved ?? trueCondition("ResolvedRefs"),
         conflict === undefined
-          ? fails("Conflicted", "NoConflicts", "")
-          : holds("Conflicted", conflict.reason, conflict.message),
+          ? falseCondition("Conflicted", "NoConflicts", "")
+          : trueCondition("Conflicted", conflict.reason, conflict.message),
       ],
     };
     if (listener.isAccepted) acceptedByPort.set(`${port}/${transport}`, [...earlier, listener]);
@@ -119,38 +130,48 @@ export function listenersOf(
   });
 }
 
-function unsupportedSetting({ protocol, filters = [] }: Spec): Finding | undefined {
+function unsupportedSetting({ protocol, filters = [] }: Spec): GatewayCondition | undefined {
   if (!routeKinds.has(protocol)) {
     const known = [...routeKinds.keys()].join(", ");
-    return fails("Accepted", "UnsupportedProtocol", `protocol ${protocol} is not supported: use one of ${known}`);
+    return falseCondition(
+      "Accepted",
+      "UnsupportedProtocol",
+      `protocol ${protocol} is not supported: use one of ${known}`,
+    );
   }
   // A filter can be access control, so the listener must not be served without it.
-  return filters.length > 0 ? fails("Accepted", "UnsupportedValue", "listener filters are not supported") : undefined;
+  return filters.length > 0
+    ? falseCondition("Accepted", "UnsupportedValue", "listener filters are not supported")
+    : undefined;
 }
 
-function conflictWith(earlier: readonly LiveListener[], protocol: string, hostname: string): Finding | undefined {
+function conflictWith(
+  earlier: readonly LiveListener[],
+  protocol: string,
+  hostname: string,
+): GatewayCondition | undefined {
   const first = earlier[0]?.spec.protocol;
   if (first !== undefined && portProtocol(first) !== portProtocol(protocol))
-    return fails("Accepted", "ProtocolConflict", `an earlier listener uses this port for ${first}`);
-  if (earlier.some((one) => one.hostname === hostname))
-    return fails("Accepted", "HostnameConflict", "an earlier listener has the same port and hostname");
+    return falseCondition("Accepted", "ProtocolConflict", `an earlier listener uses this port for ${first}`);
+  if (earlier.some((item) => item.hostname === hostname))
+    return falseCondition("Accepted", "HostnameConflict", "an earlier listener has the same port and hostname");
   return undefined;
 }
 
-function takenKinds({ protocol, allowedRoutes }: Spec): {
+function supportedKinds({ protocol, allowedRoutes }: Spec): {
   readonly kinds: readonly RouteKind[];
-  readonly problem: Finding | undefined;
+  readonly problem: GatewayCondition | undefined;
 } {
   const known = routeKinds.get(protocol) ?? [];
-  const asked = allowedRoutes?.kinds ?? [];
-  if (asked.length === 0 || known.length === 0)
+  const requested = allowedRoutes?.kinds ?? [];
+  if (requested.length === 0 || known.length === 0)
     return { kinds: known.map((kind) => ({ group: gatewayGroup, kind })), problem: undefined };
   const isKnown = ({ group = gatewayGroup, kind }: RouteKind) => group === gatewayGroup && known.includes(kind);
-  const others = asked.filter((one) => !isKnown(one)).map(({ kind }) => kind);
+  const others = requested.filter((item) => !isKnown(item)).map(({ kind }) => kind);
   const message = `${others.join(", ")}: protocol ${protocol} supports only ${known.join(" and ")}`;
   return {
-    kinds: asked.filter(isKnown).map(({ kind }) => ({ group: gatewayGroup, kind })),
-    problem: others.length === 0 ? undefined : fails("ResolvedRefs", "InvalidRouteKinds", message),
+    kinds: requested.filter(isKnown).map(({ kind }) => ({ group: gatewayGroup, kind })),
+    problem: others.length === 0 ? undefined : falseCondition("ResolvedRefs", "InvalidRouteKinds", message),
   };
 }
 
@@ -158,13 +179,13 @@ function certificatesOf(
   from: { readonly kind: string; readonly namespace: string },
   { tls }: Spec,
   objects: GatewayObjects,
-): { readonly certificates: readonly ServedCertificate[]; readonly problem: Finding | undefined } {
+): { readonly certificates: readonly ServedCertificate[]; readonly problem: GatewayCondition | undefined } {
   const reason = "InvalidCertificateRef";
-  const invalid = (message: string) => ({ certificates: [], problem: fails("ResolvedRefs", reason, message) });
+  const invalid = (message: string) => ({ certificates: [], problem: falseCondition("ResolvedRefs", reason, message) });
   if (tls?.mode === "Passthrough") return invalid("tls.mode Passthrough needs the protocol TLS");
   const found = (tls?.certificateRefs ?? []).map((ref) => resolveCertificate(from, ref, reason, objects));
   if (found.length === 0) return invalid("tls.certificateRefs names no Secret");
-  return { certificates: found.filter((one) => "key" in one), problem: found.find((one) => "reason" in one) };
+  return { certificates: found.filter((item) => "key" in item), problem: found.find((item) => "reason" in item) };
 }
 
 /** The Gateway API sets no limit, so this only bounds the work. */
@@ -175,8 +196,9 @@ function clientValidationOf(
   { metadata: { namespace = "", creationTimestamp: createdAt = "" }, spec: { tls } }: Observed<Gateway>,
   { protocol, port }: Spec,
   objects: GatewayObjects,
-): { readonly filter?: ClientCertificate; readonly problem?: Finding | undefined } {
-  const { validation } = tls?.frontend?.perPort?.find((one) => one.port === port)?.tls ?? tls?.frontend?.default ?? {};
+): { readonly filter?: ClientCertificate; readonly problem?: GatewayCondition | undefined } {
+  const { validation } =
+    tls?.frontend?.perPort?.find((item) => item.port === port)?.tls ?? tls?.frontend?.default ?? {};
   if (protocol !== "HTTPS" || validation === undefined) return {};
   const from = { kind: "Gateway", namespace };
   const { ca, problem } = resolveCas(from, validation.caCertificateRefs, "InvalidCACertificateKind", objects);

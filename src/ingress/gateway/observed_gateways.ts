@@ -30,23 +30,23 @@ export class ObservedGateways {
 
   constructor(informers: Informers, changed: () => void) {
     const synced: Promise<void>[] = [];
-    const follow = <T extends KubeObject>(kind: Kind<T>): Informer<T> => {
+    const watch = <T extends KubeObject>(kind: Kind<T>): Informer<T> => {
       const informer = informers.of(kind);
       onSpecChange(informer, changed);
       synced.push(informer.synced);
       return informer;
     };
-    this.#classes = follow(gatewayClassKind);
-    this.#gateways = follow(gatewayKind);
-    this.#httpRoutes = follow(httpRouteKind);
-    this.#grpcRoutes = follow(grpcRouteKind);
-    this.#grants = follow(referenceGrantKind);
+    this.#classes = watch(gatewayClassKind);
+    this.#gateways = watch(gatewayKind);
+    this.#httpRoutes = watch(httpRouteKind);
+    this.#grpcRoutes = watch(grpcRouteKind);
+    this.#grants = watch(referenceGrantKind);
     // Earlier releases do not serve these kinds, and older CRDs have no v1. Other routes must not wait for them.
-    this.#tlsRoutes = follow(tlsRouteKind).makeOptional();
-    this.#tcpRoutes = follow(tcpRouteKind).makeOptional();
-    this.#udpRoutes = follow(udpRouteKind).makeOptional();
-    this.#listenerSets = follow(listenerSetKind).makeOptional();
-    this.#backendTlsPolicies = follow(backendTlsPolicyKind).makeOptional();
+    this.#tlsRoutes = watch(tlsRouteKind).makeOptional();
+    this.#tcpRoutes = watch(tcpRouteKind).makeOptional();
+    this.#udpRoutes = watch(udpRouteKind).makeOptional();
+    this.#listenerSets = watch(listenerSetKind).makeOptional();
+    this.#backendTlsPolicies = watch(backendTlsPolicyKind).makeOptional();
     this.#namespaces = informers.of(namespaceKind);
     // Listeners may choose namespaces by their labels.
     this.#namespaces.on({

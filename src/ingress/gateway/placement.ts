@@ -10,16 +10,25 @@ import type { HostOwners } from "../owners/host_owners.ts";
 import { pathClaim, staysInSegment } from "../owners/hostless_paths.ts";
 import { type AttachedRoute, coversHost } from "./attachment.ts";
 import { BackendTlsPolicies, type PolicyTarget } from "./backend_tls.ts";
-import { type Finding, fails, type GatewayObjects, holds, withRemark } from "./gateway_objects.ts";
+import {
+  falseCondition,
+  type GatewayCondition,
+  type GatewayObjects,
+  trueCondition,
+  withRemark,
+} from "./gateway_objects.ts";
 import type { LiveListener } from "./listeners.ts";
-import { byExactness, type ListenerRoute, type ListenerStream } from "./port_table.ts";
-import { grpcRules, httpRules, type ReadRules, streamRules } from "./rules.ts";
+import { bySpecificity, type ListenerRoute, type ListenerStream } from "./port_table.ts";
+import { grpcRules, httpRules, type ParsedRules, streamRules } from "./rules.ts";
 
 export interface RouteReport {
   readonly kind: AttachedRoute["kind"];
   readonly route: Observed<Route<unknown>>;
   /** Only the Gateways that Wherry serves, and their ListenerSets. */
-  readonly parents: readonly { readonly parentRef: DeepReadonly<ParentRef>; readonly findings: readonly Finding[] }[];
+  readonly parents: readonly {
+    readonly parentRef: DeepReadonly<ParentRef>;
+    readonly conditions: readonly GatewayCondition[];
+  }[];
 }
 
 type Parent = AttachedRoute["parents"][number];
@@ -61,43 +70,49 @@ export class Placements {
     return this.#attached.get(listener)?.size ?? 0;
   }
 
-  add(one: AttachedRoute): RouteReport {
-    const parents = one.parents.map((parent) => ({ parentRef: parent.parentRef, findings: this.#place(one, parent) }));
+  add(attached: AttachedRoute): RouteReport {
+    const parents = attached.parents.map((parent) => ({
+      parentRef: parent.parentRef,
+      conditions: this.#place(attached, parent),
+    }));
     // The cast is sound, because the type of the rules does not matter for the status.
-    return { kind: one.kind, route: one.route as Observed<Route<unknown>>, parents };
+    return { kind: attached.kind, route: attached.route as Observed<Route<unknown>>, parents };
   }
 
-  #place(one: AttachedRoute, { listeners, accepted }: Parent): Finding[] {
-    const { namespace = "", uid } = one.route.metadata;
-    const declared = (one.route.spec.hostnames ?? []).map((host) => host.toLowerCase()).sort(byExactness);
-    const problems = listeners.length === 0 ? [...this.#read(one).problems] : [];
-    let refusal: { readonly reason: string; readonly message: string } | undefined;
+  #place(attached: AttachedRoute, { listeners, accepted }: Parent): GatewayCondition[] {
+    const { namespace = "", uid } = attached.route.metadata;
+    const declared = (attached.route.spec.hostnames ?? []).map((host) => host.toLowerCase()).sort(bySpecificity);
+    const problems = listeners.length === 0 ? [...this.#read(attached).problems] : [];
+    let rejection: { readonly reason: string; readonly message: string } | undefined;
     let [isPlaced, isShadowed] = [false, false];
     for (const { listener, hosts } of listeners) {
-      const read = this.#read(one, listener);
+      const read = this.#read(attached, listener);
       problems.push(...read.problems);
       for (const host of hosts) {
-        const refused = this.#refusal(one, listener, host);
-        refusal ??= refused;
-        if (refused !== undefined) continue;
+        const rejected = this.#rejection(attached, listener, host);
+        rejection ??= rejected;
+        if (rejected !== undefined) continue;
         const routes = read.routes.filter((route) => {
           const taken = host === "" ? this.#foreignPath(namespace, listener, route) : undefined;
           if (taken === undefined) return true;
-          refusal ??= { reason: hostTakenReason, message: this.#owners.refusal(namespace, taken) };
+          rejection ??= { reason: hostTakenReason, message: this.#owners.rejectionMessage(namespace, taken) };
           return false;
         });
         if (routes.length === 0 && read.routes.length > 0) continue;
         const placement = { listener, host, declaredHost: declared.find((name) => coversHost(name, host)) ?? "" };
         if (!this.#takeClientCa(listener, host)) {
-          refusal ??= { reason: "ClientCertificateConflict", message: clientCaConflict(listener, host) };
+          rejection ??= { reason: "ClientCertificateConflict", message: clientCaConflict(listener, host) };
           // The rules stay in the table, so that their requests do not reach a route without client certificates.
           for (const route of routes) this.routes.push({ ...placement, route: { ...route, ...unavailable } });
           continue;
         }
         isPlaced = true;
-        this.#attached.set(listener, (this.#attached.get(listener) ?? new Set<string>()).add(`${one.kind} ${uid}`));
+        this.#attached.set(
+          listener,
+          (this.#attached.get(listener) ?? new Set<string>()).add(`${attached.kind} ${uid}`),
+        );
         for (const route of routes) this.routes.push({ ...placement, route });
-        if (one.kind === "HTTPRoute" || one.kind === "GRPCRoute") {
+        if (attached.kind === "HTTPRoute" || attached.kind === "GRPCRoute") {
           if (listener.isProgrammed && !listener.awaitsService) this.#httpHosts.add(`${listener.nodePort} ${host}`);
           continue;
         }
@@ -107,14 +122,17 @@ export class Placements {
         this.streams.push({ ...placement, namespace, backends: read.backends });
       }
     }
-    const ofType = (type: string, status: string) =>
+    const findProblem = (type: string, status: string) =>
       problems.find((problem) => problem.type === type && problem.status === status);
-    const refused = refusal && (isPlaced ? holds : fails)("Accepted", refusal.reason, refusal.message);
+    const rejected =
+      rejection && (isPlaced ? trueCondition : falseCondition)("Accepted", rejection.reason, rejection.message);
     const verdict =
-      accepted.status === "True" ? (ofType("Accepted", "False") ?? refused ?? ofType("Accepted", "True")) : undefined;
+      accepted.status === "True"
+        ? (findProblem("Accepted", "False") ?? rejected ?? findProblem("Accepted", "True"))
+        : undefined;
     return [
       withRemark(verdict ?? accepted, isShadowed ? "an older route on the same listener gets the traffic" : undefined),
-      ofType("ResolvedRefs", "False") ?? holds("ResolvedRefs"),
+      findProblem("ResolvedRefs", "False") ?? trueCondition("ResolvedRefs"),
     ];
   }
 
@@ -141,10 +159,10 @@ export class Placements {
     return isBroad ? this.#owners.foreignPath(namespace, port, uid) : undefined;
   }
 
-  #refusal({ kind, route }: AttachedRoute, { id, nodePort }: LiveListener, host: string) {
+  #rejection({ kind, route }: AttachedRoute, { id, nodePort }: LiveListener, host: string) {
     const { namespace = "" } = route.metadata;
     if (!this.#owners.allows(namespace, host, id))
-      return { reason: hostTakenReason, message: this.#owners.refusal(namespace, host) };
+      return { reason: hostTakenReason, message: this.#owners.rejectionMessage(namespace, host) };
     if (kind !== "TLSRoute") return undefined;
     // The TLSRoute would bypass their access control.
     const isHttps =
@@ -157,18 +175,18 @@ export class Placements {
   }
 
   /** Without a listener, only the `problems` of the result are meaningful. */
-  #read(one: AttachedRoute, listener?: LiveListener): ReadRules {
+  #read(attached: AttachedRoute, listener?: LiveListener): ParsedRules {
     const isOpaque = listener === undefined || listener.nodePort === undefined || listener.isPassthrough;
     const tlsFor = (target: PolicyTarget) => {
       if (listener !== undefined) this.policies.noteUse(target, listener.gateway, !isOpaque);
       return isOpaque ? undefined : this.policies.tlsFor(target);
     };
     const read =
-      one.kind === "HTTPRoute"
-        ? httpRules(one.route, tlsFor, this.#objects)
-        : one.kind === "GRPCRoute"
-          ? grpcRules(one.route, tlsFor, this.#objects)
-          : streamRules(one.kind, one.route, tlsFor, this.#objects);
+      attached.kind === "HTTPRoute"
+        ? httpRules(attached.route, tlsFor, this.#objects)
+        : attached.kind === "GRPCRoute"
+          ? grpcRules(attached.route, tlsFor, this.#objects)
+          : streamRules(attached.kind, attached.route, tlsFor, this.#objects);
     if (listener === undefined) return read;
     const { gateway, clientValidation } = listener;
     const certificate = this.#clientCertificates.get(gateway);
@@ -182,19 +200,21 @@ export class Placements {
   }
 }
 
-function withClientCertificate(read: ReadRules, clientCertificate: string): ReadRules {
-  const ofFilters = ({ filters }: { readonly filters?: readonly HttpFilter[] }) =>
+function withClientCertificate(read: ParsedRules, clientCertificate: string): ParsedRules {
+  const mapFilters = ({ filters }: { readonly filters?: readonly HttpFilter[] }) =>
     filters && {
-      filters: filters.map((one) => (one.type === "mirror" ? { ...one, backend: ofBackend(one.backend) } : one)),
+      filters: filters.map((filter) =>
+        filter.type === "mirror" ? { ...filter, backend: mapBackend(filter.backend) } : filter,
+      ),
     };
-  const ofBackend = (backend: HttpBackend): HttpBackend => {
+  const mapBackend = (backend: HttpBackend): HttpBackend => {
     const isSecure = backend.protocol === "https" || backend.protocol === "h2";
-    return { ...backend, ...ofFilters(backend), ...(isSecure && { tls: { ...backend.tls, clientCertificate } }) };
+    return { ...backend, ...mapFilters(backend), ...(isSecure && { tls: { ...backend.tls, clientCertificate } }) };
   };
-  const ofRoute = (route: HttpRoute): HttpRoute => ({
+  const mapRoute = (route: HttpRoute): HttpRoute => ({
     ...route,
-    ...ofFilters(route),
-    backends: route.backends.map(ofBackend),
+    ...mapFilters(route),
+    backends: route.backends.map(mapBackend),
   });
-  return { ...read, routes: read.routes.map(ofRoute), backends: read.backends.map(ofBackend) };
+  return { ...read, routes: read.routes.map(mapRoute), backends: read.backends.map(mapBackend) };
 }

@@ -23,7 +23,7 @@ export interface ListenerStream extends Placement {
 }
 
 const width = (host: string) => (host === "" ? 2 : host.startsWith("*.") ? 1 : 0);
-export const byExactness = (a: string, b: string) => width(a) - width(b) || b.length - a.length;
+export const bySpecificity = (a: string, b: string) => width(a) - width(b) || b.length - a.length;
 
 /**
  * For each Gateway, the listener whose hostname matches `name` best. The wildcard of another namespace's ListenerSet is
@@ -37,7 +37,7 @@ function bestListeners(listeners: readonly LiveListener[], name: string, owners:
     if (!coversHost(listener.hostname, name)) continue;
     const { namespace = "" } = listener.parent.metadata;
     if (namespace !== listener.gateway.metadata.namespace && !owners.reaches(namespace, name, listener.id)) continue;
-    if (best === undefined || byExactness(listener.hostname, best.hostname) < 0) bestOf.set(uid, listener);
+    if (best === undefined || bySpecificity(listener.hostname, best.hostname) < 0) bestOf.set(uid, listener);
   }
   return new Set(bestOf.values());
 }
@@ -51,36 +51,36 @@ export function gatewayHosts(
   placed: readonly ListenerRoute[],
   owners: HostOwners,
 ): HttpHost[] {
-  const ofHttp = listeners.filter(({ spec }) => spec.protocol !== "TLS");
-  if (ofHttp.length === 0) return [];
-  const names = new Set([...ofHttp.map(({ hostname }) => hostname), ...placed.map(({ host }) => host)]);
+  const httpListeners = listeners.filter(({ spec }) => spec.protocol !== "TLS");
+  if (httpListeners.length === 0) return [];
+  const names = new Set([...httpListeners.map(({ hostname }) => hostname), ...placed.map(({ host }) => host)]);
   const isBroad = ({ host }: ListenerRoute) => width(host) > 0;
   const broad = placed.filter(isBroad);
   const exact = Map.groupBy(
-    placed.filter((one) => !isBroad(one)),
+    placed.filter((placement) => !isBroad(placement)),
     ({ host }) => host,
   );
   // Hosts without routes here are included, so that a table with another namespace's routes does not serve them.
   return [...new Set([...names, ...owners.hosts()])].sort().flatMap((name) => {
-    const asked = bestListeners(ofHttp, name, owners);
+    const applicable = bestListeners(httpListeners, name, owners);
     const covering = [...(exact.get(name) ?? []), ...broad].filter(
-      ({ listener, host }) => asked.has(listener) && coversHost(host, name),
+      ({ listener, host }) => applicable.has(listener) && coversHost(host, name),
     );
-    const fitting = covering.filter(({ listener, route }) =>
+    const admitted = covering.filter(({ listener, route }) =>
       owners.reaches(namespaceOfRoute(route) ?? "", name, listener.id),
     );
-    if (!names.has(name) && fitting.length === covering.length) return [];
-    fitting.sort((a, b) => byPrecedence(a, b) || compareRoutes(a.route, b.route));
+    if (!names.has(name) && admitted.length === covering.length) return [];
+    admitted.sort((a, b) => byPrecedence(a, b) || compareRoutes(a.route, b.route));
     return {
       name,
       ...(name.startsWith("*.") ? { wildcardLabels: "many" } : {}),
-      routes: fitting.map(({ route }) => route),
+      routes: admitted.map(({ route }) => route),
     };
   });
 }
 
 const byPrecedence = (a: Placement, b: Placement) =>
-  byExactness(a.host, b.host) || byExactness(a.declaredHost, b.declaredHost);
+  bySpecificity(a.host, b.host) || bySpecificity(a.declaredHost, b.declaredHost);
 
 /**
  * The TLSRoutes of one port. `placed` has the older routes first. The table also lists the names that a wildcard's
@@ -98,11 +98,11 @@ export function tlsRoutesOf(
   const others = [...listeners.map(({ hostname }) => hostname), ...https, ...owners.hosts()];
   const covered = others.filter((name) => broad.some(({ host }) => coversHost(host, name)));
   return [...new Set([...byHost.keys(), ...covered])].sort().map((name) => {
-    const asked = bestListeners(listeners, name, owners);
+    const applicable = bestListeners(listeners, name, owners);
     const [best] = [...(byHost.get(name) ?? []), ...(https.has(name) ? [] : broad)]
       .filter(
         ({ listener, host, namespace }) =>
-          asked.has(listener) && coversHost(host, name) && owners.reaches(namespace, name, listener.id),
+          applicable.has(listener) && coversHost(host, name) && owners.reaches(namespace, name, listener.id),
       )
       .sort(byPrecedence);
     if (best === undefined) return { name, mode: "https", backends: [] };

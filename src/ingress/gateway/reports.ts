@@ -3,18 +3,25 @@ import type { Gateway, RouteKind } from "../../kinds/gateway/gateway.ts";
 import type { ListenerSet } from "../../kinds/gateway/listener_set.ts";
 import type { Observed } from "../../kinds/kind.ts";
 import type { ServedGateway } from "./attachment.ts";
-import { type Finding, fails, type GatewayPort, holds, type PortProblem, withRemark } from "./gateway_objects.ts";
+import {
+  falseCondition,
+  type GatewayCondition,
+  type GatewayPort,
+  type PortProblem,
+  trueCondition,
+  withRemark,
+} from "./gateway_objects.ts";
 import type { LiveListener } from "./listeners.ts";
 
 export interface ListenerReport {
   readonly name: string;
   readonly attachedRoutes: number;
   readonly supportedKinds: readonly RouteKind[];
-  readonly findings: readonly Finding[];
+  readonly conditions: readonly GatewayCondition[];
 }
 
 export interface ParentReport {
-  readonly findings: readonly Finding[];
+  readonly conditions: readonly GatewayCondition[];
   readonly listeners: readonly ListenerReport[];
 }
 
@@ -29,41 +36,47 @@ export interface ReportSources {
   attachedRoutes(listener: LiveListener): number;
   portProblem(listener: LiveListener): PortProblem | undefined;
   /** Why the certificate for backends cannot be used. */
-  readonly clientCertificateProblem: Finding | undefined;
+  readonly clientCertificateProblem: GatewayCondition | undefined;
 }
 
-export const isTrue = ({ findings }: Pick<ParentReport, "findings">, type: string): boolean =>
-  findings.some((one) => one.type === type && one.status === "True");
+export const isTrue = ({ conditions }: Pick<ParentReport, "conditions">, type: string): boolean =>
+  conditions.some((item) => item.type === type && item.status === "True");
 
 export function gatewayReport({ gateway, sets, listeners }: ServedGateway, sources: ReportSources): GatewayReport {
   const byParent = Map.groupBy(listeners, ({ parent }) => parent);
   const reportsOf = (parent: LiveListener["parent"]) =>
-    (byParent.get(parent) ?? []).map((one) => listenerReport(one, sources));
+    (byParent.get(parent) ?? []).map((item) => listenerReport(item, sources));
   const own = reportsOf(gateway);
-  const ofSets = sets.map((set) => setReport(set, reportsOf(set)));
-  const all = [...own, ...ofSets.flatMap((one) => one.listeners)];
-  const unresolved = own.filter((one) => !isTrue(one, "ResolvedRefs")).map(({ name }) => name);
+  const setReports = sets.map((set) => setReport(set, reportsOf(set)));
+  const all = [...own, ...setReports.flatMap((item) => item.listeners)];
+  const unresolved = own.filter((item) => !isTrue(item, "ResolvedRefs")).map(({ name }) => name);
   const isInsecure = listeners.some(({ clientValidation }) => clientValidation?.verify === "any");
   const ports = listeners
     .filter(({ isAccepted }) => isAccepted)
-    .map((one) => [`${one.port}/${one.transport}`, one] as const);
+    .map((item) => [`${item.port}/${item.transport}`, item] as const);
   return {
     gateway,
-    findings: [
+    conditions: [
       unsupportedSetting(gateway) ?? acceptance(own, all),
-      all.some((one) => isTrue(one, "Programmed"))
-        ? holds("Programmed")
-        : fails("Programmed", all.some(isPending) ? "Pending" : "Invalid", "no listener can be served"),
+      all.some((item) => isTrue(item, "Programmed"))
+        ? trueCondition("Programmed")
+        : falseCondition("Programmed", all.some(isPending) ? "Pending" : "Invalid", "no listener can be served"),
       sources.clientCertificateProblem ??
         (unresolved.length === 0
-          ? holds("ResolvedRefs")
-          : fails("ResolvedRefs", "ListenersNotResolved", `invalid references in: ${unresolved.join(", ")}`)),
+          ? trueCondition("ResolvedRefs")
+          : falseCondition("ResolvedRefs", "ListenersNotResolved", `invalid references in: ${unresolved.join(", ")}`)),
       ...(isInsecure
-        ? [holds(insecureValidation, "ConfigurationChanged", "clients without a valid certificate are admitted")]
+        ? [
+            trueCondition(
+              insecureValidation,
+              "ConfigurationChanged",
+              "clients without a valid certificate are admitted",
+            ),
+          ]
         : []),
     ],
     listeners: own,
-    sets: ofSets,
+    sets: setReports,
     ports: [...new Map(ports).values()],
   };
 }
@@ -71,21 +84,24 @@ export function gatewayReport({ gateway, sets, listeners }: ServedGateway, sourc
 /** A condition that is present only while it is true. */
 export const insecureValidation = "InsecureFrontendValidationMode";
 
-const isPending = ({ findings }: ListenerReport) => findings.some(({ reason }) => reason === "Pending");
+const isPending = ({ conditions }: ListenerReport) => conditions.some(({ reason }) => reason === "Pending");
 
-function unsupportedSetting({ spec: { infrastructure, addresses = [] } }: Observed<Gateway>): Finding | undefined {
+function unsupportedSetting({
+  spec: { infrastructure, addresses = [] },
+}: Observed<Gateway>): GatewayCondition | undefined {
   if (infrastructure?.parametersRef !== undefined)
-    return fails("Accepted", "InvalidParameters", "infrastructure.parametersRef is not supported");
+    return falseCondition("Accepted", "InvalidParameters", "infrastructure.parametersRef is not supported");
   const other = addresses.find(({ type = "IPAddress" }) => type !== "IPAddress");
   return (
-    other && fails("Accepted", "UnsupportedAddress", `addresses of type ${other.type} are not supported: use IPAddress`)
+    other &&
+    falseCondition("Accepted", "UnsupportedAddress", `addresses of type ${other.type} are not supported: use IPAddress`)
   );
 }
 
-function acceptance(own: readonly ListenerReport[], all: readonly ListenerReport[]): Finding {
-  const rejected = own.filter((one) => !isTrue(one, "Accepted")).map(({ name }) => name);
-  if (rejected.length === 0) return holds("Accepted");
-  const verdict = all.some((one) => isTrue(one, "Accepted")) ? holds : fails;
+function acceptance(own: readonly ListenerReport[], all: readonly ListenerReport[]): GatewayCondition {
+  const rejected = own.filter((item) => !isTrue(item, "Accepted")).map(({ name }) => name);
+  if (rejected.length === 0) return trueCondition("Accepted");
+  const verdict = all.some((item) => isTrue(item, "Accepted")) ? trueCondition : falseCondition;
   return verdict("Accepted", "ListenersNotValid", `not accepted: ${rejected.join(", ")}`);
 }
 
@@ -93,14 +109,16 @@ function setReport(set: Observed<ListenerSet>, listeners: readonly ListenerRepor
   const rejected = (reason: string, message: string) => ({
     set,
     listeners,
-    findings: [fails("Accepted", reason, message), fails("Programmed", reason, message)],
+    conditions: [falseCondition("Accepted", reason, message), falseCondition("Programmed", reason, message)],
   });
   if (listeners.length === 0)
     return rejected("NotAllowed", "the Gateway's allowedListeners does not admit this namespace");
-  const isServed = listeners.some((one) => isTrue(one, "Programmed"));
+  const isServed = listeners.some((item) => isTrue(item, "Programmed"));
   if (!isServed && !listeners.some(isPending)) return rejected("ListenersNotValid", "no listener can be served");
-  const programmed = isServed ? holds("Programmed") : fails("Programmed", "Pending", "no listener has its port yet");
-  return { set, listeners, findings: [acceptance(listeners, listeners), programmed] };
+  const programmed = isServed
+    ? trueCondition("Programmed")
+    : falseCondition("Programmed", "Pending", "no listener has its port yet");
+  return { set, listeners, conditions: [acceptance(listeners, listeners), programmed] };
 }
 
 function listenerReport(listener: LiveListener, sources: ReportSources): ListenerReport {
@@ -109,14 +127,17 @@ function listenerReport(listener: LiveListener, sources: ReportSources): Listene
     name: listener.spec.name,
     attachedRoutes: sources.attachedRoutes(listener),
     supportedKinds: listener.kinds,
-    findings: listener.findings.map((finding) => (problem === undefined ? finding : withPortProblem(finding, problem))),
+    conditions: listener.conditions.map((condition) =>
+      problem === undefined ? condition : withPortProblem(condition, problem),
+    ),
   };
 }
 
-function withPortProblem(finding: Finding, { state, message }: PortProblem): Finding {
-  if (finding.type === "Accepted" && state === "unavailable") return fails("Accepted", "PortUnavailable", message);
-  if (finding.type !== "Programmed") return finding;
+function withPortProblem(condition: GatewayCondition, { state, message }: PortProblem): GatewayCondition {
+  if (condition.type === "Accepted" && state === "unavailable")
+    return falseCondition("Accepted", "PortUnavailable", message);
+  if (condition.type !== "Programmed") return condition;
   return state === "partial"
-    ? withRemark(finding, message)
-    : fails("Programmed", state === "pending" ? "Pending" : "Invalid", message);
+    ? withRemark(condition, message)
+    : falseCondition("Programmed", state === "pending" ? "Pending" : "Invalid", message);
 }

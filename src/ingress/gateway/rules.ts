@@ -6,23 +6,23 @@ import type { Observed } from "../../kinds/kind.ts";
 import type { DeepReadonly } from "../../kinds/schema.ts";
 import type { HttpBackend, HttpFilter, HttpPathMatch, HttpRoute, HttpValueMatch } from "../http_state.ts";
 import { planRegex } from "../regex/regex_plan.ts";
-import { backendOf, backendsOf, type Referring } from "./backends.ts";
+import { backendOf, backendsOf, type ReferringRoute } from "./backends.ts";
 import { filtersOf } from "./filters.ts";
-import { type Finding, fails, type GatewayObjects, holds } from "./gateway_objects.ts";
+import { falseCondition, type GatewayCondition, type GatewayObjects, trueCondition } from "./gateway_objects.ts";
 
 /** A route's rules, independent of the Gateways that it is attached to. */
-export interface ReadRules {
+export interface ParsedRules {
   /** The routes of an HTTPRoute or a GRPCRoute. */
   readonly routes: readonly HttpRoute[];
   /** The backends of the other route kinds. An invalid reference keeps its weight, and has no endpoints. */
   readonly backends: readonly HttpBackend[];
   /** The problems with its references and filters. */
-  readonly problems: readonly Finding[];
+  readonly problems: readonly GatewayCondition[];
 }
 
 type Matched = Pick<HttpRoute, "path" | "method" | "headers" | "query">;
 type Rule = DeepReadonly<Pick<HttpRouteRule, "filters" | "backendRefs" | "timeouts" | "retry" | "sessionPersistence">>;
-type TlsFor = Referring["tlsFor"];
+type TlsFor = ReferringRoute["tlsFor"];
 
 /** The delay between retries if the rule specifies none. */
 const defaultBackoffMs = 25;
@@ -32,12 +32,12 @@ const maxRetries = 10;
 /** A backend with an unsupported filter responds with 500, rather than being served without that filter. */
 const unsupported: HttpFilter = { type: "answer", status: 500, body: "Internal Server Error\n" };
 
-export function httpRules(route: Observed<HTTPRoute>, tlsFor: TlsFor, objects: GatewayObjects): ReadRules {
+export function httpRules(route: Observed<HTTPRoute>, tlsFor: TlsFor, objects: GatewayObjects): ParsedRules {
   const rules = (route.spec.rules ?? []).map((rule) => ({ rule, matches: (rule.matches ?? [{}]).map(httpMatch) }));
   return readRules(route.metadata, "HTTPRoute", "http", rules, tlsFor, objects);
 }
 
-export function grpcRules(route: Observed<GRPCRoute>, tlsFor: TlsFor, objects: GatewayObjects): ReadRules {
+export function grpcRules(route: Observed<GRPCRoute>, tlsFor: TlsFor, objects: GatewayObjects): ParsedRules {
   const rules = (route.spec.rules ?? []).map((rule: DeepReadonly<GrpcRouteRule>) => ({
     rule,
     matches: (rule.matches?.length ? rule.matches : [{}]).map(grpcMatch),
@@ -50,16 +50,27 @@ export function streamRules(
   route: Observed<StreamRoute>,
   tlsFor: TlsFor,
   objects: GatewayObjects,
-): ReadRules {
+): ParsedRules {
   const { namespace = "" } = route.metadata;
-  const problems: Finding[] = [];
-  const by: Referring = { kind, namespace, protocol: "http", tlsFor, report: (problem) => problems.push(problem) };
+  const problems: GatewayCondition[] = [];
+  const referrer: ReferringRoute = {
+    kind,
+    namespace,
+    protocol: "http",
+    tlsFor,
+    report: (problem) => problems.push(problem),
+  };
   const backends = (route.spec.rules ?? [])
     .flatMap(({ backendRefs = [] }) => backendRefs)
     .map((ref): HttpBackend => {
       const { weight = 1, name } = ref;
       return (
-        backendOf(ref, weight, by, objects) ?? { key: `${namespace}/${name}`, weight, endpoints: [], protocol: "http" }
+        backendOf(ref, weight, referrer, objects) ?? {
+          key: `${namespace}/${name}`,
+          weight,
+          endpoints: [],
+          protocol: "http",
+        }
       );
     });
   return { routes: [], backends: backends.filter(({ weight }) => weight > 0), problems };
@@ -68,18 +79,18 @@ export function streamRules(
 function readRules(
   { namespace = "", name }: { readonly namespace?: string | undefined; readonly name: string },
   kind: string,
-  protocol: Referring["protocol"],
+  protocol: ReferringRoute["protocol"],
   rules: readonly { readonly rule: Rule; readonly matches: readonly Matched[] }[],
   tlsFor: TlsFor,
   objects: GatewayObjects,
-): ReadRules {
-  const problems: Finding[] = [];
-  const by: Referring = { kind, namespace, protocol, tlsFor, report: (problem) => problems.push(problem) };
+): ParsedRules {
+  const problems: GatewayCondition[] = [];
+  const referrer: ReferringRoute = { kind, namespace, protocol, tlsFor, report: (problem) => problems.push(problem) };
   const routes = rules.flatMap(({ rule, matches }, index) => {
-    const filters = filtersOf(rule.filters ?? [], by, objects);
-    const ofBackend = (ref: { readonly filters?: Rule["filters"] }) =>
-      filtersOf(ref.filters ?? [], by, objects) ?? [unsupported];
-    const backends = backendsOf(rule.backendRefs ?? [], ofBackend, by, objects);
+    const filters = filtersOf(rule.filters ?? [], referrer, objects);
+    const backendFilters = (ref: { readonly filters?: Rule["filters"] }) =>
+      filtersOf(ref.filters ?? [], referrer, objects) ?? [unsupported];
+    const backends = backendsOf(rule.backendRefs ?? [], backendFilters, referrer, objects);
     const { request, backendRequest } = rule.timeouts ?? {};
     const [requestTimeoutMs, responseTimeoutMs] = [durationMs(request), durationMs(backendRequest)];
     const shared = {
@@ -92,9 +103,9 @@ function readRules(
       ...(rule.retry === undefined ? {} : { retryPolicy: retryPolicyOf(rule.retry) }),
     };
     if (rule.sessionPersistence !== undefined)
-      problems.push(holds("Accepted", "Accepted", "sessionPersistence is not supported and has no effect"));
+      problems.push(trueCondition("Accepted", "Accepted", "sessionPersistence is not supported and has no effect"));
     if ((rule.retry?.attempts ?? 0) > maxRetries)
-      problems.push(holds("Accepted", "Accepted", `retry.attempts is limited to ${maxRetries}`));
+      problems.push(trueCondition("Accepted", "Accepted", `retry.attempts is limited to ${maxRetries}`));
     problems.push(...matches.flatMap(regexProblems));
     return matches.map((match): HttpRoute => ({ ...shared, ...match }));
   });
@@ -107,12 +118,18 @@ function retryPolicyOf({ attempts = 1, codes = [], backoff }: NonNullable<Rule["
 }
 
 /** A regular expression that cannot be used matches no request. */
-function regexProblems({ path, headers = [], query = [] }: Matched): Finding[] {
+function regexProblems({ path, headers = [], query = [] }: Matched): GatewayCondition[] {
   return [path, ...headers, ...query].flatMap((match) => {
     if (match.type !== "regex") return [];
     const plan = planRegex(match.value, match === path ? "start" : "whole");
     if (!("problem" in plan)) return [];
-    return [fails("Accepted", "UnsupportedValue", `cannot use the regular expression ${match.value}: ${plan.problem}`)];
+    return [
+      falseCondition(
+        "Accepted",
+        "UnsupportedValue",
+        `cannot use the regular expression ${match.value}: ${plan.problem}`,
+      ),
+    ];
   });
 }
 
@@ -132,8 +149,8 @@ function pathMatch(type = "PathPrefix", value: string): HttpPathMatch {
 }
 
 /** A gRPC call is a POST to /package.Service/Method. */
-function grpcMatch({ method: called = {}, headers }: DeepReadonly<GrpcRouteMatch>): Matched {
-  const { type, service, method } = called;
+function grpcMatch({ method: methodMatch = {}, headers }: DeepReadonly<GrpcRouteMatch>): Matched {
+  const { type, service, method } = methodMatch;
   const path = (): HttpPathMatch => {
     if (service === undefined && method === undefined) return { type: "prefix", value: "/" };
     if (type === "RegularExpression")

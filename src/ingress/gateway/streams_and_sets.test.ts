@@ -14,17 +14,17 @@ import { formatHostRecord, hostRecordAnnotation } from "../../kinds/networking/h
 import { certificateSecret, clusterOf, responseFor, routeFor, stored } from "../objects.test_support.ts";
 import { gatewayClaims } from "../owners/host_claims.ts";
 import { HostOwners, markerNamespace } from "../owners/host_owners.ts";
-import { type Finding, type GatewayObjects, ownGatewayClass } from "./gateway_objects.ts";
+import { type GatewayCondition, type GatewayObjects, ownGatewayClass } from "./gateway_objects.ts";
 import { type GatewayRoutes, gatewayRoutes } from "./gateway_routes.ts";
 import { gatewayServiceName } from "./gateway_service.ts";
 
 type Listeners = Partial<GatewayListener>[];
 const listenersOf = (listeners: Listeners) =>
-  listeners.map((one, at) => ({ name: `${at}`, port: 80, protocol: "HTTP", ...one }));
-const gatewayOf = (namespace: string, listeners: Listeners, more: Partial<Gateway["spec"]> = {}) =>
+  listeners.map((item, at) => ({ name: `${at}`, port: 80, protocol: "HTTP", ...item }));
+const gatewayOf = (namespace: string, listeners: Listeners, overrides: Partial<Gateway["spec"]> = {}) =>
   stored<Gateway>({
     metadata: { namespace, name: "edge" },
-    spec: { gatewayClassName: "wherry", listeners: listenersOf(listeners), ...more },
+    spec: { gatewayClassName: "wherry", listeners: listenersOf(listeners), ...overrides },
   });
 const setOf = (namespace: string, listeners: Listeners) =>
   stored<ListenerSet>({
@@ -52,7 +52,7 @@ const caRef = (name: string) => [{ group: "", kind: "ConfigMap", name }];
 const passthrough = { port: 443, protocol: "TLS", tls: { mode: "Passthrough" } };
 const https = { port: 443, protocol: "HTTPS", tls: { certificateRefs: [{ name: "tls" }] } };
 
-function read(objects: Partial<GatewayObjects>, ingressHosts: string[] = []): GatewayRoutes {
+function translate(objects: Partial<GatewayObjects>, ingressHosts: string[] = []): GatewayRoutes {
   const all: GatewayObjects = {
     ...clusterOf([]),
     gatewayClasses: [stored<GatewayClass>(structuredClone(ownGatewayClass))],
@@ -72,8 +72,8 @@ function read(objects: Partial<GatewayObjects>, ingressHosts: string[] = []): Ga
 }
 
 /** The reasons of the conditions that report a failure. */
-const failures = ({ findings }: { readonly findings: readonly Finding[] }) =>
-  findings
+const failures = ({ conditions }: { readonly conditions: readonly GatewayCondition[] }) =>
+  conditions
     .filter(({ type, status }) => type !== "Conflicted" && status === "False")
     .map(({ reason }) => reason)
     .join();
@@ -84,7 +84,7 @@ const tlsTable = ({ listeners }: GatewayRoutes) =>
   );
 
 test("the oldest TCPRoute gets a listener's traffic, and a UDPRoute needs a UDP port of its Service", () => {
-  const found = read({
+  const found = translate({
     gateways: [gatewayOf("shop", [{ port: 53, protocol: "TCP" }, { port: 53, protocol: "UDP" }, { port: 53 }])],
     tcpRoutes: [routeOf("shop", "older"), routeOf("shop", "newer")].reverse(),
     udpRoutes: [routeOf("shop", "web")],
@@ -95,32 +95,29 @@ test("the oldest TCPRoute gets a listener's traffic, and a UDPRoute needs a UDP 
   ]);
   expect(found.listeners).toEqual([]);
   expect(routeFailures(found)).toEqual(["", "", "BackendNotFound"]);
-  expect(found.routes[1]?.parents[0]?.findings[0]?.message).toContain("an older route");
+  expect(found.routes[1]?.parents[0]?.conditions[0]?.message).toContain("an older route");
   expect(found.gateways[0]?.listeners.map(failures)).toEqual(["", "", "ProtocolConflict,ProtocolConflict"]);
 });
 
-test.each(["TCPRoute", "TLSRoute", "HTTPRoute"])(
-  "a grant for %s opens another namespace to that kind alone",
-  (kind) => {
-    const grant = stored<ReferenceGrant>({
-      metadata: { namespace: "bank", name: "grant" },
-      spec: {
-        from: [{ group: "gateway.networking.k8s.io", kind, namespace: "shop" }],
-        to: [{ group: "", kind: "Service" }],
-      },
-    });
-    const route = () => [routeOf("shop", { namespace: "bank", name: "db", port: 80 }, ["db.test"])];
-    const gateways = [gatewayOf("shop", [passthrough, { port: 5432, protocol: "TCP" }])];
-    const found = read({ gateways, grants: [grant], tlsRoutes: route(), tcpRoutes: route() });
-    const isGranted = [kind === "TLSRoute", kind === "TCPRoute"];
-    expect(routeFailures(found)).toEqual(isGranted.map((is) => (is ? "" : "RefNotPermitted")));
-    const backends = [found.listeners[0]?.tlsRoutes?.[0]?.backends[0], found.forwardedPorts[0]?.backends[0]];
-    expect(backends.map((one) => one?.endpoints.length === 1)).toEqual(isGranted);
-  },
-);
+test.each(["TCPRoute", "TLSRoute", "HTTPRoute"])("a grant for %s opens another namespace only to that kind", (kind) => {
+  const grant = stored<ReferenceGrant>({
+    metadata: { namespace: "bank", name: "grant" },
+    spec: {
+      from: [{ group: "gateway.networking.k8s.io", kind, namespace: "shop" }],
+      to: [{ group: "", kind: "Service" }],
+    },
+  });
+  const route = () => [routeOf("shop", { namespace: "bank", name: "db", port: 80 }, ["db.test"])];
+  const gateways = [gatewayOf("shop", [passthrough, { port: 5432, protocol: "TCP" }])];
+  const found = translate({ gateways, grants: [grant], tlsRoutes: route(), tcpRoutes: route() });
+  const isGranted = [kind === "TLSRoute", kind === "TCPRoute"];
+  expect(routeFailures(found)).toEqual(isGranted.map((is) => (is ? "" : "RefNotPermitted")));
+  const backends = [found.listeners[0]?.tlsRoutes?.[0]?.backends[0], found.forwardedPorts[0]?.backends[0]];
+  expect(backends.map((item) => item?.endpoints.length === 1)).toEqual(isGranted);
+});
 
 test("a TLSRoute gets neither another namespace's host nor one that is served with HTTPS, even by a wildcard", () => {
-  const found = read(
+  const found = translate(
     {
       gateways: [
         gatewayOf("bank", [{ ...https, hostname: "bank.com" }, { hostname: "plain.com" }]),
@@ -148,7 +145,7 @@ test("a TLSRoute gets neither another namespace's host nor one that is served wi
 test("a ListenerSet needs the Gateway's permission, and takes no port or host that is in use", () => {
   const allowedListeners = { namespaces: { from: "Selector", selector: { matchLabels: { name: "team" } } } };
   const owned = gatewayOf("bank", [{ hostname: "bank.test" }]);
-  const found = read({
+  const found = translate({
     gateways: [owned, gatewayOf("shop", [{ hostname: "shop.test" }], { allowedListeners })],
     listenerSets: [
       setOf("team", [
@@ -162,7 +159,7 @@ test("a ListenerSet needs the Gateway's permission, and takes no port or host th
     httpRoutes: ["team", "stranger"].map((name) => routeOf(name, name, [], { kind: "ListenerSet", name: "set" })),
   });
   const [team, stranger] = found.gateways[1]?.sets ?? [];
-  expect(team?.listeners.map((one) => failures(one).split(",")[0])).toEqual([
+  expect(team?.listeners.map((item) => failures(item).split(",")[0])).toEqual([
     "",
     "HostnameConflict",
     "HostnameConflict",
@@ -185,7 +182,7 @@ test("a BackendTLSPolicy encrypts its Service's traffic, and an invalid one stop
         validation: { hostname: "pod.internal", caCertificateRefs: caRef(caName) },
       },
     });
-  const found = read({
+  const found = translate({
     gateways: [
       gatewayOf("shop", [{}, { port: 5432, protocol: "TCP" }], {
         tls: { backend: { clientCertificateRef: { name: "tls" } } },
@@ -220,7 +217,7 @@ test("client validation guards every route of an HTTPS listener, which is not se
     default: { validation: { caCertificateRefs: caRef("ca") } },
     perPort: [{ port: 8443, tls: { validation: { caCertificateRefs: caRef("none") } } }],
   };
-  const found = read({
+  const found = translate({
     gateways: [gatewayOf("shop", [{}, https, { ...https, port: 8443 }], { tls: { frontend } })],
     httpRoutes: [routeOf("shop", "web")],
   });
@@ -237,7 +234,7 @@ test("client validation guards every route of an HTTPS listener, which is not se
 });
 
 test("a ListenerSet's wildcard does not hide the routes of another namespace's host", () => {
-  const found = read({
+  const found = translate({
     gateways: [gatewayOf("shop", [{}], { allowedListeners: { namespaces: { from: "All" } } })],
     httpRoutes: [
       routeOf("shop", "shop", ["shop.a.test"]),
@@ -255,7 +252,7 @@ test("statuses name the nodes whose release does not verify certificates or serv
     targetRefs: [{ group: "", kind: "Service", name: "web" }],
     validation: { hostname: "pod.internal", caCertificateRefs: caRef("ca") },
   };
-  const found = read({
+  const found = translate({
     gateways: [gatewayOf("shop", [{}, https, { port: 5432, protocol: "TCP" }], { tls: { frontend } })],
     httpRoutes: [routeOf("shop", "web")],
     backendTlsPolicies: [stored<BackendTLSPolicy>({ metadata: { name: "web" }, spec })],
@@ -263,7 +260,12 @@ test("statuses name the nodes whose release does not verify certificates or serv
   });
   const reports = [...(found.gateways[0]?.listeners ?? []), ...(found.policies[0]?.ancestors ?? [])];
   expect(reports.map(failures)).toEqual(["", "Pending", "", "Pending"]);
-  expect(reports.map((one) => JSON.stringify(one.findings).includes("old-node"))).toEqual([false, true, true, true]);
+  expect(reports.map((item) => JSON.stringify(item.conditions).includes("old-node"))).toEqual([
+    false,
+    true,
+    true,
+    true,
+  ]);
 });
 
 test.each([true, false])("a Gateway does not get another Gateway's node port (pool: %p)", (hasAddressPool) => {
@@ -271,7 +273,7 @@ test.each([true, false])("a Gateway does not get another Gateway's node port (po
   const [shop, team] = [gatewayOf("shop", [{}]), gatewayOf("team", [{ port: 31000 }, { port: 8088 }])];
   const service = stored<Service>({ metadata: { name: "any" }, spec: { ports: [{ port: 80, nodePort: 31000 }] } });
   const cluster = clusterOf([]);
-  const found = read({
+  const found = translate({
     hasAddressPool,
     gateways: [shop, team],
     httpRoutes: hasAddressPool
@@ -303,16 +305,16 @@ test.each([
 ])("retry.attempts %d is applied as %d", (attempts, applied, message) => {
   const rules = [{ retry: { attempts }, backendRefs: [{ name: "web", port: 80 }] }];
   const route = stored<HTTPRoute>({ metadata: { name: "route" }, spec: { parentRefs: [{ name: "edge" }], rules } });
-  const found = read({ gateways: [gatewayOf("shop", [{}])], httpRoutes: [route] });
+  const found = translate({ gateways: [gatewayOf("shop", [{}])], httpRoutes: [route] });
   expect(routeFor(found.listeners[0]?.hosts ?? [], "x", "/")?.retryPolicy?.attempts).toBe(applied);
-  expect(found.routes[0]?.parents[0]?.findings[0]).toMatchObject({ status: "True", message });
+  expect(found.routes[0]?.parents[0]?.conditions[0]).toMatchObject({ status: "True", message });
 });
 
 test.each([
   ["ca", 443, ["", ""]],
   ["other", 8443, ["", ""]],
   ["other", 443, ["", "ClientCertificateConflict"]],
-])("a later Gateway with the client CA %p on port %d leaves a host's CA alone", (name, port, expected) => {
+])("a later Gateway with the client CA %p on port %d does not change a host's CA", (name, port, expected) => {
   const otherPem = atob(certificateSecret("other", "other.test").data?.["tls.crt"] ?? "");
   const other = stored<ConfigMap>({ metadata: { name: "other" }, data: { "ca.crt": otherPem } });
   const tlsOf = (ref: string) => ({
@@ -326,15 +328,15 @@ test.each([
         rules: [{ matches: [{ path: { type: "PathPrefix", value } }], backendRefs: [{ name: "web", port: 80 }] }],
       },
     });
-  const found = read({
+  const found = translate({
     gateways: [gatewayOf("shop", [https], tlsOf("ca")), gatewayOf("team", [{ ...https, port }], tlsOf(name))],
     httpRoutes: [pathRoute("shop", "/a"), pathRoute("team", "/longer")],
     configMap: (_namespace, ref) => (ref === "ca" ? ca : other),
   });
   expect(routeFailures(found)).toEqual(expected);
-  const hosts = found.listeners.find((one) => one.port === 443)?.hosts ?? [];
+  const hosts = found.listeners.find((item) => item.port === 443)?.hosts ?? [];
   const filters = hosts.flatMap(({ routes }) => routes.flatMap((route) => route.filters ?? []));
-  expect(new Set(filters.flatMap((one) => (one.type === "clientCertificate" ? one.ca : []))).size).toBe(1);
+  expect(new Set(filters.flatMap((item) => (item.type === "clientCertificate" ? item.ca : []))).size).toBe(1);
   if (expected[1] !== "")
     expect(routeFor(hosts, "x", "/longer")).toMatchObject({ filters: [{ status: 503 }], backends: [] });
 });

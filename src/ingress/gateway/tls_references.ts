@@ -6,7 +6,7 @@ import type { Observed } from "../../kinds/kind.ts";
 import type { DeepReadonly } from "../../kinds/schema.ts";
 import { certificateIn, type ServedCertificate } from "../certificates.ts";
 import { pemBlocks } from "../pem.ts";
-import { type Finding, fails, type GatewayObjects } from "./gateway_objects.ts";
+import { falseCondition, type GatewayCondition, type GatewayObjects } from "./gateway_objects.ts";
 import { isGranted } from "./grants.ts";
 
 interface Referrer {
@@ -16,12 +16,12 @@ interface Referrer {
 
 type Ref = DeepReadonly<ObjectRef>;
 
-function missingGrant(from: Referrer, kind: string, ref: Ref, objects: GatewayObjects): Finding | undefined {
+function missingGrant(from: Referrer, kind: string, ref: Ref, objects: GatewayObjects): GatewayCondition | undefined {
   const { name, namespace = from.namespace } = ref;
   if (isGranted(objects.grants, { ...from, group: gatewayGroup }, { group: "", kind, namespace, name }))
     return undefined;
   const message = `no ReferenceGrant in ${namespace} allows this ${from.kind} to refer to ${kind} "${name}"`;
-  return fails("ResolvedRefs", "RefNotPermitted", message);
+  return falseCondition("ResolvedRefs", "RefNotPermitted", message);
 }
 
 /** `reason` is the condition's reason if the reference is invalid. */
@@ -30,14 +30,15 @@ export function resolveCertificate(
   ref: Ref,
   reason: string,
   objects: GatewayObjects,
-): ServedCertificate | Finding {
+): ServedCertificate | GatewayCondition {
   const { group = "", kind = "Secret", name, namespace = from.namespace } = ref;
-  if (group !== "" || kind !== "Secret") return fails("ResolvedRefs", reason, `${kind} "${name}" is not a Secret`);
+  if (group !== "" || kind !== "Secret")
+    return falseCondition("ResolvedRefs", reason, `${kind} "${name}" is not a Secret`);
   const denied = missingGrant(from, kind, ref, objects);
   if (denied !== undefined) return denied;
   const secret = objects.secret(namespace, name, "certificate");
   const found = secret === undefined ? { problem: "does not exist" } : certificateIn(secret);
-  return "problem" in found ? fails("ResolvedRefs", reason, `Secret "${name}" ${found.problem}`) : found;
+  return "problem" in found ? falseCondition("ResolvedRefs", reason, `Secret "${name}" ${found.problem}`) : found;
 }
 
 /** `ca` is the PEM of the valid references, and "" if there is none. `problem` describes the first invalid one. */
@@ -46,22 +47,27 @@ export function resolveCas(
   refs: readonly Ref[],
   invalidKindReason: string,
   objects: GatewayObjects,
-): { readonly ca: string; readonly problem: Finding | undefined } {
-  const results = refs.map((ref): string | Finding => {
+): { readonly ca: string; readonly problem: GatewayCondition | undefined } {
+  const results = refs.map((ref): string | GatewayCondition => {
     const { group = "", kind, name, namespace = from.namespace } = ref;
     if (group !== "" || kind !== "ConfigMap")
-      return fails("ResolvedRefs", invalidKindReason, `${kind} "${name}" is not supported as a CA: use a ConfigMap`);
+      return falseCondition(
+        "ResolvedRefs",
+        invalidKindReason,
+        `${kind} "${name}" is not supported as a CA: use a ConfigMap`,
+      );
     const denied = missingGrant(from, kind, ref, objects);
     if (denied !== undefined) return denied;
     const configMap = objects.configMap?.(namespace, name);
-    const why = configMap === undefined ? "does not exist" : "has no valid PEM certificates in the key ca.crt";
+    const problem = configMap === undefined ? "does not exist" : "has no valid PEM certificates in the key ca.crt";
     return (
-      (configMap && caIn(configMap)) || fails("ResolvedRefs", "InvalidCACertificateRef", `ConfigMap "${name}" ${why}`)
+      (configMap && caIn(configMap)) ||
+      falseCondition("ResolvedRefs", "InvalidCACertificateRef", `ConfigMap "${name}" ${problem}`)
     );
   });
   return {
-    ca: results.filter((one) => typeof one === "string").join(""),
-    problem: results.find((one) => typeof one !== "string"),
+    ca: results.filter((result) => typeof result === "string").join(""),
+    problem: results.find((result) => typeof result !== "string"),
   };
 }
 

@@ -8,19 +8,19 @@ export interface AllowedIngress {
   /** The Ingress without the rules for rejected hosts. Undefined if no rule is left. */
   readonly allowed: Observed<Ingress> | undefined;
   /** Hosts, and the claims of paths without a host. */
-  readonly refusedRules: readonly string[];
+  readonly rejectedRules: readonly string[];
   /** Hosts that are named only for a certificate. */
-  readonly refusedCertificates: readonly string[];
+  readonly rejectedCertificates: readonly string[];
 }
 
 /** Removes the hosts of other namespaces before translation, so that none of the Ingress's settings reaches them. */
 export function allowedIngress(ingress: Observed<Ingress>, owners: HostOwners): AllowedIngress {
   const { namespace = "" } = ingress.metadata;
   const { rules = [] } = ingress.spec;
-  const refused = (hosts: readonly string[]) =>
+  const rejected = (hosts: readonly string[]) =>
     new Set(hosts.map((host) => host.toLowerCase()).filter((host) => !owners.allows(namespace, host)));
-  const ofRules = refused(rules.map(({ host = "" }) => host));
-  const ofTls = refused(tlsOf(ingress).flatMap(({ hosts = [], secretName }) => (secretName ? hosts : [])));
+  const inRules = rejected(rules.map(({ host = "" }) => host));
+  const inTls = rejected(tlsOf(ingress).flatMap(({ hosts = [], secretName }) => (secretName ? hosts : [])));
   const hasRegexes = Object.keys(ingress.metadata.annotations ?? {}).some((key) =>
     /\/(use-regex|rewrite-target)$/.test(key),
   );
@@ -28,19 +28,19 @@ export function allowedIngress(ingress: Observed<Ingress>, owners: HostOwners): 
     const isBroad = hasRegexes && path !== "/" && !staysInSegment(path);
     const isOwn = isChallengePath(path) || owners.allows(namespace, pathClaim(path));
     const taken = isOwn ? (isBroad ? owners.foreignPath(namespace) : undefined) : pathClaim(path);
-    if (taken !== undefined) ofRules.add(taken);
+    if (taken !== undefined) inRules.add(taken);
     return taken === undefined;
   };
-  const left = rules.flatMap((rule) => {
-    if (rule.host || rule.http === undefined) return ofRules.has(rule.host?.toLowerCase() ?? "") ? [] : [rule];
+  const remaining = rules.flatMap((rule) => {
+    if (rule.host || rule.http === undefined) return inRules.has(rule.host?.toLowerCase() ?? "") ? [] : [rule];
     const paths = rule.http.paths.filter(isAllowedPath);
     return paths.length === 0 ? [] : [{ ...rule, http: { paths } }];
   });
-  const reduced = left.length === 0 ? undefined : { ...ingress, spec: { ...ingress.spec, rules: left } };
+  const reduced = remaining.length === 0 ? undefined : { ...ingress, spec: { ...ingress.spec, rules: remaining } };
   return {
-    allowed: ofRules.size === 0 ? ingress : reduced,
-    refusedRules: [...ofRules],
+    allowed: inRules.size === 0 ? ingress : reduced,
+    rejectedRules: [...inRules],
     // A wildcard certificate still serves the namespace's own hosts.
-    refusedCertificates: [...ofTls.difference(ofRules)].filter((host) => !host.startsWith("*.")),
+    rejectedCertificates: [...inTls.difference(inRules)].filter((host) => !host.startsWith("*.")),
   };
 }

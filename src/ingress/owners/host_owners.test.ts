@@ -104,9 +104,9 @@ class Cluster {
       namespaceLabels: () => ({}),
     };
     const owners = new HostOwners([...ingressClaims(objects), ...gatewayClaims(objects)], this.namespaces);
-    const [ingresses, ofGateways] = [ingressRoutes(objects, Date.now(), owners), gatewayRoutes(objects, owners)];
-    const state = mergedState(ingresses, ofGateways, true);
-    return { owners, ingresses, ofGateways, state, plain: state.listeners[0]?.hosts ?? [] };
+    const [ingresses, gatewayResult] = [ingressRoutes(objects, Date.now(), owners), gatewayRoutes(objects, owners)];
+    const state = mergedState(ingresses, gatewayResult, true);
+    return { owners, ingresses, gatewayResult, state, plain: state.listeners[0]?.hosts ?? [] };
   }
 
   record(isReleaseDue = false): this {
@@ -122,8 +122,8 @@ class Cluster {
 
   /** Re-creates a namespace as a restore or an undelete does: with its annotations, but with a new UID. */
   recreate(name: string): this {
-    this.namespaces = this.namespaces.map((one) =>
-      one.metadata.name === name ? { ...one, metadata: { ...one.metadata, uid: "new" } } : one,
+    this.namespaces = this.namespaces.map((item) =>
+      item.metadata.name === name ? { ...item, metadata: { ...item.metadata, uid: "new" } } : item,
     );
     return this;
   }
@@ -159,7 +159,7 @@ describe("an older object of another namespace does not change the owner's route
       c.put("thief", [`www.${host}/`], { annotations: nginx({ "from-to-www-redirect": "true" }) }),
     "a wildcard": (c) => c.put("thief", ["*.example.com/"], { annotations: share("*") }),
     "a rule without a host": (c) => c.put("thief", ["/"]),
-    "a default backend": (c) => c.put("thief", [], { otherwise: "thief" }),
+    "a default backend": (c) => c.put("thief", [], { defaultBackend: "thief" }),
     "a certificate": (c) => c.put("thief", ["thief.test/"], tls(host)),
     "a wildcard certificate": (c) => c.put("thief", ["thief.test/"], tls("*.example.com")),
     "a certificate without hosts": (c) => c.put("thief", ["thief.test/"], tls()),
@@ -177,7 +177,7 @@ describe("an older object of another namespace does not change the owner's route
     cluster.put("shop", [`${host}/app`], { annotations, ...tls("*.example.com") }).record();
     const served = () => {
       const { state } = cluster.translate();
-      const tables = state.listeners.map(({ hosts }) => hosts.filter((one) => one.name.endsWith(host)));
+      const tables = state.listeners.map(({ hosts }) => hosts.filter((item) => item.name.endsWith(host)));
       const certificateOf = (wanted: string) => state.certificates.find(({ hosts }) => hosts.includes(wanted));
       return [tables, (certificateOf(host) ?? certificateOf("*.example.com"))?.certificate];
     };
@@ -190,7 +190,7 @@ describe("an older object of another namespace does not change the owner's route
   });
 });
 
-test("a refusal names the owner's namespace and the way on, and the Ingress's other hosts are served", () => {
+test("a rejection names the owner's namespace and the next step, and the Ingress's other hosts are served", () => {
   const cluster = new Cluster().put("shop", [`${host}/`], {}, "secret-name").record();
   cluster.put("blog", [`${host}/blog`, "blog.test/"]).expect({ [`${host}/blog`]: "shop", "blog.test/": "blog" });
   expect(cluster.translate().ingresses.findings.map(({ reason, message }) => `${reason}: ${message}`)).toEqual([
@@ -232,9 +232,9 @@ test("a canary of another namespace needs the owner's annotation", () => {
   expect(backends(new Cluster().put("shop", ["/"]).put("thief", ["/"], { annotations: canary }))).toBe(1);
 });
 
-test("an upgrade keeps the sharing that it finds, until the owner lists its guests", () => {
+test("an upgrade preserves existing sharing, until the owner lists its guests", () => {
   const cluster = new Cluster(true).put("shop", [`${host}/app`]).put("blog", [`${host}/blog`]);
-  cluster.put("infra", ["*.example.com/status"], { otherwise: "infra" });
+  cluster.put("infra", ["*.example.com/status"], { defaultBackend: "infra" });
   const responses = {
     [`${host}/app`]: "shop",
     [`${host}/blog`]: "blog",
@@ -246,7 +246,7 @@ test("an upgrade keeps the sharing that it finds, until the owner lists its gues
     .put("thief", [`${host}/x`])
     .put("infra", [`${host}/x/y`], {}, "more")
     .expect(responses);
-  expect(cluster.translate().ingresses.refused.size).toBe(2);
+  expect(cluster.translate().ingresses.rejected.size).toBe(2);
   cluster
     .remove("blog")
     .record()
@@ -257,7 +257,7 @@ test("an upgrade keeps the sharing that it finds, until the owner lists its gues
     .expect({ [`${host}/blog`]: "404", [`${host}/x`]: "404" });
 });
 
-test("a host waits for its owner to create its Ingress again, and moves once it is released", () => {
+test("a host stays reserved while its owner re-creates its Ingress, and moves once it is released", () => {
   const cluster = new Cluster()
     .put("shop", [`${host}/`])
     .record()
@@ -276,7 +276,7 @@ test("a host waits for its owner to create its Ingress again, and moves once it 
   cluster.put("shop", [`${host}/`]).expect({ [`${host}/`]: "blog" });
 });
 
-test("guests stay up while the owner re-creates its Ingress, and a stranger does not get the host meanwhile", () => {
+test("guests are served while the owner re-creates its Ingress, and no other namespace gets the host meanwhile", () => {
   const cluster = new Cluster().put("shop", [`${host}/`], { annotations: share("blog") }).record();
   cluster
     .put("blog", [`${host}/blog`])
@@ -296,7 +296,7 @@ test("guests stay up while the owner re-creates its Ingress, and a stranger does
   cluster.expect({ [`${host}/`]: "404", [`${host}/blog`]: "blog" });
 });
 
-test("a namespace with a copied record has no rights by it, but gets a free host", () => {
+test("a copied record gives a namespace no rights, but it still gets a free host", () => {
   const cluster = new Cluster(true)
     .put("shop", [`${host}/`])
     .put("blog", [`${host}/blog`, "blog.test/"])
@@ -312,9 +312,11 @@ test("a wildcard reserves the names that it matches, unless it covers a top-leve
   cluster.expect({ "a.example.com/": "shop", "b.example.com/": "blog" });
 });
 
-test("the holder keeps the default backend", () => {
-  const cluster = new Cluster().put("shop", [], { otherwise: "shop" }).record();
-  cluster.put("thief", ["thief.test/x"], { otherwise: "thief" }).expect({ "unknown/": "shop", "thief.test/": "thief" });
+test("the first namespace with a default backend keeps it", () => {
+  const cluster = new Cluster().put("shop", [], { defaultBackend: "shop" }).record();
+  cluster
+    .put("thief", ["thief.test/x"], { defaultBackend: "thief" })
+    .expect({ "unknown/": "shop", "thief.test/": "thief" });
 });
 
 test.each([undefined, host, "*.example.com"])(
@@ -326,19 +328,19 @@ test.each([undefined, host, "*.example.com"])(
   },
 );
 
-test("a refused listener and a refused route say so in their status", () => {
+test("a rejected listener and a rejected route report the owner in their status", () => {
   const cluster = new Cluster().put("shop", [`${host}/`]).record();
   const { gateways, routes } = cluster
     .gateway("thief", host)
     .gateway("infra")
     .route("blog", "infra", "/", host)
-    .translate().ofGateways;
-  const refusal = { type: "Accepted", status: "False", message: expect.stringContaining('namespace "shop"') };
-  expect(gateways[0]?.listeners[0]?.findings[0]).toMatchObject(refusal);
-  expect(routes[0]?.parents[0]?.findings[0]).toMatchObject(refusal);
+    .translate().gatewayResult;
+  const rejection = { type: "Accepted", status: "False", message: expect.stringContaining('namespace "shop"') };
+  expect(gateways[0]?.listeners[0]?.conditions[0]).toMatchObject(rejection);
+  expect(routes[0]?.parents[0]?.conditions[0]).toMatchObject(rejection);
 });
 
-test("a namespace's limit costs only its own largest Ingresses, and opens no guarded path", () => {
+test("a namespace's route limit drops only its own largest Ingresses, and exposes no guarded path", () => {
   const many = (count: number, text: (at: number) => string) => Array.from({ length: count }, (_, at) => text(at));
   const cluster = new Cluster().put("shop", [`${host}/`]).put("thief", ["thief.test/"]);
   cluster.put("thief", [...many(101, (at) => `h${at}.test/`), ...many(100, (at) => `/p${at}`)], {}, "product");
@@ -368,16 +370,16 @@ test("paths without a host belong to the first namespace, by their first segment
 });
 
 test("a rule without a host does not replace another namespace's default backend", () => {
-  const cluster = new Cluster().put("shop", [], { otherwise: "shop" }).record();
+  const cluster = new Cluster().put("shop", [], { defaultBackend: "shop" }).record();
   cluster.put("thief", ["/", "/own"]).expect({ "any/": "shop", "any/own": "thief" });
 });
 
-test("an upgrade keeps the rules without a host that it finds", () => {
-  const cluster = new Cluster(true).put("infra", [], { otherwise: "infra" }).put("shop", ["/", "/app"]);
+test("an upgrade preserves existing rules without a host", () => {
+  const cluster = new Cluster(true).put("infra", [], { defaultBackend: "infra" }).put("shop", ["/", "/app"]);
   cluster.put("blog", ["/app/blog", "/blog"]).expect({ "any/": "shop", "any/app/blog": "blog", "any/blog": "blog" });
 });
 
-test("a refused HTTP-01 solver and a narrowed wildcard certificate say what to do", () => {
+test("the events for a rejected HTTP-01 solver and a narrowed wildcard certificate give the next step", () => {
   const messages = (cluster: Cluster) =>
     cluster
       .translate()
@@ -398,7 +400,7 @@ describe("HTTPRoutes without hostnames own their paths as Ingress rules do", () 
   test("against an Ingress, in either order", () => {
     const cluster = ownGateway(new Cluster().put("shop", ["/app"]).record(), "thief", "/app/login");
     cluster.expect({ "ip/app/login": "shop" });
-    expect(cluster.translate().ofGateways.routes[0]?.parents[0]?.findings[0]).toMatchObject({ status: "False" });
+    expect(cluster.translate().gatewayResult.routes[0]?.parents[0]?.conditions[0]).toMatchObject({ status: "False" });
     ownGateway(new Cluster(), "shop", "/app").put("thief", ["/app/login"]).expect({ "ip/app/login": "shop" });
   });
 

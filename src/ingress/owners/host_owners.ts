@@ -128,7 +128,7 @@ export class HostOwners {
   }
 
   /** A user-facing message that explains why `allows` is false, and what to do. */
-  refusal(namespace: string, host: string): string {
+  rejectionMessage(namespace: string, host: string): string {
     const wildcard = this.#byHost.has(host) ? undefined : this.#wildcardOver(host);
     const describe = (name: string) => (isPathClaim(name) ? describePathClaim(name) : name);
     const held = wildcard ?? (this.#byHost.has(host) ? host : defaultBackendClaim);

@@ -39,10 +39,12 @@ export function oversizedIngresses(served: readonly Observed<Ingress>[]): Readon
   for (const ingresses of Map.groupBy(served, ({ metadata }) => metadata.namespace).values()) {
     const count = new RouteCount();
     const sizes = ingresses.map(sizeOf).sort((a, b) => a.total - b.total || (a.since < b.since ? -1 : 1));
-    const left = sizes.filter(({ rules }) => !count.tryAdd(rules));
-    for (const { ingress } of left) oversized.add(ingress);
+    const dropped = sizes.filter(({ rules }) => !count.tryAdd(rules));
+    for (const { ingress } of dropped) oversized.add(ingress);
     // The namespace's other routes must not serve a path whose access control was left out.
-    const guarded = new Set(left.flatMap(({ rules, hasGuards }) => (hasGuards ? rules.map(({ host }) => host) : [])));
+    const guarded = new Set(
+      dropped.flatMap(({ rules, hasGuards }) => (hasGuards ? rules.map(({ host }) => host) : [])),
+    );
     if (guarded.size === 0) continue;
     const overlaps = (host: string) => host === "" || host.startsWith("*.") || guarded.has(host);
     for (const { ingress, rules } of sizes) if (rules.some(({ host }) => overlaps(host))) oversized.add(ingress);

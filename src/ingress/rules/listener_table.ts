@@ -42,7 +42,7 @@ export function listenerHosts(
       return 2 * Number(!isServed(parsed)) + Number(owner !== parsed.namespace);
     };
     const ranked = Map.groupBy(claims, rank);
-    return [0, 1, 2, 3].flatMap((one) => ranked.get(one) ?? []);
+    return [0, 1, 2, 3].flatMap((candidate) => ranked.get(candidate) ?? []);
   };
   for (const parsed of inOrder) table.addAppRoot(parsed, ingresses);
   for (const { parsed, rule } of ownersFirst(({ rules }) => rules)) table.addRule(parsed, rule);
@@ -83,9 +83,9 @@ class ListenerTable {
     const { appRoot } = parsed.settings.redirects;
     if (appRoot === undefined) return;
     for (const host of parsed.hosts) {
-      const rule = [...parsed.rules, ...parsed.defaults].find((one) => one.host === host);
+      const rule = [...parsed.rules, ...parsed.defaults].find((candidate) => candidate.host === host);
       if (rule === undefined) continue;
-      const servesRoot = (one: Rule) => one.host === host && one.path === "/";
+      const servesRoot = (candidate: Rule) => candidate.host === host && candidate.path === "/";
       const rival = all.find(
         (other) =>
           !this.#listener.owners.governs(parsed.namespace, other.namespace, host) &&
@@ -157,7 +157,7 @@ class ListenerTable {
       const owner = all.find(({ rules, defaults }) => rules.some(takesHost) || defaults.some(takesHost));
       const { owners } = this.#listener;
       if (from === undefined) ignore(`it needs a full hostname, not "${to}"`);
-      else if (!owners.allows(parsed.namespace, from)) ignore(owners.refusal(parsed.namespace, from));
+      else if (!owners.allows(parsed.namespace, from)) ignore(owners.rejectionMessage(parsed.namespace, from));
       else if (owner !== undefined) ignore(`${describeIngress(owner.ingress, parsed.namespace)} serves ${from}`);
       else {
         const action = redirectAction(parsed, [hostRedirect(to)], this.#listener);
@@ -180,9 +180,9 @@ class ListenerTable {
   }
 
   /** Returns the earlier claim if there is one. */
-  #claim(place: string, claim: Claim): Claim | undefined {
-    const older = this.#claims.get(place);
-    if (older === undefined) this.#claims.set(place, claim);
+  #claim(location: string, claim: Claim): Claim | undefined {
+    const older = this.#claims.get(location);
+    if (older === undefined) this.#claims.set(location, claim);
     return older;
   }
 

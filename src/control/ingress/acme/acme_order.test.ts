@@ -14,7 +14,7 @@ const { signal } = new AbortController();
 async function setUp(settings: Partial<SessionOptions> = {}) {
   let served: readonly Challenge[] = [];
   const ca = await startTestCa(
-    async (host) => served.find((one) => one.host === host && !host.startsWith("bad"))?.answer,
+    async (host) => served.find((one) => one.host === host && !host.startsWith("bad"))?.keyAuthorization,
   );
   const { privateKeyPem } = await pki.createPeerIdentity("account");
   const session = new AcmeSession({

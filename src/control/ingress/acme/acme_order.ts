@@ -73,7 +73,7 @@ async function authorize(options: OrderOptions, urls: readonly string[]): Promis
     else {
       // After a change of leader, the CA may return an authorization that it is already validating.
       const triggerUrl = challenge.status === "pending" ? challenge.url : undefined;
-      pending.push({ host, token, answer: key.keyAuthorization(token), url, triggerUrl });
+      pending.push({ host, token, keyAuthorization: key.keyAuthorization(token), url, triggerUrl });
     }
   }
   let type = "unauthorized";

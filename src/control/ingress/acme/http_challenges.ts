@@ -51,7 +51,7 @@ export async function whileServing<T>(
       challengeSecret,
       Object.fromEntries(challenges.map((one) => [`${one.host}_${one.token}`, value(one)])),
     );
-  await write(({ answer }) => answer);
+  await write(({ keyAuthorization }) => keyAuthorization);
   try {
     // All challenges are in one write, so a node that serves one serves all.
     const [first] = challenges;
@@ -103,7 +103,7 @@ export async function ipv6Problems(
 ): Promise<Ipv6Problem[]> {
   const token = nameSuffix(options.random, 32);
   const targets = [...records].flatMap(([host, addresses]) =>
-    addresses.filter(isIpv6).map((address) => ({ host, token, answer: token, address })),
+    addresses.filter(isIpv6).map((address) => ({ host, token, keyAuthorization: token, address })),
   );
   if (targets.length === 0) return [];
   const check = async ({ address, ...challenge }: (typeof targets)[number]): Promise<Ipv6Problem[]> => {
@@ -134,13 +134,13 @@ export async function ipv6Problems(
 async function probe(
   { http, clock }: ChallengeOptions,
   address: string,
-  { host, token, answer }: Challenge,
+  { host, token, keyAuthorization }: Challenge,
 ): Promise<Probe> {
   const timeout = abortAfter(clock, probeTimeoutMs);
   const url = `http://${isIpv6(address) ? `[${address}]` : address}${challengePath}${token}`;
   try {
     const response = await http.fetch(url, { headers: { host }, redirect: "manual", signal: timeout.signal });
-    return (await readBodyText(response.body, 1024).catch(() => "")) === answer ? "served" : response.status;
+    return (await readBodyText(response.body, 1024).catch(() => "")) === keyAuthorization ? "served" : response.status;
   } catch {
     return "unreachable";
   } finally {

@@ -176,7 +176,7 @@ test("a rewrite cannot be steered out of its directory", async () => {
 });
 
 test("a default backend does not serve a guarded Service under other hostnames", async () => {
-  const site = (otherwise: string) => ingressOf("site", { otherwise, paths: [{ host, to: "web" }] });
+  const site = (defaultBackend: string) => ingressOf("site", { defaultBackend, paths: [{ host, to: "web" }] });
   const elsewhere = async () => (await bench.send({ host: "unknown.test", target: "/admin" })).status;
   expect(await bench.apply(site("web"), ingressAt("/admin", basicAuth))).toEqual([
     expect.stringMatching(/^DefaultBackendLimited/),
