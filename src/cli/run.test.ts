@@ -261,6 +261,8 @@ describe("the command line", () => {
     const no = await wherry(["uninstall"], { uninstall, terminal: true, input: "no\n" });
     expect(no.out).toContain("every container of its pods");
     expect(no.out).toContain("Nothing was removed.");
+    const endOfInput = await wherry(["uninstall"], { uninstall, terminal: true, input: "" });
+    expect(endOfInput.out).toContain("Nothing was removed.");
     expect(removed).toBe(0);
     await wherry(["uninstall"], { uninstall, terminal: true, input: "yes\n" });
     expect(removed).toBe(1);

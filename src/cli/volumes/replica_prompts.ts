@@ -1,4 +1,4 @@
-/** Shared by `wherry volume promote` and `wherry volume copies`. */
+/** Argument lookup for `wherry volume promote` and `wherry volume copies`, and a shared confirmation prompt. */
 
 import type { Client } from "../../client/client.ts";
 import { readLines } from "../../client/rest/watch.ts";

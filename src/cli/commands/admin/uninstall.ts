@@ -1,10 +1,10 @@
 import { Command } from "@commander-js/extra-typings";
-import { readLines } from "../../../client/rest/watch.ts";
 import { describeUnrecognizedEntries } from "../../../installation/data_directory.ts";
 import { findLocalNode } from "../../../installation/local_node.ts";
 import type { Cli } from "../../cli.ts";
 import { UsageError } from "../../errors.ts";
 import { absolutePath } from "../../path.ts";
+import { isConfirmed } from "../../volumes/replica_prompts.ts";
 
 export function define(cli: Cli) {
   return new Command()
@@ -44,11 +44,7 @@ export function define(cli: Cli) {
         if (!terminal.inputIsTerminal)
           throw new UsageError("cannot ask for confirmation because standard input is not a terminal: use --yes");
         await cli.print(`This permanently removes:\n${found.map((line) => `  ${line}`).join("\n")}`);
-        await terminal.write("Continue? (yes/no) ");
-        for await (const answer of readLines(terminal.input())) {
-          if (answer.trim() === "yes") break;
-          return cli.print("Nothing was removed.");
-        }
+        if (!(await isConfirmed(cli))) return cli.print("Nothing was removed.");
       }
       await uninstall.remove(node, cli.print);
     });
