@@ -95,7 +95,11 @@ export class ApiConnection {
         if (status !== "200") failed(new Error(`GET ${path} returned ${status}`));
       },
       data: (bytes, from, to) => {
-        for (let at = bytes.indexOf(0x0a, from); at >= 0 && at < to; at = bytes.indexOf(0x0a, at + 1)) event();
+        for (let at = from; at < to; ) {
+          at = bytes.indexOf(0x0a, at) + 1;
+          if (at === 0 || at > to) return;
+          event();
+        }
       },
       closed: (_, reason) => failed(new Error(`GET ${path}: ${reason}`)),
       writable: () => undefined,
