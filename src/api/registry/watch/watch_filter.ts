@@ -1,9 +1,13 @@
 import type { AnyKind } from "../../../kinds/kind.ts";
 import type { CoreEvent } from "../../core.ts";
-import type { Subject } from "../registry.ts";
 import { collectionPrefix } from "../storage/keys.ts";
 import { type Query, type Selection, selectionOf } from "../verbs/query.ts";
 import { atRevision, type HubEvent } from "./hub.ts";
+
+interface WatchScope {
+  readonly kind: AnyKind;
+  readonly namespace: string | undefined;
+}
 
 /** A watch's namespace and selectors. Call `release` once, when the watch ends. */
 export class WatchFilter {
@@ -12,7 +16,7 @@ export class WatchFilter {
   readonly #selection: Selection;
   readonly release: () => void;
 
-  constructor({ kind, namespace }: Subject, selectors: Query, release: () => void) {
+  constructor({ kind, namespace }: WatchScope, selectors: Query, release: () => void) {
     this.#prefix = namespace === undefined ? undefined : collectionPrefix(kind, namespace);
     this.#selection = selectionOf(kind, selectors);
     this.release = release;
@@ -42,14 +46,14 @@ export class WatchFilters {
   /** By kind, because a new version of a definition can have other selectable fields. */
   readonly #byKind = new WeakMap<AnyKind, Map<string, { readonly filter: WatchFilter; users: number }>>();
 
-  acquire(subject: Subject, selectors: Query): WatchFilter {
-    const filters = this.#byKind.get(subject.kind) ?? new Map<string, { filter: WatchFilter; users: number }>();
-    this.#byKind.set(subject.kind, filters);
-    const key = JSON.stringify([subject.namespace, selectors]);
+  acquire(scope: WatchScope, selectors: Query): WatchFilter {
+    const filters = this.#byKind.get(scope.kind) ?? new Map<string, { filter: WatchFilter; users: number }>();
+    this.#byKind.set(scope.kind, filters);
+    const key = JSON.stringify([scope.namespace, selectors]);
     const release = () => {
       if (--shared.users === 0) filters.delete(key);
     };
-    const shared = filters.get(key) ?? { filter: new WatchFilter(subject, selectors, release), users: 0 };
+    const shared = filters.get(key) ?? { filter: new WatchFilter(scope, selectors, release), users: 0 };
     shared.users++;
     filters.set(key, shared);
     return shared.filter;
