@@ -1,5 +1,5 @@
-/** The files that a browser loads, by name under /console/: "app.js", "app.css", and chunks that are loaded when a view needs them. */
+/** The console's static files, by name under /console/: "app.js", "app.css", and the chunks that load on demand. */
 export type AppFiles = Readonly<Record<string, string>>;
 
-/** The build puts them here; from the sources they are made when somebody asks. */
+/** The build replaces this value. When Wherry runs from source, the files are bundled on the first request. */
 export const builtApp: AppFiles | undefined = undefined;

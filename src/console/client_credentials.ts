@@ -13,7 +13,7 @@ interface Credentials {
 const formEncoded = (text: string) => new URLSearchParams({ _: text }).toString().slice(2);
 const basic = (id: string, secret: string) => btoa(`${formEncoded(id)}:${formEncoded(secret)}`);
 
-/** In the order in which to try them. Empty if the issuer's `methods` have none for a client secret. */
+/** The credentials in the order in which to try them. Empty if none of the issuer's `methods` accepts the secret. */
 export function clientCredentials({ clientId, clientSecret }: OAuthClient, methods: readonly string[]): Credentials[] {
   if (clientSecret === undefined) return [{ fields: { client_id: clientId } }];
   const byMethod = {

@@ -88,7 +88,7 @@ test("a link signs in once, and not after two minutes", async () => {
   const first = await code();
   expect(await enter({ code: first })).toBe(200);
   expect(await enter({ code: first })).toBe(401);
-  // The answer to a page may be lost on its way.
+  // The same page may reuse its code, because the first response may have been lost.
   const [second, page] = [await code(), "a page"];
   expect([await enter({ code: second, page }), await enter({ code: second, page })]).toEqual([200, 200]);
   expect([await enter({ code: second, page: "another" }), await enter({ code: second })]).toEqual([401, 401]);
@@ -103,7 +103,7 @@ test("a cookie counts for what the page itself asks, on every server of the clus
   const one = server();
   const { cookie, own, socket } = await sessionOf(one);
   await one.send("GET", "/api/v1/pods", { cookie, ...own });
-  // A link, a picture or a form of whatever page.
+  // Without the key, this could be a link, an image or a form on any site.
   await one.send("GET", "/api/v1/pods", { cookie });
   await one.upgrade({ cookie, ...socket, ...origin });
   await one.upgrade({ cookie, ...socket, origin: "https://elsewhere.example" });

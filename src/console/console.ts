@@ -20,15 +20,15 @@ import { SignInCodes } from "./sign_in_codes.ts";
 
 export interface ConsoleOptions extends CookieKeyOptions {
   readonly api: HttpHandler;
-  /** Whether the API knows who shows this token. */
+  /** Whether the API authenticates this token. */
   readonly isKnown: (token: string) => Promise<boolean>;
-  /** Where this server is reached: "192.0.2.11:6443". Codes are good there only. */
+  /** This server's address, such as "192.0.2.11:6443". Its sign-in codes are valid only there. */
   readonly address: string;
   /** The console's hostname, if it has one with a valid certificate. */
   readonly publicHost?: () => Promise<string | undefined>;
-  /** Where people may sign in besides. */
+  /** The OpenID Connect issuer, if users can also sign in through one. */
   readonly issuer?: Issuer | undefined;
-  /** Rejects with what keeps the page from being made. */
+  /** Loads the console's static files. Rejects if they cannot be bundled. */
   readonly app: () => Promise<AppFiles>;
 }
 
@@ -121,7 +121,7 @@ class ConsoleRoutes {
     }
   }
 
-  /** For `wherry console`, by the token of its kubeconfig. */
+  /** Creates a sign-in code for the token in the kubeconfig of `wherry console`. */
   async #giveCode(request: Request): Promise<Response> {
     const token = /^Bearer +(\S+) *$/i.exec(request.headers.get("authorization") ?? "")?.[1];
     if (token === undefined)

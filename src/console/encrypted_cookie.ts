@@ -5,16 +5,16 @@ import type { Clock } from "../env/clock.ts";
 import type { Random } from "../env/random.ts";
 
 export interface CookieKeyOptions {
-  /** PEM; the same on all servers. */
+  /** The CA's private key in PEM format, which is the same on all servers. */
   readonly caKeyPem: string;
   readonly clock: Clock;
   readonly random: Random;
 }
 
 export interface CookieSpec<T> {
-  /** Browsers take a cookie of such a name only from the host itself, by HTTPS. */
+  /** Browsers accept a cookie with the `__Host-` prefix only from the host itself, and only over HTTPS. */
   readonly name: `__Host-${string}`;
-  /** Each has a key of its own. */
+  /** A separate encryption key is derived for each purpose. */
   readonly purpose: string;
   readonly lastsSeconds: number;
   readonly sameSite: "Strict" | "Lax";
@@ -35,7 +35,7 @@ export class EncryptedCookie<T extends object> {
     this.#key = new Uint8Array(hkdfSync("sha256", options.caKeyPem, "", spec.purpose, 32));
   }
 
-  /** The value of Set-Cookie. */
+  /** Returns the Set-Cookie value that stores `content`. */
   make(content: T): string {
     const { clock, random } = this.#options;
     const { lastsSeconds } = this.#form;
@@ -46,12 +46,12 @@ export class EncryptedCookie<T extends object> {
     return this.#setting(Buffer.concat([nonce, cipher.getAuthTag(), encrypted]).toString("base64url"), lastsSeconds);
   }
 
-  /** The value of Set-Cookie that takes it away. */
+  /** The Set-Cookie value that deletes the cookie. */
   get ended(): string {
     return this.#setting("", 0);
   }
 
-  /** undefined: there is none, or it is too old. */
+  /** Returns undefined if the cookie is missing, invalid or expired. */
   read(request: Request): T | undefined {
     const { name, content } = this.#form;
     const header = request.headers.get("cookie") ?? "";
@@ -66,7 +66,7 @@ export class EncryptedCookie<T extends object> {
       const opened: unknown = JSON.parse(text.toString());
       return Ending.parse(opened).endsMs > this.#options.clock.now() ? content.parse(opened) : undefined;
     } catch {
-      // Of another cluster, or somebody changed it.
+      // The cookie belongs to another cluster, or was modified.
       return undefined;
     }
   }

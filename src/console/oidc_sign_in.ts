@@ -17,7 +17,7 @@ export interface Issuer {
   readonly clientSecret?: string | undefined;
   readonly usernameClaim: string;
   readonly groupsClaim?: string | undefined;
-  /** PEM of the issuer's authority; absent: the system's. */
+  /** The issuer's CA certificate in PEM format (default: the system CAs). */
   readonly caPem?: string | undefined;
   readonly httpClient: HttpClient;
   readonly log: Log;
@@ -29,7 +29,7 @@ export interface OidcOptions extends CookieKeyOptions {
   readonly isKnown: (token: string) => Promise<boolean>;
 }
 
-/** The page has words for each: nothing that stands in an address is shown as it is. */
+/** The page has a fixed message for each reason, so it never displays text from the URL. */
 export type OidcFailure = "unreachable" | "stale" | "denied" | "client" | "refused" | "unknown" | "long";
 
 export const callbackPath = "/console/oidc/callback";
@@ -48,7 +48,9 @@ const Attempt = z.object({ state: z.string(), nonce: z.string(), verifier: z.str
 
 /** A browser is waiting. The POST that redeems a code is never resent. */
 const limits = { totalMs: 10_000, attempts: 2, maxBytes: 1 << 20 };
-/** Strangers may begin to sign in: they do not make us ask the issuer each time. */
+/**
+ * The discovery document is cached, so that unauthenticated clients cannot trigger a request to the issuer each time.
+ */
 const discoveryLastsMs = 10_000;
 
 export class OidcSignIn {
@@ -58,12 +60,12 @@ export class OidcSignIn {
 
   constructor(options: OidcOptions) {
     this.#options = options;
-    // Lax: it has to come along when the issuer sends the browser back.
+    // SameSite=Lax, because the cookie must be sent when the issuer redirects the browser back.
     const form = { purpose: "wherry console sign-in 1", lastsSeconds: 600, content: Attempt };
     this.#attempt = new EncryptedCookie({ ...form, name: "__Host-wherry-oidc", sameSite: "Lax" }, options);
   }
 
-  /** Sends the browser to the issuer. */
+  /** Redirects the browser to the issuer. */
   async begin(request: Request): Promise<Response> {
     const { issuer, random } = this.#options;
     const discovery = await this.#discover();
@@ -86,7 +88,7 @@ export class OidcSignIn {
     return sentTo(url.href, this.#attempt.make(attempt));
   }
 
-  /** The issuer has sent it back. */
+  /** Handles the issuer's redirect back to the console. */
   async finish(request: Request): Promise<Response> {
     const { session, isKnown } = this.#options;
     const query = new URL(request.url).searchParams;
@@ -172,7 +174,10 @@ export class OidcSignIn {
   }
 }
 
-/** Those that bring the claims which the API reads. Issuers refuse a scope that they do not know, and "groups" is not the standard's. */
+/**
+ * The scopes for the claims that the API reads. The groups scope is not standard, and issuers reject unknown scopes, so
+ * it is requested only if the issuer lists it.
+ */
 function scopesOf({ usernameClaim, groupsClaim }: Issuer, supported: readonly string[]): string[] {
   const ofName = usernameClaim === "sub" ? [] : [usernameClaim === "email" ? "email" : "profile"];
   const ofGroups = groupsClaim === undefined ? [] : [groupsClaim, "groups"].filter((one) => supported.includes(one));

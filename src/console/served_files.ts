@@ -21,14 +21,14 @@ export class ServedFiles {
     this.#app = () => (made ??= app());
   }
 
-  /** The parts that app.js cannot run without, and the style. Nothing where the application cannot be made: app.js says why. */
+  /** The chunks that app.js imports, and the stylesheet. Empty if bundling fails; app.js then reports the error. */
   async forPage(): Promise<Pick<PageOptions, "parts" | "style">> {
     const files = await this.#app().catch(() => undefined);
     const imports = (files?.["app.js"] ?? "").matchAll(/(?:from|import)"\.\/(part-\w+\.js)"/g);
     return { parts: [...imports].map(([, name = ""]) => name), style: files?.["app.css"] ?? "" };
   }
 
-  /** Undefined: there is no such file. Rejects with what keeps the application from being made. */
+  /** Resolves with undefined if there is no such file. Rejects if the app cannot be bundled. */
   async answer(name: string, asked: Headers): Promise<Response | undefined> {
     const text = new Map(Object.entries(await this.#app())).get(name);
     if (text === undefined) return undefined;
@@ -42,7 +42,7 @@ export class ServedFiles {
   }
 }
 
-/** Compressed for who takes it so. */
+/** Compresses the text if the client accepts gzip. */
 export async function textResponse(
   text: string,
   headers: Readonly<Record<string, string>>,

@@ -1,6 +1,6 @@
 /**
  * The session of a signed-in user. Cookies ignore ports, so every HTTPS application at the console's address receives
- * the cookie. It therefore counts only together with a key that the page keeps in its origin's storage.
+ * the cookie. It is therefore valid only together with a key that the page keeps in its origin's storage.
  */
 import { timingSafeEqual } from "node:crypto";
 import { z } from "zod";

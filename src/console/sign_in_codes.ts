@@ -8,11 +8,11 @@ const most = 1000;
 interface Given {
   readonly token: string;
   readonly endsMs: number;
-  /** That has taken it. */
+  /** The ID of the page that has redeemed the code. */
   readonly page?: string;
 }
 
-/** Codes that stand for a token once, so that no token is in an address. They are good on the server that gave them. */
+/** One-time codes that are exchanged for a token, so that no URL contains one. Each is valid only on this server. */
 export class SignInCodes {
   readonly #clock: Clock;
   readonly #random: Random;
@@ -31,7 +31,10 @@ export class SignInCodes {
     return code;
   }
 
-  /** undefined: it was never given, was used, or is too old. `page`: who may take it again, for an answer may be lost on its way. */
+  /**
+   * Returns the token, or undefined if the code is unknown, used or expired. The same `page` may redeem a code again,
+   * because the response may have been lost.
+   */
   take(code: string, page?: string): string | undefined {
     this.#dropOld();
     const found = this.#tokens.get(code);

@@ -67,7 +67,8 @@ export async function call(path: string, options: Call = {}): Promise<Response> 
   let answer: Response;
   try {
     const early = method === "GET" && accept === "application/json" ? takeEarlyResponse(path, signal) : undefined;
-    // A browser aborts all requests when its host's network changes, even if only a container starts. Reads are retried.
+    // A browser aborts all requests when its host's network changes, even if only a container starts. Reads are
+    // retried.
     answer = await (early ?? ask()).catch((error) =>
       (options.isRead ?? method === "GET") && signal?.aborted !== true ? ask() : Promise.reject(error),
     );
@@ -82,8 +83,8 @@ export async function call(path: string, options: Call = {}): Promise<Response> 
 const againMs = 500;
 
 /**
- * Retries while the server is unreachable or overloaded, as during a restart, and passes each such failure to
- * `meanwhile`. Rejects with any other error.
+ * Retries while the server is unreachable or overloaded, such as during a restart, and passes each such failure to
+ * `onRetry`. Rejects with any other error.
  */
 export async function withRetries<T>(ask: () => Promise<T>, meanwhile?: (failure: ApiFailure) => void): Promise<T> {
   for (;;) {
@@ -120,7 +121,7 @@ export async function read<T>(path: string, options?: Call): Promise<T> {
 
 let manager = "console";
 
-/** Names the user in the `managedFields` of what the page writes. */
+/** The field manager for the page's writes. It contains the user's name. */
 export const fieldManager = () => manager;
 
 /** Returns the user's name, which later changes use as their field manager. */

@@ -63,7 +63,7 @@ export function useCluster(namespace: string | undefined, nowMs: number): Cluste
     certificatePollMs,
   );
   const secrets = usePolled<List<Named>>(selected("secrets", tlsSecretSelector), certificatePollMs, metadataList);
-  // Without the events, a certificate that has just failed could not be told from one that is being ordered.
+  // The events are needed to distinguish a certificate that has just failed from one that is being ordered.
   const hasRoutes = [pods, services, ingresses].every(({ loaded, failure }) => loaded || failure !== undefined);
   const routes = { pods: pods.items, services: services.items, ingresses: ingresses.items };
   const closedPorts = useClosedPorts(routes, hasRoutes, nowMs);

@@ -7,16 +7,16 @@ import { stamped } from "./model/log_lines.ts";
 import { anyState, pathOf } from "./model/paths.ts";
 
 export interface LogSource {
-  /** Of its pod's uid and its name. */
+  /** Consists of the pod's UID and the container's name. */
   readonly key: string;
-  /** What stands before its lines. */
+  /** The prefix that is displayed before each line. */
   readonly label: string;
   readonly path: string;
   readonly restarts: number;
   readonly isRunning: boolean;
 }
 
-/** Containers that have begun, those that run first. */
+/** The containers that have started, with the running ones first. */
 export function sourcesOf(pods: readonly Observed<Pod>[]): LogSource[] {
   return pods
     .flatMap(({ metadata: { uid, namespace, name: pod }, status }) => {
@@ -45,7 +45,7 @@ export class LiveLogs {
     this.#told = told;
   }
 
-  /** These, and no others. */
+  /** Follows these sources, and stops following all others. */
   follow(sources: readonly LogSource[]): void {
     const wanted = new Set(sources.map(({ key }) => key));
     for (const [key, { ending }] of this.#followed) {
@@ -77,13 +77,13 @@ export class LiveLogs {
         this.#told(label, text, Date.parse(time));
       }
     };
-    // The restart whose log was read to its end, and the one before which nothing is left to read.
+    // The restart counts at which the current log was last read to its end, and the previous container's log was read.
     let [finished, lookedBack] = [-1, 0];
     let said = "";
     while (!signal.aborted) {
       const { restarts, isRunning, label } = now();
       try {
-        // The container before may be gone already.
+        // The previous container may already have been removed.
         if (restarts > lookedBack) await read("previous=true").catch(() => undefined);
         lookedBack = restarts;
         if (isRunning || finished !== restarts) await read("follow=true");

@@ -22,7 +22,7 @@ export interface LiveState<T> {
   readonly failure: ApiFailure | undefined;
 }
 
-/** Whole objects, their metadata alone, or rows as the server prints them. */
+/** Complete objects, only their metadata, or the rows of a server-side Table. */
 export type ListFormat = "objects" | "metadata" | "table";
 
 const as = (kind: string) => `application/json;as=${kind};v=v1;g=meta.k8s.io`;

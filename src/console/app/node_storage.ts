@@ -1,4 +1,4 @@
-/** Requests each node's report on restic, its pool and its kept data, as `wherry doctor` does. */
+/** Requests each node's report on restic, its volume pool and its retained data, as `wherry doctor` does. */
 import { useEffect, useState } from "preact/hooks";
 import { isUnreachable } from "../../diagnosis/node_causes.ts";
 import type { NodeStorage } from "../../diagnosis/storage/node_storage_findings.ts";

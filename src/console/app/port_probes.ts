@@ -5,7 +5,7 @@ import type { Named, PodPort } from "../../diagnosis/observation.ts";
 import { openSocket } from "./api.ts";
 import { pathOf } from "./model/paths.ts";
 
-/** The node needs a moment to confirm a refusal. Most open ports respond sooner, by closing the connection. */
+/** The node needs time to confirm a refused connection. Most open ports respond sooner, by closing the connection. */
 const timeoutMs = 3000;
 const errorChannel = 1;
 

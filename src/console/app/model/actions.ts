@@ -3,7 +3,7 @@ import { command } from "../../../diagnosis/command_text.ts";
 import { pathOf } from "./paths.ts";
 
 export interface Resource {
-  /** "apps/v1", "v1". */
+  /** The API group and version, such as "apps/v1" or "v1". */
   readonly group: string;
   readonly plural: string;
 }

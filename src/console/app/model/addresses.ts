@@ -27,7 +27,7 @@ function ingressAddresses(ingress: Observed<Ingress>, services: ReadonlySet<stri
     const paths = http?.paths ?? [{ path: "/", backend: defaultBackend }];
     const route = paths.find(({ backend }) => services.has(backend?.service?.name ?? ""));
     if (!host || route === undefined) return [];
-    // Of a regular expression, only the literal prefix is a path.
+    // If the path is a regular expression, use only its literal prefix.
     const path = /^\/[\w./~%-]*?(?=\.?[^\w./~%-]|$)/.exec(route.path ?? "")?.[0] ?? "/";
     const url = `${hasTls(ingress, host) ? "https" : "http"}://${host}${path === "/" ? "" : path}`;
     return [host.startsWith("*") ? { text: url } : { text: url, url }];

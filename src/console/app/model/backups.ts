@@ -2,7 +2,7 @@
 import { command } from "../../../diagnosis/command_text.ts";
 import type { BackupsOverview, ScheduleSummary } from "../../../kinds/storage/data_api.ts";
 
-/** "info": the schedule's first backup has not finished. A file in the destination may still lack its volume data. */
+/** Returns "info" until the schedule's first backup has finished, because its file may still lack the volume data. */
 export function backupsTone({ problems, warnings, last, backups }: BackupsOverview) {
   if (problems.length > 0) return "bad";
   if (last === undefined) return "info";

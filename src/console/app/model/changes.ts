@@ -1,4 +1,4 @@
-/** Who changed which fields of an app's objects, and when. Pure. */
+/** Lists the changes to an app's objects, each with its author, fields and time. Pure. */
 import { lastSeenMs } from "../../../diagnosis/pod_view.ts";
 import { changeReason } from "../../../kinds/core/event_history.ts";
 import type { Event } from "../../../kinds/core/event_versions.ts";
@@ -9,7 +9,7 @@ import type { DeepReadonly } from "../../../kinds/schema.ts";
 import { strings } from "../strings.ts";
 
 export interface Changed {
-  /** "Deployment web". */
+  /** The kind and name, such as "Deployment web". */
   readonly object: string;
   /** The user, or the tool if the user is unknown. */
   readonly by: string;
@@ -78,6 +78,6 @@ function fieldsOf(tree: unknown, path: string): string[] {
 function stepOf(key: string, isFirst: boolean): string {
   const rest = key.slice(2);
   if (key.startsWith("f:")) return isFirst ? rest : `.${rest}`;
-  // k:{"name":"web"}, v:"value", i:0
+  // The other keys have the forms k:{"name":"web"}, v:"value" and i:0.
   return `[${rest.replace(/"[^"]*":|[{}"]/g, "")}]`;
 }

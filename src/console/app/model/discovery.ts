@@ -17,7 +17,7 @@ export interface Discovery {
 export const discoveryMediaType = "application/json;g=apidiscovery.k8s.io;v=v2;as=APIGroupDiscoveryList";
 
 export interface ServedKind {
-  /** "apps/v1", "v1". */
+  /** The API group and version, such as "apps/v1" or "v1". */
   readonly group: string;
   readonly plural: string;
   readonly kind: string;
@@ -25,7 +25,7 @@ export interface ServedKind {
   readonly verbs: readonly string[];
 }
 
-/** What can be listed, each in the version that its group prefers, by name. */
+/** The kinds that can be listed, each in its group's preferred version, sorted by name. */
 export function kindsOf(...answers: readonly (Discovery | undefined)[]): ServedKind[] {
   const found = new Map<string, ServedKind>();
   for (const { metadata, versions } of answers.flatMap((answer) => answer?.items ?? []))

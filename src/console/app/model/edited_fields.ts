@@ -6,7 +6,7 @@ export function editedFields<T extends object>(initial: T, current: T): Partial<
   const edited = Object.entries(current).filter(
     ([key, value]) => JSON.stringify(value) !== JSON.stringify(before.get(key)),
   );
-  // Sound: these are entries of a T.
+  // The cast is safe, because these are entries of a T.
   return Object.fromEntries(edited) as Partial<T>;
 }
 

@@ -16,14 +16,14 @@ export interface Schema {
   readonly "x-kubernetes-group-version-kind"?: readonly { readonly kind: string }[];
 }
 
-/** Of one version of one group. */
+/** The OpenAPI document of one API group version. */
 export interface OpenApi {
   readonly components?: { readonly schemas?: Readonly<Record<string, Schema>> };
 }
 
 export class FieldSchemas {
   readonly #all: Readonly<Record<string, Schema>>;
-  /** Empty, and so content with anything, where the document does not know the kind. */
+  /** The kind's schema. If the document lacks the kind, the schema is empty and accepts anything. */
   readonly root: Schema;
 
   constructor(document: OpenApi, kind: string) {
@@ -32,7 +32,7 @@ export class FieldSchemas {
     this.root = Object.values(this.#all).find(isOwn) ?? {};
   }
 
-  /** undefined: there is no such field. */
+  /** Returns undefined if there is no such field. */
   field(of: Schema, key: string): Schema | undefined {
     const { properties, additionalProperties: others } = of;
     if (properties !== undefined && Object.hasOwn(properties, key)) return this.#resolved(properties[key]);
@@ -45,29 +45,29 @@ export class FieldSchemas {
     return this.#resolved(of.items);
   }
 
-  /** Of a list its entries', else itself. */
+  /** The schema of a list's entries; any other schema is returned unchanged. */
   entry(of: Schema): Schema {
     return of.type === "array" ? this.entry(this.item(of)) : of;
   }
 
-  /** Lists on the way are gone through. */
+  /** The schema at a path of field names. For a list on the path, the lookup continues in its entries. */
   at(keys: readonly string[]): Schema | undefined {
     return keys.reduce<Schema | undefined>((of, key) => of && this.field(this.entry(of), key), this.root);
   }
 
-  /** As `kubectl explain` writes it: "[]object", "integer | string". */
+  /** The type as `kubectl explain` prints it, such as "[]object" or "integer | string". */
   typeOf(schema: Schema): string {
     return schema.type === "array" ? `[]${this.typeOf(this.item(schema))}` : typesOf(schema).join(" | ");
   }
 
-  /** A field's own description goes before its type's. */
+  /** Resolves a $ref. The field's own description overrides that of its type. */
   #resolved(schema: Schema = {}): Schema {
     const { $ref = schema.allOf?.[0]?.$ref, ...own } = schema;
     return $ref === undefined ? schema : { ...this.#all[$ref.slice($ref.lastIndexOf("/") + 1)], ...own };
   }
 }
 
-/** Empty: any. */
+/** The types that a schema allows. An empty list allows any type. */
 export function typesOf({ type, oneOf = [] }: Schema): string[] {
   return type === undefined ? oneOf.flatMap((one) => one.type ?? []) : [type];
 }

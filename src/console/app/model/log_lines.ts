@@ -1,13 +1,13 @@
 /** Merges the lines of several logs by time, up to a maximum number of lines. */
 export interface LogLine {
-  /** No two are the same. */
+  /** A unique sequence number. */
   readonly number: number;
   readonly pod: string;
   readonly text: string;
   readonly atMs: number;
 }
 
-/** Characters: a program that writes megabytes without a line's end does not fill the page's memory. */
+/** In characters. Longer lines are truncated, so that megabytes of output without a newline cannot exhaust memory. */
 const longest = 4000;
 
 export class LogLines {
@@ -32,13 +32,13 @@ export class LogLines {
       atMs,
     };
     this.#lines.splice(this.#lines.findLastIndex((other) => other.atMs <= atMs) + 1, 0, line);
-    // Not one by one: that would move all others each time.
+    // Drop old lines in batches, because each removal copies the array.
     if (this.#lines.length < this.#most * 1.1) return;
     this.#dropped += this.#lines.length - this.#most;
     this.#lines = this.#lines.slice(-this.#most);
   }
 
-  /** The newest `most` that hold `search`, in any case. */
+  /** The newest `limit` lines that contain `search`, ignoring case. */
   newest(most: number, search: string): readonly LogLine[] {
     const wanted = search.toLowerCase();
     if (wanted === "") return this.#lines.slice(-most);
@@ -51,7 +51,10 @@ export class LogLines {
   }
 }
 
-/** Of a line as `timestamps=true` gives it; `time` sorts as text. undefined: the server's own words. */
+/**
+ * Parses a line of a log that was requested with `timestamps=true`. `time` can be sorted as a string. Returns undefined
+ * for a line without a timestamp, which is a message from the server.
+ */
 export function stamped(line: string): { readonly time: string; readonly text: string } | undefined {
   const [all, seconds, fraction = ""] = /^(\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d)(?:\.(\d+))?Z ?/.exec(line) ?? [];
   return all === undefined

@@ -4,7 +4,7 @@ import { goYaml } from "../../../lib/yaml/go_yaml.ts";
 
 export type Json = Readonly<Record<string, unknown>>;
 
-/** Who manages which field, and what kubectl applied last, is for machines. */
+/** Removes managedFields and kubectl's last-applied annotation, which are not meant for users. */
 export function withoutManagers(object: Json): Json {
   const { managedFields: _, annotations: all, ...others } = isRecord(object.metadata) ? object.metadata : {};
   const { "kubectl.kubernetes.io/last-applied-configuration": __, ...annotations } = isRecord(all) ? all : {};
@@ -20,10 +20,10 @@ export function withoutManagers(object: Json): Json {
   };
 }
 
-/** As kubectl prints it, but in the order of its keys and without folded lines. */
+/** Formats YAML as kubectl does, but without sorting keys or folding lines. */
 export const yamlOf = (value: unknown): string => goYaml(value, { width: Number.POSITIVE_INFINITY, sortsKeys: false });
 
-/** The JSON merge patch (RFC 7386) from one to the other. */
+/** The JSON merge patch (RFC 7386) that turns `from` into `to`. */
 export function patchOf(from: Json, to: Json): Json {
   const keys = [...new Set([...Object.keys(from), ...Object.keys(to)])];
   return Object.fromEntries(

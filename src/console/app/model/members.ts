@@ -11,7 +11,7 @@ export interface Members {
     readonly missingSince?: string;
     readonly fullDisk?: string;
   }[];
-  /** So many more may be lost. */
+  /** How many more members can fail before the cluster loses quorum. */
   readonly tolerates: number;
   readonly hasQuorum: boolean;
 }

@@ -7,5 +7,5 @@ export function pathOf(group: string, plural: string, namespace: string | undefi
 
 export const withQuery = (path: string, query: string) => `${path}${path.includes("?") ? "&" : "?"}${query}`;
 
-/** As this server has it: that is there without a majority of the servers too. */
+/** Reads from this server's copy of the store, which also works without a quorum. */
 export const anyState = (path: string) => withQuery(path, "resourceVersion=0");

@@ -1,4 +1,4 @@
-/** The form for a Git source, and the request that it stands for. */
+/** The form for a Git source, and its conversion into a request. */
 import type { Credentials, NewSource, Source, SourceChange } from "../../../sources/source.ts";
 import { editedFields } from "./edited_fields.ts";
 

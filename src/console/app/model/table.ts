@@ -17,7 +17,7 @@ export interface Row {
 }
 
 export interface Order {
-  /** The place of a cell; -1: the namespace. */
+  /** The index of a cell, or -1 for the namespace. */
   readonly column: number;
   readonly isFalling: boolean;
 }
@@ -26,7 +26,7 @@ interface Named {
   readonly metadata: { readonly [Key in "uid" | "namespace" | "name"]?: string | undefined };
 }
 
-/** Metrics have no uid. */
+/** Falls back to the name, because objects from metrics.k8s.io have no UID. */
 export const keyOfRow = ({ metadata }: Named) => metadata.uid ?? `${metadata.namespace}/${metadata.name}`;
 
 /** Computes ages in the browser, because the server sends a row only when its object changes. */

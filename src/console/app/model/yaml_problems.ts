@@ -16,17 +16,17 @@ function rangeOf(node: unknown): Pick<Problem, "from" | "to"> {
   return { from, to };
 }
 
-/** Of its syntax; else of its fields, by the schema. */
+/** Returns the first syntax error if there is one, and otherwise the violations of the schema. */
 export function problemsOf(text: string, schemas: FieldSchemas): Problem[] {
   const { errors, contents } = parseDocument(text, { prettyErrors: false });
-  // What follows the first is mostly its echo.
+  // Later syntax errors are usually caused by the first one.
   const [error] = errors;
   if (error) return [{ from: error.pos[0], to: Math.min(error.pos[1], text.length), message: error.message }];
   if (!isMap(contents)) return [{ from: 0, to: text.length, message: texts.noObject }];
   return [...check(contents, schemas.root, undefined, schemas)];
 }
 
-/** `named`: the key that it stands under. */
+/** `keyNode` is the key under which `node` appears. */
 function* check(node: unknown, schema: Schema, named: unknown, schemas: FieldSchemas): Generator<Problem> {
   const found = typeOf(node);
   if (found === undefined) return;
@@ -37,7 +37,7 @@ function* check(node: unknown, schema: Schema, named: unknown, schemas: FieldSch
     yield { ...place, message: texts.wrongType(wanted.join(" or "), found) + (needsQuotes ? texts.quote : "") };
   } else if (isScalar(node)) {
     if (schema.enum && !schema.enum.includes(node.value)) yield { ...place, message: texts.oneOf(schema.enum) };
-    // kubectl reads it as octal, YAML 1.2 as decimal.
+    // kubectl reads a leading zero as octal, but YAML 1.2 reads it as decimal.
     if (found === "integer" && /^0\d/.test(node.source ?? ""))
       yield { ...place, message: texts.octal(`${node.source}`) };
   } else if (isSeq(node)) {
@@ -52,7 +52,7 @@ function* check(node: unknown, schema: Schema, named: unknown, schemas: FieldSch
   }
 }
 
-/** undefined: nothing, or an alias. */
+/** Returns undefined for null and for an alias. */
 function typeOf(node: unknown): string | undefined {
   if (isMap(node)) return "object";
   if (isSeq(node)) return "array";
@@ -60,7 +60,7 @@ function typeOf(node: unknown): string | undefined {
   return Number.isInteger(node.value) ? "integer" : typeof node.value;
 }
 
-/** The name that differs by two letters at most, in one place. */
+/** The most similar name, if it differs from `typed` in at most two adjacent characters. */
 function nearest(typed: string, names: readonly string[]): string | undefined {
   const distance = (name: string) => {
     const [a, b] = [typed.toLowerCase(), name.toLowerCase()];
@@ -73,7 +73,7 @@ function nearest(typed: string, names: readonly string[]): string | undefined {
   return names.filter((name) => distance(name) <= 2).sort((a, b) => distance(a) - distance(b))[0];
 }
 
-/** Where a field stands that the server names, "spec.containers[0].image"; of one that is missing, what should hold it. */
+/** Locates a field path such as "spec.containers[0].image". For a missing field, locates its nearest parent. */
 export function rangeOfField(text: string, field: string): Pick<Problem, "from" | "to"> {
   let node: unknown = parseDocument(text).contents;
   let place = { from: 0, to: text.includes("\n") ? text.indexOf("\n") : text.length };
@@ -87,15 +87,15 @@ export function rangeOfField(text: string, field: string): Pick<Problem, "from" 
 }
 
 export interface Cursor {
-  /** The keys that the line stands under. */
+  /** The keys of the line's ancestors, outermost first. */
   readonly parents: readonly string[];
-  /** The line's own, perhaps half typed. */
+  /** The key on this line, which may be incomplete. */
   readonly key: string;
-  /** Behind the colon. */
+  /** Whether the cursor is after the colon. */
   readonly isInValue: boolean;
 }
 
-/** By indentation, for half of a line is no YAML yet. */
+/** Uses indentation instead of the parser, because an incomplete line is not valid YAML. */
 export function cursorAt(text: string, offset: number): Cursor {
   const start = offset === 0 ? 0 : text.lastIndexOf("\n", offset - 1) + 1;
   const own = lineOf(text.slice(start).split("\n", 1)[0] ?? "");

@@ -9,14 +9,14 @@ import { confirmScale } from "./settings/rollout.tsx";
 interface BulkProps {
   readonly kind: ServedKind;
   readonly targets: readonly Target[];
-  /** Applies one action to all selected rows, after showing the equivalent commands. */
+  /** Called after an action, with the targets for which it failed. */
   readonly done: (failed: readonly Target[]) => void;
 }
 
 const { browse: texts } = strings;
 const atOnce = 8;
 
-/** One action for all chosen rows; its commands are shown before it is carried out. */
+/** Applies one action to all selected rows, after showing the equivalent commands. */
 export function Bulk({ kind, targets, done }: BulkProps) {
   const [verb, setVerb] = useState<Verb>();
   const [argument, setArgument] = useState("");

@@ -18,9 +18,9 @@ export interface EditorProps {
   readonly resource: Resource;
   readonly kind: string;
   readonly initial: string;
-  /** `isSound` is true if the page's own validation found no problems. */
+  /** `isValid` is true if the page's own validation found no problems. */
   readonly changed: (text: string, isSound: boolean) => void;
-  /** Asks the server without changing anything. Rejects with its refusal. */
+  /** Sends the text to the server as a dry run. Rejects with the server's error. */
   readonly tryOut: (text: string) => Promise<unknown>;
 }
 
@@ -32,7 +32,7 @@ interface Verdict {
 const { editor: texts } = strings;
 const pauseMs = 400;
 
-/** YAML in CodeMirror: checked by the kind's schema and then by the server while it is typed, each field explained. */
+/** A YAML editor that validates against the kind's schema and then on the server, and explains the current field. */
 export function Editor(props: EditorProps) {
   const { resource, kind, initial } = props;
   const latest = useRef(props);
@@ -43,7 +43,7 @@ export function Editor(props: EditorProps) {
   const [keys, setKeys] = useState<readonly string[]>([]);
   const [verdict, setVerdict] = useState<Verdict>({ state: "checking", problems: [] });
   useEffect(() => {
-    // Without the document the server's own check is left.
+    // If the OpenAPI document cannot be read, only the server validates.
     void read<OpenApi>(`/openapi/v3/${resource.group === "v1" ? "api" : "apis"}/${resource.group}`)
       .catch(() => ({}))
       .then((document) => setSchemas(new FieldSchemas(document, kind)));
@@ -151,7 +151,7 @@ interface ExplanationProps {
   readonly keys: readonly string[];
 }
 
-/** Of the field that the cursor is in; of one that has no description, of what holds it. */
+/** Describes the field at the cursor, or its nearest parent that has a description. */
 function Explanation({ resource, schemas, keys }: ExplanationProps) {
   const known = keys.slice(0, keys.findLastIndex((_, at) => schemas.at(keys.slice(0, at + 1))?.description) + 1);
   const schema = schemas.at(known);

@@ -11,7 +11,7 @@ const tones = { high: "bad", medium: "warning", low: "info" } as const;
 interface VerdictProps {
   /** The most severe first. */
   readonly findings: readonly Finding[];
-  /** Whether every check has finished. Only bad news is displayed before that. */
+  /** Whether every check has finished. Until then, the cluster is never reported as healthy. */
   readonly isComplete: boolean;
 }
 

@@ -1,4 +1,4 @@
-/** The editor and the YAML parser are large, so they are loaded only when someone edits. */
+/** The editor and the YAML parser are large, so they are loaded only when the user starts editing. */
 import { lazyView } from "../lazy.tsx";
 
 const editor = () => import("./editor.tsx");

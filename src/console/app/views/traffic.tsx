@@ -121,7 +121,7 @@ function Drawing({ calls, known, chosen, choose }: DrawingProps) {
   );
 }
 
-/** So many have a text each that can be read. */
+/** With more lines than this, their labels would be unreadable and are omitted. */
 const fewLines = 12;
 
 const outsideFirst = (a: string, b: string) => Number(a.includes("/")) - Number(b.includes("/")) || a.localeCompare(b);
@@ -208,7 +208,7 @@ function Table({ calls }: { readonly calls: readonly TrafficFlow[] }) {
   );
 }
 
-/** Of an element as it is now. */
+/** Returns a ref, and the current width of its element. */
 function useWidth() {
   const place = useRef<HTMLDivElement>(null);
   const [width, setWidth] = useState(600);

@@ -11,7 +11,7 @@ export interface FileForm {
   readonly namespace: string;
   /** Separated by commas or spaces. */
   readonly profiles: string;
-  /** Also deletes what has left the files. It applies to one deployment, and is not saved. */
+  /** Also deletes objects that are no longer in the files. This applies to one deployment, and is not saved. */
   readonly prune: boolean;
 }
 

@@ -4,7 +4,7 @@ import type { TlsMode } from "../../../../kinds/networking/tls_annotation.ts";
 
 export interface ImageForm {
   readonly image: string;
-  /** Empty: derived from the image. */
+  /** If empty, the name is derived from the image. */
   readonly name: string;
   readonly namespace: string;
   readonly port: string;

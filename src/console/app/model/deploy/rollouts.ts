@@ -1,4 +1,4 @@
-/** Whether applied manifests run. The server applies them without waiting for their Jobs and rollouts. Pure. */
+/** Checks whether applied workloads are running, because the server does not wait for Jobs and rollouts. Pure. */
 import type { ObjectRef } from "../../../../deploy/manifest.ts";
 import type { Health } from "../../../../diagnosis/app_health.ts";
 import { hasProblem } from "../../../../diagnosis/diagnosis.ts";

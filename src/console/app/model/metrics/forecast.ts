@@ -26,7 +26,7 @@ function clockFindings(nodes: Forecast["nodes"]): Finding[] {
     }));
 }
 
-/** Changes that this server has not applied yet, of those that the foremost has. */
+/** How many store revisions a server is behind the most up-to-date server. */
 export function lagOf({ nodes }: Pick<Forecast, "nodes">, name: string): number | undefined {
   const own = nodes.find((node) => node.name === name);
   return own && Math.max(...nodes.map(({ revision }) => revision)) - own.revision;

@@ -7,19 +7,19 @@ export interface Load {
   readonly times: readonly number[];
   readonly cpuMillis: readonly (number | null)[];
   readonly memoryBytes: readonly (number | null)[];
-  /** Through Ingresses and Gateways. */
+  /** The requests through Ingresses and Gateways. */
   readonly requestsPerMinute: readonly number[];
-  /** In each step. */
+  /** The number of restarts in each step. */
   readonly restarts: readonly number[];
 }
 
-/** A day; of an app that is younger less, else it would be a point at the right edge. */
+/** The chart's time range: a day, or less for a newer app, whose data would otherwise be a dot at the right edge. */
 export function spanOf(ageMs: number): Omit<TimeSeriesQuery, "namespace"> {
   const minutes = [15, 60, 240].find((span) => ageMs < (span - 1) * 60_000) ?? 1440;
   return { minutes, steps: minutes === 1440 ? 288 : minutes };
 }
 
-/** Of all nodes together; processor and memory are null in a step in which no pod was there. */
+/** Sums the series of all nodes. CPU and memory are null in the steps in which no pod ran. */
 export function loadOf(app: App, allSeries: readonly NodeTimeSeries[], steps: number, nowMs: number): Load {
   const own = allSeries.flatMap(({ pods }) => pods.filter(({ name }) => isOf(app, name)));
   const stepMinutes = allSeries[0]?.stepMinutes ?? 1;
@@ -43,7 +43,7 @@ export function loadOf(app: App, allSeries: readonly NodeTimeSeries[], steps: nu
   };
 }
 
-/** Also those that are gone: their names follow from who made them. */
+/** Whether the pod belongs to the app. Deleted pods are recognised by the names that their controller generates. */
 function isOf({ name, word, parts, pods }: App, pod: string): boolean {
   if (pods.some(({ metadata }) => metadata.name === pod)) return true;
   if (parts.some((part) => pod.startsWith(`${part}-`))) return true;

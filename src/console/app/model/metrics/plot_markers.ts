@@ -14,7 +14,7 @@ export interface PlotMarker {
 
 const mostWarnings = 100;
 
-/** Each revision and each warning, the latest first. `events`: the app's, in that order. */
+/** A marker for each revision and each warning, newest first. `events` are the app's events, also newest first. */
 export function plotMarkersOf(revisions: readonly Revision[], events: readonly Observed<Event>[]): PlotMarker[] {
   const deploys = revisions.flatMap(({ name, number, madeAt, images }): PlotMarker[] => {
     const made: PlotMarker = {
@@ -22,7 +22,7 @@ export function plotMarkersOf(revisions: readonly Revision[], events: readonly O
       kind: "deploy",
       text: strings.load.deploy(number, images.map(shortImage)),
     };
-    // A ReplicaSet that is gone back to keeps its age: only an event tells when that was.
+    // A rollback reuses an old ReplicaSet, so only an event shows when the rollback happened.
     const wasGoneBackTo = revisions.some((other) => other.number < number && other.madeAt > madeAt);
     const back =
       wasGoneBackTo && events.find(({ message }) => message?.startsWith(`Scaled up replica set ${name} from 0 `));

@@ -16,10 +16,10 @@ export interface Box {
 export interface Line {
   readonly from: string;
   readonly to: string;
-  /** Of an SVG. */
+  /** SVG path data. */
   readonly path: string;
   readonly width: number;
-  /** For a text. */
+  /** The position of the label. */
   readonly middle: readonly [x: number, y: number];
 }
 
@@ -40,7 +40,7 @@ export function keyOf(end: TrafficPeer): string {
 export const callsOf = (calls: readonly TrafficFlow[]): Call[] =>
   calls.map(({ from, to, bytesPerSecond }) => ({ from: keyOf(from), to: keyOf(to), bytesPerSecond }));
 
-/** `keys`: all that are to be seen; who neither calls nor is called stands last. */
+/** `keys` are all boxes to display. Boxes without any traffic are placed last. */
 export function trafficGraphOf(keys: readonly string[], calls: readonly Call[], width: number): TrafficGraph {
   const between = calls.filter(({ from, to }) => from !== to && keys.includes(from) && keys.includes(to));
   const layers = ordered(layersOf(keys, between), between);
@@ -50,12 +50,12 @@ export function trafficGraphOf(keys: readonly string[], calls: readonly Call[], 
   let y = 0;
   for (const layer of [...layers, quiet]) {
     if (layer.length === 0) continue;
-    // Rows as even as can be.
+    // Distribute the boxes evenly over the rows.
     const rows = Math.ceil(layer.length / columns);
     const inRow = Math.ceil(layer.length / rows);
     for (let row = 0; row < rows; row++) {
       const keysOfRow = layer.slice(row * inRow, (row + 1) * inRow);
-      // Few boxes have more air between them.
+      // A row with few boxes gets wider spacing.
       const pitch = Math.min(boxWidth * 1.7, (width + gap) / keysOfRow.length);
       const left = (width - (keysOfRow.length - 1) * pitch - boxWidth) / 2;
       for (const [at, key] of keysOfRow.entries()) boxes.set(key, { key, x: Math.round(left + at * pitch), y });
@@ -77,10 +77,10 @@ function lineOf({ from, to, bytesPerSecond }: Call, start: Box, end: Box): Line 
   const isDown = end.y > start.y;
   const [x1, x2] = [start.x + boxWidth / 2, end.x + boxWidth / 2];
   const y1 = isDown ? start.y + boxHeight : start.y;
-  // Room for the arrow's head.
+  // Leave space for the arrowhead.
   const y2 = isDown ? end.y - 5 : end.y + boxHeight + 5;
   const bend = (y2 - y1) / 2;
-  // Ten times as much from 1 kB a second on is a bit thicker.
+  // The width grows logarithmically above 1 kB per second.
   const width = 1.2 + 0.7 * Math.max(0, Math.log10(bytesPerSecond / 1000));
   return {
     from,
@@ -91,7 +91,7 @@ function lineOf({ from, to, bytesPerSecond }: Call, start: Box, end: Box): Line 
   };
 }
 
-/** Each as far down as the longest way that leads to it; a call that closes a circle does not count. */
+/** Puts each box in the layer given by the longest path to it. Calls that close a cycle are ignored. */
 function layersOf(keys: readonly string[], calls: readonly Call[]): string[][] {
   const callers = Map.groupBy(withoutCircles(keys, calls), ({ to }) => to);
   const depths = new Map<string, number>();
@@ -127,13 +127,13 @@ function withoutCircles(keys: readonly string[], calls: readonly Call[]): Call[]
     }
     open.delete(key);
   };
-  // Of a circle that nobody calls from outside, the first begins.
+  // Start at the boxes without callers. A cycle that none of them reaches is entered at its first key.
   for (const key of keys) if (!called.has(key)) visit(key);
   for (const key of keys) visit(key);
   return kept;
 }
 
-/** Each below those that call it, so that fewer lines cross. */
+/** Sorts each layer so that boxes are below their callers, which reduces crossing lines. */
 function ordered(layers: readonly string[][], calls: readonly Call[]): string[][] {
   const callers = Map.groupBy(calls, ({ to }) => to);
   const places = new Map<string, number>();

@@ -26,7 +26,7 @@ export function usageOf(parts: readonly { readonly cpu: string; readonly memory:
   return { cpuMilli, memoryBytes };
 }
 
-/** "120m", "1.2 cores". */
+/** Formats CPU usage, such as "120m" or "1.2 cores". */
 export function cpuText(milli: number): string {
   return milli < 1000 ? `${Math.round(milli)}m` : `${(milli / 1000).toFixed(1)} cores`;
 }

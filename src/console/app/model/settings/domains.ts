@@ -41,7 +41,7 @@ export function domainsOf(app: Pick<App, "services" | "ingresses">): Domain[] {
 
 /** The ports to offer, and the one to preselect if it is obvious. */
 export function portsOf({ services, template, pods }: Pick<App, "services" | "template" | "pods">) {
-  // A LoadBalancer lists a port of the host, which is a second number for a port that is already listed.
+  // Prefer ClusterIP Services, because a LoadBalancer only repeats their ports under the host's port numbers.
   const inner = services.filter(({ spec }) => (spec.type ?? "ClusterIP") === "ClusterIP");
   const ofServices = (inner.length > 0 ? inner : services).flatMap(({ spec }) => spec.ports ?? []);
   const ofContainers = [...template.containers, { ports: pods.flatMap(imagePortsOf) }].flatMap(({ ports = [] }) =>

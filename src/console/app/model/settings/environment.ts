@@ -55,7 +55,7 @@ export function sourcesOf(container: Container): StoreName[] {
   return [...importsOf(container).map(({ source }) => source), ...referenced.map(({ kind, name }) => ({ kind, name }))];
 }
 
-/** What the container gets: `env` overrides `envFrom`, and a later entry an earlier one. */
+/** The container's effective variables: `env` overrides `envFrom`, and a later entry overrides an earlier one. */
 export function variablesOf(container: Container, storeOf: (source: StoreName) => Store | undefined): Variable[] {
   const imported = importsOf(container).flatMap(({ source, prefix }) =>
     Object.entries(storeOf(source)?.data ?? {}).map(
@@ -100,7 +100,7 @@ export const looksSecret = (name: string, value: string) =>
   /PASS|SECRET|TOKEN|KEY|CREDENTIAL|DSN|SALT|(^|_)PWD?($|_)/i.test(name) || /:\/\/[^/@\s]*:[^/@\s]+@/.test(value);
 
 export interface EnvironmentPlan {
-  /** To create before the patch. */
+  /** The objects to create before the patch is applied. */
   readonly objects: readonly { readonly kind: StoreKind; readonly metadata: { readonly name: string } }[];
   /** Throws EditConflict. */
   patch(latest: Workload): Patch;

@@ -43,7 +43,7 @@ export function AppPage({ cluster, nowMs, rest: [namespace = "", word = "", name
     () => (isRecorded ? recordedRevisionsOf(recorded.items, uid) : revisionsOf(replicaSets, uid)),
     [recorded.items, replicaSets, uid],
   );
-  // The record of a change is in the history, which cannot be watched.
+  // Poll the history when the app changes, because it has the change's record and cannot be watched.
   const generation = app?.metadata.generation;
   const seenGeneration = useRef(generation);
   useEffect(() => {

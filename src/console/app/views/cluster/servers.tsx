@@ -112,7 +112,7 @@ interface PodsProps {
   readonly choose: (key: string | undefined) => void;
 }
 
-/** What runs on a server, by application. */
+/** The pods on a node, grouped by app. */
 function Pods({ apps, node, chosen, choose }: PodsProps) {
   const here = apps.flatMap((app) => {
     const pods = app.pods.filter((pod) => pod.spec.nodeName === node && !isDone(pod));

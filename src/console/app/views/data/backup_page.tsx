@@ -13,7 +13,7 @@ import { RestoreForm, type RestoreScope } from "./restore_form.tsx";
 import { strings } from "./strings.ts";
 
 const text = strings.browse;
-/** The status with which the server asks for a key, or for another key. */
+/** The HTTP status that means that the key is missing or wrong. */
 const needsKey = 422;
 
 export function BackupPage({ backup }: { readonly backup: string }) {

@@ -3,7 +3,7 @@ import type { ComponentChildren } from "preact";
 interface ChoiceProps {
   /** The name of a radio group. Without it, this is a checkbox. */
   readonly group?: string;
-  /** Undefined: the input holds its own state. */
+  /** If undefined, the input is uncontrolled. */
   readonly checked?: boolean;
   readonly disabled?: boolean;
   readonly set: (checked: boolean) => void;

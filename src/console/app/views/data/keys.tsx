@@ -1,4 +1,4 @@
-/** Hands a new private key to the user, and asks for it again. The key exists only in these components' state. */
+/** Lets the user download a new private key, and enter it later. The key exists only in these components' state. */
 import { useState } from "preact/hooks";
 import type { ScheduleSummary } from "../../../../kinds/storage/data_api.ts";
 import { Card, Failure } from "../../components.tsx";
@@ -14,7 +14,7 @@ export interface NewKey {
   readonly identity: string;
   readonly recipient: string;
   readonly isDownloaded?: boolean;
-  /** The user has confirmed it. No schedule uses the key before that. */
+  /** Whether the user has confirmed that the key is stored. No schedule uses the key before that. */
   readonly isStored?: boolean;
 }
 

@@ -67,7 +67,7 @@ export function RestoreForm({ access, scope, cancel }: RestoreFormProps) {
     newName: mode === "beside" ? newName : undefined,
   };
   const choice = `${mode} ${newName} ${Object.values(allowed)}`;
-  // A preview counts only for the settings that it was computed with.
+  // A preview is valid only for the settings that it was computed with.
   const preview = previewed?.choice === choice ? previewed : undefined;
   const subject = [path, claim && `volume ${claim}`].filter(Boolean).join(" in ") || `namespace ${namespace}`;
   const showPreview = (event: SubmitEvent) => {
@@ -108,7 +108,7 @@ export function RestoreForm({ access, scope, cancel }: RestoreFormProps) {
         )}
         {(["allowMixed", "allowSecondWriter", "allowNewUsers", "fromOtherCluster"] as const).map(
           (name) =>
-            // A refusal names the flag that overrides it.
+            // Offer an override only after an error has named its flag.
             (allowed[name] || failure?.message.includes(overrides[name])) && (
               <Choice key={name} checked={allowed[name]} set={() => setAllowed({ ...allowed, [name]: !allowed[name] })}>
                 {text[name]}

@@ -54,7 +54,7 @@ function ScheduleForm({ current: polled, hasVanished }: ScheduleFormProps) {
   const [values, setValues] = useState(initialValues(current));
   const [createDirectory, setCreateDirectory] = useState(false);
   const [volumes, setVolumes] = useState(current?.volumes ?? true);
-  // Undefined until it is clicked, so that saving the form does not decide for a schedule of an earlier release.
+  // Undefined until the user clicks it, so that saving does not add this setting to a schedule of an earlier release.
   const [bindMounts, setBindMounts] = useState<boolean>();
   const [acceptMissing, setAcceptMissing] = useState(false);
   const [key, setKey] = useState<NewKey>();

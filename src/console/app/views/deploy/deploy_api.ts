@@ -31,7 +31,7 @@ export const inspectFiles = (request: DeployRequest) => query<Inspection>("inspe
 
 const idsOf = (preview: Preview | undefined) => preview?.hazards.map(({ id }) => id) ?? [];
 
-/** The preview as it is once the user has confirmed every hazard. Its problems are those that nothing overrides. */
+/** Previews as if the user had confirmed every hazard, so the remaining problems cannot be overridden. */
 async function previewConfirmed<T>(action: string, request: object, previewOf: (response: T) => Preview | undefined) {
   const response = await query<T>(action, request);
   const allow = idsOf(previewOf(response));

@@ -176,7 +176,7 @@ function useIsOutdated(readSaved: (() => Promise<FileForm>) | undefined): boolea
   return isOutdated;
 }
 
-/** Asks the server which variables and files the project needs, with one request at a time, when typing pauses. */
+/** Requests the project's required variables and files when typing pauses, with one request at a time. */
 function useInspection(form: FileForm) {
   const [inspection, setInspection] = useState<Inspection>();
   const queue = useRef<Promise<unknown>>(Promise.resolve());

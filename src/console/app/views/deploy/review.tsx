@@ -10,7 +10,7 @@ import { Progress } from "./progress.tsx";
 import { outcomeOf } from "./run_stream.ts";
 import { strings } from "./strings.ts";
 
-/** A request, and its preview. That may have hazards, but no other problems. */
+/** A request and its preview. The preview may have hazards, but no other problems. */
 export interface Plan {
   readonly request: DeployRequest;
   readonly preview: Preview;
@@ -42,7 +42,7 @@ export function Review({ request, preview, reverts, nowMs, back }: ReviewProps) 
   const [remaining, setRemaining] = useState<Preview>();
   const { run, isBusy, failure } = useAction();
   const top = useRef<HTMLDivElement>(null);
-  // The button that had the focus is gone.
+  // Move the focus to the top, because the button that had it is gone.
   useEffect(() => {
     top.current?.focus({ preventScroll: true });
     scrollTo(0, 0);

@@ -1,6 +1,7 @@
 /**
- * Starts an apply, a removal, a stop or a start, and follows it to its end. Chromium aborts every request when an address of its host
- * changes, which happens on a node whenever a pod starts. The run therefore has an ID, and the page reconnects to it.
+ * Starts an apply, a removal, a stop or a start, and follows it to its end. Chromium aborts every request when an
+ * address of its host changes, which happens on a node whenever a pod starts. The run therefore has an ID, and the page
+ * reconnects to it.
  */
 import { type ApplyEvent, deployPath, runParameter } from "../../../../deploy/route/protocol.ts";
 import { ApiFailure, call } from "../../api.ts";
@@ -12,8 +13,8 @@ const retryMs = 1000;
 const maxRetries = 300;
 
 /**
- * Passes all events so far to `onEvents`, and resolves with them. They lack "done" only if the server has restarted,
- * or stays unreachable for minutes. Rejects if the server refuses to start the run.
+ * Passes all events so far to `onEvents`, and resolves with them. They lack "done" only if the server has restarted, or
+ * stays unreachable for minutes. Rejects if the server rejects the run.
  */
 export async function followRun(
   action: "apply" | "remove" | "stop" | "start",
@@ -28,7 +29,7 @@ export async function followRun(
     const watchSilence = () => setTimeout(() => abort.abort(), silenceMs);
     let timer = watchSilence();
     try {
-      // A repeated start joins the first one, if that has arrived.
+      // If the server has already received this start request, repeating it attaches to the existing run.
       const request = { method: "POST", signal: abort.signal, ...(hasStarted ? {} : { body }) };
       const response = await call(`${deployPath}/${hasStarted ? "follow" : action}${query}`, request);
       hasStarted = true;

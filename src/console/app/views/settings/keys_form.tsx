@@ -26,7 +26,7 @@ const { keys: texts } = strings;
 
 export interface KeysFormProps extends StoreName {
   readonly namespace: string;
-  /** Restarted after a change. */
+  /** The app to restart after a change. */
   readonly app?: App;
 }
 

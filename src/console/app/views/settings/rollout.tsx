@@ -1,4 +1,4 @@
-/** Changes that replace an app's pods, and the questions that come before them. */
+/** Changes that replace an app's pods, and their confirmation dialogs. */
 import { type Scalable, scaleWarning } from "../../../../diagnosis/app_settings/scale_warning.ts";
 import { read } from "../../api.ts";
 import { changeOf, type Resource, resourceOf, type Target } from "../../model/actions.ts";
@@ -25,7 +25,7 @@ interface Rollout {
   readonly before?: () => Promise<void>;
 }
 
-/** Resolves with when the pods change, or with undefined if the user cancels. */
+/** Resolves with the result of `rolloutOf`, or with undefined if the user cancels. */
 export async function rollOut(app: App, { patch, objects = [], question, before }: Rollout) {
   const workload = await readWorkload(app);
   // Reports a conflict before anything is created.
@@ -61,7 +61,7 @@ export async function rollOut(app: App, { patch, objects = [], question, before 
 }
 
 export function restartPatch(app: App): Patch {
-  // Sound: a restart is a merge patch of the spec.
+  // The cast is safe, because a restart is a merge patch of the spec.
   return changeOf({ verb: "restart", at: new Date().toISOString() }, resourceOf(app.word), app).body as Patch;
 }
 

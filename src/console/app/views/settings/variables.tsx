@@ -30,7 +30,7 @@ export function Variables({ app, container, title, variables, edits, setEdits }:
     const variable = current(name);
     const others = before.filter((one) => one.name !== name);
     if (value !== undefined && value === variable?.value) return others;
-    // An earlier edit remembers what the user saw at first, which is how a concurrent change is noticed.
+    // Keep the earlier edit, because it has the original value that reveals a concurrent change.
     const earlier = before.find((one) => one.name === name);
     if (earlier !== undefined) return before.map((one) => (one === earlier ? { ...one, value } : one));
     const kind = variable?.kind ?? (isSecret ? "Secret" : "plain");
