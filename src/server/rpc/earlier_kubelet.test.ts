@@ -43,7 +43,7 @@ function fakeServer(frames: readonly Uint8Array[], respond: () => Response = () 
   return { link, sent, urls };
 }
 
-test("exec goes through the other server: both outputs, input with its end, and the exit code", async () => {
+test("exec through the other server relays stdout, stderr, stdin with its EOF, and the exit code", async () => {
   const status = {
     status: "Failure",
     reason: "NonZeroExitCode",

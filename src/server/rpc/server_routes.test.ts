@@ -136,7 +136,7 @@ test("nothing runs on a server that has taken another's address, and nothing is 
   }
 });
 
-test("a server with a full disk gets the rights of the named component, whatever the headers say", async () => {
+test("a server with a full disk gets the rights of the named component, regardless of the headers", async () => {
   const { nodes, run } = start();
   for (const server of ["https://n2", "https://old"]) {
     const status = async (group: string | undefined, headers = {}) => {
