@@ -21,7 +21,7 @@ import { SignInCodes } from "./sign_in_codes.ts";
 export interface ConsoleOptions extends CookieKeyOptions {
   readonly api: HttpHandler;
   /** Whether the API authenticates this token. */
-  readonly isKnown: (token: string) => Promise<boolean>;
+  readonly isValidToken: (token: string) => Promise<boolean>;
   /** This server's address, such as "192.0.2.11:6443". Its sign-in codes are valid only there. */
   readonly address: string;
   /** The console's hostname, if it has one with a valid certificate. */
@@ -32,7 +32,7 @@ export interface ConsoleOptions extends CookieKeyOptions {
   readonly app: () => Promise<AppFiles>;
 }
 
-const longestBody = 64 * 1024;
+const maxBodyLength = 64 * 1024;
 
 const SignIn = z.union([
   z.object({ code: z.string(), page: z.string().optional() }),
@@ -44,7 +44,7 @@ export function withConsole(options: ConsoleOptions): HttpHandler {
   const cookie = sessionCookie(options);
   const codes = new SignInCodes(options.clock, options.random);
   const routes = new ConsoleRoutes(options, cookie, codes);
-  const signed = (request: Request, key: string | undefined) => {
+  const applySession = (request: Request, key: string | undefined) => {
     const token = cookie.tokenOf(request, key);
     if (token === undefined) return;
     removeSession(request);
@@ -53,12 +53,12 @@ export function withConsole(options: ConsoleOptions): HttpHandler {
   return {
     fetch(request, peer) {
       const path = pathOf(request.url);
-      if (isConsolePath(path)) return routes.answer(request, path, peer);
-      if (request.headers.has("cookie")) signed(request, requestKey(request));
+      if (isConsolePath(path)) return routes.serve(request, path, peer);
+      if (request.headers.has("cookie")) applySession(request, requestKey(request));
       return api.fetch(request, peer);
     },
     upgrade(request, peer) {
-      if (request.headers.has("cookie")) signed(request, socketKey(request));
+      if (request.headers.has("cookie")) applySession(request, socketKey(request));
       return api.upgrade(request, peer);
     },
   };
@@ -80,24 +80,26 @@ class ConsoleRoutes {
     this.#oidc = issuer && new OidcSignIn({ ...options, issuer, session: cookie });
   }
 
-  async answer(request: Request, path: string, _peer: Peer): Promise<Response> {
+  async serve(request: Request, path: string, _peer: Peer): Promise<Response> {
     switch (`${request.method} ${path}`) {
       case "GET /console":
         return new Response(null, { status: 308, headers: { location: "/console/" } });
       case "GET /console/":
         return this.#page(request);
       case "POST /console/code":
-        return this.#giveCode(request);
+        return this.#createCode(request);
       case "POST /console/session":
         return this.#signIn(request);
       case "GET /console/oidc":
-        return this.#oidc?.begin(request) ?? missing(path);
+        return this.#oidc?.begin(request) ?? notFound(path);
       case `GET ${callbackPath}`:
-        return this.#oidc?.finish(request) ?? missing(path);
+        return this.#oidc?.finish(request) ?? notFound(path);
       case "DELETE /console/session":
-        return messageResponse(200, "Signed out.", { "set-cookie": this.#cookie.ended });
+        return messageResponse(200, "Signed out.", { "set-cookie": this.#cookie.cleared });
       default:
-        return request.method === "GET" && /\.(js|css)$/.test(path) ? this.#file(path, request.headers) : missing(path);
+        return request.method === "GET" && /\.(js|css)$/.test(path)
+          ? this.#file(path, request.headers)
+          : notFound(path);
     }
   }
 
@@ -113,26 +115,26 @@ class ConsoleRoutes {
     return textResponse(text, pageHeaders("text/html; charset=utf-8", nonce), request.headers);
   }
 
-  async #file(path: string, asked: Headers): Promise<Response> {
+  async #file(path: string, requestHeaders: Headers): Promise<Response> {
     try {
-      return (await this.#files.answer(path.slice("/console/".length), asked)) ?? missing(path);
+      return (await this.#files.serve(path.slice("/console/".length), requestHeaders)) ?? notFound(path);
     } catch (error) {
       return messageResponse(501, error instanceof Error ? error.message : String(error));
     }
   }
 
   /** Creates a sign-in code for the token in the kubeconfig of `wherry console`. */
-  async #giveCode(request: Request): Promise<Response> {
+  async #createCode(request: Request): Promise<Response> {
     const token = /^Bearer +(\S+) *$/i.exec(request.headers.get("authorization") ?? "")?.[1];
     if (token === undefined)
       return messageResponse(
         400,
         "The console needs a token, and this kubeconfig has none. Create one with `wherry create token NAME`.",
       );
-    if (!(await this.#options.isKnown(token))) return messageResponse(401, "The cluster rejected this token.");
+    if (!(await this.#options.isValidToken(token))) return messageResponse(401, "The cluster rejected this token.");
     const { address, publicHost } = this.#options;
     const host = await publicHost?.();
-    const code = this.#codes.make(token);
+    const code = this.#codes.create(token);
     // The page passes the suffix on to the proxy, which then chooses this server.
     const link = host && `https://${host}/console/#code=${code}_${address.replace(/:\d+$/, "").replaceAll(".", "_")}`;
     return Response.json({ code, address, link });
@@ -142,12 +144,12 @@ class ConsoleRoutes {
     if (!isSameOrigin(request))
       return messageResponse(403, "Cross-origin sign-in is not allowed. Sign in on the console's page.");
     const text = await request.text();
-    const asked = SignIn.safeParse(text.length > longestBody ? undefined : jsonOf(text));
-    if (!asked.success) return messageResponse(400, "Signing in requires a token or a code from `wherry console`.");
-    const token = "code" in asked.data ? this.#codes.take(asked.data.code, asked.data.page) : asked.data.token;
+    const parsed = SignIn.safeParse(text.length > maxBodyLength ? undefined : jsonOf(text));
+    if (!parsed.success) return messageResponse(400, "Signing in requires a token or a code from `wherry console`.");
+    const token = "code" in parsed.data ? this.#codes.redeem(parsed.data.code, parsed.data.page) : parsed.data.token;
     if (token === undefined)
       return messageResponse(401, "This link was already used or has expired. Run `wherry console` to get a new one.");
-    if (!(await this.#options.isKnown(token)))
+    if (!(await this.#options.isValidToken(token)))
       return messageResponse(
         401,
         "The cluster rejected this token. It is mistyped, has expired, or belongs to another cluster.",
@@ -165,7 +167,7 @@ class ConsoleRoutes {
   }
 }
 
-const missing = (path: string) => messageResponse(404, `Not found in the console: ${path}`);
+const notFound = (path: string) => messageResponse(404, `Not found in the console: ${path}`);
 
 function jsonOf(text: string): unknown {
   try {

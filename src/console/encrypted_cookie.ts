@@ -16,44 +16,44 @@ export interface CookieSpec<T> {
   readonly name: `__Host-${string}`;
   /** A separate encryption key is derived for each purpose. */
   readonly purpose: string;
-  readonly lastsSeconds: number;
+  readonly maxAgeSeconds: number;
   readonly sameSite: "Strict" | "Lax";
   readonly content: z.ZodType<T>;
 }
 
 const [nonceBytes, tagBytes] = [12, 16];
-const Ending = z.object({ endsMs: z.number() });
+const Expiry = z.object({ endsMs: z.number() });
 
 export class EncryptedCookie<T extends object> {
-  readonly #form: CookieSpec<T>;
+  readonly #spec: CookieSpec<T>;
   readonly #key: Uint8Array;
   readonly #options: CookieKeyOptions;
 
   constructor(spec: CookieSpec<T>, options: CookieKeyOptions) {
-    this.#form = spec;
+    this.#spec = spec;
     this.#options = options;
     this.#key = new Uint8Array(hkdfSync("sha256", options.caKeyPem, "", spec.purpose, 32));
   }
 
   /** Returns the Set-Cookie value that stores `content`. */
-  make(content: T): string {
+  create(content: T): string {
     const { clock, random } = this.#options;
-    const { lastsSeconds } = this.#form;
+    const { maxAgeSeconds } = this.#spec;
     const nonce = random.bytes(nonceBytes);
     const cipher = createCipheriv("aes-256-gcm", this.#key, nonce);
-    const text = JSON.stringify({ ...content, endsMs: clock.now() + lastsSeconds * 1000 });
+    const text = JSON.stringify({ ...content, endsMs: clock.now() + maxAgeSeconds * 1000 });
     const encrypted = Buffer.concat([cipher.update(text), cipher.final()]);
-    return this.#setting(Buffer.concat([nonce, cipher.getAuthTag(), encrypted]).toString("base64url"), lastsSeconds);
+    return this.#setCookie(Buffer.concat([nonce, cipher.getAuthTag(), encrypted]).toString("base64url"), maxAgeSeconds);
   }
 
   /** The Set-Cookie value that deletes the cookie. */
-  get ended(): string {
-    return this.#setting("", 0);
+  get cleared(): string {
+    return this.#setCookie("", 0);
   }
 
   /** Returns undefined if the cookie is missing, invalid or expired. */
   read(request: Request): T | undefined {
-    const { name, content } = this.#form;
+    const { name, content } = this.#spec;
     const header = request.headers.get("cookie") ?? "";
     const own = header.split(/; */).find((cookie) => cookie.startsWith(`${name}=`));
     if (own === undefined) return undefined;
@@ -63,16 +63,16 @@ export class EncryptedCookie<T extends object> {
       const decipher = createDecipheriv("aes-256-gcm", this.#key, bytes.subarray(0, nonceBytes));
       decipher.setAuthTag(bytes.subarray(nonceBytes, nonceBytes + tagBytes));
       const text = Buffer.concat([decipher.update(bytes.subarray(nonceBytes + tagBytes)), decipher.final()]);
-      const opened: unknown = JSON.parse(text.toString());
-      return Ending.parse(opened).endsMs > this.#options.clock.now() ? content.parse(opened) : undefined;
+      const decrypted: unknown = JSON.parse(text.toString());
+      return Expiry.parse(decrypted).endsMs > this.#options.clock.now() ? content.parse(decrypted) : undefined;
     } catch {
       // The cookie belongs to another cluster, or was modified.
       return undefined;
     }
   }
 
-  #setting(value: string, seconds: number): string {
-    const { name, sameSite } = this.#form;
+  #setCookie(value: string, seconds: number): string {
+    const { name, sameSite } = this.#spec;
     return `${name}=${value}; Max-Age=${seconds}; Path=/; Secure; HttpOnly; SameSite=${sameSite}`;
   }
 }

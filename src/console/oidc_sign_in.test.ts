@@ -8,8 +8,8 @@ import { sessionCookie } from "./session_cookie.ts";
 
 const issuerUrl = "https://id.example.com";
 const tokenOf = (claims: object) => `head.${Buffer.from(JSON.stringify(claims)).toString("base64url")}.signature`;
-const cookiesOf = (answer: Response) =>
-  answer.headers
+const cookiesOf = (response: Response) =>
+  response.headers
     .getSetCookie()
     .map((cookie) => cookie.split(";")[0])
     .join("; ");
@@ -24,7 +24,7 @@ function setUp(discovery: object = {}, client?: { readonly secret: string; reado
   const oidc = new OidcSignIn({
     ...keyOptions,
     session,
-    isKnown: async (token) => !Buffer.from(token.split(".")[1] ?? "", "base64url").includes("stranger"),
+    isValidToken: async (token) => !Buffer.from(token.split(".")[1] ?? "", "base64url").includes("stranger"),
     issuer: {
       issuerUrl,
       clientId: "wherry",
@@ -48,23 +48,23 @@ function setUp(discovery: object = {}, client?: { readonly secret: string; reado
     },
   });
   const begin = async () => {
-    const answer = await oidc.begin(new Request("https://192.0.2.11:6443/console/oidc"));
-    const location = answer.headers.get("location") ?? "";
+    const response = await oidc.begin(new Request("https://192.0.2.11:6443/console/oidc"));
+    const location = response.headers.get("location") ?? "";
     const query = new URL(location, issuerUrl).searchParams;
     nonce = query.get("nonce");
-    const finish = (back = `code=c&state=${query.get("state")}`, cookie = cookiesOf(answer)) =>
-      oidc.finish(new Request(`${query.get("redirect_uri")}?${back}`, { headers: { cookie } }));
+    const finish = (callbackQuery = `code=c&state=${query.get("state")}`, cookie = cookiesOf(response)) =>
+      oidc.finish(new Request(`${query.get("redirect_uri")}?${callbackQuery}`, { headers: { cookie } }));
     return { location, query, finish };
   };
-  const tokenIn = (answer: Response) =>
+  const tokenIn = (response: Response) =>
     session.tokenOf(
-      new Request(issuerUrl, { headers: { cookie: cookiesOf(answer) } }),
-      answer.headers.get("location")?.split("#key=")[1],
+      new Request(issuerUrl, { headers: { cookie: cookiesOf(response) } }),
+      response.headers.get("location")?.split("#key=")[1],
     );
   return { ...keyOptions, issuer, begin, tokenIn };
 }
 
-test("the code is redeemed with the verifier of its challenge, and the token goes into the cookie alone", async () => {
+test("the code is redeemed with its PKCE verifier, and the token is stored only in the cookie", async () => {
   const { begin, issuer, tokenIn } = setUp();
   const { query, finish } = await begin();
   expect(Object.fromEntries(query)).toMatchObject({
@@ -74,26 +74,26 @@ test("the code is redeemed with the verifier of its challenge, and the token goe
     redirect_uri: "https://192.0.2.11:6443/console/oidc/callback",
     code_challenge_method: "S256",
   });
-  const answer = await finish();
+  const response = await finish();
   const verifier = issuer.redeemed[0]?.get("code_verifier") ?? "";
   expect(query.get("code_challenge")).toBe(createHash("sha256").update(verifier).digest("base64url"));
-  expect([answer.headers.get("location"), tokenIn(answer)]).toEqual([
+  expect([response.headers.get("location"), tokenIn(response)]).toEqual([
     expect.stringMatching(/^\/console\/#key=[0-9a-f]{32}$/),
     tokenOf({ nonce: query.get("nonce") }),
   ]);
 });
 
-test("nobody is signed in by an answer that this browser did not ask for, or too long ago", async () => {
+test("a callback is rejected if this browser did not start the sign-in, or if it has expired", async () => {
   const { begin, issuer, clock } = setUp();
   const [own, other] = [await begin(), await begin()];
-  const answers = [
+  const responses = [
     await own.finish(`code=c&state=${other.query.get("state")}`),
     await own.finish("code=c"),
     await own.finish(undefined, ""),
   ];
   await clock.advance(600_000);
-  for (const answer of [...answers, await own.finish()])
-    expect([answer.headers.get("location"), cookiesOf(answer)]).toEqual(["/console/#failed=stale", ""]);
+  for (const response of [...responses, await own.finish()])
+    expect([response.headers.get("location"), cookiesOf(response)]).toEqual(["/console/#failed=stale", ""]);
   expect(issuer.redeemed).toEqual([]);
 });
 
@@ -102,15 +102,15 @@ test.each([
   ["unknown", { sub: "stranger" }],
   ["long", { groups: "g".repeat(3000) }],
   ["refused", undefined],
-])("a token that is of no use is told as %s", async (why, claims) => {
+])("an unusable token fails the sign-in with the reason %s", async (reason, claims) => {
   const { begin, issuer, tokenIn } = setUp();
   issuer.claims = claims;
-  const answer = await (await begin()).finish();
-  expect([answer.headers.get("location"), tokenIn(answer)]).toEqual([`/console/#failed=${why}`, undefined]);
+  const response = await (await begin()).finish();
+  expect([response.headers.get("location"), tokenIn(response)]).toEqual([`/console/#failed=${reason}`, undefined]);
 });
 
 test.each([{ issuer: "https://other.example.com" }, { authorization_endpoint: "http://id.example.com/auth" }])(
-  "no browser is sent to an issuer that says %j",
+  "the browser is not redirected to an issuer whose discovery document has %j",
   async (discovery) => {
     const { begin, issuer } = setUp(discovery);
     expect((await begin()).location).toBe("/console/#failed=unreachable");

@@ -26,7 +26,7 @@ export interface Issuer {
 export interface OidcOptions extends CookieKeyOptions {
   readonly issuer: Issuer;
   readonly session: SessionCookie;
-  readonly isKnown: (token: string) => Promise<boolean>;
+  readonly isValidToken: (token: string) => Promise<boolean>;
 }
 
 /** The page has a fixed message for each reason, so it never displays text from the URL. */
@@ -51,7 +51,7 @@ const limits = { totalMs: 10_000, attempts: 2, maxBytes: 1 << 20 };
 /**
  * The discovery document is cached, so that unauthenticated clients cannot trigger a request to the issuer each time.
  */
-const discoveryLastsMs = 10_000;
+const discoveryCacheMs = 10_000;
 
 export class OidcSignIn {
   readonly #options: OidcOptions;
@@ -61,8 +61,8 @@ export class OidcSignIn {
   constructor(options: OidcOptions) {
     this.#options = options;
     // SameSite=Lax, because the cookie must be sent when the issuer redirects the browser back.
-    const form = { purpose: "wherry console sign-in 1", lastsSeconds: 600, content: Attempt };
-    this.#attempt = new EncryptedCookie({ ...form, name: "__Host-wherry-oidc", sameSite: "Lax" }, options);
+    const spec = { purpose: "wherry console sign-in 1", maxAgeSeconds: 600, content: Attempt };
+    this.#attempt = new EncryptedCookie({ ...spec, name: "__Host-wherry-oidc", sameSite: "Lax" }, options);
   }
 
   /** Redirects the browser to the issuer. */
@@ -70,9 +70,9 @@ export class OidcSignIn {
     const { issuer, random } = this.#options;
     const discovery = await this.#discover();
     if (discovery === undefined) return failed("unreachable");
-    const drawn = () => Buffer.from(random.bytes(32)).toString("base64url");
+    const randomValue = () => Buffer.from(random.bytes(32)).toString("base64url");
     const redirectUri = `https://${request.headers.get("host") ?? new URL(request.url).host}${callbackPath}`;
-    const attempt = { state: drawn(), nonce: drawn(), verifier: drawn(), redirectUri };
+    const attempt = { state: randomValue(), nonce: randomValue(), verifier: randomValue(), redirectUri };
     const url = new URL(discovery.authorization_endpoint);
     const query = {
       response_type: "code",
@@ -85,31 +85,31 @@ export class OidcSignIn {
       code_challenge_method: "S256",
     };
     for (const [name, value] of Object.entries(query)) url.searchParams.set(name, value);
-    return sentTo(url.href, this.#attempt.make(attempt));
+    return redirectTo(url.href, this.#attempt.create(attempt));
   }
 
   /** Handles the issuer's redirect back to the console. */
   async finish(request: Request): Promise<Response> {
-    const { session, isKnown } = this.#options;
+    const { session, isValidToken } = this.#options;
     const query = new URL(request.url).searchParams;
     const attempt = this.#attempt.read(request);
     if (attempt === undefined || query.get("state") !== attempt.state) return failed("stale");
-    const { ended } = this.#attempt;
+    const { cleared } = this.#attempt;
     const code = query.get("code");
-    if (code === null) return failed("denied", ended);
+    if (code === null) return failed("denied", cleared);
     const discovery = await this.#discover();
-    if (discovery === undefined) return failed("unreachable", ended);
+    if (discovery === undefined) return failed("unreachable", cleared);
     const tokens = await this.#redeem(discovery, {
       grant_type: "authorization_code",
       code,
       redirect_uri: attempt.redirectUri,
       code_verifier: attempt.verifier,
     });
-    if (typeof tokens === "string") return failed(tokens, ended);
+    if (typeof tokens === "string") return failed(tokens, cleared);
     const token = tokens.id_token;
-    if (nonceOf(token) !== attempt.nonce || !(await isKnown(token))) return failed("unknown", ended);
+    if (nonceOf(token) !== attempt.nonce || !(await isValidToken(token))) return failed("unknown", cleared);
     const { cookie, key } = session.create(token);
-    return fitsBrowsers(cookie) ? sentTo(`/console/#key=${key}`, cookie, ended) : failed("long", ended);
+    return fitsBrowsers(cookie) ? redirectTo(`/console/#key=${key}`, cookie, cleared) : failed("long", cleared);
   }
 
   /** An issuer may list both methods but accept only the registered one. A rejected client does not use up the code. */
@@ -137,9 +137,9 @@ export class OidcSignIn {
   async #discover(): Promise<z.infer<typeof Discovery> | undefined> {
     const { clock, issuer } = this.#options;
     const atMs = clock.monotonicMs();
-    if (this.#discovery === undefined || atMs - this.#discovery.atMs > discoveryLastsMs) {
+    if (this.#discovery === undefined || atMs - this.#discovery.atMs > discoveryCacheMs) {
       const own = Discovery.refine(
-        (told) => told.issuer === issuer.issuerUrl,
+        (document) => document.issuer === issuer.issuerUrl,
         "the discovery document's issuer does not match --oidc-issuer-url",
       );
       const url = `${issuer.issuerUrl.replace(/\/$/, "")}/.well-known/openid-configuration`;
@@ -154,7 +154,7 @@ export class OidcSignIn {
   /** Logs the cause of a failure. */
   async #request<T extends object>(
     url: string,
-    form: z.ZodType<T>,
+    schema: z.ZodType<T>,
     init: ClientInit = {},
   ): Promise<T | "client" | "refused"> {
     const { issuer } = this.#options;
@@ -164,7 +164,7 @@ export class OidcSignIn {
       const tls = caPem === undefined ? {} : { caPem };
       const response = await httpClient.fetch(url, { ...init, tls, isOutside: true, limits });
       const text = await response.text();
-      if (response.ok) return form.parse(JSON.parse(text));
+      if (response.ok) return schema.parse(JSON.parse(text));
       isClientRejected = response.status === 401 || /"(invalid|unauthorized)_client"/.test(text);
       throw new Error(`HTTP status ${response.status}: ${withoutSecret(text, issuer).slice(0, 300)}`);
     } catch (error) {
@@ -179,9 +179,9 @@ export class OidcSignIn {
  * it is requested only if the issuer lists it.
  */
 function scopesOf({ usernameClaim, groupsClaim }: Issuer, supported: readonly string[]): string[] {
-  const ofName = usernameClaim === "sub" ? [] : [usernameClaim === "email" ? "email" : "profile"];
-  const ofGroups = groupsClaim === undefined ? [] : [groupsClaim, "groups"].filter((one) => supported.includes(one));
-  return [...new Set(["openid", ...ofName, ...ofGroups])];
+  const nameScopes = usernameClaim === "sub" ? [] : [usernameClaim === "email" ? "email" : "profile"];
+  const groupScopes = groupsClaim === undefined ? [] : [groupsClaim, "groups"].filter((one) => supported.includes(one));
+  return [...new Set(["openid", ...nameScopes, ...groupScopes])];
 }
 
 function nonceOf(token: string): string | undefined {
@@ -192,9 +192,10 @@ function nonceOf(token: string): string | undefined {
   }
 }
 
-const failed = (why: OidcFailure, ...cookies: readonly string[]) => sentTo(`/console/#failed=${why}`, ...cookies);
+const failed = (reason: OidcFailure, ...cookies: readonly string[]) =>
+  redirectTo(`/console/#failed=${reason}`, ...cookies);
 
-function sentTo(location: string, ...cookies: readonly string[]): Response {
+function redirectTo(location: string, ...cookies: readonly string[]): Response {
   const headers = new Headers({ location, "cache-control": "no-store", "referrer-policy": "no-referrer" });
   for (const cookie of cookies) headers.append("set-cookie", cookie);
   return new Response(null, { status: 303, headers });

@@ -21,7 +21,7 @@ function server() {
     api: { fetch: api, upgrade: api },
     app: async () => ({ "app.js": "script" }),
     address: "192.0.2.11:6443",
-    isKnown: async () => true,
+    isValidToken: async () => true,
     publicHost: async () => host,
   });
   const handler = withPublicHost(inner, sessionCookie(key));
@@ -29,7 +29,7 @@ function server() {
     new Request(`https://${host}${path}`, {
       headers: { "x-wherry-console-host": "1", "x-real-ip": "198.51.100.7", ...headers },
     });
-  const status = async (...what: Parameters<typeof request>) => (await handler.fetch(request(...what), peer)).status;
+  const status = async (...args: Parameters<typeof request>) => (await handler.fetch(request(...args), peer)).status;
   const session = sessionCookie(key).create("ada");
   const cookie = session.cookie.split(";")[0] ?? "";
   return {

@@ -17,8 +17,8 @@ export class ServedFiles {
   readonly #served = new Map<string, Promise<Served>>();
 
   constructor(app: () => Promise<AppFiles>) {
-    let made: Promise<AppFiles> | undefined;
-    this.#app = () => (made ??= app());
+    let files: Promise<AppFiles> | undefined;
+    this.#app = () => (files ??= app());
   }
 
   /** The chunks that app.js imports, and the stylesheet. Empty if bundling fails; app.js then reports the error. */
@@ -29,16 +29,16 @@ export class ServedFiles {
   }
 
   /** Resolves with undefined if there is no such file. Rejects if the app cannot be bundled. */
-  async answer(name: string, asked: Headers): Promise<Response | undefined> {
+  async serve(name: string, requestHeaders: Headers): Promise<Response | undefined> {
     const text = new Map(Object.entries(await this.#app())).get(name);
     if (text === undefined) return undefined;
-    const served = this.#served.get(name) ?? serve(text);
+    const served = this.#served.get(name) ?? prepare(text);
     this.#served.set(name, served);
     const { etag, compressed } = await served;
     const type = name.endsWith(".js") ? "text/javascript; charset=utf-8" : "text/css; charset=utf-8";
     const headers = { ...pageHeaders(type), etag, vary: "accept-encoding" };
-    if (asked.get("if-none-match") === etag) return new Response(null, { status: 304, headers });
-    return textResponse(text, headers, asked, compressed);
+    if (requestHeaders.get("if-none-match") === etag) return new Response(null, { status: 304, headers });
+    return textResponse(text, headers, requestHeaders, compressed);
   }
 }
 
@@ -46,15 +46,15 @@ export class ServedFiles {
 export async function textResponse(
   text: string,
   headers: Readonly<Record<string, string>>,
-  asked: Headers,
+  requestHeaders: Headers,
   compressed?: Uint8Array<ArrayBuffer>,
 ): Promise<Response> {
-  if (!/\bgzip\b/.test(asked.get("accept-encoding") ?? "")) return new Response(text, { headers });
+  if (!/\bgzip\b/.test(requestHeaders.get("accept-encoding") ?? "")) return new Response(text, { headers });
   const body = compressed ?? new Uint8Array(await compress(text));
   return new Response(body, { headers: { ...headers, "content-encoding": "gzip" } });
 }
 
-async function serve(text: string): Promise<Served> {
+async function prepare(text: string): Promise<Served> {
   const etag = `"${sha256(new TextEncoder().encode(text)).slice(0, 12).toHex()}"`;
   return { etag, compressed: new Uint8Array(await compress(text)) };
 }

@@ -15,7 +15,7 @@ export class SessionCookie {
 
   constructor(options: CookieKeyOptions) {
     // Releases that accept a cookie without its key use another purpose, so they cannot decrypt this one.
-    const spec = { purpose: "wherry console session 2", lastsSeconds: 12 * 3600, content: Session };
+    const spec = { purpose: "wherry console session 2", maxAgeSeconds: 12 * 3600, content: Session };
     this.#cookie = new EncryptedCookie({ ...spec, name: "__Host-wherry", sameSite: "Strict" }, options);
     this.#random = options.random;
   }
@@ -23,12 +23,12 @@ export class SessionCookie {
   /** `cookie` is the value of Set-Cookie. */
   create(token: string): { readonly cookie: string; readonly key: string } {
     const key = this.#random.bytes(16).toHex();
-    return { cookie: this.#cookie.make({ token, key }), key };
+    return { cookie: this.#cookie.create({ token, key }), key };
   }
 
   /** The value of Set-Cookie that signs out. */
-  get ended(): string {
-    return this.#cookie.ended;
+  get cleared(): string {
+    return this.#cookie.cleared;
   }
 
   /** Whether the request has a valid cookie. This does not authenticate it. */

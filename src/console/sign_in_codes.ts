@@ -1,13 +1,13 @@
 import type { Clock } from "../env/clock.ts";
 import type { Random } from "../env/random.ts";
 
-const lastsMs = 120_000;
+const lifetimeMs = 120_000;
 /** A limit well above normal use. Each code takes a few hundred bytes. */
-const most = 1000;
+const maxCodes = 1000;
 
-interface Given {
+interface IssuedCode {
   readonly token: string;
-  readonly endsMs: number;
+  readonly expiresAtMs: number;
   /** The ID of the page that has redeemed the code. */
   readonly page?: string;
 }
@@ -17,17 +17,17 @@ export class SignInCodes {
   readonly #clock: Clock;
   readonly #random: Random;
   /** Oldest first. */
-  readonly #tokens = new Map<string, Given>();
+  readonly #tokens = new Map<string, IssuedCode>();
 
   constructor(clock: Clock, random: Random) {
     this.#clock = clock;
     this.#random = random;
   }
 
-  make(token: string): string {
-    this.#dropOld();
+  create(token: string): string {
+    this.#dropExpired();
     const code = this.#random.bytes(16).toHex();
-    this.#tokens.set(code, { token, endsMs: this.#clock.monotonicMs() + lastsMs });
+    this.#tokens.set(code, { token, expiresAtMs: this.#clock.monotonicMs() + lifetimeMs });
     return code;
   }
 
@@ -35,8 +35,8 @@ export class SignInCodes {
    * Returns the token, or undefined if the code is unknown, used or expired. The same `page` may redeem a code again,
    * because the response may have been lost.
    */
-  take(code: string, page?: string): string | undefined {
-    this.#dropOld();
+  redeem(code: string, page?: string): string | undefined {
+    this.#dropExpired();
     const found = this.#tokens.get(code);
     if (found === undefined || (found.page !== undefined && found.page !== page)) return undefined;
     if (page === undefined) this.#tokens.delete(code);
@@ -44,10 +44,10 @@ export class SignInCodes {
     return found.token;
   }
 
-  #dropOld(): void {
+  #dropExpired(): void {
     const nowMs = this.#clock.monotonicMs();
-    for (const [code, { endsMs }] of this.#tokens) {
-      if (endsMs > nowMs && this.#tokens.size < most) break;
+    for (const [code, { expiresAtMs }] of this.#tokens) {
+      if (expiresAtMs > nowMs && this.#tokens.size < maxCodes) break;
       this.#tokens.delete(code);
     }
   }

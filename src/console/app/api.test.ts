@@ -1,16 +1,16 @@
 import { expect, test } from "bun:test";
 import { ApiFailure, withRetries } from "./api.ts";
 
-test("what the server cannot answer for a moment is asked again, what it refuses is not", async () => {
-  const answers = (...statuses: readonly number[]) => {
-    let asked = 0;
-    const ask = async () => {
-      const status = statuses[asked++];
+test("temporary failures are retried, and other errors are not", async () => {
+  const requestWith = (...statuses: readonly number[]) => {
+    let attempts = 0;
+    const request = async () => {
+      const status = statuses[attempts++];
       if (status !== undefined) throw new ApiFailure(status, `HTTP ${status}`);
-      return asked;
+      return attempts;
     };
-    return withRetries(ask);
+    return withRetries(request);
   };
-  expect(await answers(0, 503)).toBe(3);
-  await expect(answers(0, 401)).rejects.toThrow("HTTP 401");
+  expect(await requestWith(0, 503)).toBe(3);
+  await expect(requestWith(0, 401)).rejects.toThrow("HTTP 401");
 });

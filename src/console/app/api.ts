@@ -56,7 +56,7 @@ export async function call(path: string, options: Call = {}): Promise<Response> 
   const { method = "GET", accept = "application/json", body, contentType = "application/json", signal } = options;
   const headers: Record<string, string> = { accept, [keyHeader]: sessionKey() };
   if (body !== undefined) headers["content-type"] = contentType;
-  const ask = () =>
+  const send = () =>
     fetch(path, {
       method,
       headers,
@@ -64,54 +64,55 @@ export async function call(path: string, options: Call = {}): Promise<Response> 
       ...(body === undefined ? {} : { body }),
       ...(signal === undefined ? {} : { signal }),
     });
-  let answer: Response;
+  let response: Response;
   try {
     const early = method === "GET" && accept === "application/json" ? takeEarlyResponse(path, signal) : undefined;
     // A browser aborts all requests when its host's network changes, even if only a container starts. Reads are
     // retried.
-    answer = await (early ?? ask()).catch((error) =>
-      (options.isRead ?? method === "GET") && signal?.aborted !== true ? ask() : Promise.reject(error),
+    response = await (early ?? send()).catch((error) =>
+      (options.isRead ?? method === "GET") && signal?.aborted !== true ? send() : Promise.reject(error),
     );
   } catch (error) {
     throw new ApiFailure(0, error instanceof Error ? error.message : String(error));
   }
-  if (answer.ok) return answer;
-  if (answer.status === 401 && !path.startsWith("/console/")) for (const callback of signedOut) callback();
-  throw await refusalOf(answer);
+  if (response.ok) return response;
+  if (response.status === 401 && !path.startsWith("/console/")) for (const callback of signedOut) callback();
+  throw await failureOf(response);
 }
 
-const againMs = 500;
+const retryDelayMs = 500;
 
 /**
  * Retries while the server is unreachable or overloaded, such as during a restart, and passes each such failure to
  * `onRetry`. Rejects with any other error.
  */
-export async function withRetries<T>(ask: () => Promise<T>, meanwhile?: (failure: ApiFailure) => void): Promise<T> {
+export async function withRetries<T>(send: () => Promise<T>, onRetry?: (failure: ApiFailure) => void): Promise<T> {
   for (;;) {
     try {
-      return await ask();
+      return await send();
     } catch (error) {
-      const passes = error instanceof ApiFailure && (error.status === 0 || error.status >= 500 || error.status === 429);
-      if (!passes) throw error;
-      meanwhile?.(error);
-      await new Promise((resolve) => setTimeout(resolve, againMs));
+      const isTemporary =
+        error instanceof ApiFailure && (error.status === 0 || error.status >= 500 || error.status === 429);
+      if (!isTemporary) throw error;
+      onRetry?.(error);
+      await new Promise((resolve) => setTimeout(resolve, retryDelayMs));
     }
   }
 }
 
-async function refusalOf(answer: Response): Promise<ApiFailure> {
-  const text = await answer.text().catch(() => "");
+async function failureOf(response: Response): Promise<ApiFailure> {
+  const text = await response.text().catch(() => "");
   try {
     const { message, reason, details } = JSON.parse(text) as {
       message?: unknown;
       reason?: string;
       details?: { causes?: readonly Cause[] };
     };
-    if (typeof message === "string") return new ApiFailure(answer.status, message, details?.causes, reason);
+    if (typeof message === "string") return new ApiFailure(response.status, message, details?.causes, reason);
   } catch {
     // The body is not a Status object.
   }
-  return new ApiFailure(answer.status, text || `HTTP ${answer.status}`);
+  return new ApiFailure(response.status, text || `HTTP ${response.status}`);
 }
 
 /** The response is not validated, because the server validates what it stores. */
@@ -137,6 +138,6 @@ export async function whoAmI(): Promise<string> {
 
 /** Rejects with ApiFailure. */
 export async function applyChange({ method, path, contentType, body }: Change): Promise<void> {
-  const signed = method !== "DELETE" ? withQuery(path, `fieldManager=${encodeURIComponent(manager)}`) : path;
-  await (await call(signed, { method, contentType, body: JSON.stringify(body) })).arrayBuffer();
+  const url = method !== "DELETE" ? withQuery(path, `fieldManager=${encodeURIComponent(manager)}`) : path;
+  await (await call(url, { method, contentType, body: JSON.stringify(body) })).arrayBuffer();
 }

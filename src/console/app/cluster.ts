@@ -71,7 +71,7 @@ export function useCluster(namespace: string | undefined, nowMs: number): Cluste
   const closed = usePolled<List<ClosedRoute>>(mayHaveIngresses ? closedRoutesPath : undefined, closedRoutesPollMs);
   const hadIngresses = useRef(false);
   useEffect(() => {
-    if (hadIngresses.current) closed.again();
+    if (hadIngresses.current) closed.refresh();
     hadIngresses.current = ingresses.loaded;
   }, [ingresses.items]);
   const checks = {

@@ -142,8 +142,8 @@ export function Search({ name, value, set }: SearchProps) {
 }
 
 /** The first items of a long list, and a button that shows more. */
-export function useFirst<T>(all: readonly T[], atFirst: number): readonly [readonly T[], ComponentChildren] {
-  const [count, setCount] = useState(atFirst);
+export function useShowMore<T>(all: readonly T[], initialCount: number): readonly [readonly T[], ComponentChildren] {
+  const [count, setCount] = useState(initialCount);
   const more = all.length > count && (
     <button type="button" class="more" onClick={() => setCount(count * 4)}>
       {strings.more(count, all.length)}

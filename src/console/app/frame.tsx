@@ -6,7 +6,7 @@ import { Failure } from "./components.tsx";
 import { linkTo, useNow, usePolled, useRoute } from "./hooks.ts";
 import { membersPath } from "./model/first_requests.ts";
 import type { Members } from "./model/members.ts";
-import { anyState } from "./model/paths.ts";
+import { withoutQuorum } from "./model/paths.ts";
 import { keyItem } from "./model/session_key.ts";
 import { homeRoute, type Route, routes } from "./routes.tsx";
 import { strings } from "./strings.ts";
@@ -91,7 +91,7 @@ interface NamespaceFilterProps {
 /** A text input, because a user may have access to a namespace without the permission to list namespaces. */
 function NamespaceFilter({ namespace, setNamespace }: NamespaceFilterProps) {
   const names = usePolled<{ readonly items: readonly { readonly metadata: { readonly name: string } }[] }>(
-    anyState("/api/v1/namespaces"),
+    withoutQuorum("/api/v1/namespaces"),
     15_000,
   );
   return (

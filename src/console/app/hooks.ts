@@ -2,23 +2,23 @@ import { useEffect, useLayoutEffect, useState } from "preact/hooks";
 import { ApiFailure, read } from "./api.ts";
 import { type ListFormat, type LiveObject, type LiveState, liveObjects } from "./live_objects.ts";
 
-const nothing: LiveState<never> = { items: [], columns: [], loaded: false, failure: undefined };
+const emptyState: LiveState<never> = { items: [], columns: [], loaded: false, failure: undefined };
 
 /** Watches the objects at a path. With an undefined path, nothing is watched. */
-export function useLive<T extends LiveObject>(path: string | undefined, form: ListFormat = "objects"): LiveState<T> {
+export function useLive<T extends LiveObject>(path: string | undefined, format: ListFormat = "objects"): LiveState<T> {
   const [, redraw] = useState(0);
   useLayoutEffect(() => {
     if (path === undefined) return undefined;
-    return liveObjects<T>(path, form).watch(() => redraw((count) => count + 1));
-  }, [path, form]);
-  return path === undefined ? nothing : liveObjects<T>(path, form).state;
+    return liveObjects<T>(path, format).watch(() => redraw((count) => count + 1));
+  }, [path, format]);
+  return path === undefined ? emptyState : liveObjects<T>(path, format).state;
 }
 
 export interface Polled<T> {
   readonly value: T | undefined;
   readonly failure: ApiFailure | undefined;
   /** Polls immediately. */
-  readonly again: () => void;
+  readonly refresh: () => void;
 }
 
 /** Without a timeout, a request to a disconnected server would hang. */
@@ -27,42 +27,46 @@ const afterFailureMs = 5000;
 
 /** Polls a path that cannot be watched, while the component is mounted. */
 export function usePolled<T>(path: string | undefined, everyMs: number, accept?: string): Polled<T> {
-  const [state, setState] = useState<Omit<Polled<T>, "again"> & { readonly path?: string }>({
+  const [state, setState] = useState<Omit<Polled<T>, "refresh"> & { readonly path?: string }>({
     value: undefined,
     failure: undefined,
   });
   const [round, setRound] = useState(0);
   useLayoutEffect(() => {
     if (path === undefined) return undefined;
-    let isOver = false;
-    let asking: AbortController | undefined;
+    let isStopped = false;
+    let request: AbortController | undefined;
     let timer: ReturnType<typeof setTimeout> | undefined;
-    const ask = async () => {
-      asking = new AbortController();
-      timer = setTimeout(() => asking?.abort(), requestTimeoutMs);
-      let pauseMs = everyMs;
+    const poll = async () => {
+      request = new AbortController();
+      timer = setTimeout(() => request?.abort(), requestTimeoutMs);
+      let delayMs = everyMs;
       try {
-        const value = await read<T>(path, { signal: asking.signal, ...(accept === undefined ? {} : { accept }) });
-        if (!isOver) setState({ value, failure: undefined, path });
+        const value = await read<T>(path, { signal: request.signal, ...(accept === undefined ? {} : { accept }) });
+        if (!isStopped) setState({ value, failure: undefined, path });
       } catch (error) {
         const failure = error instanceof ApiFailure ? error : new ApiFailure(0, String(error));
-        const passes = failure.status === 0 || failure.status >= 429;
-        if (passes) pauseMs = Math.min(everyMs, afterFailureMs);
-        if (!isOver)
-          setState((before) => ({ value: passes && before.path === path ? before.value : undefined, failure, path }));
+        const isTemporary = failure.status === 0 || failure.status >= 429;
+        if (isTemporary) delayMs = Math.min(everyMs, afterFailureMs);
+        if (!isStopped)
+          setState((before) => ({
+            value: isTemporary && before.path === path ? before.value : undefined,
+            failure,
+            path,
+          }));
       }
       clearTimeout(timer);
-      if (!isOver) timer = setTimeout(ask, pauseMs);
+      if (!isStopped) timer = setTimeout(poll, delayMs);
     };
-    void ask();
+    void poll();
     return () => {
-      isOver = true;
-      asking?.abort();
+      isStopped = true;
+      request?.abort();
       clearTimeout(timer);
     };
   }, [path, everyMs, accept, round]);
-  const again = () => setRound((count) => count + 1);
-  return state.path === path ? { ...state, again } : { value: undefined, failure: undefined, again };
+  const refresh = () => setRound((count) => count + 1);
+  return state.path === path ? { ...state, refresh } : { value: undefined, failure: undefined, refresh };
 }
 
 /** The current time, for displaying ages. */

@@ -21,7 +21,9 @@ export function lazyView<Props extends object>(load: () => Promise<ComponentType
     if (View !== undefined) return <View {...props} />;
     // After an upgrade, the server no longer has the chunks that this page requests.
     return (
-      <p class={state === "failed" ? "failure" : "loading"}>{state === "failed" ? strings.renewed : strings.loading}</p>
+      <p class={state === "failed" ? "failure" : "loading"}>
+        {state === "failed" ? strings.loadFailed : strings.loading}
+      </p>
     );
   };
 }

@@ -3,8 +3,8 @@ import type { Pod } from "../../kinds/core/pod.ts";
 import type { Observed } from "../../kinds/kind.ts";
 import { call } from "./api.ts";
 import { linesOf } from "./live_objects.ts";
-import { stamped } from "./model/log_lines.ts";
-import { anyState, pathOf } from "./model/paths.ts";
+import { parseTimestamp } from "./model/log_lines.ts";
+import { pathOf, withoutQuorum } from "./model/paths.ts";
 
 export interface LogSource {
   /** Consists of the pod's UID and the container's name. */
@@ -26,7 +26,7 @@ export function sourcesOf(pods: readonly Observed<Pod>[]): LogSource[] {
         .map(({ name, state, restartCount = 0 }) => ({
           key: `${uid}/${name}`,
           label: all.length > 1 ? `${pod}/${name}` : pod,
-          path: anyState(`${pathOf("v1", "pods", namespace, pod)}/log?container=${name}&timestamps=true`),
+          path: withoutQuorum(`${pathOf("v1", "pods", namespace, pod)}/log?container=${name}&timestamps=true`),
           restarts: restartCount,
           isRunning: state?.running !== undefined,
         }));
@@ -34,66 +34,66 @@ export function sourcesOf(pods: readonly Observed<Pod>[]): LogSource[] {
     .sort((a, b) => Number(b.isRunning) - Number(a.isRunning));
 }
 
-const againMs = 2000;
+const retryDelayMs = 2000;
 const tailLines = 200;
 
 export class LiveLogs {
-  readonly #told: (label: string, text: string, atMs: number) => void;
-  readonly #followed = new Map<string, { source: LogSource; readonly ending: AbortController }>();
+  readonly #onLine: (label: string, text: string, atMs: number) => void;
+  readonly #followed = new Map<string, { source: LogSource; readonly abortController: AbortController }>();
 
-  constructor(told: (label: string, text: string, atMs: number) => void) {
-    this.#told = told;
+  constructor(onLine: (label: string, text: string, atMs: number) => void) {
+    this.#onLine = onLine;
   }
 
   /** Follows these sources, and stops following all others. */
   follow(sources: readonly LogSource[]): void {
     const wanted = new Set(sources.map(({ key }) => key));
-    for (const [key, { ending }] of this.#followed) {
+    for (const [key, { abortController }] of this.#followed) {
       if (wanted.has(key)) continue;
-      ending.abort();
+      abortController.abort();
       this.#followed.delete(key);
     }
     for (const source of sources) {
       const known = this.#followed.get(source.key);
       if (known !== undefined) known.source = source;
       else {
-        const followed = { source, ending: new AbortController() };
+        const followed = { source, abortController: new AbortController() };
         this.#followed.set(source.key, followed);
-        void this.#run(() => followed.source, followed.ending.signal);
+        void this.#run(() => followed.source, followed.abortController.signal);
       }
     }
   }
 
-  async #run(now: () => LogSource, signal: AbortSignal): Promise<void> {
+  async #run(currentSource: () => LogSource, signal: AbortSignal): Promise<void> {
     let last = "";
     const read = async (query: string) => {
-      const { path, label } = now();
+      const { path, label } = currentSource();
       const known = last;
       const from = known === "" ? `tailLines=${tailLines}` : `sinceTime=${known.slice(0, 19)}Z`;
       for await (const line of linesOf(await call(`${path}&${from}&${query}`, { accept: "*/*", signal }))) {
-        const { time, text } = stamped(line) ?? {};
+        const { time, text } = parseTimestamp(line) ?? {};
         if (time === undefined || text === undefined || time <= known) continue;
         last = time;
-        this.#told(label, text, Date.parse(time));
+        this.#onLine(label, text, Date.parse(time));
       }
     };
     // The restart counts at which the current log was last read to its end, and the previous container's log was read.
-    let [finished, lookedBack] = [-1, 0];
-    let said = "";
+    let [currentRead, previousRead] = [-1, 0];
+    let lastError = "";
     while (!signal.aborted) {
-      const { restarts, isRunning, label } = now();
+      const { restarts, isRunning, label } = currentSource();
       try {
         // The previous container may already have been removed.
-        if (restarts > lookedBack) await read("previous=true").catch(() => undefined);
-        lookedBack = restarts;
-        if (isRunning || finished !== restarts) await read("follow=true");
-        finished = restarts;
+        if (restarts > previousRead) await read("previous=true").catch(() => undefined);
+        previousRead = restarts;
+        if (isRunning || currentRead !== restarts) await read("follow=true");
+        currentRead = restarts;
       } catch (error) {
         const message = error instanceof Error ? error.message : String(error);
-        if (!signal.aborted && message !== said) this.#told(label, `[${message}]`, Date.now());
-        said = message;
+        if (!signal.aborted && message !== lastError) this.#onLine(label, `[${message}]`, Date.now());
+        lastError = message;
       }
-      await new Promise((resolve) => setTimeout(resolve, againMs));
+      await new Promise((resolve) => setTimeout(resolve, retryDelayMs));
     }
   }
 }

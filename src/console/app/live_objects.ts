@@ -2,7 +2,7 @@
 
 import { nextBackoffMs } from "../../lib/backoff.ts";
 import { ApiFailure, call, read } from "./api.ts";
-import { anyState, withQuery } from "./model/paths.ts";
+import { withoutQuorum, withQuery } from "./model/paths.ts";
 import { type Column, keyOfRow } from "./model/table.ts";
 
 export interface LiveObject {
@@ -44,25 +44,25 @@ interface WatchPayload {
 const drawEveryMs = 250;
 /** The polling interval for resources that cannot be watched, such as metrics. */
 const unwatchedMs = 5000;
-const firstPauseMs = 500;
-const longestPauseMs = 10_000;
+const minBackoffMs = 500;
+const maxBackoffMs = 10_000;
 /** How long an unused list is retained, so that the next view need not load it again. */
-const keptMs = 15_000;
+const retainMs = 15_000;
 
 export class LiveObjects<T extends LiveObject> {
   readonly #path: string;
-  readonly #form: ListFormat;
+  readonly #format: ListFormat;
   readonly #objects = new Map<string, T>();
   readonly #watchers = new Set<() => void>();
-  #ending: AbortController | undefined;
+  #abortController: AbortController | undefined;
   #idle: ReturnType<typeof setTimeout> | undefined;
   #isDue = false;
-  #toldMs = Number.NEGATIVE_INFINITY;
+  #notifiedMs = Number.NEGATIVE_INFINITY;
   #next: Omit<LiveState<T>, "items"> = { columns: [], loaded: false, failure: undefined };
   state: LiveState<T> = { items: [], columns: [], loaded: false, failure: undefined };
 
-  constructor(path: string, form: ListFormat) {
-    this.#form = form;
+  constructor(path: string, format: ListFormat) {
+    this.#format = format;
     this.#path = path;
   }
 
@@ -70,43 +70,46 @@ export class LiveObjects<T extends LiveObject> {
   watch(callback: () => void): () => void {
     this.#watchers.add(callback);
     clearTimeout(this.#idle);
-    if (this.#ending === undefined) {
-      this.#ending = new AbortController();
-      void this.#run(this.#ending.signal);
+    if (this.#abortController === undefined) {
+      this.#abortController = new AbortController();
+      void this.#run(this.#abortController.signal);
     }
     return () => {
       this.#watchers.delete(callback);
       if (this.#watchers.size > 0) return;
       this.#idle = setTimeout(() => {
-        this.#ending?.abort();
-        this.#ending = undefined;
+        this.#abortController?.abort();
+        this.#abortController = undefined;
         this.#objects.clear();
         this.#next = { columns: [], loaded: false, failure: undefined };
         this.state = { ...this.#next, items: [] };
-      }, keptMs);
+      }, retainMs);
     };
   }
 
   async #run(signal: AbortSignal): Promise<void> {
-    let pauseMs = firstPauseMs;
+    let backoffMs = minBackoffMs;
     while (!signal.aborted) {
       try {
-        const list = await read<WatchPayload>(anyState(this.#path), { signal, accept: accepted[this.#form].list });
+        const list = await read<WatchPayload>(withoutQuorum(this.#path), {
+          signal,
+          accept: accepted[this.#format].list,
+        });
         this.#objects.clear();
         for (const item of this.#itemsOf(list, list.items ?? [])) this.#objects.set(keyOfRow(item), item);
-        this.#tell({ failure: undefined, loaded: true, columns: list.columnDefinitions ?? [] });
-        pauseMs = firstPauseMs;
+        this.#notify({ failure: undefined, loaded: true, columns: list.columnDefinitions ?? [] });
+        backoffMs = minBackoffMs;
         const from = list.metadata.resourceVersion;
         if (from) await this.#follow(from, signal);
-        await new Promise((resolve) => setTimeout(resolve, from ? firstPauseMs : unwatchedMs));
+        await new Promise((resolve) => setTimeout(resolve, from ? minBackoffMs : unwatchedMs));
       } catch (error) {
         if (signal.aborted) return;
         const failure = error instanceof ApiFailure ? error : new ApiFailure(0, String(error));
-        if (failure.status !== 405) this.#tell({ failure });
+        if (failure.status !== 405) this.#notify({ failure });
         // An immediate retry would be denied too.
-        if (failure.status >= 400 && failure.status <= 405) pauseMs = longestPauseMs;
-        await new Promise((resolve) => setTimeout(resolve, pauseMs));
-        pauseMs = nextBackoffMs(pauseMs, longestPauseMs);
+        if (failure.status >= 400 && failure.status <= 405) backoffMs = maxBackoffMs;
+        await new Promise((resolve) => setTimeout(resolve, backoffMs));
+        backoffMs = nextBackoffMs(backoffMs, maxBackoffMs);
       }
     }
   }
@@ -114,47 +117,47 @@ export class LiveObjects<T extends LiveObject> {
   /** Resolves when the server closes the watch. The caller then lists again. */
   async #follow(from: string, signal: AbortSignal): Promise<void> {
     const query = `watch=true&allowWatchBookmarks=true&resourceVersion=${from}`;
-    const answer = await call(withQuery(this.#path, query), { signal, accept: accepted[this.#form].watch });
-    for await (const line of linesOf(answer)) {
+    const response = await call(withQuery(this.#path, query), { signal, accept: accepted[this.#format].watch });
+    for await (const line of linesOf(response)) {
       const { type, object } = JSON.parse(line) as { readonly type: string; readonly object: WatchPayload };
       if (type === "ERROR") return;
       if (type === "BOOKMARK") continue;
       for (const item of this.#itemsOf(object, [object]))
         if (type === "DELETED") this.#objects.delete(keyOfRow(item));
         else this.#objects.set(keyOfRow(item), item);
-      this.#tell({});
+      this.#notify({});
     }
   }
 
   #itemsOf({ rows = [] }: WatchPayload, objects: readonly LiveObject[]): readonly T[] {
     const items =
-      this.#form === "table" ? rows.map(({ cells, object }) => ({ cells, metadata: object.metadata })) : objects;
+      this.#format === "table" ? rows.map(({ cells, object }) => ({ cells, metadata: object.metadata })) : objects;
     // The caller's type parameter must match the path and the format.
     return items as readonly T[];
   }
 
-  #tell(news: Partial<LiveState<T>>): void {
-    this.#next = { ...this.#next, ...news };
+  #notify(changes: Partial<LiveState<T>>): void {
+    this.#next = { ...this.#next, ...changes };
     if (this.#isDue) return;
     this.#isDue = true;
     const draw = () => {
       this.#isDue = false;
-      this.#toldMs = performance.now();
+      this.#notifiedMs = performance.now();
       this.state = { ...this.#next, items: [...this.#objects.values()] };
       for (const callback of this.#watchers) callback();
     };
-    setTimeout(draw, Math.max(0, this.#toldMs + drawEveryMs - performance.now()));
+    setTimeout(draw, Math.max(0, this.#notifiedMs + drawEveryMs - performance.now()));
   }
 }
 
 /** Yields the lines of a response as they arrive. */
-export async function* linesOf(answer: Response): AsyncGenerator<string> {
-  const reader = answer.body?.pipeThrough(new TextDecoderStream()).getReader();
+export async function* linesOf(response: Response): AsyncGenerator<string> {
+  const reader = response.body?.pipeThrough(new TextDecoderStream()).getReader();
   let rest = "";
   for (;;) {
-    const piece = await reader?.read();
-    if (piece === undefined || piece.done) break;
-    const lines = (rest + piece.value).split("\n");
+    const chunk = await reader?.read();
+    if (chunk === undefined || chunk.done) break;
+    const lines = (rest + chunk.value).split("\n");
     rest = lines.pop() ?? "";
     yield* lines;
   }
@@ -164,9 +167,9 @@ export async function* linesOf(answer: Response): AsyncGenerator<string> {
 const lists = new Map<string, LiveObjects<LiveObject>>();
 
 /** All views share one list for each path and format. */
-export function liveObjects<T extends LiveObject>(path: string, form: ListFormat): LiveObjects<T> {
-  const known = lists.get(`${form} ${path}`) ?? new LiveObjects<LiveObject>(path, form);
-  lists.set(`${form} ${path}`, known);
+export function liveObjects<T extends LiveObject>(path: string, format: ListFormat): LiveObjects<T> {
+  const known = lists.get(`${format} ${path}`) ?? new LiveObjects<LiveObject>(path, format);
+  lists.set(`${format} ${path}`, known);
   // The caller's type parameter must match the path.
   return known as unknown as LiveObjects<T>;
 }

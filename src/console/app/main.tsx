@@ -9,23 +9,23 @@ import { issuerFailure, SignIn, signIn } from "./views/sign_in.tsx";
 
 const hasSession = document.querySelector<HTMLMetaElement>("meta[name=session]")?.content === "true";
 /** Set by the link from `wherry console`, or by the redirect after an OIDC sign-in. */
-const handedOver = /^#(code|key|failed)=(\w+)$/;
+const signInFragment = /^#(code|key|failed)=(\w+)$/;
 
 function Console() {
   // undefined: not known yet. "": signed in, but the name is not known yet. null: signed out.
   const [user, setUser] = useState<string | null | undefined>(
-    hasSession && !handedOver.test(location.hash) ? "" : undefined,
+    hasSession && !signInFragment.test(location.hash) ? "" : undefined,
   );
   const [failure, setFailure] = useState<ApiFailure>();
   const identify = () => withRetries(whoAmI).then(setUser, () => setUser(null));
   useLayoutEffect(() => {
-    const [, key, value = ""] = handedOver.exec(location.hash) ?? [];
+    const [, key, value = ""] = signInFragment.exec(location.hash) ?? [];
     // Remove the code or key from the URL and from the browser's history.
     if (key !== undefined) history.replaceState(null, "", "/console/");
     if (key === "key") localStorage.setItem(keyItem, value);
     if (key === "failed") setFailure(issuerFailure(value));
-    const entering = key === "code" ? withRetries(() => signIn({ code: value })) : Promise.resolve();
-    void entering.catch(setFailure).then(identify);
+    const signingIn = key === "code" ? withRetries(() => signIn({ code: value })) : Promise.resolve();
+    void signingIn.catch(setFailure).then(identify);
     return whenSignedOut(() => setUser(null));
   }, []);
   if (user === undefined) return null;
@@ -34,7 +34,7 @@ function Console() {
 }
 
 // If a sign-in link is pasted into an open console, only the fragment changes, so the browser does not reload.
-addEventListener("hashchange", () => handedOver.test(location.hash) && location.reload());
+addEventListener("hashchange", () => signInFragment.test(location.hash) && location.reload());
 addStyleNonces();
 document.body.replaceChildren();
 render(<Console />, document.body);

@@ -141,10 +141,10 @@ export const strings = {
     none: "No metrics yet",
     noneHint: "Usage is sampled once a minute. Charts appear after the app has been running for two minutes.",
     requests: "Ingress requests per minute",
-    again: (deploy: string) => `rollback to ${deploy}`,
+    rollback: (deploy: string) => `rollback to ${deploy}`,
     deploy: (revision: number, images: readonly string[]) => `revision ${revision} (${images.join(", ")})`,
   },
-  belongings: {
+  attachments: {
     title: "Volumes and configuration",
     name: "Name",
     uses: "Used as",
@@ -181,7 +181,7 @@ export const strings = {
     oneOf: (values: readonly unknown[]) => `Allowed values: ${values.join(", ")}.`,
     required: (fields: readonly string[]) => `Required fields: ${fields.join(", ")}.`,
     octal: (typed: string) => `Write 0o${typed.slice(1)} if this is octal; otherwise remove the leading zero.`,
-    clash: (fields: readonly string[]) =>
+    conflict: (fields: readonly string[]) =>
       `Another client changed ${fields.join(", ")} while you were editing. Copy your change, cancel, and edit again.`,
   },
   logs: {
@@ -225,7 +225,7 @@ export const strings = {
       cordon: "Cordon",
       uncordon: "Uncordon",
     },
-    asks: { label: "key=value, or key- to remove", scale: "Number of replicas" },
+    prompts: { label: "key=value, or key- to remove", scale: "Number of replicas" },
     submit: (verb: string, objects: number) => `${verb} ${count(objects, "object")}`,
     done: (done: number, all: number) => `Completed ${done} of ${all}.`,
   },
@@ -234,7 +234,7 @@ export const strings = {
     version: (version: string) => `Wherry ${version}`,
     leader: "leader",
     follower: "follower",
-    away: "unreachable",
+    unreachable: "unreachable",
     witness: "witness",
     lag: (changes: number) => (changes === 0 ? "up to date" : `${count(changes, "change")} behind`),
     pods: (pods: number) => count(pods, "pod"),
@@ -255,7 +255,7 @@ export const strings = {
     connections: "Connections",
     bytes: "Bytes per second",
     requests: "Requests per second",
-    callsNobody: "no incoming or outgoing traffic",
+    noTraffic: "no incoming or outgoing traffic",
     calls: "calls",
     calledBy: "called by",
     open: "Open",
@@ -276,7 +276,7 @@ export const strings = {
   },
   copy: "Copy",
   copied: "Copied",
-  renewed: "This part of the console cannot be loaded. If the server was upgraded, reload the page.",
+  loadFailed: "This part of the console cannot be loaded. If the server was upgraded, reload the page.",
   offline: "The server is not responding. Retrying...",
   elsewhere: "Other servers also serve the console:",
   more: (shown: number, all: number) => `Showing ${shown} of ${all}. Show more`,

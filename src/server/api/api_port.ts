@@ -152,7 +152,7 @@ export async function serveApi(
           address: `${config.nodeIp}:${config.httpsListenPort}`,
           issuer: oidc && { ...oidc, clientSecret, httpClient: env.httpClient, log: log.with({ area: "console" }) },
           publicHost: () => readConsoleHost(api.admin, clock.now()).catch(() => undefined),
-          isKnown: async (token) => (await core.authentication.tokens.identityOf(token)) !== undefined,
+          isValidToken: async (token) => (await core.authentication.tokens.identityOf(token)) !== undefined,
           ...cookieKey,
         });
   const listening = await env.http.listen(

@@ -4,7 +4,7 @@ import { changeOf, commandsOf, labelAction, verbsOf } from "./actions.ts";
 const deployments = { group: "apps/v1", plural: "deployments" };
 const nodes = { group: "v1", plural: "nodes" };
 
-test("an action has one command a namespace, which a shell takes as it is", () => {
+test("an action yields one command per namespace, quoted for the shell", () => {
   const targets = [
     { name: "a", namespace: "shop" },
     { name: "b", namespace: "bank" },
@@ -20,7 +20,7 @@ test("an action has one command a namespace, which a shell takes as it is", () =
   ]);
 });
 
-test("a deletion takes what belongs to the object along, and spares a namesake", () => {
+test("a deletion cascades to dependents, and spares a newer object with the same name", () => {
   expect(
     changeOf({ verb: "delete" }, { group: "batch/v1", plural: "jobs" }, { name: "a", namespace: "shop", uid: "1" }),
   ).toMatchObject({
@@ -33,7 +33,7 @@ test("a deletion takes what belongs to the object along, and spares a namesake",
   });
 });
 
-test("a kind offers what it can do", () => {
+test("a kind offers only the actions that it supports, and labels use kubectl's syntax", () => {
   expect(verbsOf(deployments, ["patch", "delete"])).toEqual(["restart", "scale", "label", "delete"]);
   expect(verbsOf({ group: "metrics.k8s.io/v1beta1", plural: "nodes" }, ["list"])).toEqual([]);
   expect(["a.io/b=c", "a-", "a=", "a", "=b", "a=b c"].map(labelAction)).toEqual([

@@ -60,9 +60,9 @@ export function labelAction(text: string): Action | undefined {
 
 export function changeOf(action: Action, { group, plural }: Resource, { name, namespace, uid }: Target): Change {
   const path = pathOf(group, plural, namespace || undefined, name);
-  const patch = (body: unknown, below = ""): Change => ({
+  const patch = (body: unknown, subresource = ""): Change => ({
     method: "PATCH",
-    path: path + below,
+    path: path + subresource,
     contentType: "application/merge-patch+json",
     body,
   });
@@ -87,13 +87,13 @@ export function changeOf(action: Action, { group, plural }: Resource, { name, na
 
 /** One command for each namespace. */
 export function commandsOf(action: Action, resource: Resource, targets: readonly Target[]): string[] {
-  return [...Map.groupBy(targets, ({ namespace }) => namespace)].map(([namespace, there]) => {
-    const names = there.map(({ name }) => name);
-    return command(wordsOf(action, [nameOf(resource), ...names], names), namespace);
+  return [...Map.groupBy(targets, ({ namespace }) => namespace)].map(([namespace, group]) => {
+    const names = group.map(({ name }) => name);
+    return command(argumentsOf(action, [nameOf(resource), ...names], names), namespace);
   });
 }
 
-function wordsOf(action: Action, objects: readonly string[], names: readonly string[]): string[] {
+function argumentsOf(action: Action, objects: readonly string[], names: readonly string[]): string[] {
   switch (action.verb) {
     case "delete":
       return ["delete", ...objects];

@@ -34,7 +34,7 @@ const pod = (name: string, owner: string, isReady: boolean) => ({
 });
 const objects = (parts: object): ClusterObjects => ({ ...none, ...parts });
 
-test("a Deployment is one app with its pods, Services and the names that lead there", () => {
+test("a Deployment is one app, together with its pods, Services and Ingress hosts", () => {
   const [app, ...others] = appsOf(
     objects({
       deployments: [{ metadata: meta("web"), spec: { replicas: 2, template }, status: {} }],
@@ -47,7 +47,7 @@ test("a Deployment is one app with its pods, Services and the names that lead th
       ],
       ingresses: [
         {
-          metadata: meta("way-in"),
+          metadata: meta("ingress"),
           spec: {
             tls: [{ hosts: ["shop.example.com"] }],
             rules: [
@@ -78,7 +78,7 @@ test("a Deployment is one app with its pods, Services and the names that lead th
   ]);
 });
 
-test("a pod that is not ready makes its app fail after two minutes, and one that nobody made is an app", () => {
+test("a standalone pod is an app, which fails if the pod is not ready after two minutes", () => {
   const young = pod("new", "", false);
   const apps = appsOf(
     objects({
@@ -95,7 +95,7 @@ test("a pod that is not ready makes its app fail after two minutes, and one that
   ]);
 });
 
-test("an image is called by what tells it apart", () => {
+test("an image's name is shortened to its last path segment and its tag or digest", () => {
   expect(shortImage("registry.example.com:5000/team/shop:1.2")).toBe("shop:1.2");
   expect(shortImage("nginx")).toBe("nginx");
   expect(shortImage(`quay.io/x/y@sha256:${"a".repeat(56)}12345678`)).toBe("y@12345678");

@@ -59,7 +59,7 @@ function managedChanges({ kind, metadata }: Managed): Changed[] {
     return {
       object: `${kind} ${metadata.name}`,
       // The wherry CLI uses kubectl's manager names.
-      by: user ?? (/^kubectl\b/.test(manager) ? strings.belongings.commandLine : manager),
+      by: user ?? (/^kubectl\b/.test(manager) ? strings.attachments.commandLine : manager),
       isUser: user !== undefined,
       at: time ?? undefined,
       fields: time === metadata.creationTimestamp ? [] : fields,

@@ -6,7 +6,7 @@ const template = (image: string, more: object = {}) => ({
 });
 const shown = (from: unknown, to: unknown) => differenceOf(from, to, 1).map(({ sign, text }) => `${sign}${text}`);
 
-test("a difference shows what changed and a line around it", () => {
+test("a diff shows the changed lines with one line of context", () => {
   expect(shown(template("nginx:1"), template("nginx:2"))).toEqual([
     "   - name: web",
     "-    image: nginx:1",

@@ -8,7 +8,7 @@ const resource = (name: string, kind: string, scope: string, verbs = ["list"]) =
   verbs,
 });
 
-test("kinds that can be listed are named once, in the version that their group prefers", () => {
+test("each listable kind appears once, in its group's preferred version", () => {
   const core = {
     items: [
       {

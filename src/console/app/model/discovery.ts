@@ -26,9 +26,9 @@ export interface ServedKind {
 }
 
 /** The kinds that can be listed, each in its group's preferred version, sorted by name. */
-export function kindsOf(...answers: readonly (Discovery | undefined)[]): ServedKind[] {
+export function kindsOf(...responses: readonly (Discovery | undefined)[]): ServedKind[] {
   const found = new Map<string, ServedKind>();
-  for (const { metadata, versions } of answers.flatMap((answer) => answer?.items ?? []))
+  for (const { metadata, versions } of responses.flatMap((response) => response?.items ?? []))
     for (const { version, resources = [] } of versions)
       for (const { resource, responseKind, scope, verbs } of resources) {
         const key = `${resource}.${metadata?.name ?? ""}`;

@@ -33,26 +33,26 @@ export class FieldSchemas {
   }
 
   /** Returns undefined if there is no such field. */
-  field(of: Schema, key: string): Schema | undefined {
-    const { properties, additionalProperties: others } = of;
+  field(parent: Schema, key: string): Schema | undefined {
+    const { properties, additionalProperties: others } = parent;
     if (properties !== undefined && Object.hasOwn(properties, key)) return this.#resolved(properties[key]);
     if (typeof others === "object") return this.#resolved(others);
-    const isOpen = of["x-kubernetes-preserve-unknown-fields"] || of["x-kubernetes-embedded-resource"] || others;
+    const isOpen = parent["x-kubernetes-preserve-unknown-fields"] || parent["x-kubernetes-embedded-resource"] || others;
     return properties === undefined || isOpen ? {} : undefined;
   }
 
-  item(of: Schema): Schema {
-    return this.#resolved(of.items);
+  item(parent: Schema): Schema {
+    return this.#resolved(parent.items);
   }
 
   /** The schema of a list's entries; any other schema is returned unchanged. */
-  entry(of: Schema): Schema {
-    return of.type === "array" ? this.entry(this.item(of)) : of;
+  entry(parent: Schema): Schema {
+    return parent.type === "array" ? this.entry(this.item(parent)) : parent;
   }
 
   /** The schema at a path of field names. For a list on the path, the lookup continues in its entries. */
   at(keys: readonly string[]): Schema | undefined {
-    return keys.reduce<Schema | undefined>((of, key) => of && this.field(this.entry(of), key), this.root);
+    return keys.reduce<Schema | undefined>((parent, key) => parent && this.field(this.entry(parent), key), this.root);
   }
 
   /** The type as `kubectl explain` prints it, such as "[]object" or "integer | string". */

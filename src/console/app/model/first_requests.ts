@@ -3,10 +3,10 @@ import { mountFailureSelector } from "../../../diagnosis/cluster_findings.ts";
 import { legacyForecastPath } from "../../../kinds/metrics/forecast.ts";
 import { closedRoutesPath } from "../../../kinds/networking/closed_route.ts";
 import { sourcesPath } from "../../../sources/sources_path.ts";
-import { anyState, pathOf } from "./paths.ts";
+import { pathOf, withoutQuorum } from "./paths.ts";
 
 export const membersPath = "/wherry/v1/members";
-export const backupStatePath = anyState(pathOf("v1", "configmaps", "kube-system", "wherry-backup"));
+export const backupStatePath = withoutQuorum(pathOf("v1", "configmaps", "kube-system", "wherry-backup"));
 export const mountFailuresPath = `/api/v1/events?fieldSelector=${encodeURIComponent(mountFailureSelector)}`;
 
 const lists = {
@@ -18,7 +18,9 @@ const lists = {
 
 export const firstRequests = (): string[] => [
   membersPath,
-  ...Object.entries(lists).flatMap(([group, all]) => all.map((plural) => anyState(pathOf(group, plural, undefined)))),
+  ...Object.entries(lists).flatMap(([group, all]) =>
+    all.map((plural) => withoutQuorum(pathOf(group, plural, undefined))),
+  ),
   backupStatePath,
   mountFailuresPath,
   legacyForecastPath,

@@ -8,16 +8,16 @@ export interface LogLine {
 }
 
 /** In characters. Longer lines are truncated, so that megabytes of output without a newline cannot exhaust memory. */
-const longest = 4000;
+const maxLineLength = 4000;
 
 export class LogLines {
-  readonly #most: number;
+  readonly #maxLines: number;
   #lines: LogLine[] = [];
   #count = 0;
   #dropped = 0;
 
-  constructor(most: number) {
-    this.#most = most;
+  constructor(maxLines: number) {
+    this.#maxLines = maxLines;
   }
 
   get dropped(): number {
@@ -28,22 +28,22 @@ export class LogLines {
     const line = {
       number: this.#count++,
       pod,
-      text: text.length > longest ? `${text.slice(0, longest)}...` : text,
+      text: text.length > maxLineLength ? `${text.slice(0, maxLineLength)}...` : text,
       atMs,
     };
     this.#lines.splice(this.#lines.findLastIndex((other) => other.atMs <= atMs) + 1, 0, line);
     // Drop old lines in batches, because each removal copies the array.
-    if (this.#lines.length < this.#most * 1.1) return;
-    this.#dropped += this.#lines.length - this.#most;
-    this.#lines = this.#lines.slice(-this.#most);
+    if (this.#lines.length < this.#maxLines * 1.1) return;
+    this.#dropped += this.#lines.length - this.#maxLines;
+    this.#lines = this.#lines.slice(-this.#maxLines);
   }
 
   /** The newest `limit` lines that contain `search`, ignoring case. */
-  newest(most: number, search: string): readonly LogLine[] {
+  newest(limit: number, search: string): readonly LogLine[] {
     const wanted = search.toLowerCase();
-    if (wanted === "") return this.#lines.slice(-most);
+    if (wanted === "") return this.#lines.slice(-limit);
     const found: LogLine[] = [];
-    for (let at = this.#lines.length - 1; at >= 0 && found.length < most; at--) {
+    for (let at = this.#lines.length - 1; at >= 0 && found.length < limit; at--) {
       const line = this.#lines[at];
       if (line?.text.toLowerCase().includes(wanted)) found.push(line);
     }
@@ -55,7 +55,7 @@ export class LogLines {
  * Parses a line of a log that was requested with `timestamps=true`. `time` can be sorted as a string. Returns undefined
  * for a line without a timestamp, which is a message from the server.
  */
-export function stamped(line: string): { readonly time: string; readonly text: string } | undefined {
+export function parseTimestamp(line: string): { readonly time: string; readonly text: string } | undefined {
   const [all, seconds, fraction = ""] = /^(\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d)(?:\.(\d+))?Z ?/.exec(line) ?? [];
   return all === undefined
     ? undefined

@@ -1,7 +1,7 @@
 import { expect, test } from "bun:test";
 import { conflictsOf, patchOf, withoutManagers, yamlOf } from "./manifest.ts";
 
-test("an object reads in the usual order, and the same to kubectl", () => {
+test("YAML has the usual key order, and quotes strings that kubectl would read as other types", () => {
   const object = {
     status: {},
     data: { a: "yes", b: "0644" },
@@ -14,7 +14,7 @@ test("an object reads in the usual order, and the same to kubectl", () => {
   );
 });
 
-test("only what was changed is sent, and a field that two have changed is named", () => {
+test("a patch contains only the changes, and conflicting fields are reported", () => {
   const base = { spec: { replicas: 1, paused: true, ports: [80], time: null }, status: { ready: 1 } };
   const mine = patchOf(base, { ...base, spec: { replicas: 2, ports: [80, 443], time: null } });
   expect(mine).toEqual({ spec: { replicas: 2, paused: null, ports: [80, 443] } });

@@ -32,13 +32,13 @@ export function overviewFindings(input: OverviewInput): Finding[] {
   ].sort((a, b) => severities.indexOf(a.severity) - severities.indexOf(b.severity));
 }
 
-const longestHeadline = 100;
+const maxHeadlineLength = 100;
 
 /** Splits a long finding at its first colon. Capitalises an article, but not a name. */
 export function headlineOf({ finding }: Pick<Finding, "finding">): readonly [headline: string, detail?: string] {
   const text = finding.replace(/^(the|a) /, (article) => article.charAt(0).toUpperCase() + article.slice(1));
   const end = text.indexOf(": ", 20) + 1;
-  return text.length > longestHeadline && end > 0 ? [text.slice(0, end), text.slice(end + 1)] : [text];
+  return text.length > maxHeadlineLength && end > 0 ? [text.slice(0, end), text.slice(end + 1)] : [text];
 }
 
 export interface NextStep {

@@ -7,7 +7,7 @@ export interface Revision {
   /** The name of its ReplicaSet or ControllerRevision. */
   readonly name: string;
   readonly number: number;
-  readonly madeAt: string;
+  readonly createdAt: string;
   readonly images: readonly string[];
   /** The change-cause annotation. */
   readonly cause: string | undefined;
@@ -26,7 +26,7 @@ export function revisionsOf(sets: readonly Observed<ReplicaSet>[], uid: string):
       return {
         name: metadata.name,
         number: Number(metadata.annotations?.["deployment.kubernetes.io/revision"] ?? 0),
-        madeAt: metadata.creationTimestamp,
+        createdAt: metadata.creationTimestamp,
         cause: metadata.annotations?.[changeCause],
         images: (spec.template?.spec?.containers ?? []).map(({ image = "" }) => image),
         template: { ...spec.template, metadata: { ...spec.template?.metadata, labels } },
@@ -54,7 +54,7 @@ export function recordedRevisionsOf(all: readonly Observed<ControllerRevision>[]
       return {
         name: metadata.name,
         number: Number(revision),
-        madeAt: metadata.creationTimestamp,
+        createdAt: metadata.creationTimestamp,
         cause: metadata.annotations?.[changeCause],
         images: (template.spec?.containers ?? []).map(({ image = "" }) => image),
         template,

@@ -7,16 +7,16 @@ const row = (name: string, status: string, day: number) => ({
   metadata: { name, namespace: "shop", creationTimestamp: `2026-01-0${day}T00:00:00Z` },
 });
 const rows = [row("web-10", "Running", 1), row("web-9", "Error", 3), row("db", "Running", 2)];
-const names = (filter: string, column = 0, isFalling = false) =>
-  rowsOf(rows, columns, filter, { column, isFalling })
+const names = (filter: string, column = 0, isDescending = false) =>
+  rowsOf(rows, columns, filter, { column, isDescending })
     .map(({ metadata }) => metadata.name)
     .join();
 
-test("rows hold each word of a filter and none behind an exclamation mark", () => {
+test("a filter requires each of its terms, and excludes the terms that start with an exclamation mark", () => {
   expect([names("shop WEB"), names("web !running"), names("!")]).toEqual(["web-9,web-10", "web-9", "db,web-9,web-10"]);
 });
 
-test("ages are sorted by time, the youngest first", () => {
+test("the Age column is sorted by creation time, newest first", () => {
   expect([names("", 2), names("", 2, true), names("", 0, true)]).toEqual([
     "web-9,db,web-10",
     "web-10,db,web-9",

@@ -19,7 +19,7 @@ export interface Row {
 export interface Order {
   /** The index of a cell, or -1 for the namespace. */
   readonly column: number;
-  readonly isFalling: boolean;
+  readonly isDescending: boolean;
 }
 
 interface Named {
@@ -38,20 +38,20 @@ export function cellOf({ cells, metadata }: Row, columns: readonly Column[], at:
 }
 
 /** Created on first use, because it is slow and the first page does not need it. */
-let madeCollator: Intl.Collator | undefined;
-const collator = () => (madeCollator ??= new Intl.Collator("en", { numeric: true }));
+let cachedCollator: Intl.Collator | undefined;
+const collator = () => (cachedCollator ??= new Intl.Collator("en", { numeric: true }));
 
 /** The rows that contain every term of `filter`, and none of the terms that start with "!". */
 export function rowsOf(rows: readonly Row[], columns: readonly Column[], filter: string, order: Order): Row[] {
-  const wanted = filter.toLowerCase().match(/!?[^\s!]\S*/g) ?? [];
-  const fits = ({ cells, metadata }: Row) => {
+  const terms = filter.toLowerCase().match(/!?[^\s!]\S*/g) ?? [];
+  const matches = ({ cells, metadata }: Row) => {
     const text = `${metadata.namespace ?? ""} ${cells.join(" ")}`.toLowerCase();
-    return wanted.every((word) => (word.startsWith("!") ? !text.includes(word.slice(1)) : text.includes(word)));
+    return terms.every((term) => (term.startsWith("!") ? !text.includes(term.slice(1)) : text.includes(term)));
   };
   const isAge = columns[order.column]?.name === "Age";
-  const sign = order.isFalling === isAge ? 1 : -1;
+  const sign = order.isDescending === isAge ? 1 : -1;
   const textOf = (row: Row) => (isAge ? (row.metadata.creationTimestamp ?? "") : cellOf(row, columns, order.column, 0));
-  return (wanted.length === 0 ? [...rows] : rows.filter(fits)).sort(
+  return (terms.length === 0 ? [...rows] : rows.filter(matches)).sort(
     (a, b) => sign * collator().compare(textOf(a), textOf(b)) || collator().compare(a.metadata.name, b.metadata.name),
   );
 }

@@ -30,11 +30,11 @@ test.each([
   ["ports:\n  number: 1", "ports | This must be of type array, not object."],
   ["ports:\n- protocol: tcp", "tcp | Allowed values: TCP, UDP."],
   ["", " | A manifest must be a map with apiVersion, kind and metadata."],
-])("what is wrong with %j is told where it stands", (text, problem) => {
+])("the problem in %j is reported at its position", (text, problem) => {
   expect(found(text)).toEqual([problem]);
 });
 
-test("what the schema allows is not marked, and broken YAML once", () => {
+test("valid manifests have no problems, and invalid YAML has exactly one", () => {
   expect(found("replicas:\nports:\n- number: 80\n- number: http\nfree:\n  any: [thing]\n")).toEqual([]);
   expect(problemsOf("any: thing", new FieldSchemas({}, "Boat"))).toEqual([]);
   for (const broken of ["replicas: 1\nreplicas: 2", "ports: [", "a: b\n\tc: d"]) expect(found(broken).length).toBe(1);
@@ -42,7 +42,7 @@ test("what the schema allows is not marked, and broken YAML once", () => {
 
 const text = "labels:\n  a.io/b: c\nports:\n- number: 80\n- number: 81\n  protocol: TCP\n  pro";
 
-test("a field that the server names is found; one that is missing, at what should hold it", () => {
+test("a field path from the server is located, and a missing field falls back to its parent", () => {
   const at = (field: string) => text.slice(rangeOfField(text, field).from).split("\n")[0];
   expect(["ports[1].protocol", "ports[0].protocol", "labels[a.io/b]", "nothing", ""].map(at)).toEqual([
     "protocol: TCP",
@@ -53,7 +53,7 @@ test("a field that the server names is found; one that is missing, at what shoul
   ]);
 });
 
-test("the cursor's field is known in a line that is half typed, and explained through lists", () => {
+test("the field at the cursor is found in an incomplete line, and its schema is found through lists", () => {
   expect(cursorAt(text, text.length)).toEqual({ parents: ["ports"], key: "pro", isInValue: false });
   expect(cursorAt(text, text.indexOf("TCP"))).toEqual({ parents: ["ports"], key: "protocol", isInValue: true });
   expect(cursorAt(text, 0)).toEqual({ parents: [], key: "labels", isInValue: false });

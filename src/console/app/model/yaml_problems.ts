@@ -27,19 +27,19 @@ export function problemsOf(text: string, schemas: FieldSchemas): Problem[] {
 }
 
 /** `keyNode` is the key under which `node` appears. */
-function* check(node: unknown, schema: Schema, named: unknown, schemas: FieldSchemas): Generator<Problem> {
+function* check(node: unknown, schema: Schema, keyNode: unknown, schemas: FieldSchemas): Generator<Problem> {
   const found = typeOf(node);
   if (found === undefined) return;
   const wanted = typesOf(schema);
-  const place = rangeOf(isScalar(node) ? node : (named ?? node));
+  const range = rangeOf(isScalar(node) ? node : (keyNode ?? node));
   if (wanted.length > 0 && !wanted.includes(found) && !(found === "integer" && wanted.includes("number"))) {
     const needsQuotes = isScalar(node) && wanted.includes("string");
-    yield { ...place, message: texts.wrongType(wanted.join(" or "), found) + (needsQuotes ? texts.quote : "") };
+    yield { ...range, message: texts.wrongType(wanted.join(" or "), found) + (needsQuotes ? texts.quote : "") };
   } else if (isScalar(node)) {
-    if (schema.enum && !schema.enum.includes(node.value)) yield { ...place, message: texts.oneOf(schema.enum) };
+    if (schema.enum && !schema.enum.includes(node.value)) yield { ...range, message: texts.oneOf(schema.enum) };
     // kubectl reads a leading zero as octal, but YAML 1.2 reads it as decimal.
     if (found === "integer" && /^0\d/.test(node.source ?? ""))
-      yield { ...place, message: texts.octal(`${node.source}`) };
+      yield { ...range, message: texts.octal(`${node.source}`) };
   } else if (isSeq(node)) {
     for (const item of node.items) yield* check(item, schemas.item(schema), undefined, schemas);
   } else if (isMap(node)) {
@@ -64,10 +64,10 @@ function typeOf(node: unknown): string | undefined {
 function nearest(typed: string, names: readonly string[]): string | undefined {
   const distance = (name: string) => {
     const [a, b] = [typed.toLowerCase(), name.toLowerCase()];
-    const most = Math.min(a.length, b.length);
+    const minLength = Math.min(a.length, b.length);
     let [head, tail] = [0, 0];
-    while (head < most && a[head] === b[head]) head++;
-    while (head + tail < most && a.at(-1 - tail) === b.at(-1 - tail)) tail++;
+    while (head < minLength && a[head] === b[head]) head++;
+    while (head + tail < minLength && a.at(-1 - tail) === b.at(-1 - tail)) tail++;
     return Math.max(a.length, b.length) - head - tail;
   };
   return names.filter((name) => distance(name) <= 2).sort((a, b) => distance(a) - distance(b))[0];
@@ -76,14 +76,14 @@ function nearest(typed: string, names: readonly string[]): string | undefined {
 /** Locates a field path such as "spec.containers[0].image". For a missing field, locates its nearest parent. */
 export function rangeOfField(text: string, field: string): Pick<Problem, "from" | "to"> {
   let node: unknown = parseDocument(text).contents;
-  let place = { from: 0, to: text.includes("\n") ? text.indexOf("\n") : text.length };
+  let range = { from: 0, to: text.includes("\n") ? text.indexOf("\n") : text.length };
   for (const [step, bracketed = step] of field.matchAll(/\[([^\]]*)\]|[^.[]+/g)) {
     const pair = isMap(node) ? node.items.find(({ key }) => isScalar(key) && key.value === bracketed) : undefined;
     node = isSeq(node) ? node.items[Number(bracketed)] : pair?.value;
     if (node === undefined) break;
-    place = rangeOf(pair?.key ?? (isMap(node) ? node.items[0]?.key : node));
+    range = rangeOf(pair?.key ?? (isMap(node) ? node.items[0]?.key : node));
   }
-  return place;
+  return range;
 }
 
 export interface Cursor {

@@ -1,7 +1,7 @@
 import { useState } from "preact/hooks";
 import { formatBytes } from "../../../lib/byte_size.ts";
 import { stateText } from "../../../sources/source_text.ts";
-import { AppStatus, Search, useFirst } from "../components.tsx";
+import { AppStatus, Search, useShowMore } from "../components.tsx";
 import { linkTo } from "../hooks.ts";
 import type { Address } from "../model/addresses.ts";
 import type { App } from "../model/apps.ts";
@@ -23,7 +23,7 @@ export function Apps({ cluster, namespace }: ViewProps) {
   const usageOf = useAppUsage(namespace);
   const origins = useOrigins(namespace);
   const matching = cluster.apps.filter((app) => searchTextOf(app).includes(filter.trim().toLowerCase()));
-  const [shown, more] = useFirst(
+  const [shown, more] = useShowMore(
     projectsOf(matching).flatMap(({ apps }) => apps),
     100,
   );
@@ -137,29 +137,29 @@ export function AddressLink({ address: { text, url, isInternal } }: { readonly a
   );
 }
 
-const [mostProjects, mostApps] = [9, 5];
+const [maxProjects, maxApps] = [9, 5];
 
 /** The overview's summary of each project. */
 export function ProjectCards({ apps }: { readonly apps: readonly App[] }) {
   const projects = projectsOf(apps);
   return (
     <div class="projects">
-      {projects.slice(0, mostProjects).map((project) => (
+      {projects.slice(0, maxProjects).map((project) => (
         <section key={project.key} class="card">
           <ProjectHeader project={project} />
-          {project.apps.slice(0, mostApps).map((app) => (
+          {project.apps.slice(0, maxApps).map((app) => (
             <a key={app.uid} href={linkToApp(app)}>
               <span>{app.name}</span> <AppStatus app={app} />
             </a>
           ))}
-          {project.apps.length > mostApps && (
+          {project.apps.length > maxApps && (
             <a class="quiet" href={linkTo("apps")}>
-              {texts.moreApps(project.apps.length - mostApps)}
+              {texts.moreApps(project.apps.length - maxApps)}
             </a>
           )}
         </section>
       ))}
-      {projects.length > mostProjects && <a href={linkTo("apps")}>{texts.allProjects(projects.length)}</a>}
+      {projects.length > maxProjects && <a href={linkTo("apps")}>{texts.allProjects(projects.length)}</a>}
     </div>
   );
 }

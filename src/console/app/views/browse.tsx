@@ -1,6 +1,6 @@
 import { useMemo, useState } from "preact/hooks";
 import { command } from "../../../diagnosis/command_text.ts";
-import { Command, Failure, Search, useFirst } from "../components.tsx";
+import { Command, Failure, Search, useShowMore } from "../components.tsx";
 import { linkTo, useLive } from "../hooks.ts";
 import { nameOf } from "../model/actions.ts";
 import type { ServedKind } from "../model/discovery.ts";
@@ -73,10 +73,10 @@ function KindTable({ kind, namespace, filter, selector, nowMs }: KindTableProps)
   const query = selector === "" ? "" : `?labelSelector=${encodeURIComponent(selector)}`;
   const { items, columns, loaded, failure } = useLive<Row>(pathOf(kind.group, kind.plural, namespace) + query, "table");
   const showsNamespace = kind.isNamespaced && namespace === undefined;
-  const [order, setOrder] = useState<Order>({ column: showsNamespace ? -1 : 0, isFalling: false });
+  const [order, setOrder] = useState<Order>({ column: showsNamespace ? -1 : 0, isDescending: false });
   const [marked, setMarked] = useState<ReadonlySet<string>>(new Set());
   const rows = useMemo(() => rowsOf(items, columns, filter, order), [items, columns, filter, order]);
-  const [first, more] = useFirst(rows, 100);
+  const [first, more] = useShowMore(rows, 100);
   // Actions do not apply to rows that the filter hides.
   const targets = rows.filter((row) => marked.has(keyOfRow(row))).map(({ metadata }) => metadata);
   const shown = [...columns.flatMap(({ name, priority }, at) => (priority === 0 ? [{ name, at }] : []))].toSpliced(
@@ -104,11 +104,14 @@ function KindTable({ kind, namespace, filter, selector, nowMs }: KindTableProps)
                 />
               </th>
               {shown.map(({ name, at }) => (
-                <th key={at} aria-sort={order.column !== at ? undefined : order.isFalling ? "descending" : "ascending"}>
+                <th
+                  key={at}
+                  aria-sort={order.column !== at ? undefined : order.isDescending ? "descending" : "ascending"}
+                >
                   <button
                     type="button"
                     class="quiet"
-                    onClick={() => setOrder({ column: at, isFalling: order.column === at && !order.isFalling })}
+                    onClick={() => setOrder({ column: at, isDescending: order.column === at && !order.isDescending })}
                   >
                     {name}
                   </button>

@@ -14,7 +14,7 @@ interface BulkProps {
 }
 
 const { browse: texts } = strings;
-const atOnce = 8;
+const concurrency = 8;
 
 /** Applies one action to all selected rows, after showing the equivalent commands. */
 export function Bulk({ kind, targets, done }: BulkProps) {
@@ -41,10 +41,10 @@ export function Bulk({ kind, targets, done }: BulkProps) {
         await applyChange(changeOf(action, kind, one)).catch((error: Error) => failed.set(one, error.message));
       }
     };
-    await Promise.all(Array.from({ length: atOnce }, work));
-    const told = texts.done(targets.length - failed.size, targets.length);
-    const reasons = [...failed].slice(0, 10).map(([{ name }, why]) => `${name}: ${why}`);
-    setOutcome(failed.size === 0 ? told : new ApiFailure(400, [told, ...reasons].join("\n")));
+    await Promise.all(Array.from({ length: concurrency }, work));
+    const summary = texts.done(targets.length - failed.size, targets.length);
+    const reasons = [...failed].slice(0, 10).map(([{ name }, reason]) => `${name}: ${reason}`);
+    setOutcome(failed.size === 0 ? summary : new ApiFailure(400, [summary, ...reasons].join("\n")));
     setBusy(false);
     setVerb(undefined);
     done([...failed.keys()]);
@@ -72,8 +72,8 @@ export function Bulk({ kind, targets, done }: BulkProps) {
         <div class="bar">
           {(verb === "label" || verb === "scale") && (
             <input
-              aria-label={texts.asks[verb]}
-              placeholder={texts.asks[verb]}
+              aria-label={texts.prompts[verb]}
+              placeholder={texts.prompts[verb]}
               value={argument}
               onInput={({ currentTarget }) => setArgument(currentTarget.value)}
             />

@@ -19,9 +19,9 @@ export interface EditorProps {
   readonly kind: string;
   readonly initial: string;
   /** `isValid` is true if the page's own validation found no problems. */
-  readonly changed: (text: string, isSound: boolean) => void;
+  readonly changed: (text: string, isValid: boolean) => void;
   /** Sends the text to the server as a dry run. Rejects with the server's error. */
-  readonly tryOut: (text: string) => Promise<unknown>;
+  readonly dryRun: (text: string) => Promise<unknown>;
 }
 
 interface Verdict {
@@ -30,14 +30,14 @@ interface Verdict {
 }
 
 const { editor: texts } = strings;
-const pauseMs = 400;
+const lintDelayMs = 400;
 
 /** A YAML editor that validates against the kind's schema and then on the server, and explains the current field. */
 export function Editor(props: EditorProps) {
   const { resource, kind, initial } = props;
   const latest = useRef(props);
   latest.current = props;
-  const place = useRef<HTMLDivElement>(null);
+  const container = useRef<HTMLDivElement>(null);
   const editor = useRef<EditorView>(undefined);
   const [schemas, setSchemas] = useState<FieldSchemas>();
   const [keys, setKeys] = useState<readonly string[]>([]);
@@ -49,12 +49,12 @@ export function Editor(props: EditorProps) {
       .then((document) => setSchemas(new FieldSchemas(document, kind)));
   }, []);
   useEffect(() => {
-    if (place.current === null || schemas === undefined) return undefined;
+    if (container.current === null || schemas === undefined) return undefined;
     const lint = async (view: EditorView) => {
       const { doc } = view.state;
       const text = doc.toString();
       const own = problemsOf(text, schemas);
-      const problems = own.length > 0 ? own : await refusalsOf(text, latest.current.tryOut);
+      const problems = own.length > 0 ? own : await serverProblemsOf(text, latest.current.dryRun);
       if (view.state.doc === doc)
         setVerdict({
           state: problems.length === 0 ? "fine" : "wrong",
@@ -73,7 +73,7 @@ export function Editor(props: EditorProps) {
     });
     const view = new EditorView({
       doc: initial,
-      parent: place.current,
+      parent: container.current,
       extensions: [
         lineNumbers(),
         lintGutter(),
@@ -83,7 +83,7 @@ export function Editor(props: EditorProps) {
         yaml(),
         syntaxHighlighting(classHighlighter),
         autocompletion({ override: [(context) => completionsOf(context, schemas)], icons: false }),
-        linter(lint, { delay: pauseMs }),
+        linter(lint, { delay: lintDelayMs }),
         keymap.of([...defaultKeymap, ...historyKeymap, indentWithTab]),
         EditorView.contentAttributes.of({ "aria-label": strings.app.manifest }),
         listener,
@@ -100,7 +100,7 @@ export function Editor(props: EditorProps) {
   };
   return (
     <div class="editing">
-      <div class="editor" ref={place} />
+      <div class="editor" ref={container} />
       <aside>
         <div class={`card problems ${verdict.state}`} role="status">
           <h2>{texts.states[verdict.state]}</h2>
@@ -117,14 +117,14 @@ export function Editor(props: EditorProps) {
   );
 }
 
-async function refusalsOf(text: string, tryOut: EditorProps["tryOut"]): Promise<Problem[]> {
+async function serverProblemsOf(text: string, dryRun: EditorProps["dryRun"]): Promise<Problem[]> {
   try {
-    await tryOut(text);
+    await dryRun(text);
     return [];
   } catch (error) {
     const causes = error instanceof ApiFailure ? error.causes : [];
-    const told = causes.length > 0 ? causes : [{ message: error instanceof Error ? error.message : String(error) }];
-    return told.map(({ field = "", message }) => ({
+    const errors = causes.length > 0 ? causes : [{ message: error instanceof Error ? error.message : String(error) }];
+    return errors.map(({ field = "", message }) => ({
       ...rangeOfField(text, field),
       message: field === "" ? message : `${field}: ${message}`,
     }));

@@ -1,5 +1,5 @@
 import type { Finding } from "../../../diagnosis/finding.ts";
-import { Command, useFirst } from "../components.tsx";
+import { Command, useShowMore } from "../components.tsx";
 import { linkTo } from "../hooks.ts";
 import { headlineOf, nextStepOf } from "../model/overview.ts";
 import { strings } from "../strings.ts";
@@ -39,7 +39,7 @@ export function Verdict({ findings, isComplete }: VerdictProps) {
 }
 
 export function Findings({ findings }: Pick<VerdictProps, "findings">) {
-  const [first, more] = useFirst(findings, 8);
+  const [first, more] = useShowMore(findings, 8);
   if (findings.length === 0) return null;
   return (
     <section class="card findings">

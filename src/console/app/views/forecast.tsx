@@ -2,7 +2,7 @@ import { certificateLabel } from "../../../diagnosis/certificate_findings.ts";
 import { daysUntilFull } from "../../../diagnosis/forecast_findings.ts";
 import type { Forecast } from "../../../kinds/metrics/forecast.ts";
 import { formatBytes } from "../../../lib/byte_size.ts";
-import { Card, Stat, TableHead, useFirst } from "../components.tsx";
+import { Card, Stat, TableHead, useShowMore } from "../components.tsx";
 import { daysUntil } from "../model/metrics/forecast.ts";
 import { strings } from "../strings.ts";
 
@@ -37,7 +37,7 @@ export function ForecastStats({ forecast: { nodes, certificates }, nowMs }: Fore
 
 /** Each disk and each certificate. */
 export function ForecastTables({ forecast: { nodes, silent, certificates }, nowMs }: ForecastProps) {
-  const [first, more] = useFirst(
+  const [first, more] = useShowMore(
     certificates.toSorted((a, b) => a.notAfterMs - b.notAfterMs),
     5,
   );

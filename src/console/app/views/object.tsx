@@ -5,7 +5,7 @@ import { Command, Failure } from "../components.tsx";
 import { linkTo, usePolled } from "../hooks.ts";
 import { changeOf, nameOf } from "../model/actions.ts";
 import { conflictsOf, type Json, patchOf, withoutManagers, yamlOf } from "../model/manifest.ts";
-import { anyState, pathOf } from "../model/paths.ts";
+import { pathOf, withoutQuorum } from "../model/paths.ts";
 import { strings } from "../strings.ts";
 import { confirmAction, Icon, Notice, PageHeader } from "../ui/index.ts";
 import { Editor, parseDraft } from "./lazy_editor.ts";
@@ -24,23 +24,23 @@ interface Draft {
   /** The object when the user started editing. */
   readonly base: Json;
   readonly text: string;
-  readonly isSound: boolean;
+  readonly isValid: boolean;
 }
 
 /** Shows and edits one object as YAML. As with `kubectl edit`, only the changes are sent. */
 export function ObjectView({ group, plural, namespace, name }: ObjectProps) {
   const resource = { group, plural };
   const path = pathOf(group, plural, namespace || undefined, name);
-  const { value, failure, again } = usePolled<AnyObject>(anyState(path), 3000);
+  const { value, failure, refresh } = usePolled<AnyObject>(withoutQuorum(path), 3000);
   const [draft, setDraft] = useState<Draft>();
   const [outcome, setOutcome] = useState<ApiFailure | string>();
-  const present = useMemo(() => (value === undefined ? "" : yamlOf(withoutManagers(value))), [value]);
+  const yaml = useMemo(() => (value === undefined ? "" : yamlOf(withoutManagers(value))), [value]);
   const target = { name, namespace, uid: value?.metadata.uid };
 
-  const send = (body: Json, isTrial: boolean) =>
+  const send = (body: Json, isDryRun: boolean) =>
     applyChange({
       method: "PATCH",
-      path: `${path}?fieldValidation=Strict${isTrial ? "&dryRun=All" : ""}`,
+      path: `${path}?fieldValidation=Strict${isDryRun ? "&dryRun=All" : ""}`,
       contentType: "application/merge-patch+json",
       body,
     });
@@ -48,19 +48,19 @@ export function ObjectView({ group, plural, namespace, name }: ObjectProps) {
     try {
       const mine = patchOf(base, await parseDraft<Json>(text));
       const now = withoutManagers(await read<AnyObject>(path));
-      const clashes = conflictsOf(mine, patchOf(base, now));
-      if (clashes.length > 0) throw new ApiFailure(409, strings.editor.clash(clashes));
+      const conflicts = conflictsOf(mine, patchOf(base, now));
+      if (conflicts.length > 0) throw new ApiFailure(409, strings.editor.conflict(conflicts));
       await send(mine, false);
       setDraft(undefined);
       setOutcome(strings.browse.saved);
-      again();
+      refresh();
     } catch (error) {
       setOutcome(error instanceof ApiFailure ? error : new ApiFailure(400, String(error)));
     }
   };
   const edit = () => {
     setOutcome(undefined);
-    if (value !== undefined) setDraft({ base: withoutManagers(value), text: present, isSound: true });
+    if (value !== undefined) setDraft({ base: withoutManagers(value), text: yaml, isValid: true });
   };
   const remove = async () => {
     const { confirm: title, consequences, verbs } = strings.browse;
@@ -71,7 +71,8 @@ export function ObjectView({ group, plural, namespace, name }: ObjectProps) {
       location.hash = linkTo("browse", group, plural);
     }, setOutcome);
   };
-  const same = draft === undefined ? ["get", nameOf(resource), name, "-o", "yaml"] : ["edit", nameOf(resource), name];
+  const equivalentCommand =
+    draft === undefined ? ["get", nameOf(resource), name, "-o", "yaml"] : ["edit", nameOf(resource), name];
 
   return (
     <>
@@ -93,7 +94,7 @@ export function ObjectView({ group, plural, namespace, name }: ObjectProps) {
           </>
         ) : (
           <>
-            <button type="button" class="primary" disabled={!draft.isSound} onClick={() => save(draft)}>
+            <button type="button" class="primary" disabled={!draft.isValid} onClick={() => save(draft)}>
               {strings.browse.save}
             </button>
             <button type="button" onClick={() => setDraft(undefined)}>
@@ -114,7 +115,7 @@ export function ObjectView({ group, plural, namespace, name }: ObjectProps) {
             {group === "v1" && (value.kind === "Secret" || value.kind === "ConfigMap") && (
               <KeysForm key={path} kind={value.kind} namespace={namespace} name={name} />
             )}
-            <pre class="manifest">{present}</pre>
+            <pre class="manifest">{yaml}</pre>
           </>
         )
       ) : (
@@ -122,11 +123,11 @@ export function ObjectView({ group, plural, namespace, name }: ObjectProps) {
           resource={resource}
           kind={String(draft.base.kind)}
           initial={draft.text}
-          changed={(text, isSound) => setDraft({ ...draft, text, isSound })}
-          tryOut={async (text) => send(patchOf(draft.base, await parseDraft<Json>(text)), true)}
+          changed={(text, isValid) => setDraft({ ...draft, text, isValid })}
+          dryRun={async (text) => send(patchOf(draft.base, await parseDraft<Json>(text)), true)}
         />
       )}
-      <Command line={command(same, namespace)} />
+      <Command line={command(equivalentCommand, namespace)} />
     </>
   );
 }

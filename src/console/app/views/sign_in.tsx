@@ -13,8 +13,8 @@ const issuer = decodeURIComponent(document.querySelector<HTMLMetaElement>("meta[
 const reasons: Readonly<Record<OidcFailure, string>> = strings.signIn.failures;
 
 /** Only known reasons are displayed, because anyone can put text into a link. */
-export function issuerFailure(why: string): ApiFailure | undefined {
-  const text = new Map(Object.entries(reasons)).get(why);
+export function issuerFailure(reason: string): ApiFailure | undefined {
+  const text = new Map(Object.entries(reasons)).get(reason);
   return text === undefined ? undefined : new ApiFailure(401, text);
 }
 
@@ -26,10 +26,10 @@ export function SignIn({
   readonly signedIn: () => void;
 }) {
   const [token, setToken] = useState("");
-  const [refusal, setRefusal] = useState(failure);
+  const [error, setError] = useState(failure);
   const submit = (event: SubmitEvent) => {
     event.preventDefault();
-    withRetries(() => signIn({ token }), setRefusal).then(signedIn, setRefusal);
+    withRetries(() => signIn({ token }), setError).then(signedIn, setError);
   };
   return (
     <main class="sign-in">
@@ -59,7 +59,7 @@ export function SignIn({
         <button type="submit" class={issuer === "" ? "primary" : undefined}>
           {strings.signIn.submit}
         </button>
-        <Failure failure={refusal} />
+        <Failure failure={error} />
       </form>
     </main>
   );

@@ -22,19 +22,19 @@ const shells = "command -v bash >/dev/null && exec bash || exec sh";
 
 /** A shell in a container, in the browser. */
 export function TerminalView({ namespace, pod, container }: ShellProps) {
-  const place = useRef<HTMLDivElement>(null);
+  const element = useRef<HTMLDivElement>(null);
   useEffect(() => {
-    if (place.current === null) return undefined;
+    if (element.current === null) return undefined;
     const terminal = new Terminal({ fontSize: 13, cursorBlink: true, screenReaderMode: false });
     const fit = new FitAddon();
     terminal.loadAddon(fit);
-    terminal.open(place.current);
+    terminal.open(element.current);
     fit.fit();
     terminal.focus();
     // The shell uses Tab, so Shift+Tab must move the focus.
     terminal.attachCustomKeyEventHandler(({ key, shiftKey }) => !(key === "Tab" && shiftKey));
     const query = new URLSearchParams({ container, stdin: "true", stdout: "true", tty: "true" });
-    for (const word of ["sh", "-c", shells]) query.append("command", word);
+    for (const argument of ["sh", "-c", shells]) query.append("command", argument);
     const socket = openSocket(`${pathOf("v1", "pods", namespace, pod)}/exec?${query}`, protocol);
     socket.binaryType = "arraybuffer";
     const send = (channel: number, text: string) => {
@@ -45,18 +45,18 @@ export function TerminalView({ namespace, pod, container }: ShellProps) {
       frame.set(bytes, 1);
       socket.send(frame);
     };
-    const tellSize = () => send(size, JSON.stringify({ Width: terminal.cols, Height: terminal.rows }));
-    socket.onopen = tellSize;
+    const sendSize = () => send(size, JSON.stringify({ Width: terminal.cols, Height: terminal.rows }));
+    socket.onopen = sendSize;
     socket.onmessage = ({ data }: MessageEvent<ArrayBuffer>) => {
       const bytes = new Uint8Array(data);
       if (bytes[0] === stdout || bytes[0] === stderr) terminal.write(bytes.subarray(1));
-      else if (bytes[0] === outcome) terminal.write(`\r\n${endOf(bytes.subarray(1))}\r\n`);
+      else if (bytes[0] === outcome) terminal.write(`\r\n${exitMessageOf(bytes.subarray(1))}\r\n`);
     };
     socket.onclose = () => terminal.write(`\r\n${strings.shell.ended}\r\n`);
     terminal.onData((text) => send(stdin, text));
-    terminal.onResize(tellSize);
+    terminal.onResize(sendSize);
     const resized = new ResizeObserver(() => fit.fit());
-    resized.observe(place.current);
+    resized.observe(element.current);
     return () => {
       resized.disconnect();
       socket.close();
@@ -66,14 +66,14 @@ export function TerminalView({ namespace, pod, container }: ShellProps) {
   return (
     <>
       <PageHeader title={pod} subtitle={`${strings.shell.of(container)} ${strings.shell.leave}`} />
-      <div class="shell" ref={place} />
+      <div class="shell" ref={element} />
       <Command line={`${command(["exec", "-it", pod, "-c", container], namespace)} -- sh`} />
     </>
   );
 }
 
 /** The server's error message, or an empty string after a normal exit. */
-function endOf(bytes: Uint8Array): string {
+function exitMessageOf(bytes: Uint8Array): string {
   try {
     const { status, message } = JSON.parse(new TextDecoder().decode(bytes)) as { status?: string; message?: string };
     return status === "Success" ? "" : (message ?? "");

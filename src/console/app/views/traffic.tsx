@@ -54,20 +54,20 @@ interface DrawingProps extends Omit<TrafficProps, "apps"> {
 }
 
 function Drawing({ calls, known, chosen, choose }: DrawingProps) {
-  const [place, width] = useWidth();
-  const [pointed, point] = useState<string>();
-  const ends = new Map(calls.flatMap(({ from, to }) => [from, to].map((end) => [keyOf(end), end] as const)));
+  const [ref, width] = useWidth();
+  const [hovered, setHovered] = useState<string>();
+  const ends = new Map(calls.flatMap(({ from, to }) => [from, to].map((peer) => [keyOf(peer), peer] as const)));
   const { boxes, lines, height } = trafficGraphOf([...ends.keys()].sort(outsideFirst), callsOf(calls), width);
-  const middle = pointed ?? (chosen !== undefined && ends.has(chosen) ? chosen : undefined);
+  const focused = hovered ?? (chosen !== undefined && ends.has(chosen) ? chosen : undefined);
   const near = new Set(
-    lines.filter(({ from, to }) => from === middle || to === middle).flatMap(({ from, to }) => [from, to]),
+    lines.filter(({ from, to }) => from === focused || to === focused).flatMap(({ from, to }) => [from, to]),
   );
-  const isFar = (...keys: readonly string[]) => middle !== undefined && !keys.includes(middle);
-  const hasRoom = lines.length <= fewLines && width > 600;
+  const isDimmed = (...keys: readonly string[]) => focused !== undefined && !keys.includes(focused);
+  const showsLabels = lines.length <= maxLabelledLines && width > 600;
   const rates = new Map(calls.map((call) => [`${keyOf(call.from)} ${keyOf(call.to)}`, rateText(call)]));
   return (
     <>
-      <div class="drawing" ref={place} style={{ height: `${height}px` }}>
+      <div class="drawing" ref={ref} style={{ height: `${height}px` }}>
         <svg width={width} height={height} aria-hidden="true">
           <defs>
             <marker
@@ -86,13 +86,13 @@ function Drawing({ calls, known, chosen, choose }: DrawingProps) {
           {lines.map(({ from, to, path, width: thickness }) => (
             <path
               key={`${from} ${to}`}
-              class={isFar(from, to) ? "line far" : "line"}
+              class={isDimmed(from, to) ? "line far" : "line"}
               d={path}
               stroke-width={thickness}
               marker-end="url(#tip)"
             />
           ))}
-          {hasRoom &&
+          {showsLabels &&
             lines.map(({ from, to, middle: [x, y] }) => (
               <text key={`${from} ${to}`} x={x} y={y + 4} text-anchor="middle">
                 {rates.get(`${from} ${to}`)}
@@ -103,14 +103,14 @@ function Drawing({ calls, known, chosen, choose }: DrawingProps) {
           <button
             type="button"
             key={key}
-            class={`box ${middle !== undefined && key !== middle && !near.has(key) ? "far" : ""}`}
+            class={`box ${focused !== undefined && key !== focused && !near.has(key) ? "far" : ""}`}
             aria-pressed={key === chosen}
             style={{ left: `${x}px`, top: `${y}px`, width: `${boxWidth}px`, height: `${boxHeight}px` }}
             onClick={() => choose(key === chosen ? undefined : key)}
-            onMouseEnter={() => point(key)}
-            onMouseLeave={() => point(undefined)}
+            onMouseEnter={() => setHovered(key)}
+            onMouseLeave={() => setHovered(undefined)}
           >
-            <BoxText end={ends.get(key)} app={known.get(key)} />
+            <BoxText peer={ends.get(key)} app={known.get(key)} />
           </button>
         ))}
       </div>
@@ -122,20 +122,20 @@ function Drawing({ calls, known, chosen, choose }: DrawingProps) {
 }
 
 /** With more lines than this, their labels would be unreadable and are omitted. */
-const fewLines = 12;
+const maxLabelledLines = 12;
 
 const outsideFirst = (a: string, b: string) => Number(a.includes("/")) - Number(b.includes("/")) || a.localeCompare(b);
 
-const nameOf = (end: TrafficPeer) => ("name" in end ? end.name : texts.ends[end.kind]);
+const nameOf = (peer: TrafficPeer) => ("name" in peer ? peer.name : texts.ends[peer.kind]);
 
-function BoxText({ end, app }: { readonly end: TrafficPeer | undefined; readonly app: App | undefined }) {
-  if (end === undefined) return null;
+function BoxText({ peer, app }: { readonly peer: TrafficPeer | undefined; readonly app: App | undefined }) {
+  if (peer === undefined) return null;
   return (
     <>
-      <b class="box-name" title={nameOf(end)}>
-        {nameOf(end)}
+      <b class="box-name" title={nameOf(peer)}>
+        {nameOf(peer)}
       </b>
-      {app !== undefined ? <Health health={app.health} /> : <small>{"name" in end ? end.namespace : ""}</small>}
+      {app !== undefined ? <Health health={app.health} /> : <small>{"name" in peer ? peer.namespace : ""}</small>}
     </>
   );
 }
@@ -154,12 +154,12 @@ interface ChosenProps {
 }
 
 function Chosen({ calls, chosen, app }: ChosenProps) {
-  const called = calls.filter(({ from }) => keyOf(from) === chosen).map((call) => ({ end: call.to, call }));
-  const callers = calls.filter(({ to }) => keyOf(to) === chosen).map((call) => ({ end: call.from, call }));
+  const called = calls.filter(({ from }) => keyOf(from) === chosen).map((call) => ({ peer: call.to, call }));
+  const callers = calls.filter(({ to }) => keyOf(to) === chosen).map((call) => ({ peer: call.from, call }));
   const list = (title: string, all: typeof called) =>
     all.length > 0 && (
       <p>
-        {title} {all.map(({ end, call }) => `${nameOf(end)} (${rateText(call)})`).join(", ")}
+        {title} {all.map(({ peer, call }) => `${nameOf(peer)} (${rateText(call)})`).join(", ")}
       </p>
     );
   return (
@@ -169,13 +169,13 @@ function Chosen({ calls, chosen, app }: ChosenProps) {
       )}
       {list(texts.calledBy, callers)}
       {list(texts.calls, called)}
-      {called.length + callers.length === 0 && <p>{texts.callsNobody}</p>}
+      {called.length + callers.length === 0 && <p>{texts.noTraffic}</p>}
     </div>
   );
 }
 
 function Table({ calls }: { readonly calls: readonly TrafficFlow[] }) {
-  const whole = (end: TrafficPeer) => ("name" in end ? `${end.namespace}/${end.name}` : nameOf(end));
+  const fullName = (peer: TrafficPeer) => ("name" in peer ? `${peer.namespace}/${peer.name}` : nameOf(peer));
   return (
     <table>
       <thead>
@@ -190,8 +190,8 @@ function Table({ calls }: { readonly calls: readonly TrafficFlow[] }) {
       <tbody>
         {calls.map((call) => (
           <tr key={`${keyOf(call.from)} ${keyOf(call.to)}`}>
-            <td data-name={texts.caller}>{whole(call.from)}</td>
-            <td data-name={texts.called}>{whole(call.to)}</td>
+            <td data-name={texts.caller}>{fullName(call.from)}</td>
+            <td data-name={texts.called}>{fullName(call.to)}</td>
             <td class="number" data-name={texts.connections}>
               {call.connections}
             </td>
@@ -210,14 +210,14 @@ function Table({ calls }: { readonly calls: readonly TrafficFlow[] }) {
 
 /** Returns a ref, and the current width of its element. */
 function useWidth() {
-  const place = useRef<HTMLDivElement>(null);
+  const ref = useRef<HTMLDivElement>(null);
   const [width, setWidth] = useState(600);
   useEffect(() => {
-    const element = place.current;
+    const element = ref.current;
     if (element === null) return undefined;
     const observer = new ResizeObserver(() => setWidth(element.clientWidth));
     observer.observe(element);
     return () => observer.disconnect();
   }, []);
-  return [place, width] as const;
+  return [ref, width] as const;
 }

@@ -46,7 +46,7 @@ test("an edit of saved files keeps what another deployment has changed meanwhile
   expect(() => rebaseForm(version("3", "1", {}), base, latest)).toThrow("changed compose.yaml while you were editing");
 });
 
-test("a saved variable stays when its service leaves the files", () => {
+test("a saved variable is kept when its service is removed from the files", () => {
   const saved = { DB_PASSWORD: "only copy" };
   const form = { ...emptyFileForm, files: [{ path: "", text: "services:" }], variables: { ...saved, TYPO: "1" } };
   expect(requestOf(form, [], saved)?.variables).toEqual(saved);

@@ -11,10 +11,10 @@ const node = (growthBytesPerDay: number | undefined, watchedMinutes = 1440, avai
   nowMs: 0,
   clockAheadMs: 0,
 });
-const found = (...what: Parameters<typeof node>) =>
-  forecastFindings({ nodes: [node(...what)] }).map(({ severity, finding }) => `${severity} ${finding}`);
+const found = (...args: Parameters<typeof node>) =>
+  forecastFindings({ nodes: [node(...args)] }).map(({ severity, finding }) => `${severity} ${finding}`);
 
-test("a disk that is full within two weeks is a finding, once it has been watched for two hours", () => {
+test("a disk that will be full within two weeks is reported after two hours of measurement", () => {
   expect(found(5e9)).toEqual([
     "medium n1: the disk of /var/lib/wherry grows by 5.0 GB a day and will be full in 10 days",
   ]);
@@ -23,14 +23,14 @@ test("a disk that is full within two weeks is a finding, once it has been watche
   expect(found(0, 1, 5e9)).toEqual([expect.stringMatching(/^high n1: .* 95 % full/)]);
 });
 
-test("a clock is off against the server's, whatever the browser's says", () => {
+test("clock skew is measured against the server's clock, not the browser's", () => {
   const nodes = [4000, -90_000].map((clockAheadMs) => ({ ...node(0), clockAheadMs }));
   expect(forecastFindings({ nodes }).map(({ finding }) => finding)).toEqual([
     "the clock of n1 is 90 s behind this server's",
   ]);
 });
 
-test("a server lags by what the foremost has more", () => {
+test("a server's lag is its distance from the highest revision", () => {
   const nodes = [node(0), { ...node(0), name: "n2", revision: 7 }];
   expect(["n1", "n2", "n3"].map((name) => lagOf({ nodes }, name))).toEqual([0, 3, undefined]);
 });

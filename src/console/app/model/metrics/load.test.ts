@@ -22,7 +22,7 @@ const allSeries = [
   },
 ];
 
-test("an app's load is that of its pods and Services on all nodes, also of pods that are gone", () => {
+test("an app's load is summed over its pods and Services on all nodes, including deleted pods", () => {
   expect(loadOf(app({ parts: ["web-a1"], services: [service] }), allSeries, 3, 3_600_000)).toEqual({
     times: [1800, 2700, 3600],
     cpuMillis: [null, 10, 21],
@@ -35,7 +35,7 @@ test("an app's load is that of its pods and Services on all nodes, also of pods 
   expect(loadOf(app({}), [], 3, 0).times).toEqual([]);
 });
 
-test("an app that is older than some hours is shown over a day", () => {
+test("the time range grows with the app's age, up to a day", () => {
   expect([1, 30, 200, 300, 100_000].map((minutes) => spanOf(minutes * 60_000).minutes)).toEqual([
     15, 60, 240, 1440, 1440,
   ]);

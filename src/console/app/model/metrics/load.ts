@@ -21,30 +21,30 @@ export function spanOf(ageMs: number): Omit<TimeSeriesQuery, "namespace"> {
 
 /** Sums the series of all nodes. CPU and memory are null in the steps in which no pod ran. */
 export function loadOf(app: App, allSeries: readonly NodeTimeSeries[], steps: number, nowMs: number): Load {
-  const own = allSeries.flatMap(({ pods }) => pods.filter(({ name }) => isOf(app, name)));
+  const own = allSeries.flatMap(({ pods }) => pods.filter(({ name }) => isPodOf(app, name)));
   const stepMinutes = allSeries[0]?.stepMinutes ?? 1;
-  const each = <T>(of: (step: number) => T) =>
-    Array.from({ length: allSeries.length === 0 ? 0 : steps }, (_, step) => of(step));
-  const sums = (of: (pod: (typeof own)[number]) => readonly (number | null)[]) =>
-    each((step) => {
-      const there = own.flatMap((pod) => of(pod)[step] ?? []);
-      return there.length === 0 ? null : there.reduce((sum, value) => sum + value, 0);
+  const perStep = <T>(select: (step: number) => T) =>
+    Array.from({ length: allSeries.length === 0 ? 0 : steps }, (_, step) => select(step));
+  const sums = (select: (pod: (typeof own)[number]) => readonly (number | null)[]) =>
+    perStep((step) => {
+      const values = own.flatMap((pod) => select(pod)[step] ?? []);
+      return values.length === 0 ? null : values.reduce((sum, value) => sum + value, 0);
     });
   const counts = (all: readonly CountSeries[]) =>
-    each((step) => all.reduce((sum, one) => sum + (one.counts[step] ?? 0), 0));
+    perStep((step) => all.reduce((sum, one) => sum + (one.counts[step] ?? 0), 0));
   const services = new Set(app.services.map(({ metadata }) => metadata.name));
   const requests = allSeries.flatMap((nodeSeries) => nodeSeries.requests.filter(({ name }) => services.has(name)));
   return {
-    times: each((step) => Math.round(nowMs / 1000) - (steps - 1 - step) * stepMinutes * 60),
+    times: perStep((step) => Math.round(nowMs / 1000) - (steps - 1 - step) * stepMinutes * 60),
     cpuMillis: sums(({ cpuMillis }) => cpuMillis),
     memoryBytes: sums(({ memoryBytes }) => memoryBytes),
     requestsPerMinute: counts(requests).map((count) => count / stepMinutes),
-    restarts: counts(allSeries.flatMap(({ restarts }) => restarts.filter(({ name }) => isOf(app, name)))),
+    restarts: counts(allSeries.flatMap(({ restarts }) => restarts.filter(({ name }) => isPodOf(app, name)))),
   };
 }
 
 /** Whether the pod belongs to the app. Deleted pods are recognised by the names that their controller generates. */
-function isOf({ name, word, parts, pods }: App, pod: string): boolean {
+function isPodOf({ name, word, parts, pods }: App, pod: string): boolean {
   if (pods.some(({ metadata }) => metadata.name === pod)) return true;
   if (parts.some((part) => pod.startsWith(`${part}-`))) return true;
   const rest = pod.startsWith(`${name}-`) ? pod.slice(name.length + 1) : "";

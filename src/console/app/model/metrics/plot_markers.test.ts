@@ -7,7 +7,7 @@ const at = (hour: number) => `2026-01-01T0${hour}:00:00Z`;
 const revision = (name: string, number: number, hour: number) => ({
   name,
   number,
-  madeAt: at(hour),
+  createdAt: at(hour),
   images: ["r.io/web:1"],
   cause: undefined,
   template: {},
@@ -15,7 +15,7 @@ const revision = (name: string, number: number, hour: number) => ({
 const event = (hour: number, rest: object) =>
   ({ metadata: { creationTimestamp: at(hour) }, lastTimestamp: at(hour), ...rest }) as Observed<Event>;
 
-test("deploys, a way back, and warnings are marked when they happened", () => {
+test("rollouts, rollbacks and warnings are marked at the time when they happened", () => {
   const events = [
     event(4, { message: "Scaled up replica set web-a from 0 to 1" }),
     event(3, { type: "Warning", reason: "BackOff" }),

@@ -12,25 +12,27 @@ export interface PlotMarker {
   readonly text: string;
 }
 
-const mostWarnings = 100;
+const maxWarnings = 100;
 
 /** A marker for each revision and each warning, newest first. `events` are the app's events, also newest first. */
 export function plotMarkersOf(revisions: readonly Revision[], events: readonly Observed<Event>[]): PlotMarker[] {
-  const deploys = revisions.flatMap(({ name, number, madeAt, images }): PlotMarker[] => {
-    const made: PlotMarker = {
-      atMs: Date.parse(madeAt),
+  const deploys = revisions.flatMap(({ name, number, createdAt, images }): PlotMarker[] => {
+    const created: PlotMarker = {
+      atMs: Date.parse(createdAt),
       kind: "deploy",
       text: strings.load.deploy(number, images.map(shortImage)),
     };
     // A rollback reuses an old ReplicaSet, so only an event shows when the rollback happened.
-    const wasGoneBackTo = revisions.some((other) => other.number < number && other.madeAt > madeAt);
-    const back =
-      wasGoneBackTo && events.find(({ message }) => message?.startsWith(`Scaled up replica set ${name} from 0 `));
-    return back ? [made, { ...made, atMs: lastSeenMs(back), text: strings.load.again(made.text) }] : [made];
+    const isRollback = revisions.some((other) => other.number < number && other.createdAt > createdAt);
+    const rollbackEvent =
+      isRollback && events.find(({ message }) => message?.startsWith(`Scaled up replica set ${name} from 0 `));
+    return rollbackEvent
+      ? [created, { ...created, atMs: lastSeenMs(rollbackEvent), text: strings.load.rollback(created.text) }]
+      : [created];
   });
   const warnings = events
     .filter(({ type }) => type === "Warning")
-    .slice(0, mostWarnings)
+    .slice(0, maxWarnings)
     .map((event): PlotMarker => ({ atMs: lastSeenMs(event), kind: "event", text: event.reason ?? "" }));
   return [...deploys, ...warnings].sort((a, b) => b.atMs - a.atMs);
 }

@@ -5,14 +5,14 @@ const call = (from: string, to: string, bytesPerSecond = 1000) => ({ from, to, b
 const rowsOf = (boxes: ReturnType<typeof trafficGraphOf>["boxes"]) =>
   [...Map.groupBy(boxes, ({ y }) => y)].sort(([a], [b]) => a - b).map(([, row]) => row.map(({ key }) => key));
 
-test("callers stand above those they call, also in a circle, and who has no calls stands last", () => {
+test("callers are placed above their targets, even with a cycle, and apps without traffic come last", () => {
   const calls = [call("front", "cart"), call("cart", "db"), call("front", "db"), call("db", "cart"), call("db", "db")];
   const { boxes, lines } = trafficGraphOf(["alone", "db", "cart", "front"], calls, 800);
   expect(rowsOf(boxes)).toEqual([["front"], ["cart"], ["db"], ["alone"]]);
   expect(lines.map(({ from, to }) => `${from} ${to}`)).toEqual(["front cart", "cart db", "front db", "db cart"]);
 });
 
-test("sixty applications fit a phone: no box leaves it or covers another", () => {
+test("sixty apps fit the width of a phone without overflow or overlap", () => {
   const keys = Array.from({ length: 60 }, (_, at) => `app${at}`);
   const calls = keys.slice(1).map((key, at) => call(keys[Math.floor(at / 7)] ?? "", key));
   const width = 330;

@@ -33,8 +33,8 @@ export const boxWidth = 106;
 export const boxHeight = 44;
 const [gap, rowGap, layerGap] = [8, 14, 56];
 
-export function keyOf(end: TrafficPeer): string {
-  return "name" in end ? `${end.kind}/${end.namespace}/${end.name}` : end.kind;
+export function keyOf(peer: TrafficPeer): string {
+  return "name" in peer ? `${peer.kind}/${peer.namespace}/${peer.name}` : peer.kind;
 }
 
 export const callsOf = (calls: readonly TrafficFlow[]): Call[] =>
@@ -42,13 +42,13 @@ export const callsOf = (calls: readonly TrafficFlow[]): Call[] =>
 
 /** `keys` are all boxes to display. Boxes without any traffic are placed last. */
 export function trafficGraphOf(keys: readonly string[], calls: readonly Call[], width: number): TrafficGraph {
-  const between = calls.filter(({ from, to }) => from !== to && keys.includes(from) && keys.includes(to));
-  const layers = ordered(layersOf(keys, between), between);
-  const quiet = keys.filter((key) => !between.some(({ from, to }) => from === key || to === key));
+  const edges = calls.filter(({ from, to }) => from !== to && keys.includes(from) && keys.includes(to));
+  const layers = ordered(layersOf(keys, edges), edges);
+  const isolated = keys.filter((key) => !edges.some(({ from, to }) => from === key || to === key));
   const boxes = new Map<string, Box>();
   const columns = Math.max(1, Math.floor((width + gap) / (boxWidth + gap)));
   let y = 0;
-  for (const layer of [...layers, quiet]) {
+  for (const layer of [...layers, isolated]) {
     if (layer.length === 0) continue;
     // Distribute the boxes evenly over the rows.
     const rows = Math.ceil(layer.length / columns);
@@ -65,7 +65,7 @@ export function trafficGraphOf(keys: readonly string[], calls: readonly Call[], 
   }
   return {
     boxes: [...boxes.values()],
-    lines: between.flatMap((call) => {
+    lines: edges.flatMap((call) => {
       const [from, to] = [boxes.get(call.from), boxes.get(call.to)];
       return from === undefined || to === undefined ? [] : [lineOf(call, from, to)];
     }),
@@ -93,7 +93,7 @@ function lineOf({ from, to, bytesPerSecond }: Call, start: Box, end: Box): Line 
 
 /** Puts each box in the layer given by the longest path to it. Calls that close a cycle are ignored. */
 function layersOf(keys: readonly string[], calls: readonly Call[]): string[][] {
-  const callers = Map.groupBy(withoutCircles(keys, calls), ({ to }) => to);
+  const callers = Map.groupBy(withoutCycles(keys, calls), ({ to }) => to);
   const depths = new Map<string, number>();
   const depthOf = (key: string): number => {
     const known = depths.get(key);
@@ -102,15 +102,15 @@ function layersOf(keys: readonly string[], calls: readonly Call[]): string[][] {
     depths.set(key, depth);
     return depth;
   };
-  const taking = new Set(calls.flatMap(({ from, to }) => [from, to]));
+  const connected = new Set(calls.flatMap(({ from, to }) => [from, to]));
   const layers = Map.groupBy(
-    keys.filter((key) => taking.has(key)),
+    keys.filter((key) => connected.has(key)),
     depthOf,
   );
   return [...layers].sort(([a], [b]) => a - b).map(([, layer]) => layer);
 }
 
-function withoutCircles(keys: readonly string[], calls: readonly Call[]): Call[] {
+function withoutCycles(keys: readonly string[], calls: readonly Call[]): Call[] {
   const byCaller = Map.groupBy(calls, ({ from }) => from);
   const called = new Set(calls.map(({ to }) => to));
   const kept: Call[] = [];
@@ -136,14 +136,14 @@ function withoutCircles(keys: readonly string[], calls: readonly Call[]): Call[]
 /** Sorts each layer so that boxes are below their callers, which reduces crossing lines. */
 function ordered(layers: readonly string[][], calls: readonly Call[]): string[][] {
   const callers = Map.groupBy(calls, ({ to }) => to);
-  const places = new Map<string, number>();
+  const positions = new Map<string, number>();
   return layers.map((layer) => {
-    const wish = (key: string) => {
-      const known = (callers.get(key) ?? []).flatMap(({ from }) => places.get(from) ?? []);
-      return known.length === 0 ? 0.5 : known.reduce((sum, place) => sum + place, 0) / known.length;
+    const meanCallerPosition = (key: string) => {
+      const known = (callers.get(key) ?? []).flatMap(({ from }) => positions.get(from) ?? []);
+      return known.length === 0 ? 0.5 : known.reduce((sum, position) => sum + position, 0) / known.length;
     };
-    const sorted = [...layer].sort((a, b) => wish(a) - wish(b));
-    for (const [at, key] of sorted.entries()) places.set(key, (at + 0.5) / sorted.length);
+    const sorted = [...layer].sort((a, b) => meanCallerPosition(a) - meanCallerPosition(b));
+    for (const [at, key] of sorted.entries()) positions.set(key, (at + 0.5) / sorted.length);
     return sorted;
   });
 }

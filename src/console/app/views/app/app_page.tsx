@@ -49,7 +49,7 @@ export function AppPage({ cluster, nowMs, rest: [namespace = "", word = "", name
   useEffect(() => {
     const isChanged = seenGeneration.current !== undefined && seenGeneration.current !== generation;
     seenGeneration.current = generation;
-    const timer = isChanged ? setTimeout(history.again, 500) : undefined;
+    const timer = isChanged ? setTimeout(history.refresh, 500) : undefined;
     return () => clearTimeout(timer);
   }, [generation]);
   const past = history.value?.items ?? [];

@@ -1,14 +1,14 @@
-import { Card, TableHead, useFirst } from "../../components.tsx";
+import { Card, TableHead, useShowMore } from "../../components.tsx";
 import { linkTo } from "../../hooks.ts";
 import { strings } from "../../strings.ts";
 import { Badge } from "../../ui/index.ts";
 import { type Attached, useAttached } from "./attached_metadata.ts";
 import type { AppTabProps } from "./tab_props.ts";
 
-const { belongings: texts } = strings;
+const { attachments: texts } = strings;
 
 export function AttachedResources({ app, claims }: Pick<AppTabProps, "app" | "claims">) {
-  const [first, more] = useFirst(useAttached(app), 20);
+  const [first, more] = useShowMore(useAttached(app), 20);
   const stateOf = ({ isMissing, plural, name }: Attached) => {
     if (isMissing) return <Badge tone="bad">{texts.missing}</Badge>;
     const claim = claims.find(({ metadata }) => plural === "persistentvolumeclaims" && metadata.name === name);

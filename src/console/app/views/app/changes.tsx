@@ -1,12 +1,12 @@
-import { Age, Card, TableHead, useFirst } from "../../components.tsx";
+import { Age, Card, TableHead, useShowMore } from "../../components.tsx";
 import { appChanges } from "../../model/changes.ts";
 import { strings } from "../../strings.ts";
 import { Icon } from "../../ui/index.ts";
 import { useAttached } from "./attached_metadata.ts";
 import type { AppTabProps } from "./tab_props.ts";
 
-const { belongings: texts } = strings;
-const mostFields = 6;
+const { attachments: texts } = strings;
+const maxFields = 6;
 
 export function Changes({ app, events, nowMs }: Pick<AppTabProps, "app" | "events" | "nowMs">) {
   const related = [
@@ -14,7 +14,7 @@ export function Changes({ app, events, nowMs }: Pick<AppTabProps, "app" | "event
     ...app.ingresses.map(({ metadata }) => ({ kind: "Ingress", metadata })),
     ...useAttached(app).flatMap(({ kind, metadata }) => (metadata ? [{ kind, metadata }] : [])),
   ];
-  const [changes, more] = useFirst(appChanges(app, events, related), 10);
+  const [changes, more] = useShowMore(appChanges(app, events, related), 10);
   if (changes.length === 0) return null;
   return (
     <Card title={texts.changes}>
@@ -30,8 +30,8 @@ export function Changes({ app, events, nowMs }: Pick<AppTabProps, "app" | "event
                 </span>
               </td>
               <td data-name={texts.fields}>
-                {fields.slice(0, mostFields).join(", ") || texts.created}
-                {fields.length > mostFields && texts.andMore(fields.length - mostFields)}
+                {fields.slice(0, maxFields).join(", ") || texts.created}
+                {fields.length > maxFields && texts.andMore(fields.length - maxFields)}
               </td>
               <td class="number" data-name={strings.apps.age}>
                 {at && <Age since={at} nowMs={nowMs} />}

@@ -3,7 +3,7 @@ import { lastSeenMs } from "../../../../diagnosis/pod_view.ts";
 import { lastLinesAnnotation } from "../../../../kinds/core/event_history.ts";
 import type { Event } from "../../../../kinds/core/event_versions.ts";
 import type { Observed } from "../../../../kinds/kind.ts";
-import { Age, useFirst } from "../../components.tsx";
+import { Age, useShowMore } from "../../components.tsx";
 import type { App } from "../../model/apps.ts";
 import { subjectOf } from "../../model/observation.ts";
 import { strings } from "../../strings.ts";
@@ -26,7 +26,7 @@ export function eventsOf(
 
 /** A crash's event includes the container's last log lines. */
 export function Events({ events, nowMs }: { readonly events: readonly Observed<Event>[]; readonly nowMs: number }) {
-  const [first, more] = useFirst(events, 10);
+  const [first, more] = useShowMore(events, 10);
   if (first.length === 0) return <p class="quiet">{strings.app.noEvents}</p>;
   return (
     <>

@@ -3,7 +3,7 @@ import type { LastLogLines } from "../../../../diagnosis/observation.ts";
 import { isContainerFailing, lastTermination, statusesOf } from "../../../../diagnosis/pod_view.ts";
 import { call } from "../../api.ts";
 import type { App } from "../../model/apps.ts";
-import { anyState, pathOf } from "../../model/paths.ts";
+import { pathOf, withoutQuorum } from "../../model/paths.ts";
 
 export interface LogTail extends LastLogLines {
   /** True for the log of a terminated container, and false for that of a running one. */
@@ -34,7 +34,7 @@ export function useLogTail({ namespace, status }: App, nowMs: number): LogTail |
       previous: `${previous}`,
       tailLines: `${tailLines}`,
     });
-    const path = anyState(`${pathOf("v1", "pods", namespace, name)}/log?${query}`);
+    const path = withoutQuorum(`${pathOf("v1", "pods", namespace, name)}/log?${query}`);
     call(path, { accept: "*/*", signal: AbortSignal.timeout(timeoutMs) })
       .then((response) => response.text())
       .then((text) => {

@@ -10,9 +10,9 @@ import type { App } from "../../model/apps.ts";
 import { type LogLine, LogLines } from "../../model/log_lines.ts";
 import { strings } from "../../strings.ts";
 
-const [kept, shown] = [20_000, 200];
+const [maxStoredLines, maxShownLines] = [20_000, 200];
 /** Each followed log is a stream on the one connection, which watches also use. */
-const mostFollowed = 50;
+const maxFollowed = 50;
 /** Limits the work for a container that logs quickly. */
 const drawEveryMs = 200;
 
@@ -27,9 +27,10 @@ export function Logs({ app, events }: LogsProps) {
   const [only, setOnly] = useState("");
   const pod = app.pods.find(({ metadata }) => metadata.name === only);
   const pods = pod === undefined ? app.pods : [pod];
-  const what = pod !== undefined ? [only] : [`${app.word}/${app.name}`, ...(app.word === "pod" ? [] : ["--all-pods"])];
+  const target =
+    pod !== undefined ? [only] : [`${app.word}/${app.name}`, ...(app.word === "pod" ? [] : ["--all-pods"])];
   // The logs command does not accept a CronJob.
-  const named = app.word === "cronjob" && pod === undefined ? [app.pods.at(-1)?.metadata.name ?? app.name] : what;
+  const named = app.word === "cronjob" && pod === undefined ? [app.pods.at(-1)?.metadata.name ?? app.name] : target;
   const choice = useMemo(
     () => (
       <select aria-label={strings.app.pod} value={only} onChange={({ currentTarget }) => setOnly(currentTarget.value)}>
@@ -59,9 +60,9 @@ function Lines({ pods, events, choice }: LinesProps) {
   const [added, setAdded] = useState(0);
   const box = useRef<HTMLDivElement>(null);
   const { lines, add, live, seenPods } = useMemo(() => {
-    const all = new LogLines(kept);
+    const all = new LogLines(maxStoredLines);
     let isDue = false;
-    const take = (label: string, text: string, atMs: number) => {
+    const addLine = (label: string, text: string, atMs: number) => {
       all.add(label, text, atMs);
       if (isDue) return;
       isDue = true;
@@ -70,10 +71,10 @@ function Lines({ pods, events, choice }: LinesProps) {
         setAdded((count) => count + 1);
       }, drawEveryMs);
     };
-    return { lines: all, add: take, live: new LiveLogs(take), seenPods: new Set<string>() };
+    return { lines: all, add: addLine, live: new LiveLogs(addLine), seenPods: new Set<string>() };
   }, []);
   const sources = useMemo(() => sourcesOf(pods), [pods]);
-  useEffect(() => live.follow(sources.slice(0, mostFollowed)), [sources]);
+  useEffect(() => live.follow(sources.slice(0, maxFollowed)), [sources]);
   useEffect(() => () => live.follow([]), []);
   useEffect(() => {
     for (const { metadata } of pods) seenPods.add(metadata.name);
@@ -87,7 +88,7 @@ function Lines({ pods, events, choice }: LinesProps) {
   }, [events, pods]);
   // If following is off, the lines do not move.
   const version = isFollowing ? added : -1;
-  const rows = useMemo(() => lines.newest(shown, search).map(rowOf), [version, search]);
+  const rows = useMemo(() => lines.newest(maxShownLines, search).map(rowOf), [version, search]);
   useLayoutEffect(() => {
     if (isFollowing && box.current !== null) box.current.scrollTop = 0;
   }, [isFollowing, search]);
@@ -106,11 +107,11 @@ function Lines({ pods, events, choice }: LinesProps) {
           {strings.logs.follow}
         </label>
       </div>
-      {sources.length > mostFollowed && <p class="quiet">{strings.logs.some(mostFollowed, sources.length)}</p>}
+      {sources.length > maxFollowed && <p class="quiet">{strings.logs.some(maxFollowed, sources.length)}</p>}
       {/* biome-ignore lint/a11y/noNoninteractiveTabindex: it must be scrollable by keyboard */}
       <div class="logs" ref={box} tabIndex={0} role="log" aria-label={strings.app.logs} aria-live="off">
         <div>
-          {rows.length === shown && <p class="quiet">{strings.logs.dropped}</p>}
+          {rows.length === maxShownLines && <p class="quiet">{strings.logs.dropped}</p>}
           {rows.length === 0 && <p class="quiet">{search === "" ? strings.logs.waiting : strings.logs.notFound}</p>}
           {rows}
         </div>

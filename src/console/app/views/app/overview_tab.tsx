@@ -25,7 +25,7 @@ export function OverviewTab({ app, claims, revisions: [latest], nowMs }: AppTabP
         {usage && <Stat name={strings.apps.cpu}>{cpuPercentText(usage.cpuMilli)}</Stat>}
         {usage && <Stat name={strings.apps.memory}>{formatBytes(usage.memoryBytes)}</Stat>}
         <Stat name={latest ? texts.revision(latest.number) : texts.created}>
-          <Age since={latest?.madeAt ?? app.createdAt} nowMs={nowMs} /> {strings.ago}
+          <Age since={latest?.createdAt ?? app.createdAt} nowMs={nowMs} /> {strings.ago}
         </Stat>
       </dl>
       {(app.addresses.length > 0 || offersDomain) && (

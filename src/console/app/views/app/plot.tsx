@@ -18,29 +18,30 @@ const wholeSteps = [0, 1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11].flatMap((power) => [1,
 const clock = new Intl.DateTimeFormat("en-GB", { timeStyle: "short" });
 
 export function Plot({ name, times, values, text, marks, isCount = false }: PlotProps) {
-  const place = useRef<HTMLDivElement>(null);
-  const pointed = useRef<HTMLSpanElement>(null);
+  const container = useRef<HTMLDivElement>(null);
+  const hoverLabel = useRef<HTMLSpanElement>(null);
   const shown = useRef(marks);
   shown.current = marks;
   const plot = useRef<uPlot>(undefined);
   useEffect(() => {
-    const parent = place.current;
+    const parent = container.current;
     if (parent === null) return undefined;
     // A canvas does not support light-dark(), so an element computes the colour.
-    const colour = (of: string) => () => {
-      parent.style.color = `var(${of})`;
+    const colour = (variable: string) => () => {
+      parent.style.color = `var(${variable})`;
       return getComputedStyle(parent).color;
     };
     const line = { stroke: colour("--line"), width: 1 };
     const axis = { stroke: colour("--soft"), grid: line, ticks: line };
     const bars = isCount ? uPlot.paths.bars?.({ size: [0.7, 12], align: -1 }) : undefined;
-    const tell = ({ cursor: { idx }, data }: uPlot) => {
+    const updateHoverLabel = ({ cursor: { idx }, data }: uPlot) => {
       const at = idx ?? data[0].length - 1;
       const [time = 0, value] = [data[0][at], data[1]?.[at]];
-      if (pointed.current)
-        pointed.current.textContent = typeof value === "number" ? `${text(value)}, ${clock.format(time * 1000)}` : "";
+      if (hoverLabel.current)
+        hoverLabel.current.textContent =
+          typeof value === "number" ? `${text(value)}, ${clock.format(time * 1000)}` : "";
     };
-    const made = new uPlot(
+    const chart = new uPlot(
       {
         width: parent.clientWidth,
         height,
@@ -62,22 +63,22 @@ export function Plot({ name, times, values, text, marks, isCount = false }: Plot
         ],
         hooks: {
           draw: [(drawn) => drawMarks(drawn, shown.current, { deploy: colour("--good")(), event: colour("--bad")() })],
-          setCursor: [tell],
-          setData: [tell],
+          setCursor: [updateHoverLabel],
+          setData: [updateHoverLabel],
         },
       },
       [[], []],
       parent,
     );
-    plot.current = made;
-    const resized = new ResizeObserver(() => made.setSize({ width: parent.clientWidth, height }));
+    plot.current = chart;
+    const resized = new ResizeObserver(() => chart.setSize({ width: parent.clientWidth, height }));
     resized.observe(parent);
     const scheme = matchMedia("(prefers-color-scheme: dark)");
-    scheme.onchange = () => made.redraw();
+    scheme.onchange = () => chart.redraw();
     return () => {
       scheme.onchange = null;
       resized.disconnect();
-      made.destroy();
+      chart.destroy();
     };
   }, []);
   useEffect(
@@ -87,9 +88,9 @@ export function Plot({ name, times, values, text, marks, isCount = false }: Plot
   return (
     <figure class="plot">
       <figcaption>
-        {name} <span class="quiet" ref={pointed} />
+        {name} <span class="quiet" ref={hoverLabel} />
       </figcaption>
-      <div ref={place} />
+      <div ref={container} />
     </figure>
   );
 }

@@ -2,14 +2,14 @@ import { isDone, isReady } from "../../../../diagnosis/pod_view.ts";
 import { podSummary } from "../../../../kinds/core/pod/columns.ts";
 import type { Pod } from "../../../../kinds/core/pod.ts";
 import type { Observed } from "../../../../kinds/kind.ts";
-import { Age, useFirst } from "../../components.tsx";
+import { Age, useShowMore } from "../../components.tsx";
 import { linkTo } from "../../hooks.ts";
 import type { App } from "../../model/apps.ts";
 import { strings } from "../../strings.ts";
 import { Badge, Icon } from "../../ui/index.ts";
 
 export function Pods({ app, nowMs }: { readonly app: App; readonly nowMs: number }) {
-  const [first, more] = useFirst(app.pods, 20);
+  const [first, more] = useShowMore(app.pods, 20);
   return (
     <>
       <table>

@@ -54,12 +54,12 @@ export function Revisions({ app, revisions, nowMs }: RevisionsProps) {
             value={{ from, to }[end].number}
             onChange={({ currentTarget }) => choose({ ...chosen, [end]: Number(currentTarget.value) })}
           >
-            {revisions.map(({ number, images, madeAt, cause }) => (
+            {revisions.map(({ number, images, createdAt, cause }) => (
               <option key={number} value={number}>
                 {texts[end]} {number}:{" "}
                 {[
                   ...images.map(shortImage),
-                  `${strings.age(nowMs - Date.parse(madeAt))} ${strings.ago}`,
+                  `${strings.age(nowMs - Date.parse(createdAt))} ${strings.ago}`,
                   ...(cause ? [cause] : []),
                 ].join(", ")}
               </option>

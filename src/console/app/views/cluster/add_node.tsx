@@ -43,12 +43,12 @@ export function AddNode({ members, nowMs }: ViewProps) {
       const body = JSON.stringify({ ttlSeconds, role, description: text.description });
       const { token } = await read<{ readonly token: string }>("/wherry/v1/tokens", { method: "POST", body });
       setInvitation({ role, token, known: new Set(hosts.keys()) });
-      secrets.again();
+      secrets.refresh();
     });
   };
   const revoked = (id: string) => {
     if (invitation?.token.includes(`.${id}.`)) setInvitation(undefined);
-    secrets.again();
+    secrets.refresh();
   };
   const isLoading = [nodes.loaded || nodes.failure, members.value ?? members.failure].some((state) => !state);
   const tokens = secrets.value && (secrets.value.items ?? []).flatMap(({ data }) => tokenSummary(data) ?? []);
@@ -125,33 +125,33 @@ interface TokensProps {
 }
 
 function Tokens({ tokens, revoked, nowMs }: TokensProps) {
-  const words = strings.tokens;
+  const texts = strings.tokens;
   const { run, isBusy, failure } = useAction();
   const revoke = async (id: string) => {
-    if (!(await confirmAction({ title: words.revokeTitle(id), text: words.revokeText, verb: words.revoke }))) return;
+    if (!(await confirmAction({ title: texts.revokeTitle(id), text: texts.revokeText, verb: texts.revoke }))) return;
     const path = `${secretsPath}/bootstrap-token-${encodeURIComponent(id)}`;
     if (await run(() => call(path, { method: "DELETE" }))) revoked(id);
   };
   const expiry = (time: string) => {
     const leftMs = Date.parse(time) - nowMs;
-    return time === "" ? words.never : leftMs > 0 ? words.within(humanDuration(leftMs)) : words.expired;
+    return time === "" ? texts.never : leftMs > 0 ? texts.within(humanDuration(leftMs)) : texts.expired;
   };
-  if (tokens.length === 0) return <p class="quiet">{words.none}</p>;
-  const [, role, expires, description] = words.columns;
+  if (tokens.length === 0) return <p class="quiet">{texts.none}</p>;
+  const [, role, expires, description] = texts.columns;
   return (
     <>
       <table>
-        <TableHead names={words.columns} />
+        <TableHead names={texts.columns} />
         <tbody>
           {tokens.map((token) => (
             <tr key={token.id}>
               <td class="mono">{token.id}</td>
-              <td data-name={role}>{token.roles.length === roles.length ? words.anyRole : token.roles.join(", ")}</td>
+              <td data-name={role}>{token.roles.length === roles.length ? texts.anyRole : token.roles.join(", ")}</td>
               <td data-name={expires}>{expiry(token.expiresAt)}</td>
               <td data-name={description}>{token.description}</td>
               <td class="number">
                 <button type="button" class="danger" disabled={isBusy} onClick={() => revoke(token.id)}>
-                  {words.revoke}
+                  {texts.revoke}
                 </button>
               </td>
             </tr>

@@ -150,7 +150,7 @@ function Role({ members, name, lag }: RoleProps) {
   const member = members?.members.find((one) => one.name === name);
   if (member === undefined) return null;
   const { connected, isLeader, role, roundTripMs } = member;
-  const state = !connected ? strings.servers.away : isLeader ? strings.servers.leader : strings.servers.follower;
+  const state = !connected ? strings.servers.unreachable : isLeader ? strings.servers.leader : strings.servers.follower;
   const trip = roundTripMs === undefined || isLeader || !connected ? "" : `, ${roundTripMs.toFixed(1)} ms`;
   return (
     <p class={connected ? "role" : "role away"}>

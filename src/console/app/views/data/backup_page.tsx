@@ -2,7 +2,7 @@
 import { useState } from "preact/hooks";
 import type { BackupContentsSummary, FileListing } from "../../../../kinds/storage/data_api.ts";
 import { formatBytes } from "../../../../lib/byte_size.ts";
-import { Card, Failure, useFirst } from "../../components.tsx";
+import { Card, Failure, useShowMore } from "../../components.tsx";
 import { linkTo } from "../../hooks.ts";
 import { timeOfBackup } from "../../model/backups.ts";
 import { Badge, Field, Icon, Notice, PageHeader } from "../../ui/index.ts";
@@ -119,7 +119,7 @@ function Files({ access, claim, restore }: FilesProps) {
   const request = { ...access, volume: claim.volume, path: directory || undefined };
   const { value, failure } = useQuery<FileListing>("backups/files", request);
   const entries = value?.entries.toSorted((a, b) => Number(b.type === "dir") - Number(a.type === "dir")) ?? [];
-  const [shown, more] = useFirst(entries, 50);
+  const [shown, more] = useShowMore(entries, 50);
   const parts = directory === "" ? [] : directory.split("/");
   return (
     <Card title={text.filesOf(claim.name)}>

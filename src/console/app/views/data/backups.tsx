@@ -1,7 +1,7 @@
 import { type BackupsOverview, dataPath, type ScheduleSummary } from "../../../../kinds/storage/data_api.ts";
 import { formatFileSize } from "../../../../lib/byte_size.ts";
 import { ageOf, humanDuration } from "../../../../lib/duration.ts";
-import { Card, Command, Failure, Stat, TableHead, useFirst } from "../../components.tsx";
+import { Card, Command, Failure, Stat, TableHead, useShowMore } from "../../components.tsx";
 import { linkTo, usePolled } from "../../hooks.ts";
 import { backupsTone, clusterRestoreCommand } from "../../model/backups.ts";
 import { Empty, Icon, Notice, useAction } from "../../ui/index.ts";
@@ -19,8 +19,8 @@ export const localTime = (time: string) =>
   new Date(time).toLocaleString(undefined, { dateStyle: "medium", timeStyle: "medium" });
 
 export function Backups({ nowMs }: ViewProps) {
-  const { value: overview, failure, again } = useBackups(10_000);
-  const running = useJobs(["backup", "restore"], again);
+  const { value: overview, failure, refresh } = useBackups(10_000);
+  const running = useJobs(["backup", "restore"], refresh);
   const action = useAction();
   if (overview === undefined)
     return failure === undefined ? <p class="loading">{strings.loading}</p> : <Failure failure={failure} />;
@@ -67,7 +67,7 @@ export function Backups({ nowMs }: ViewProps) {
           type="button"
           class="primary"
           disabled={isBusy}
-          onClick={() => action.run(() => send("POST", "backups").then(running.again))}
+          onClick={() => action.run(() => send("POST", "backups").then(running.refresh))}
         >
           <Icon name="backup" />
           {text.now}
@@ -89,7 +89,7 @@ export function Backups({ nowMs }: ViewProps) {
 }
 
 function BackupTable({ backups }: Pick<BackupsOverview, "backups">) {
-  const [shown, more] = useFirst(backups, 15);
+  const [shown, more] = useShowMore(backups, 15);
   const kept = backups.filter(({ keptBecause }) => keptBecause !== undefined);
   const [, type, contents, archive] = text.columns;
   return (

@@ -14,7 +14,7 @@ const dayMs = 86_400_000;
 /** The jobs of `kinds`, newest first. Calls `finished` when one of them stops running. */
 export function useJobs(kinds: readonly DataJob["kind"][], finished: () => void) {
   const [everyMs, setEveryMs] = useState(10_000);
-  const { value, again } = usePolled<{ readonly items: readonly DataJob[] }>(`${dataPath}/jobs`, everyMs);
+  const { value, refresh } = usePolled<{ readonly items: readonly DataJob[] }>(`${dataPath}/jobs`, everyMs);
   const jobs = (value?.items ?? [])
     .filter(({ kind }) => kinds.includes(kind))
     .sort((a, b) => b.startedAt.localeCompare(a.startedAt));
@@ -26,7 +26,7 @@ export function useJobs(kinds: readonly DataJob["kind"][], finished: () => void)
     if (known !== undefined && ended !== undefined && ended !== known) finished();
     setKnown(ended);
   }, [ended]);
-  return { jobs, again };
+  return { jobs, refresh };
 }
 
 export function JobCards({ jobs, nowMs }: { readonly jobs: readonly DataJob[]; readonly nowMs: number }) {

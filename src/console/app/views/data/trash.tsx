@@ -19,7 +19,7 @@ const contentsOf = ({ volumes, objects, bytes }: TrashItem) =>
 
 export function Trash({ namespace, nowMs }: ViewProps) {
   const listing = usePolled<DataList<TrashItem>>(`${dataPath}/trash`, 15_000);
-  const { jobs, again } = useJobs(["undelete"], listing.again);
+  const { jobs, refresh } = useJobs(["undelete"], listing.refresh);
   const { run, isBusy, failure } = useAction();
   const items = listing.value?.items.filter((item) => namespace === undefined || item.namespace === namespace);
   const isDisabled = isBusy || jobs.some(({ state }) => state === "running");
@@ -39,13 +39,13 @@ export function Trash({ namespace, nowMs }: ViewProps) {
     if (
       await confirmAction({ title: text.undeleteTitle(name), text: question, verb: text.undelete, button: "primary" })
     )
-      await run(() => send("POST", "trash/undelete", { id, ...options }).then(again));
+      await run(() => send("POST", "trash/undelete", { id, ...options }).then(refresh));
   };
   const purge = async (item: TrashItem) => {
     const { id, name } = item;
     const question = { title: text.purgeTitle(name), text: text.purgeText(contentsOf(item)), verb: text.purge };
     if (await confirmAction({ ...question, typeToConfirm: name }))
-      await run(() => send("POST", "trash/purge", { id }).finally(listing.again));
+      await run(() => send("POST", "trash/purge", { id }).finally(listing.refresh));
   };
   const [, contents, deleted, expires] = text.columns;
   return (

@@ -2,7 +2,7 @@ import type { PersistentVolumeClaim } from "../../../../kinds/core/persistent_vo
 import type { Observed } from "../../../../kinds/kind.ts";
 import { type DataList, dataPath, type VolumeSummary } from "../../../../kinds/storage/data_api.ts";
 import { formatBytes } from "../../../../lib/byte_size.ts";
-import { Failure, TableHead, useFirst } from "../../components.tsx";
+import { Failure, TableHead, useShowMore } from "../../components.tsx";
 import { linkTo, type Polled, useLive, usePolled } from "../../hooks.ts";
 import type { App } from "../../model/apps.ts";
 import { pathOf } from "../../model/paths.ts";
@@ -66,7 +66,7 @@ interface VolumeTableProps {
 }
 
 export function VolumeTable({ volumes, appsOf, none, nowMs }: VolumeTableProps) {
-  const [shown, more] = useFirst(volumes, 100);
+  const [shown, more] = useShowMore(volumes, 100);
   if (volumes.length === 0)
     return (
       <Empty icon="volume" title={text.none}>

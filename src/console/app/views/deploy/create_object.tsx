@@ -41,7 +41,7 @@ export function CreateObject({ rest, namespace = "default" }: ViewProps) {
 }
 
 function Draft({ kind, namespace }: { readonly kind: ServedKind; readonly namespace: string }) {
-  const [draft, setDraft] = useState({ text: templateOf(kind, namespace), isSound: true });
+  const [draft, setDraft] = useState({ text: templateOf(kind, namespace), isValid: true });
   const { run, isBusy, failure } = useAction();
   const send = async (text: string, query = "") => {
     const object = await parseDraft<NewObject>(text);
@@ -68,7 +68,7 @@ function Draft({ kind, namespace }: { readonly kind: ServedKind; readonly namesp
   return (
     <>
       <div class="bar">
-        <button type="button" class="primary" disabled={!draft.isSound || isBusy} onClick={create}>
+        <button type="button" class="primary" disabled={!draft.isValid || isBusy} onClick={create}>
           {texts.create}
         </button>
         <a class="button quiet" href={linkTo("deploy", "file")}>
@@ -80,8 +80,8 @@ function Draft({ kind, namespace }: { readonly kind: ServedKind; readonly namesp
         resource={kind}
         kind={kind.kind}
         initial={draft.text}
-        changed={(text, isSound) => setDraft({ text, isSound })}
-        tryOut={(text) => send(text, "&dryRun=All")}
+        changed={(text, isValid) => setDraft({ text, isValid })}
+        dryRun={(text) => send(text, "&dryRun=All")}
       />
     </>
   );

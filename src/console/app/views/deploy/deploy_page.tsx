@@ -7,22 +7,26 @@ import { DeployFile } from "./deploy_file.tsx";
 import { DeployImage } from "./deploy_image.tsx";
 import { strings } from "./strings.ts";
 
-interface Way {
-  readonly name: keyof typeof strings.ways;
+interface DeployMethod {
+  readonly name: keyof typeof strings.methods;
   readonly View: ComponentType<ViewProps>;
 }
 
-const fromFile: Way = { name: "file", View: DeployFile };
-const ways: readonly Way[] = [fromFile, { name: "image", View: DeployImage }, { name: "git", View: AddSource }];
+const fromFile: DeployMethod = { name: "file", View: DeployFile };
+const methods: readonly DeployMethod[] = [
+  fromFile,
+  { name: "image", View: DeployImage },
+  { name: "git", View: AddSource },
+];
 
 export function DeployPage(props: ViewProps) {
-  const current = ways.find(({ name }) => name === props.rest[0]) ?? fromFile;
+  const current = methods.find(({ name }) => name === props.rest[0]) ?? fromFile;
   return (
     <div class="deploy">
       <PageHeader title={strings.title} />
       <Tabs
-        tabs={ways.map(({ name }) => ({
-          title: strings.ways[name],
+        tabs={methods.map(({ name }) => ({
+          title: strings.methods[name],
           href: linkTo("deploy", name),
           isCurrent: name === current.name,
         }))}

@@ -3,7 +3,7 @@ const count = (number: number, noun: string) => `${number} ${noun}${number === 1
 export const strings = {
   title: "Deploy",
   subtitle: "You see the changes before anything is applied.",
-  ways: { file: "Compose or manifest", image: "Image", git: "Git repository" },
+  methods: { file: "Compose or manifest", image: "Image", git: "Git repository" },
   preview: "Preview",
   previewing: "Checking…",
   unchangedOnError: "Nothing was changed.",

@@ -6,7 +6,7 @@ import { Card, Failure } from "../../components.tsx";
 import { usePolled } from "../../hooks.ts";
 import { resourceOf, verbsOf } from "../../model/actions.ts";
 import type { App } from "../../model/apps.ts";
-import { anyState, pathOf } from "../../model/paths.ts";
+import { pathOf, withoutQuorum } from "../../model/paths.ts";
 import {
   decodeValue,
   isKey,
@@ -39,7 +39,7 @@ interface Draft {
 /** Changes the keys of a Secret or a ConfigMap in place. */
 export function KeysForm({ kind, name, namespace, app }: KeysFormProps) {
   const path = pathOf("v1", pluralOf(kind), namespace, name);
-  const { value: latest, failure, again } = usePolled<Store>(anyState(path), 10_000);
+  const { value: latest, failure, refresh } = usePolled<Store>(withoutQuorum(path), 10_000);
   const [draft, setDraft] = useState<Draft>();
   const [outcome, setOutcome] = useState<string>();
   const action = useAction();
@@ -54,7 +54,7 @@ export function KeysForm({ kind, name, namespace, app }: KeysFormProps) {
   const set = (key: string, value: string | undefined) => update(new Map(edits).set(key, value));
   const discard = () => {
     update(new Map());
-    again();
+    refresh();
   };
   const restarts = app !== undefined && verbsOf(resourceOf(app.word), ["patch"]).includes("restart");
   const verb = restarts ? strings.saveAndRestart : strings.save;

@@ -1,6 +1,6 @@
 import { useEffect, useState } from "preact/hooks";
 import { type ApiFailure, read } from "../../api.ts";
-import { anyState, pathOf } from "../../model/paths.ts";
+import { pathOf, withoutQuorum } from "../../model/paths.ts";
 import { pluralOf, type Store, type StoreName } from "../../model/settings/entries.ts";
 
 /** Reads each object by name, because a user may have access to some Secrets and not to their list. */
@@ -15,7 +15,7 @@ export function useStores(namespace: string, names: readonly StoreName[]) {
     const found = new Map<string, Store>();
     let failure: ApiFailure | undefined;
     const load = (path: string) =>
-      read<Store>(anyState(path), { signal: abort.signal }).then(
+      read<Store>(withoutQuorum(path), { signal: abort.signal }).then(
         (store) => found.set(path, store),
         (error: ApiFailure) => (failure ??= error.status === 404 ? undefined : error),
       );

@@ -19,7 +19,7 @@ import { strings } from "./strings.ts";
 
 /** #/sources/NAME, or #/sources/NAME/edit with the settings open. */
 export function SourcePage({ rest: [name = "", step], cluster, nowMs }: ViewProps) {
-  const { value: source, failure, again } = usePolled<Source>(sourcePath(name), 1500);
+  const { value: source, failure, refresh } = usePolled<Source>(sourcePath(name), 1500);
   const action = useAction();
   const back = { title: strings.title, href: linkTo("sources") };
   if (source === undefined)
@@ -29,7 +29,7 @@ export function SourcePage({ rest: [name = "", step], cluster, nowMs }: ViewProp
         {failure === undefined ? <p class="loading">{strings.loading}</p> : <Failure failure={failure} />}
       </>
     );
-  const post = (verb: string) => action.run(() => requestSource("POST", [name, verb])).then(again);
+  const post = (verb: string) => action.run(() => requestSource("POST", [name, verb])).then(refresh);
   const sync = async () => {
     const question = { title: strings.syncTitle, text: strings.syncText, verb: strings.sync };
     if (source.status.drift.length === 0 || (await confirmAction(question))) await post("sync");
@@ -48,7 +48,7 @@ export function SourcePage({ rest: [name = "", step], cluster, nowMs }: ViewProp
         hazards: hazards.map(({ id }) => id),
         ...rights,
       });
-    again();
+    refresh();
   };
   const apps = cluster.apps.filter((app) => originOf({ sources: [source], records: [] }, app).source);
   const isPaused = source.state === "Paused";
@@ -101,7 +101,7 @@ export function SourcePage({ rest: [name = "", step], cluster, nowMs }: ViewProp
           <Commits source={source} nowMs={nowMs} />
         </Card>
       )}
-      <Settings source={source} isOpen={step === "edit"} saved={again} />
+      <Settings source={source} isOpen={step === "edit"} saved={refresh} />
     </>
   );
 }
