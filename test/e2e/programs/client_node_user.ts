@@ -25,7 +25,7 @@ const saw: Record<string, unknown> = {};
 const list = await core.listNamespacedConfigMap({ namespace });
 saw.listed = list.items.map(({ metadata }) => metadata?.name);
 
-/** Resolves once `count` things were told. */
+/** Collects events. The promise resolves once `count` events have been added. */
 function collector(count: number) {
   const told: string[] = [];
   let finish: (told: string[]) => void = () => undefined;

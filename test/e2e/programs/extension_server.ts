@@ -32,7 +32,7 @@ function admit({ uid, object, subResource, name }: Asked) {
   return object?.data?.cargo === "gunpowder" ? refuse("no gunpowder in the harbour") : { uid, allowed: true };
 }
 
-/** v1 has the place in one word, "east-3"; v2 has the quay and the number. */
+/** v1 has the single field `place`, such as "east-3". v2 splits it into `quay` and `number`. */
 function convert({ uid, objects, desiredAPIVersion: apiVersion }: Asked) {
   const convertedObjects = objects.map(({ place, quay, number, ...rest }) => {
     if (apiVersion.endsWith("/v1")) return { ...rest, apiVersion, place: `${quay}-${number}` };

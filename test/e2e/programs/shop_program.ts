@@ -20,7 +20,7 @@ const sql = new SQL({
 });
 const queue = () => new RedisClient(`redis://${must("QUEUE_HOST")}:6379`);
 
-/** So much processor time does a page take that an autoscaler has something to see. */
+/** Uses CPU time, so that the autoscaler has load to measure. */
 function bake(milliseconds: number): void {
   const end = performance.now() + milliseconds;
   while (performance.now() < end);

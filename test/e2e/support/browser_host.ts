@@ -23,7 +23,7 @@ export async function browserHost(name: string, wharf: TestNetwork): Promise<Bro
   await inside("ip", "link", "set", "lo", "up");
   await inside("ip", "link", "add", "uplink0", "type", "veth", "peer", "name", "browser0", "netns", wharf.name);
   await wharf.inside("ip", "link", "set", "browser0", "master", "wharf0", "up");
-  // Addresses that come by themselves come seconds later.
+  // Disable automatic IPv6 addresses, because they would appear seconds later and abort requests.
   await inside("ip", "link", "set", "uplink0", "addrgenmode", "none");
   await inside("ip", "address", "add", "192.0.2.20/24", "dev", "uplink0");
   await inside("ip", "link", "set", "uplink0", "up");
@@ -32,7 +32,7 @@ export async function browserHost(name: string, wharf: TestNetwork): Promise<Bro
 
 const quiet = ["--no-first-run", "--disable-background-networking", "--disable-component-update", "--disable-sync"];
 
-/** Debian's Chromium in the network namespace of this name. */
+/** Launches Debian's Chromium in the given network namespace. */
 export async function browserOn(machine: string): Promise<Browser> {
   const directory = await mkdtemp(join(tmpdir(), "wherry-browser-"));
   const executablePath = join(directory, "browser");

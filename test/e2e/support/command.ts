@@ -13,13 +13,13 @@ export interface CommandOptions {
   readonly cwd?: string;
 }
 
-/** A command with its own `--timeout` gets that long, and time to report it. */
+/** If the command has a `--timeout` flag, allow that long plus time to report the timeout. */
 function defaultTimeoutMs(args: readonly string[]): number {
   const seconds = /(?:^| )--timeout[= ](\d+)s(?: |$)/.exec(args.join(" "))?.[1] ?? 0;
   return Math.max(60_000, (Number(seconds) + 10) * 1000);
 }
 
-/** Runs a command to its end and keeps what it wrote. Rejects only when it cannot be started or takes too long. */
+/** Runs a command and collects its output. Rejects only if the command cannot be started or times out. */
 export function capture(
   command: string,
   args: readonly string[],
@@ -55,17 +55,17 @@ export function capture(
   });
 }
 
-/** As capture, and rejects with what it wrote when it fails. Returns standard output. */
+/** Like `capture`, but returns only standard output, and rejects if the command fails. */
 export async function must(command: string, args: readonly string[], options: CommandOptions = {}): Promise<string> {
   const { code, stdout, stderr } = await capture(command, args, options);
   if (code !== 0) throw new Error(`"${[command, ...args].join(" ")}" ended with ${code}: ${stderr}${stdout}`);
   return stdout;
 }
 
-/** Nodes in tests evict nobody for the disk of the machine that they are tried on: how full that is does not matter here. */
+/** Disables disk-pressure eviction, so that tests do not depend on how full the host's disk is. */
 export const noDiskEviction: readonly string[] = ["--eviction-hard", "memory.available<100Mi"];
 
-/** Asks until `condition` gives something other than undefined and false; rejects with the last reason it threw. */
+/** Polls until `condition` returns a value other than undefined or false. On timeout, its last error is the cause. */
 export async function eventually<T>(
   what: string,
   condition: () => Promise<T | undefined | false> | T | undefined | false,

@@ -1,7 +1,7 @@
 /** The objects that the console test displays. */
 
 export const markup = "<img src=x onerror=document.title='taken'><b>bold</b>";
-/** A role's name may hold anything but "/" and "%"; a pod's name and labels hold no markup, for the API refuses it. */
+/** A role's name may contain anything except "/" and "%". The API rejects markup in pod names and labels. */
 export const markupName = "<img src=x onerror=document.title='taken'>";
 
 const object = (apiVersion: string, kind: string, name: string, rest: object) => ({
@@ -11,7 +11,7 @@ const object = (apiVersion: string, kind: string, name: string, rest: object) =>
   ...rest,
 });
 
-/** All on the first server, which is the last one to be killed. */
+/** Pins the pods to `node`. Tests pass the first server, because they kill it last. */
 function workload(kind: string, name: string, node: string, container: object, volumes: readonly object[] = []) {
   const spec = {
     nodeSelector: { "kubernetes.io/hostname": node },
@@ -30,7 +30,7 @@ export function consoleObjects(node: string): object[] {
     env: [{ name: "KEY", valueFrom: { secretKeyRef: { name: "web-keys", key: "key" } } }],
     volumeMounts: [{ name: "files", mountPath: "/srv/files" }],
   };
-  // It fails once, and then runs.
+  // The container fails on its first run, and keeps running after the restart.
   const once = "if [ -e /tmp/ran ]; then echo second life; sleep 100000; fi; touch /tmp/ran; echo first life; exit 3";
   const backend = { service: { name: "shop", port: { number: 80 } } };
   const colour = { type: "string", description: "What the hull is painted in." };

@@ -30,7 +30,7 @@ fi
 exec postgres -D "$PGDATA" -c listen_addresses='*' -c unix_socket_directories=/tmp -c jit=off
 `;
 
-/** Every file below a folder of `root`, at its own path. */
+/** Returns the files under `directory`, with paths relative to `root`. */
 function tree(root: string, folder: string, wanted: (path: string) => boolean = () => true): TarEntry[] {
   return readdirSync(join(root, folder), { recursive: true, encoding: "utf8" })
     .map((name) => join(folder, name))
@@ -38,7 +38,7 @@ function tree(root: string, folder: string, wanted: (path: string) => boolean = 
     .map((path) => ({ path, type: "file", mode: 0o755, content: readFileSync(join(root, path)) }) as const);
 }
 
-/** Where the distribution's PostgreSQL lies, installed or unpacked, and its version's folder. */
+/** Finds or unpacks the distribution's PostgreSQL, and returns its root directory and version. */
 function postgres(scratch: string): { readonly root: string; readonly version: string } {
   const folder = "usr/lib/postgresql";
   const versions = (root: string) => (existsSync(join(root, folder)) ? readdirSync(join(root, folder)).sort() : []);
@@ -84,7 +84,7 @@ function redisLayer(scratch: string): TarEntry[] {
   return withParentDirectories([...base, server, ...libraries(path, root)]);
 }
 
-/** Puts both images into the Engine. */
+/** Loads both images into Docker. */
 export async function loadDatabaseImages(docker: Docker = new Docker()): Promise<void> {
   await loadPostgresImage(docker);
   const { Arch: architecture } = await docker.version();

@@ -46,7 +46,7 @@ export class RealDeployCluster implements DeployCluster {
     this.#git = git;
   }
 
-  /** `directory` is that of a DockerInNamespace whose node runs, and which has `baseImage`. */
+  /** `directory` belongs to a DockerInNamespace that runs a node and has `baseImage`. */
   static async connect(directory: string, baseImage: string): Promise<RealDeployCluster> {
     const cluster = new RealDeployCluster(directory, await GitServer.start());
     await cluster.#createImages(baseImage);
@@ -169,7 +169,7 @@ export class RealDeployCluster implements DeployCluster {
         write: (path: string, text: string) => writeFile(root + path, text),
       };
     };
-    // It has exited in the meantime.
+    // The inspection fails if the container has exited in the meantime.
     const forget = () => void this.#inspected.delete(id);
     const found = this.#inspected.get(id) ?? inspect().catch(forget);
     this.#inspected.set(id, found);

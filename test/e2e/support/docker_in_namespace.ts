@@ -16,15 +16,15 @@ import { killHost, processesInNamespace } from "./host_processes.ts";
 import { executable, stockKubectl } from "./node_under_test.ts";
 
 export interface NamespaceOptions {
-  /** Default: 192.0.2.10, on a network without anybody else. */
+  /** Default: 192.0.2.10. */
   readonly address?: string;
   /** Default: 192.0.2.1. */
   readonly gateway?: string;
-  /** The network that it shares with others. */
+  /** The network shared with other hosts. By default, the host is not connected to any other. */
   readonly wharf?: TestNetwork;
 }
 
-/** A switch for machines of a test: a bridge in a namespace of its own, from which nothing leads out. */
+/** A virtual switch that connects test hosts: a bridge in a dedicated network namespace with no external route. */
 export class TestNetwork {
   readonly name: string;
 
@@ -45,7 +45,7 @@ export class TestNetwork {
     return must("nsenter", [`--net=/var/run/netns/${this.name}`, ...command]);
   }
 
-  /** Pulls a machine's cable out, or puts it back. */
+  /** Disconnects a host from the network, or reconnects it. */
   async cable(machine: string, state: "up" | "down"): Promise<void> {
     await this.inside("ip", "link", "set", machine, state);
   }
@@ -61,7 +61,7 @@ export class DockerInNamespace {
   #engine: ChildProcess | undefined;
   #node: ChildProcess | undefined;
   #nodeLog = "";
-  /** By its path. */
+  /** The path of the kubectl executable. */
   #kubectl = "";
 
   readonly #options: NamespaceOptions;
@@ -88,7 +88,7 @@ export class DockerInNamespace {
     await must("ip", ["netns", "add", name]);
     await this.inside("ip", "link", "set", "lo", "up");
     if (wharf === undefined) {
-      // A way out that leads nowhere, as a machine whose cable is out: its address is the node's.
+      // An uplink with nothing behind it. It gives the node an address and a default route.
       await this.inside("ip", "link", "add", "uplink0", "type", "veth", "peer", "name", "nowhere0");
       await this.inside("ip", "link", "set", "nowhere0", "up");
     } else {
@@ -105,7 +105,7 @@ export class DockerInNamespace {
     return join(this.directory, "docker.sock");
   }
 
-  /** Only the network is the namespace's: `ip netns exec` would hide /sys, and with it the control groups. */
+  /** Enters only the network namespace. `ip netns exec` would remount /sys, which hides the cgroups. */
   #enter(...command: string[]): string[] {
     return [`--net=/var/run/netns/${this.name}`, ...command];
   }
@@ -139,7 +139,7 @@ export class DockerInNamespace {
     await gone;
   }
 
-  /** Copies an image of the machine's own Engine. */
+  /** Copies an image from the real host's Docker daemon. */
   async importImage(image: string): Promise<void> {
     const file = join(this.directory, "image.tar");
     await must("docker", ["save", "-o", file, image]);
@@ -232,7 +232,7 @@ export class DockerInNamespace {
     return this.#node !== undefined && this.#node.exitCode === null && this.#node.signalCode === null;
   }
 
-  /** The node's own process, for signals that do not end it. */
+  /** The PID of the Wherry process, for signals such as SIGSTOP. */
   get pid(): number {
     const pid = this.#node?.pid;
     if (pid === undefined) throw new Error(`the node ${this.name} does not run`);
@@ -244,7 +244,7 @@ export class DockerInNamespace {
     return capture("nsenter", this.#enter(executable, ...args), { env });
   }
 
-  /** One that runs until it is killed. */
+  /** Starts a kubectl command that runs until it is killed. */
   startKubectl(...args: string[]): ChildProcess {
     const env = { ...process.env, KUBECONFIG: join(this.directory, "data", "kubeconfig.yaml"), HOME: this.directory };
     return spawn("nsenter", this.#enter(this.#kubectl, ...args), { env, stdio: "ignore" });
@@ -254,7 +254,7 @@ export class DockerInNamespace {
     return this.client(this.#kubectl, args, input === undefined ? {} : { input });
   }
 
-  /** Any client of the API, by its path, as the administrator. */
+  /** Runs the API client at `path` with the administrator's kubeconfig. */
   client(path: string, args: readonly string[], options: CommandOptions = {}): Promise<CommandResult> {
     const env = { KUBECONFIG: join(this.directory, "data", "kubeconfig.yaml"), HOME: this.directory, ...options.env };
     return capture("nsenter", this.#enter(path, ...args), { ...options, env });
@@ -281,7 +281,7 @@ export class DockerInNamespace {
     await rm(this.directory, { recursive: true, force: true });
   }
 
-  /** Deepest first. Some of Docker's mounts outlive it. */
+  /** Unmounts the deepest paths first. Some of Docker's mounts remain after the daemon exits. */
   async #unmountAll(): Promise<void> {
     const mounts = (await readFile("/proc/mounts", "utf8")).split("\n").map((line) => line.split(" ")[1] ?? "");
     for (const path of mounts.filter((mount) => mount.startsWith(`${this.directory}/`)).reverse())

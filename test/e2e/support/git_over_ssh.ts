@@ -26,7 +26,7 @@ export async function startSshServer(directory: string) {
   ];
   await writeFile(file("sshd_config"), `${settings.join("\n")}\n`);
   await writeFile(file("passwd"), `git:*:0:0::${directory}:/usr/bin/git-shell\nsshd:*:999:999::/:/bin/false\n`);
-  // The users and /run are private to this process.
+  // The mount namespace keeps /etc/passwd and /run private to this process.
   const script =
     'mount --bind "$1" /etc/passwd && mount -t tmpfs run /run && mkdir /run/sshd && exec "$2" -D -e -f "$3"';
   const sshd = spawn("unshare", ["--mount", "sh", "-c", script, "sh", file("passwd"), path, file("sshd_config")], {

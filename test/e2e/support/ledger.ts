@@ -51,7 +51,7 @@ export const claimSpec = (storageClassName: string) => ({
 
 export const postgresVariables = { PGDATA: "/data/postgres", POSTGRES_USER: "shop", POSTGRES_PASSWORD: "secret" };
 
-/** Its pod is NAME-0, and its claim data-NAME-0. With `hasLogVolume`, its write-ahead log is on the claim wal-NAME-0. */
+/** The pod is NAME-0, and its claim is data-NAME-0. With `hasLogVolume`, the WAL is on the claim wal-NAME-0. */
 export function database(
   name: string,
   storageClass: string,

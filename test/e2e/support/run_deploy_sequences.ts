@@ -1,6 +1,7 @@
 /**
- * Runs generated deploy sequences on a test host, several at a time, and prints a line for each. deploy_sequences.test.ts
- * starts this program in the host's network namespace, with `Options` as JSON. It exits with 1 if a sequence fails.
+ * Runs generated deploy sequences on a test host, several at a time, and prints a line for each.
+ * deploy_sequences.test.ts starts this program in the host's network namespace, with `Options` as JSON. It exits with 1
+ * if a sequence fails.
  */
 import { projectLabel } from "../../../src/compose/context.ts";
 import { drawPlan } from "../../../src/sim/workloads/deploys/plan.ts";

@@ -37,7 +37,7 @@ export class RealCluster implements SequenceCluster {
   #recipient = "";
   #dump: DumpState = "works";
   #isMounted = true;
-  /** The copies on each host that is off, because its pool is not mounted. */
+  /** The volume copies of each powered-off host. They are cached, because that host's pool is not mounted. */
   readonly #offline = new Map<DockerInNamespace, StoredCopy[]>();
 
   private constructor(cluster: VolumeCluster, directory: string) {

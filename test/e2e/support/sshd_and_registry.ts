@@ -28,7 +28,10 @@ export class SshdAndRegistry {
     return new SshdAndRegistry(await mkdtemp(join(tmpdir(), "wherry-beside-")));
   }
 
-  /** At 127.0.0.1, the one address at which Docker wants no TLS. All of one port have the same images; with `isPrivate`, for `registryLogin` alone. */
+  /**
+   * Starts a registry on 127.0.0.1, where Docker does not require TLS. Registries with the same port share their
+   * images. With `isPrivate`, the registry requires `registryLogin`.
+   */
   async registry(at: UserShell, port: number, isPrivate = false): Promise<{ log(): Promise<string> }> {
     const own = join(this.#folder, `${at.machine.name}-${port}`);
     const hash = await Bun.password.hash(registryLogin.password, { algorithm: "bcrypt", cost: 4 });
@@ -45,7 +48,7 @@ export class SshdAndRegistry {
     return { log: () => readFile(`${own}.log`, "utf8") };
   }
 
-  /** From now on `ssh skipper@ADDRESS` of `from` leads to the shell of each of `servers`, with keys and settings of the test alone. */
+  /** Lets `from` log in to each of `servers` with `ssh skipper@ADDRESS`, using only this test's keys and settings. */
   async ssh(from: UserShell, servers: readonly UserShell[]): Promise<void> {
     installMissing({ ssh: "openssh-client" }, console.error);
     const { path, root } = this.#program("/usr/sbin/sshd", "openssh-server");
@@ -56,7 +59,7 @@ export class SshdAndRegistry {
     await writeFile(join(from.machine.directory, "bin", "ssh"), `#!/bin/sh\nexec /usr/bin/ssh ${options} "$@"\n`, {
       mode: 0o755,
     });
-    // From OpenSSH 9.8 on it is several programs.
+    // Since OpenSSH 9.8, sshd consists of several executables.
     const parts = Object.entries({ SshdSessionPath: "sshd-session", SshdAuthPath: "sshd-auth" })
       .map(([setting, name]) => [setting, join(root, "usr/lib/openssh", name)] as const)
       .filter(([, part]) => existsSync(part));
@@ -74,13 +77,13 @@ export class SshdAndRegistry {
       ];
       await writeFile(file(`${name}.sshd`), `${settings.join("\n")}\n`);
       await writeFile(file(`${name}.passwd`), `skipper:*:0:0::${directory}:/bin/sh\nsshd:*:999:999::/:/bin/false\n`);
-      // Its users and its folder below /run are seen by nobody else.
+      // The mount namespace keeps /etc/passwd and /run private to this process.
       const line = `mount --bind ${file(`${name}.passwd`)} /etc/passwd && mount -t tmpfs run /run && mkdir /run/sshd && LD_LIBRARY_PATH=${libraries.join(":")} exec ${path} -D -e -f ${file(`${name}.sshd`)}`;
       await this.listening(server, 22, ["unshare", "--mount", "sh", "-c", line]);
     }
   }
 
-  /** Any program; resolves when it listens. */
+  /** Starts a command on the shell's host, and resolves when it listens on `port`. */
   async listening(at: UserShell, port: number, words: readonly string[]): Promise<void> {
     const { name } = at.machine;
     const path = join(this.#folder, `${name}-${port}.log`);

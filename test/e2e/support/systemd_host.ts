@@ -1,6 +1,6 @@
 /**
- * A Debian host with systemd and Docker's own unit, in a systemd-nspawn container. It has its own network, mount and PID
- * namespaces and its own cgroups, and shares only the kernel with this host.
+ * A Debian host with systemd and Docker's own unit, in a systemd-nspawn container. It has its own network, mount and
+ * PID namespaces and its own cgroups, and shares only the kernel with this host.
  */
 import { type ChildProcess, spawn } from "node:child_process";
 import { existsSync, mkdirSync, readdirSync, readFileSync, renameSync, rmdirSync, writeFileSync } from "node:fs";

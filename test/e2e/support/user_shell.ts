@@ -14,7 +14,7 @@ export class UserShell {
     this.environment = environment;
   }
 
-  /** `more`: variables of his shell. */
+  /** `variables` are added to the shell's environment. */
   static async at(machine: DockerInNamespace, more: Readonly<Record<string, string>> = {}): Promise<UserShell> {
     const bin = join(machine.directory, "bin");
     await mkdir(bin);
@@ -24,12 +24,12 @@ export class UserShell {
     return new UserShell(machine, { ...own, NO_PROXY: "*", no_proxy: "*", ...more });
   }
 
-  /** Resolves when it is ready, however busy the machine is. */
+  /** Starts the node and waits until it is Ready. Tolerates a heavily loaded host. */
   async startNode(flags: readonly string[] = []): Promise<void> {
     const { machine } = this;
     const asking = `kubectl get --raw /api/v1/nodes/${machine.name}/proxy/healthz && kubectl get nodes`;
     const isReady = async () => {
-      // As systemd does: a node gives up when its proxy takes more than ten seconds to start.
+      // Restart the node as systemd would, because it exits if its proxy takes more than ten seconds to start.
       if (!machine.isRunning) await machine.startNode({ withoutReady: true, flags });
       await Bun.sleep(500);
       if (new RegExp(`^${machine.name} +Ready `, "m").test((await this.try(asking)).stdout)) return true;
@@ -42,34 +42,34 @@ export class UserShell {
     return new UserShell(this.machine, { ...this.environment, ...more });
   }
 
-  /** Lines of bash; the first that fails ends them. */
+  /** Runs a bash script, which stops at the first command that fails. */
   try(lines: string, options: CommandOptions = {}): Promise<CommandResult> {
     const env = { ...this.environment, ...options.env };
     const how = { cwd: this.machine.directory, timeoutMs: 400_000, ...options, env };
     return this.machine.client("bash", ["-e", "-o", "pipefail", "-c", lines], how);
   }
 
-  /** Resolves to what they print, and rejects with that when they fail. */
+  /** Runs a script and resolves to its standard output. Rejects if the script fails. */
   async run(lines: string, options: CommandOptions = {}): Promise<string> {
     const { code, stdout, stderr } = await this.try(lines, options);
     if (code !== 0) throw new Error(`${lines}\nended with ${code}: ${stderr}${stdout}`);
     return stdout;
   }
 
-  /** Again and again, until they print what is wanted, however they end. Resolves to that. */
+  /** Repeats a script until its output matches `expected`, whatever its exit code, and resolves to that output. */
   until(lines: string, wanted: string | RegExp, options: CommandOptions = {}): Promise<string> {
     const look = async () => {
       const startedMs = performance.now();
       const { stdout, stderr } = await this.try(lines, options);
       if (typeof wanted === "string" ? stdout.includes(wanted) : wanted.test(stdout)) return stdout;
-      // On a busy machine asking must leave room for what is waited for.
+      // Back off on a loaded host, so that polling leaves CPU time for the awaited work.
       await Bun.sleep(Math.min(5000, 200 + performance.now() - startedMs));
       throw new Error(`it printed: ${stdout}${stderr}`);
     };
     return eventually(`${wanted} of ${lines}`, look, 300_000);
   }
 
-  /** One line on a terminal, with what he types then. */
+  /** Runs a command on a pseudo-terminal, and types `input` into it. */
   answering(line: string, typed: string, options: CommandOptions = {}): Promise<CommandResult> {
     const env = { ...options.env, LINE: line };
     return this.try('script -qec "$LINE" /dev/null', { ...options, env, input: typed });

@@ -7,10 +7,10 @@ import { loadPostgresImage } from "./database_images.ts";
 import { DockerInNamespace, TestNetwork } from "./docker_in_namespace.ts";
 import { executable } from "./node_under_test.ts";
 
-/** Long enough for a very busy machine. */
+/** A timeout that is long enough for a heavily loaded host. */
 export const slowMs = 240_000;
 
-/** Asks twice a second, because each question starts a process. */
+/** Polls only twice a second, because each attempt starts a process. */
 export function until<T>(what: string, condition: () => Promise<T | undefined | false>): Promise<T> {
   let attempts = 0;
   const paced = async () => {
@@ -20,7 +20,7 @@ export function until<T>(what: string, condition: () => Promise<T | undefined | 
   return eventually(what, paced, slowMs);
 }
 
-/** Runs a command of Wherry on `host`, and resolves to its output if it succeeds. */
+/** Runs a Wherry command on `host`, and resolves to its output if it succeeds. */
 export async function wherry(host: DockerInNamespace, args: string | string[], options: CommandOptions = {}) {
   const argv = typeof args === "string" ? args.split(" ") : args;
   const { code, stdout, stderr } = await host.client(executable, argv, { timeoutMs: slowMs, ...options });
