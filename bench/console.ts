@@ -174,14 +174,14 @@ let ending: Promise<void> | undefined;
 const end = () => (ending ??= cleanup.disposeAsync());
 await using _ = { [Symbol.asyncDispose]: end };
 for (const signal of ["SIGINT", "SIGTERM"]) process.once(signal, () => void end().finally(() => process.exit(130)));
-const wharf = cleanup.adopt(await TestNetwork.create("wherry-b-wharf"), (made) => made.destroy());
-const server = cleanup.adopt(await DockerInNamespace.create("wherry-b1", { address: "192.0.2.11", wharf }), (made) =>
+const network = cleanup.adopt(await TestNetwork.create("wherry-b-wharf"), (made) => made.destroy());
+const server = cleanup.adopt(await DockerInNamespace.create("wherry-b1", { address: "192.0.2.11", network }), (made) =>
   made.destroy(),
 );
-await server.startEngine();
+await server.startDocker();
 await server.importImage("busybox:1.36");
 await server.startNode();
-const machine = cleanup.adopt(await browserHost("wherry-b-browser", wharf), (made) => made.destroy());
+const machine = cleanup.adopt(await browserHost("wherry-b-browser", network), (made) => made.destroy());
 const browser = cleanup.adopt(await browserOn(machine.name), (made) => made.close());
 const context = await browser.newContext({ ignoreHTTPSErrors: true, viewport: { width: 1280, height: 900 } });
 const entrance = await context.newPage();

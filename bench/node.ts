@@ -33,7 +33,7 @@ export async function benchStart(runs: number, json: boolean): Promise<void> {
     await sleepingPods(node, 10);
     const times: number[] = [];
     for (let run = 0; run < runs; run++) {
-      await node.end("SIGTERM");
+      await node.stop("SIGTERM");
       await node.launch();
       times.push(node.readyMs);
     }

@@ -18,7 +18,7 @@ if (release === undefined || command.length === 0) {
 
 const host = await DockerInNamespace.create(`wherry-d${process.pid}`);
 try {
-  await host.startEngine(dockerdCommand(release));
+  await host.startDocker(dockerdCommand(release));
   const docker = new Docker({ socketPath: host.socket });
   await loadTestImages(docker);
   const { ServerVersion, Driver } = await docker.info();

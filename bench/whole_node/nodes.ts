@@ -42,7 +42,7 @@ export async function withWherryNode(
     // The daemons inherit the setting that the installer offers.
     process.env.GOGC = String(dockerGogc);
     containerd = await startContainerd(host);
-    await host.startEngine([dockerd, "--containerd", containerd.socket]);
+    await host.startDocker([dockerd, "--containerd", containerd.socket]);
     delete process.env.GOGC;
     await host.importImage(image);
     await host.startNode({ program: [wherry] });

@@ -70,7 +70,7 @@ beforeAll(async () => {
 });
 
 afterAll(async () => {
-  await node?.end("SIGTERM");
+  await node?.stop("SIGTERM");
   // Without kubelet and proxy nothing of it is elsewhere on the machine.
   if (node) await rm(node.directory, { recursive: true, force: true });
   mail?.close();

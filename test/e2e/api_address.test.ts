@@ -151,8 +151,8 @@ describe.skipIf(process.getuid?.() !== 0)("--api-address (needs root)", () => {
   });
 
   test("the address moves when its holder's cable is pulled, and has one holder afterwards", async () => {
-    const host = await failOver("cable", (host) => network.cable(`p${host}`, "down"));
-    await network.cable(`p${host}`, "up");
+    const host = await failOver("cable", (host) => network.setLink(`p${host}`, "down"));
+    await network.setLink(`p${host}`, "up");
     await hasAllVoters();
     expect(await holders()).toHaveLength(1);
   });

@@ -14,7 +14,7 @@ import { programImage } from "./support/program_image.ts";
 setDefaultTimeout(400_000);
 
 const chart = join(import.meta.dirname, "..", "fixtures", "shop");
-let wharf: TestNetwork;
+let network: TestNetwork;
 const machines: DockerInNamespace[] = [];
 const first = () => {
   const [machine] = machines;
@@ -69,10 +69,10 @@ const order = async (what: string) => {
 
 beforeAll(async () => {
   await Promise.all([loadDatabaseImages(), programImage("shop_program")]);
-  wharf = await TestNetwork.create("wherry-shop");
+  network = await TestNetwork.create("wherry-shop");
   for (const number of [1, 2, 3])
-    machines.push(await DockerInNamespace.create(`wherry-s${number}`, { address: `192.0.2.1${number}`, wharf }));
-  await Promise.all(machines.map((machine) => machine.startEngine()));
+    machines.push(await DockerInNamespace.create(`wherry-s${number}`, { address: `192.0.2.1${number}`, network }));
+  await Promise.all(machines.map((machine) => machine.startDocker()));
   for (const machine of machines)
     for (const image of ["busybox:latest", "postgres:test", "redis:test", "wherry-shop-program:latest"])
       await machine.importImage(image);
@@ -84,7 +84,7 @@ beforeAll(async () => {
 
 afterAll(async () => {
   for (const machine of machines) await machine.destroy();
-  await wharf?.destroy();
+  await network?.destroy();
 }, 400_000);
 
 describe("an ordinary application", () => {
@@ -141,10 +141,10 @@ describe("an ordinary application", () => {
     if (lost === undefined) throw new Error("every node is needed");
     const before = await orders();
     await lost.stopNode("SIGKILL");
-    await wharf.cable(lost.name, "down");
+    await network.setLink(lost.name, "down");
     await eventually("the shop without the node", async () => (await orders()) === before, 120_000);
     await order("rope");
-    await wharf.cable(lost.name, "up");
+    await network.setLink(lost.name, "up");
     await lost.startNode();
     await kubectl("delete pod shop-db-0 --timeout=120s");
     await eventually("the same database", async () => (await orders()) === before + 1, 180_000);

@@ -9,7 +9,7 @@ let machine: DockerInNamespace;
 
 beforeAll(async () => {
   machine = await DockerInNamespace.create("client-node");
-  await machine.startEngine();
+  await machine.startDocker();
   await machine.importImage("busybox:latest");
   await machine.startNode();
 }, 400_000);

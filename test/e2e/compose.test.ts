@@ -29,7 +29,7 @@ const podsOf = (words: string) => operator.run(`wherry get pods ${words} -o name
 beforeAll(async () => {
   if ((await capture("docker", ["image", "inspect", "postgres:test"])).code !== 0) await loadDatabaseImages();
   machine = await DockerInNamespace.create("wherry-compose");
-  await machine.startEngine();
+  await machine.startDocker();
   for (const image of ["nginx:1.27", "busybox:1.36", "postgres:test"]) await machine.importImage(image);
   operator = await UserShell.at(machine);
   await operator.startNode();
@@ -116,13 +116,13 @@ const left = (project: Project) =>
 
 test("delete asks about volumes: after a no the data are there again, after a yes they are gone", async () => {
   const deleting = "wherry delete -n shop -f compose.yaml";
-  const { stdout } = await operator.answering(deleting, "no\n", inProject("shop"));
+  const { stdout } = await operator.runOnTerminal(deleting, "no\n", inProject("shop"));
   expect(stdout).toContain("Also delete the volumes and all their data (data)? (yes/no)");
   // The record says whose data the claim holds.
   await operator.until(left("shop"), /^configmap\/wherry-project\.shop\npersistentvolumeclaim\/data\n$/);
   await operator.run(applying.shop, inProject("shop"));
   await operator.until(page(8082, "cgi-bin/goods"), "oar\nsail\n");
-  expect(await operator.answering(deleting, "yes\n", inProject("shop"))).toMatchObject({ code: 0 });
+  expect(await operator.runOnTerminal(deleting, "yes\n", inProject("shop"))).toMatchObject({ code: 0 });
   await operator.until(left("shop"), /^$/);
   await operator.until("ls data/storage", /^$/);
 });
@@ -153,7 +153,7 @@ test("delete removes all that a project made, of every profile, and nothing else
 test("uninstall leaves no container, link, rule or file of the node; what was in volumes stays", async () => {
   await operator.run(`${applying.shop}; wherry rollout status deployment/web -n shop`, inProject("shop"));
   await machine.stopNode("SIGTERM");
-  expect((await operator.answering("wherry uninstall --data-dir data", "no\n")).stdout).toContain(
+  expect((await operator.runOnTerminal("wherry uninstall --data-dir data", "no\n")).stdout).toContain(
     "Nothing was removed",
   );
   await operator.until(page(8082, "cgi-bin/goods"), "oar");

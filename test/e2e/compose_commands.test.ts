@@ -37,7 +37,7 @@ const idle = "image: busybox:1.36, init: true, command: sleep 3600";
 beforeAll(async () => {
   machine = await DockerInNamespace.create("wherry-commands");
   services = await SshdAndRegistry.create();
-  await machine.startEngine();
+  await machine.startDocker();
   await machine.importImage("busybox:1.36");
   shell = await UserShell.at(machine);
   if (compose !== null) await symlink(compose, join(machine.directory, "bin", "docker-compose"));

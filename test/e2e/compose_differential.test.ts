@@ -186,8 +186,8 @@ describe.skipIf(compose === null)("a project gives the same observations under C
   beforeAll(async () => {
     network = await TestNetwork.create("wherry-diff-net");
     await network.inside("ip", "address", "add", "192.0.2.1/24", "dev", "wharf0");
-    machine = await DockerInNamespace.create("wherry-diff", { wharf: network });
-    await machine.startEngine();
+    machine = await DockerInNamespace.create("wherry-diff", { network });
+    await machine.startDocker();
     shell = await UserShell.at(machine);
     serve(network.name, "outside");
     serve(machine.name, "host");

@@ -19,7 +19,7 @@ async function apply(name: string, text: string) {
 
 beforeAll(async () => {
   machine = await DockerInNamespace.create("wherry-semantic");
-  await machine.startEngine();
+  await machine.startDocker();
   await machine.importImage("busybox:1.36");
   shell = await UserShell.at(machine);
   await shell.startNode();

@@ -106,7 +106,7 @@ describe("kill -9 of the control plane", () => {
         }
       });
       await eventually("a few hundred writes", () => acknowledged.length > 200);
-      await node.end("SIGKILL");
+      await node.stop("SIGKILL");
       stop = true;
       await Promise.all(writers);
       await conversation.say(`still here in round ${round}`);
@@ -125,7 +125,7 @@ describe("kill -9 of the control plane", () => {
 
   test("SIGTERM ends with 0 and leaves containers and connections alone", async () => {
     const before = await must("docker", ["ps", "-q", "--no-trunc"]);
-    expect(await node.end("SIGTERM")).toBe(0);
+    expect(await node.stop("SIGTERM")).toBe(0);
     expect(await must("docker", ["ps", "-q", "--no-trunc"])).toBe(before);
     await node.launch();
     await eventually("the pod to be Running", async () =>

@@ -47,7 +47,7 @@ beforeAll(async () => {
 }, 400_000);
 
 afterAll(async () => {
-  await node?.end("SIGTERM");
+  await node?.stop("SIGTERM");
   await node?.uninstall();
   for (const server of servers) await server.close(0);
   if (node !== undefined) await rm(node.directory, { recursive: true, force: true });
@@ -104,7 +104,7 @@ test("a pod's data is the driver's, outlives pods and a restart of Wherry, and e
   await ready("first");
   expect(await readdir(join(storage, "volumes", "hold-1"))).toEqual(["cargo"]);
 
-  await node.end("SIGTERM");
+  await node.stop("SIGTERM");
   await node.launch();
   await node.mustKubectl(["delete", "pod", "first"]);
   await apply(pod("second", "true"));

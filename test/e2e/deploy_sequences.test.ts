@@ -18,7 +18,7 @@ let host: DockerInNamespace;
 
 beforeAll(async () => {
   host = await DockerInNamespace.create("wherry-deploys");
-  await host.startEngine();
+  await host.startDocker();
   await host.importImage(baseImage);
   await host.startNode({ timeoutMs: 240_000 });
 }, 600_000);

@@ -24,7 +24,7 @@ beforeAll(async () => {
 
 afterAll(async () => {
   await server?.close();
-  await node?.end("SIGTERM");
+  await node?.stop("SIGTERM");
   await node?.uninstall();
   if (node !== undefined) await rm(node.directory, { recursive: true, force: true });
 }, 120_000);

@@ -15,7 +15,7 @@ import { UserShell } from "./support/user_shell.ts";
 
 setDefaultTimeout(900_000);
 
-let wharf: TestNetwork;
+let network: TestNetwork;
 let beside: SshdAndRegistry;
 let first: DockerInNamespace;
 let second: DockerInNamespace;
@@ -27,11 +27,11 @@ const show = (text: string) => process.env.WHERRY_SHOW && console.log(text);
 const broken = join(import.meta.dirname, "..", "fixtures", "broken_applications.yaml");
 
 beforeAll(async () => {
-  wharf = await TestNetwork.create("wherry-dock");
+  network = await TestNetwork.create("wherry-dock");
   beside = await SshdAndRegistry.create();
-  first = await DockerInNamespace.create("wherry-d1", { address: "192.0.2.11", wharf });
-  second = await DockerInNamespace.create("wherry-d2", { address: "192.0.2.12", wharf });
-  third = await DockerInNamespace.create("wherry-d3", { address: "192.0.2.13", wharf });
+  first = await DockerInNamespace.create("wherry-d1", { address: "192.0.2.11", network });
+  second = await DockerInNamespace.create("wherry-d2", { address: "192.0.2.12", network });
+  third = await DockerInNamespace.create("wherry-d3", { address: "192.0.2.13", network });
   // A disk that can be filled.
   await must("mount", [
     "-t",
@@ -41,7 +41,7 @@ beforeAll(async () => {
     "disk",
     join(first.directory, "data"),
   ]);
-  await Promise.all([first.startEngine(), second.startEngine()]);
+  await Promise.all([first.startDocker(), second.startDocker()]);
   operator = await UserShell.at(first);
   await Promise.all([first.importImage("busybox:1.36"), second.importImage("busybox:1.36"), operator.startNode()]);
   await beside.registry(operator, 5000);
@@ -53,7 +53,7 @@ beforeAll(async () => {
 afterAll(async () => {
   await beside?.destroy();
   await Promise.all([first, second, third].map((machine) => machine?.destroy()));
-  await wharf?.destroy();
+  await network?.destroy();
 }, 400_000);
 
 /** Resolves to the command with which it ends. Lines are broken at any space. */
@@ -126,7 +126,7 @@ describe("doctor finds", () => {
   test("a node that takes no pods; --fix asks first, and the command fixes it", async () => {
     await operator.run("wherry cordon wherry-d2");
     await found("the node wherry-d2 is cordoned");
-    const { stdout } = await operator.answering("wherry doctor --fix", "no\n".repeat(8));
+    const { stdout } = await operator.runOnTerminal("wherry doctor --fix", "no\n".repeat(8));
     expect(stdout).toMatch(/wherry uncordon wherry-d2\s+Run it\?/);
     expect(await operator.run("wherry uncordon wherry-d2")).toContain("wherry-d2 uncordoned");
   });
@@ -163,7 +163,7 @@ test("how an application ended, and its last lines, are told when it is deleted,
 
 test("a server that is lost: why names it for its application, and doctor finds it", async () => {
   await operator.run("wherry rollout status deployment/far");
-  await wharf.cable(second.name, "down");
+  await network.setLink(second.name, "down");
   await why("far", "The node wherry-d2 is unreachable");
   expect(await operator.run("wherry why far")).not.toContain("main: ready");
   await why("node/wherry-d2", "The node wherry-d2 is unreachable");
@@ -175,10 +175,10 @@ test("a server that is lost: why names it for its application, and doctor finds 
 test("doctor finds Docker away, and the API away", async () => {
   await first.stopNode("SIGTERM");
   await operator.run("docker ps --quiet | xargs docker kill || true");
-  await first.stopEngine();
+  await first.stopDocker();
   operator = operator.with({ WHERRY_DATA_DIR: join(first.directory, "data") });
   await found("Docker is not responding");
   await found("the API server is not responding");
   show((await operator.try("wherry doctor")).stdout);
-  await first.startEngine();
+  await first.startDocker();
 });

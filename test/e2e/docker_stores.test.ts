@@ -12,7 +12,7 @@ const imageDiskBytes = 300 * 2 ** 20;
 describe.skipIf(process.getuid?.() !== 0)("Docker's image stores (needs root)", () => {
   let host: DockerInNamespace;
   const startDocker = (classicStore: boolean, ...flags: string[]) =>
-    host.startEngine([...dockerdCommand("newest", { classicStore }), ...flags]);
+    host.startDocker([...dockerdCommand("newest", { classicStore }), ...flags]);
   const json = async (...args: string[]) => JSON.parse((await host.kubectl(args)).stdout || "{}");
   const pod = (name: string) => json("get", "pod", name, "-o=json");
   const writers = () => readFileSync(join(host.directory, "log"), "utf8").trim().split("\n");
@@ -47,7 +47,7 @@ describe.skipIf(process.getuid?.() !== 0)("Docker's image stores (needs root)", 
       await create("db", script, { volumeMounts: [{ name: "d", mountPath: "/d" }] }, { volumes });
       await eventually("the first writer", async () => (await pod("db")).status.phase === "Running", timeoutMs);
       await host.stopNode("SIGKILL");
-      await host.stopEngine();
+      await host.stopDocker();
       await startDocker(false);
       await host.startNode();
       const reason = async () => (await pod("db")).status.containerStatuses[0].state.waiting?.message ?? "";

@@ -24,7 +24,7 @@ describe("a Docker Engine that is away", () => {
       30_000,
     );
     expect((await machine.kubectl(["create", "namespace", "early"])).code).toBe(0);
-    await machine.startEngine();
+    await machine.startDocker();
     await eventually(
       "the Node to be Ready",
       async () => / Ready /.test((await machine.kubectl(["get", "nodes"])).stdout),

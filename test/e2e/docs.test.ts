@@ -55,7 +55,7 @@ let operator: UserShell;
 beforeAll(async () => {
   installMissing({ openssl: "openssl", curl: "curl" }, console.error);
   machine = await DockerInNamespace.create("wherry-pages");
-  await machine.startEngine();
+  await machine.startDocker();
   for (const image of ["nginx:1.27", "busybox:1.36"]) await machine.importImage(image);
   operator = await UserShell.at(machine);
   await operator.startNode();

@@ -158,7 +158,7 @@ test("when the server that leads is killed the other one takes over, and pods go
   const leader = async () => (await etcdctl("get", "/wherry/leader", "--print-value-only")).trim();
   expect(await leader()).toBe("first");
   const before = await first.dockerPs();
-  await first.end("SIGKILL");
+  await first.stop("SIGKILL");
   await eventually("the lead of the other server", async () => (await leader()) === "second");
   await second.mustKubectl(["create", "deployment", "idle", "--image=nginx", "--replicas=2"]);
   await eventually("the work of its controllers", async () => {

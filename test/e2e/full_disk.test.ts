@@ -19,7 +19,7 @@ beforeAll(async () => {
 }, 400_000);
 
 afterAll(async () => {
-  await node?.end("SIGTERM");
+  await node?.stop("SIGTERM");
   await node?.uninstall();
   if (node) await must("umount", ["--lazy", node.dataDir]);
   await node?.destroy();
@@ -53,7 +53,7 @@ describe("a full disk", () => {
     expect(acknowledged.filter((name) => !present.includes(name))).toEqual([]);
     await rm(filler);
     await eventually("a write that is taken again", async () => (await write("after")).status === 201);
-    await node.end("SIGKILL");
+    await node.stop("SIGKILL");
     await node.launch();
     const after = (await listed()).split(" ");
     expect([...acknowledged, "after"].filter((name) => !after.includes(name))).toEqual([]);

@@ -40,8 +40,8 @@ const route = (kind: string, sectionName: string, backendRefs: object[], more: o
 beforeAll(async () => {
   network = await TestNetwork.create("wherry-gw-net");
   await network.inside("ip", "address", "add", `${peerIp}/24`, "dev", "wharf0");
-  host = await DockerInNamespace.create("wherry-gw", { address: nodeIp, wharf: network });
-  await host.startEngine();
+  host = await DockerInNamespace.create("wherry-gw", { address: nodeIp, network });
+  await host.startDocker();
   await host.startNode();
   const [key, certificate] = [join(host.directory, "key"), join(host.directory, "certificate")];
   const newKey = ["-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:prime256v1", "-nodes"];

@@ -9,7 +9,7 @@ import { UserShell } from "./support/user_shell.ts";
 
 setDefaultTimeout(900_000);
 
-let wharf: TestNetwork;
+let network: TestNetwork;
 let beside: SshdAndRegistry;
 const machines: DockerInNamespace[] = [];
 let first: UserShell;
@@ -19,21 +19,21 @@ let secondRegistry: { log(): Promise<string> };
 const [open, closed] = ["127.0.0.1:5000", "127.0.0.1:5001"];
 
 async function operatorOf(name: string, address: string, more = {}): Promise<UserShell> {
-  const machine = await DockerInNamespace.create(name, { address, wharf });
+  const machine = await DockerInNamespace.create(name, { address, network });
   machines.push(machine);
-  await machine.startEngine();
+  await machine.startDocker();
   return UserShell.at(machine, more);
 }
 
 beforeAll(async () => {
-  wharf = await TestNetwork.create("wherry-quay");
+  network = await TestNetwork.create("wherry-quay");
   beside = await SshdAndRegistry.create();
   [first, second, laptop] = await Promise.all([
     operatorOf("wherry-i1", "192.0.2.11"),
     operatorOf("wherry-i2", "192.0.2.12"),
     operatorOf("wherry-laptop", "192.0.2.20", { KUBECONFIG: "" }),
   ]);
-  await Promise.all([laptop.machine.importImage("busybox:1.36"), first.startNode()]);
+  await Promise.all([laptop.host.importImage("busybox:1.36"), first.startNode()]);
   const token = (await first.run("wherry token create")).trim();
   await second.startNode(["--server", "https://192.0.2.11:6443", "--token", token]);
   await beside.ssh(laptop, [first, second]);
@@ -46,7 +46,7 @@ beforeAll(async () => {
 afterAll(async () => {
   await beside?.destroy();
   await Promise.all(machines.map((machine) => machine.destroy()));
-  await wharf?.destroy();
+  await network?.destroy();
 }, 400_000);
 
 /** On the laptop: one more layer on `base`, in which /edition has the words. */
@@ -58,7 +58,7 @@ const build = (image: string, words: string, base = "busybox:1.36") =>
 /** A pod that says which edition it has, and ends. */
 function start(name: string, on: UserShell, image: string, imagePullPolicy = "IfNotPresent", more = {}) {
   const containers = [{ name: "main", image, imagePullPolicy, command: ["cat", "/edition"] }];
-  const spec = { nodeName: on.machine.name, restartPolicy: "Never", containers, ...more };
+  const spec = { nodeName: on.host.name, restartPolicy: "Never", containers, ...more };
   const input = JSON.stringify({ apiVersion: "v1", kind: "Pod", metadata: { name }, spec });
   return first.run("wherry create -f -", { input });
 }
@@ -90,7 +90,7 @@ describe("a laptop", () => {
   test("imports a file, and shows on a terminal how far it is", async () => {
     await build("stick:1", "carried");
     await laptop.run("docker save -o stick.tar stick:1");
-    const { stdout } = await laptop.answering("wherry images import stick.tar", "");
+    const { stdout } = await laptop.runOnTerminal("wherry images import stick.tar", "");
     expect(stdout).toMatch(/wherry-i2: [\d.]+ of [\d.]+ MB/);
     expect(await second.run("docker image ls stick --format '{{.Tag}}'")).toBe("1\n");
     await laptop.until("wherry images list", /^stick:1 +[\d.]+ MB +wherry-i1,wherry-i2 +0$/m);
@@ -171,6 +171,6 @@ test("prune removes what a registry gives again and nothing names, and leaves wh
 
 test("uninstall takes the lists of what was pulled along", async () => {
   expect(await first.run("ls data")).toContain("pulled-images.json\n");
-  await first.machine.stopNode("SIGTERM");
+  await first.host.stopNode("SIGTERM");
   await first.run("wherry uninstall --yes --data-dir data; test ! -e data");
 });

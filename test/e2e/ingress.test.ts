@@ -20,7 +20,7 @@ const addresses = ["192.0.2.11", "192.0.2.12", "192.0.2.13"];
 const pooled = { local: "192.0.2.100", cluster: "192.0.2.101" };
 const flags = ["--load-balancer-pool", "192.0.2.100-192.0.2.103"];
 
-let wharf: TestNetwork;
+let network: TestNetwork;
 let folder: string;
 const machines: DockerInNamespace[] = [];
 const children: ChildProcess[] = [];
@@ -56,7 +56,7 @@ function comes(wanted: string | RegExp, ask: () => Promise<string>): Promise<str
 /** The answer, then its status; "000" when there is none. */
 async function curl(...args: string[]): Promise<string> {
   const command = ["curl", "-s", "--noproxy", "*", "--connect-timeout", "2", "-w", " %{http_code}", ...args];
-  return (await capture("nsenter", [`--net=/var/run/netns/${wharf.name}`, ...command])).stdout.trim();
+  return (await capture("nsenter", [`--net=/var/run/netns/${network.name}`, ...command])).stdout.trim();
 }
 const byIngress = (address: string) =>
   curl("--cacert", join(folder, "shop.crt"), "--resolve", `${host}:443:${address}`, `https://${host}/`);
@@ -73,7 +73,7 @@ function startBun(namespace: string, ...args: string[]) {
 /** Runs `change` while clients ask every node, and returns their lines. Each of them is answered before and after it. */
 async function underLoad(change: () => Promise<unknown>): Promise<string[]> {
   const program = join(import.meta.dirname, "programs", "steady_clients.ts");
-  const clients = startBun(wharf.name, program, join(folder, "shop.crt"), host, ...addresses);
+  const clients = startBun(network.name, program, join(folder, "shop.crt"), host, ...addresses);
   const lines: string[] = [];
   createInterface({ input: clients.stdout }).on("line", (line) => lines.push(line));
   const allHeard = () => {
@@ -180,11 +180,11 @@ beforeAll(async () => {
     const subject = ["-subj", `/CN=${name}`, "-addext", `subjectAltName=DNS:${name}.example.com`];
     await must("openssl", ["req", "-x509", ...key, ...subject, "-out", `${name}.crt`], { cwd: folder });
   }
-  wharf = await TestNetwork.create("wherry-way");
-  await wharf.inside("ip", "address", "add", `${client}/24`, "dev", "wharf0");
+  network = await TestNetwork.create("wherry-way");
+  await network.inside("ip", "address", "add", `${client}/24`, "dev", "wharf0");
   for (const [at, address] of addresses.entries())
-    machines.push(await DockerInNamespace.create(`wherry-way${at + 1}`, { address, wharf }));
-  await Promise.all(machines.map((one) => one.startEngine()));
+    machines.push(await DockerInNamespace.create(`wherry-way${at + 1}`, { address, network }));
+  await Promise.all(machines.map((one) => one.startDocker()));
   for (const one of machines) for (const image of ["nginx:1.27", "busybox:1.36"]) await one.importImage(image);
   const serve = `Bun.serve({ hostname: "0.0.0.0", port: 80, fetch: () => new Response("the machine's own") })`;
   squatter = startBun(machine(2).name, "-e", serve);
@@ -212,7 +212,7 @@ beforeAll(async () => {
 afterAll(async () => {
   for (const child of children) child.kill("SIGKILL");
   await Promise.all(machines.map((one) => one.destroy()));
-  await wharf?.destroy();
+  await network?.destroy();
   if (folder) await rm(folder, { recursive: true, force: true });
 }, 400_000);
 
@@ -350,7 +350,7 @@ describe("the way in", () => {
       const have = await Promise.all(machines.map(hasIt));
       return have.filter(Boolean).length === 1 && machine(have.indexOf(true));
     });
-    await wharf.cable(holder.name, "down");
+    await network.setLink(holder.name, "down");
     for (const address of Object.values(pooled)) {
       const inARow = async () => {
         for (let times = 0; times < 20; times++)
@@ -359,6 +359,6 @@ describe("the way in", () => {
       };
       await eventually(`twenty answers in a row at ${address}`, inARow, 180_000);
     }
-    await wharf.cable(holder.name, "up");
+    await network.setLink(holder.name, "up");
   });
 });

@@ -16,7 +16,7 @@ let machine: DockerInNamespace;
 
 beforeAll(async () => {
   machine = await DockerInNamespace.create("kubectl");
-  await machine.startEngine();
+  await machine.startDocker();
   for (const image of ["busybox:latest", "nginx:latest"]) await machine.importImage(image);
   await machine.startNode();
 }, 400_000);

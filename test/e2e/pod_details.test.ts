@@ -10,7 +10,7 @@ let operator: UserShell;
 
 beforeAll(async () => {
   machine = await DockerInNamespace.create("wherry-details");
-  await machine.startEngine();
+  await machine.startDocker();
   await machine.importImage("busybox:1.36");
   operator = await UserShell.at(machine);
   await operator.startNode();

@@ -59,7 +59,7 @@ describe.skipIf(newer === undefined)("shared shims (needs Debian 13's Docker)", 
     await installPrograms(host, containerdPrograms);
     await installPrograms(host, ["dockerd"], newer);
     containerd = await startContainerd(host);
-    await host.startEngine([join(host.directory, "bin", "dockerd"), "--containerd", containerd.socket]);
+    await host.startDocker([join(host.directory, "bin", "dockerd"), "--containerd", containerd.socket]);
     await host.importImage("busybox:1.36");
     await host.startNode();
     await create(names);

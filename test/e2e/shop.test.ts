@@ -285,14 +285,14 @@ describe.skipIf(weed === null)("a shop on two servers and a witness (needs weed 
     for (const each of [claim, logClaim]) await untilArmed(two, each);
     let cutAtMs = 0;
     const { first, last } = await ledger.nextWriter(async () => {
-      await cluster.network.cable(one.name, "down");
+      await cluster.network.setLink(one.name, "down");
       cutAtMs = Date.now();
     });
     expect(first.node).toBe(two.name);
     // The former holder kept writing until its lease expired.
     expect(last?.atMs).toBeGreaterThan(cutAtMs);
     expectOnlyTailLost(await checkShop(two), last, maxLossMs + 15_000);
-    await cluster.network.cable(one.name, "up");
+    await cluster.network.setLink(one.name, "up");
     expect(await untilProtected(two, claim)).toMatchObject({ node: two.name, replication: { standby: one.name } });
     expect(await wherry(two, `volume copies ${claim} -n shop`)).toMatch(new RegExp(`${one.name} .*kept-`));
     expectOneWriterAtATime();
@@ -324,7 +324,7 @@ describe.skipIf(weed === null)("a shop on two servers and a witness (needs weed 
     await cluster.destroyHosts();
     expect(existsSync(blogDirectory())).toBe(false);
     const fresh = await cluster.addHost("new");
-    await fresh.startEngine();
+    await fresh.startDocker();
     const variables = Object.entries(backupVariables()).map(([name, value]) => `${name}=${value}`);
     // The second server is not mapped, so the new host replaces it by default.
     const flags = ["--restore", bucket, "--restore-map-node", `${one.name}=${fresh.name}`];

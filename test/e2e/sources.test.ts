@@ -103,7 +103,7 @@ test("a push deploys, drift is shown until a sync, and a bad commit changes noth
   await node.mustWherry(["source", "pause", "site", "--as=operator"]);
   expect((await node.wherry(["source", "resume", "site", "--as=operator"])).stderr).toContain("paused the source");
   const fixed = await git.push("site", { "k8s/b.yaml": null });
-  await node.end("SIGKILL");
+  await node.stop("SIGKILL");
   await node.launch();
   expect((await send("POST", `${sourcesPath}/site/sync`)).body.message).toContain("paused");
   expect(await value()).toBe("two");

@@ -42,7 +42,7 @@ const starts = async () =>
 
 beforeAll(async () => {
   machine = await DockerInNamespace.create("wherry-storage");
-  await machine.startEngine();
+  await machine.startDocker();
   await machine.importImage("busybox:latest");
   await machine.startNode();
 }, 400_000);
@@ -66,8 +66,8 @@ test("a StatefulSet's volume is there after its pod, the node's process and the 
   await eventually("the second start", async () => (await starts()) === 2, 60_000);
 
   await machine.stopNode("SIGKILL");
-  await machine.stopEngine();
-  await machine.startEngine();
+  await machine.stopDocker();
+  await machine.startDocker();
   await machine.startNode();
   await eventually("the third start", async () => (await starts()) === 3, 60_000);
   const { stdout } = await machine.wherry("describe", "pvc", "data-db-0");

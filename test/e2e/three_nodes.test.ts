@@ -8,7 +8,7 @@ import { DockerInNamespace, TestNetwork } from "./support/docker_in_namespace.ts
 
 setDefaultTimeout(180_000);
 
-let wharf: TestNetwork;
+let network: TestNetwork;
 const machines: DockerInNamespace[] = [];
 const [first, second, third] = [0, 1, 2].map((at) => () => {
   const machine = machines[at];
@@ -24,17 +24,17 @@ const must = async (machine: DockerInNamespace, ...args: string[]): Promise<stri
 };
 
 beforeAll(async () => {
-  wharf = await TestNetwork.create("wherry-wharf");
+  network = await TestNetwork.create("wherry-wharf");
   for (const number of [1, 2, 3])
-    machines.push(await DockerInNamespace.create(`wherry-n${number}`, { address: `192.0.2.1${number}`, wharf }));
-  await Promise.all(machines.map((machine) => machine.startEngine()));
+    machines.push(await DockerInNamespace.create(`wherry-n${number}`, { address: `192.0.2.1${number}`, network }));
+  await Promise.all(machines.map((machine) => machine.startDocker()));
   for (const machine of machines)
     for (const image of ["nginx:latest", "busybox:latest"]) await machine.importImage(image);
 }, 400_000);
 
 afterAll(async () => {
   for (const machine of machines) await machine.destroy();
-  await wharf?.destroy();
+  await network?.destroy();
 }, 240_000);
 
 describe("three servers", () => {
@@ -57,7 +57,7 @@ describe("three servers", () => {
     const { stdout: token } = await first().wherry("token", "create");
     const wrong = `${token.trim().slice(0, -1)}${token.trim().endsWith("a") ? "b" : "a"}`;
     const other = token.trim().replace(/^w1\.[0-9a-f]{64}/, `w1.${"0".repeat(64)}`);
-    const stranger = await DockerInNamespace.create("wherry-n4", { address: "192.0.2.14", wharf });
+    const stranger = await DockerInNamespace.create("wherry-n4", { address: "192.0.2.14", network });
     try {
       const join = (value: string) =>
         stranger.wherry(

@@ -153,14 +153,14 @@ describe.skipIf(!hasHistory)("three servers of earlier releases (needs the git h
     network = await TestNetwork.create("wherry-up");
     await network.inside("ip", "address", "add", "192.0.2.50/24", "dev", "wharf0");
     for (const [at, address] of addresses.entries())
-      servers.push(await DockerInNamespace.create(`wherry-up${at + 1}`, { address, wharf: network }));
+      servers.push(await DockerInNamespace.create(`wherry-up${at + 1}`, { address, network }));
     [first, second, third] = servers;
     await Promise.all([
       ...releases.map(buildRelease),
       build(root, "wherry-later/wherry", "--version", later).then(async () => {
         laterArchive = await pack("wherry-later");
       }),
-      ...servers.map((host) => host.startEngine().then(() => host.importImage("nginx:1.27"))),
+      ...servers.map((host) => host.startDocker().then(() => host.importImage("nginx:1.27"))),
     ]);
     current = await versionOf(executable);
 
@@ -323,10 +323,10 @@ describe.skipIf(!hasHistory)("three servers of earlier releases (needs the git h
     });
 
     test("an agent and a witness that share an executable are upgraded too, even if the command is killed", async () => {
-      const agent = await DockerInNamespace.create("wherry-up4", { address: "192.0.2.14", wharf: network });
-      const witness = await DockerInNamespace.create("wherry-up5", { address: "192.0.2.15", wharf: network });
+      const agent = await DockerInNamespace.create("wherry-up4", { address: "192.0.2.14", network });
+      const witness = await DockerInNamespace.create("wherry-up5", { address: "192.0.2.15", network });
       others.push(agent, witness);
-      await agent.startEngine();
+      await agent.startDocker();
       await install(agent, executable);
       const joining = ["--server", serverUrl, "--token", (await wherry("token", "create")).trim()];
       await agent.startNode({ program: [installed(agent)], flags: ["--agent", ...joining] });

@@ -78,17 +78,19 @@ beforeAll(async () => {
     "table ip nat { chain out { type nat hook postrouting priority 100; oifname wan0 masquerade; }; }",
   );
 
-  server = await DockerInNamespace.create("wherry-s1", { address: "192.0.2.11", wharf: office });
+  server = await DockerInNamespace.create("wherry-s1", { address: "192.0.2.11", network: office });
   for (const number of [1, 2, 3])
-    agents.push(await DockerInNamespace.create(`wherry-a${number}`, { address: `192.0.2.2${number}`, wharf: office }));
+    agents.push(
+      await DockerInNamespace.create(`wherry-a${number}`, { address: `192.0.2.2${number}`, network: office }),
+    );
   hidden = await DockerInNamespace.create("wherry-a4", {
     address: "198.51.100.24",
     gateway: "198.51.100.1",
-    wharf: home,
+    network: home,
   });
   agents.push(hidden);
   plain = agents[0] ?? hidden;
-  await Promise.all([server, ...agents].map((host) => host.startEngine()));
+  await Promise.all([server, ...agents].map((host) => host.startDocker()));
   // The agents get it from the server.
   await server.importImage("busybox:latest");
   await server.startNode();
@@ -208,14 +210,14 @@ describe("one server and four agents", () => {
     const docker = (...args: string[]) => must("docker", ["-H", `unix://${hidden.socket}`, ...args]);
     const running = async () => (await docker("ps", "-q", "--filter", "label=io.kubernetes.container.name=web")).trim();
     const before = await running();
-    await office.cable("router", "down");
+    await office.setLink("router", "down");
     await hidden.stopNode("SIGKILL");
     await hidden.startNode({ flags: ["--agent", "--disable", "ingress"], withoutReady: true });
     await docker("kill", before);
     await eventually("the restart", async () => ![before, ""].includes(await running()), 60_000).catch((cause) => {
       throw new Error(`no restart; the agent logged:\n${hidden.nodeLog().slice(-4000)}`, { cause });
     });
-    await office.cable("router", "up");
+    await office.setLink("router", "up");
     await kubectl("wait --for=jsonpath={.status.containerStatuses[0].restartCount}=1 pod/far --timeout=60s");
   });
 

@@ -90,7 +90,7 @@ mkdirSync(directory, { recursive: true });
 if (!existsSync(suite) || !existsSync(echo)) await build();
 const host = await DockerInNamespace.create("gateway-suite");
 try {
-  await host.startEngine();
+  await host.startDocker();
   await loadEchoImage(host);
   await host.startNode({ flags: ["--load-balancer-pool", "192.0.2.100-192.0.2.199"], timeoutMs: 180_000 });
   process.exitCode = await runSuite(host);

@@ -20,22 +20,22 @@ const path = `/api/v1/namespaces/${namespace}/configmaps`;
 const config = new KubeConfig();
 config.loadFromDefault();
 const core = config.makeApiClient(CoreV1Api);
-const saw: Record<string, unknown> = {};
+const results: Record<string, unknown> = {};
 
 const list = await core.listNamespacedConfigMap({ namespace });
-saw.listed = list.items.map(({ metadata }) => metadata?.name);
+results.listed = list.items.map(({ metadata }) => metadata?.name);
 
 /** Collects events. The promise resolves once `count` events have been added. */
 function collector(count: number) {
-  const told: string[] = [];
-  let finish: (told: string[]) => void = () => undefined;
+  const events: string[] = [];
+  let finish: (events: string[]) => void = () => undefined;
   return {
-    told: new Promise<string[]>((resolve) => {
+    events: new Promise<string[]>((resolve) => {
       finish = resolve;
     }),
-    tell: (text: string) => {
-      told.push(text);
-      if (told.length === count) finish(told);
+    add: (text: string) => {
+      events.push(text);
+      if (events.length === count) finish(events);
     },
   };
 }
@@ -44,14 +44,14 @@ const watched = collector(3);
 const watch = await new Watch(config).watch(
   path,
   { resourceVersion: list.metadata?.resourceVersion },
-  (type: string, object: V1ConfigMap) => watched.tell(`${type} ${object.metadata?.name}`),
+  (type: string, object: V1ConfigMap) => watched.add(`${type} ${object.metadata?.name}`),
   () => undefined,
 );
 const informed = collector(3);
 const informer = makeInformer<V1ConfigMap>(config, path, () => core.listNamespacedConfigMap({ namespace }));
 for (const event of ["add", "update", "delete"] as const)
   informer.on(event, ({ metadata }) => {
-    if (metadata?.name === "log") informed.tell(`${event} ${metadata.name}`);
+    if (metadata?.name === "log") informed.add(`${event} ${metadata.name}`);
   });
 await informer.start();
 
@@ -66,15 +66,15 @@ const apply = (entry: string) =>
   objects.patch<V1ConfigMap>(object(entry), undefined, undefined, "captain", true, PatchStrategy.ServerSideApply);
 await apply("set sail");
 const applied = await apply("land ahead");
-saw.applied = [applied.data?.entry, applied.metadata?.managedFields?.map(({ manager }) => manager)];
+results.applied = [applied.data?.entry, applied.metadata?.managedFields?.map(({ manager }) => manager)];
 await core.deleteNamespacedConfigMap({ name: "log", namespace });
-saw.watched = await watched.told;
-saw.informed = await informed.told;
+results.watched = await watched.events;
+results.informed = await informed.events;
 await informer.stop();
 watch.abort();
 
 const missing = await core.readNamespacedConfigMap({ name: "log", namespace }).catch((error: unknown) => error);
-saw.missing = missing instanceof Error && "code" in missing ? missing.code : missing;
+results.missing = missing instanceof Error && "code" in missing ? missing.code : missing;
 
 let output = "";
 const stdout = new Writable({
@@ -88,7 +88,7 @@ const status = await new Promise<V1Status>((resolve, reject) => {
     .exec(namespace, "shell", "shell", ["sh", "-c", "echo aboard; exit 4"], stdout, null, null, false, resolve)
     .catch(reject);
 });
-saw.exec = [output, status.reason, status.details?.causes?.[0]?.message];
+results.exec = [output, status.reason, status.details?.causes?.[0]?.message];
 
-console.log(JSON.stringify(saw));
+console.log(JSON.stringify(results));
 process.exit(0);

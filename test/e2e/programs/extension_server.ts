@@ -13,7 +13,7 @@ interface Berth {
   number?: string;
 }
 
-interface Asked {
+interface ReviewRequest {
   readonly uid: string;
   readonly name: string;
   readonly subResource?: string;
@@ -26,14 +26,14 @@ interface Asked {
   readonly objects: readonly Berth[];
 }
 
-function admit({ uid, object, subResource, name }: Asked) {
-  const refuse = (message: string) => ({ uid, allowed: false, status: { message } });
-  if (subResource === "attach" && object?.stdin) return refuse(`nobody speaks to ${object.container} in ${name}`);
-  return object?.data?.cargo === "gunpowder" ? refuse("no gunpowder in the harbour") : { uid, allowed: true };
+function admit({ uid, object, subResource, name }: ReviewRequest) {
+  const deny = (message: string) => ({ uid, allowed: false, status: { message } });
+  if (subResource === "attach" && object?.stdin) return deny(`nobody speaks to ${object.container} in ${name}`);
+  return object?.data?.cargo === "gunpowder" ? deny("no gunpowder in the harbour") : { uid, allowed: true };
 }
 
 /** v1 has the single field `place`, such as "east-3". v2 splits it into `quay` and `number`. */
-function convert({ uid, objects, desiredAPIVersion: apiVersion }: Asked) {
+function convert({ uid, objects, desiredAPIVersion: apiVersion }: ReviewRequest) {
   const convertedObjects = objects.map(({ place, quay, number, ...rest }) => {
     if (apiVersion.endsWith("/v1")) return { ...rest, apiVersion, place: `${quay}-${number}` };
     const [first, second] = (place ?? "").split("-");
@@ -68,29 +68,29 @@ const externalMetrics = "/apis/external.metrics.k8s.io/v1beta1";
 const server = createServer(
   { cert: readFileSync("/certificates/tls.crt"), key: readFileSync("/certificates/tls.key") },
   async (request, response) => {
-    const answer = (body: object) =>
+    const respond = (body: object) =>
       response.writeHead(200, { "content-type": "application/json" }).end(JSON.stringify(body));
     let text = "";
     for await (const chunk of request) text += chunk;
     const path = new URL(request.url ?? "/", "https://host").pathname;
     if (path === "/admit" || path === "/convert") {
-      const { request: asked, ...review }: { request: Asked } = JSON.parse(text);
-      answer({ ...review, response: path === "/admit" ? admit(asked) : convert(asked) });
+      const { request: reviewRequest, ...review }: { request: ReviewRequest } = JSON.parse(text);
+      respond({ ...review, response: path === "/admit" ? admit(reviewRequest) : convert(reviewRequest) });
     } else if (path === "/apis/tide.example.com/v1")
-      answer({ kind: "APIResourceList", apiVersion: "v1", groupVersion: "tide.example.com/v1", resources });
+      respond({ kind: "APIResourceList", apiVersion: "v1", groupVersion: "tide.example.com/v1", resources });
     else if (path === "/apis/tide.example.com/v1/tides") {
       const metadata = { name: "high", annotations: { "asked-by": String(request.headers["x-remote-user"]) } };
       const items = [{ apiVersion: "tide.example.com/v1", kind: "Tide", metadata }];
-      answer({ apiVersion: "tide.example.com/v1", kind: "TideList", metadata: {}, items });
+      respond({ apiVersion: "tide.example.com/v1", kind: "TideList", metadata: {}, items });
     } else if (path === customMetrics || path === externalMetrics)
-      answer({ kind: "APIResourceList", apiVersion: "v1", groupVersion: path.slice("/apis/".length), resources: [] });
+      respond({ kind: "APIResourceList", apiVersion: "v1", groupVersion: path.slice("/apis/".length), resources: [] });
     else if (path === `${customMetrics}/namespaces/default/services/harbour/ships`) {
       const describedObject = { apiVersion: "v1", kind: "Service", namespace: "default", name: "harbour" };
       const timestamp = new Date().toISOString();
-      answer({ items: [{ describedObject, metric: { name: "ships" }, timestamp, value: "18" }] });
+      respond({ items: [{ describedObject, metric: { name: "ships" }, timestamp, value: "18" }] });
     } else if (path.startsWith(`${externalMetrics}/namespaces/default/`))
-      answer({ items: [{ metricName: path.split("/").at(-1), timestamp: new Date().toISOString(), value: "25" }] });
-    else if (path === "/openapi/v2") answer(swagger);
+      respond({ items: [{ metricName: path.split("/").at(-1), timestamp: new Date().toISOString(), value: "25" }] });
+    else if (path === "/openapi/v2") respond(swagger);
     else response.writeHead(path === "/readyz" ? 200 : 404).end();
   },
 );

@@ -9,7 +9,7 @@ import { realClock } from "../../../src/env/real/clock.ts";
 import { realPki } from "../../../src/env/real/pki/pki.ts";
 import { realRandom } from "../../../src/env/real/random.ts";
 
-const [port = "", folder = ""] = process.argv.slice(2);
+const [port = "", directory = ""] = process.argv.slice(2);
 const issuer = `https://127.0.0.1:${port}`;
 const { publicKey, privateKey } = generateKeyPairSync("rsa", { modulusLength: 2048 });
 const granted = new Map<string, URLSearchParams>();
@@ -23,36 +23,37 @@ function idToken(nonce: string | null): string {
   return `${signed}.${sign("sha256", Buffer.from(signed), privateKey).toString("base64url")}`;
 }
 
-function askPerson(query: URLSearchParams): Response {
+function loginPage(query: URLSearchParams): Response {
   const code = randomUUID();
   granted.set(code, query);
-  const back = (answer: string) => `${query.get("redirect_uri")}?state=${query.get("state")}&amp;${answer}`;
-  const links = `<a href="${back(`code=${code}`)}">I am Ada</a> <a href="${back("error=access_denied")}">Deny</a>`;
+  const redirectUrl = (parameters: string) =>
+    `${query.get("redirect_uri")}?state=${query.get("state")}&amp;${parameters}`;
+  const links = `<a href="${redirectUrl(`code=${code}`)}">I am Ada</a> <a href="${redirectUrl("error=access_denied")}">Deny</a>`;
   return new Response(`<!doctype html><p>${query.get("scope")}</p>${links}`, {
     headers: { "content-type": "text/html" },
   });
 }
 
 function redeem(form: URLSearchParams): Response {
-  const asked = granted.get(form.get("code") ?? "");
+  const authorization = granted.get(form.get("code") ?? "");
   granted.delete(form.get("code") ?? "");
   const challenge = createHash("sha256")
     .update(form.get("code_verifier") ?? "")
     .digest("base64url");
-  const fits =
-    asked?.get("code_challenge_method") === "S256" &&
-    asked.get("code_challenge") === challenge &&
-    asked.get("redirect_uri") === form.get("redirect_uri") &&
+  const isValid =
+    authorization?.get("code_challenge_method") === "S256" &&
+    authorization.get("code_challenge") === challenge &&
+    authorization.get("redirect_uri") === form.get("redirect_uri") &&
     form.get("client_id") === "wherry" &&
     form.get("grant_type") === "authorization_code";
-  return fits
-    ? Response.json({ id_token: idToken(asked.get("nonce")) })
+  return isValid
+    ? Response.json({ id_token: idToken(authorization.get("nonce")) })
     : Response.json({ error: "invalid_grant" }, { status: 400 });
 }
 
 const pki = realPki(realClock, realRandom);
-const authority = await pki.createCa("the test's issuer", 2);
-const own = await pki.issue(authority, {
+const ca = await pki.createCa("the test's issuer", 2);
+const serverCertificate = await pki.issue(ca, {
   commonName: "issuer",
   ipAddresses: ["127.0.0.1"],
   usages: ["server"],
@@ -61,10 +62,10 @@ const own = await pki.issue(authority, {
 Bun.serve({
   hostname: "127.0.0.1",
   port: Number(port),
-  tls: { cert: own.certificatePem, key: own.privateKeyPem },
+  tls: { cert: serverCertificate.certificatePem, key: serverCertificate.privateKeyPem },
   async fetch(request) {
     const { pathname, searchParams } = new URL(request.url);
-    if (pathname === "/authorize") return askPerson(searchParams);
+    if (pathname === "/authorize") return loginPage(searchParams);
     if (pathname === "/token") return redeem(new URLSearchParams(await request.text()));
     if (pathname === "/keys") return Response.json({ keys: [{ ...publicKey.export({ format: "jwk" }), kid: "one" }] });
     const endpoints = {
@@ -75,4 +76,4 @@ Bun.serve({
     return Response.json({ issuer, ...endpoints, scopes_supported: ["openid", "email", "groups"] });
   },
 });
-await writeFile(join(folder, "issuer.crt"), authority.certificatePem);
+await writeFile(join(directory, "issuer.crt"), ca.certificatePem);

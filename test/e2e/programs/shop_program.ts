@@ -4,24 +4,24 @@
  */
 import { RedisClient, SQL } from "bun";
 
-const must = (name: string): string => {
+const requiredEnv = (name: string): string => {
   const value = process.env[name];
   if (!value) throw new Error(`${name} is not set`);
   return value;
 };
 const sql = new SQL({
-  hostname: must("DATABASE_HOST"),
+  hostname: requiredEnv("DATABASE_HOST"),
   port: 5432,
   username: "shop",
-  password: must("DATABASE_PASSWORD"),
+  password: requiredEnv("DATABASE_PASSWORD"),
   database: "postgres",
   max: 4,
   connectionTimeout: 5,
 });
-const queue = () => new RedisClient(`redis://${must("QUEUE_HOST")}:6379`);
+const queue = () => new RedisClient(`redis://${requiredEnv("QUEUE_HOST")}:6379`);
 
 /** Uses CPU time, so that the autoscaler has load to measure. */
-function bake(milliseconds: number): void {
+function burnCpu(milliseconds: number): void {
   const end = performance.now() + milliseconds;
   while (performance.now() < end);
 }
@@ -38,7 +38,7 @@ const commands: Readonly<Record<string, () => Promise<void>>> = {
           await orders.lpush("orders", searchParams.get("what") ?? "bread");
           return new Response("ordered\n");
         }
-        if (pathname === "/bake") bake(Number(searchParams.get("ms") ?? 50));
+        if (pathname === "/bake") burnCpu(Number(searchParams.get("ms") ?? 50));
         const [row] = await sql`select count(*)::int as count from orders`;
         return new Response(`${row.count} orders\n`);
       },

@@ -13,49 +13,49 @@ const [certificate = "", host = "", ...addresses] = process.argv.slice(2);
 const trust = { ca: readFileSync(certificate), servername: host };
 const pauseMs = 50;
 
-type Ask = () => Promise<string>;
+type SendRequest = () => Promise<string>;
 
-function byHttp1(address: string, keeps: boolean): Ask {
-  let kept: TLSSocket | undefined;
+function http1Client(address: string, keepAlive: boolean): SendRequest {
+  let reusable: TLSSocket | undefined;
   return () =>
     new Promise((resolve) => {
-      const socket = kept ?? connect({ ...trust, host: address, port: 443 });
-      kept = undefined;
+      const socket = reusable ?? connect({ ...trust, host: address, port: 443 });
+      reusable = undefined;
       const finish = (outcome: string) => {
-        socket.off("data", take).off("close", closed).removeAllListeners("error");
+        socket.off("data", onData).off("close", onClose).removeAllListeners("error");
         socket.on("error", () => {});
         resolve(outcome);
       };
-      const closed = () => finish("closed without an answer");
+      const onClose = () => finish("closed without an answer");
       let text = "";
-      const take = (chunk: Buffer) => {
+      const onData = (chunk: Buffer) => {
         text += chunk;
         const [head = "", body] = text.split("\r\n\r\n");
         if (body === undefined || body.length < Number(/^content-length: (\d+)/im.exec(head)?.[1])) return;
         finish(`${head.split(" ")[1]} ${body}`);
-        if (keeps && !/^connection: close/im.test(head)) kept = socket;
+        if (keepAlive && !/^connection: close/im.test(head)) reusable = socket;
         else socket.end();
       };
-      if (socket.destroyed) return closed();
-      socket.on("data", take).on("close", closed);
+      if (socket.destroyed) return onClose();
+      socket.on("data", onData).on("close", onClose);
       socket.on("error", (error: Error) => finish(error.message));
       socket.write(`POST / HTTP/1.1\r\nhost: ${host}\r\ncontent-length: 4\r\n\r\nahoy`);
     });
 }
 
-function byHttp2(address: string): Ask {
-  let kept: ClientHttp2Session | undefined;
+function http2Client(address: string): SendRequest {
+  let reusable: ClientHttp2Session | undefined;
   const open = () => {
     const session = connectHttp2(`https://${address}`, trust);
-    const leave = () => {
-      if (kept === session) kept = undefined;
+    const discard = () => {
+      if (reusable === session) reusable = undefined;
     };
-    return session.on("goaway", leave).on("error", leave);
+    return session.on("goaway", discard).on("error", discard);
   };
   return () =>
     new Promise((resolve) => {
-      kept ??= open();
-      const stream = kept.request({ ":method": "POST", ":path": "/", ":authority": host });
+      reusable ??= open();
+      const stream = reusable.request({ ":method": "POST", ":path": "/", ":authority": host });
       let text = "";
       stream.on("response", (headers) => {
         text = `${headers[":status"]} `;
@@ -69,16 +69,16 @@ function byHttp2(address: string): Ask {
     });
 }
 
-async function keepAsking(name: string, ask: Ask): Promise<never> {
+async function sendForever(name: string, send: SendRequest): Promise<never> {
   for (;;) {
-    console.log(`${name} ${(await ask().catch(String)).replaceAll(/\s+/g, " ").trim()}`);
+    console.log(`${name} ${(await send().catch(String)).replaceAll(/\s+/g, " ").trim()}`);
     await pause(pauseMs);
   }
 }
 
 for (const address of addresses) {
-  keepAsking(`${address} kept`, byHttp1(address, true));
-  keepAsking(`${address} new`, byHttp1(address, false));
-  keepAsking(`${address} h2`, byHttp2(address));
+  sendForever(`${address} kept`, http1Client(address, true));
+  sendForever(`${address} new`, http1Client(address, false));
+  sendForever(`${address} h2`, http2Client(address));
 }
 process.stdin.on("end", () => process.exit(0)).resume();

@@ -15,14 +15,14 @@ export interface BrowserHost {
   destroy(): Promise<void>;
 }
 
-export async function browserHost(name: string, wharf: TestNetwork): Promise<BrowserHost> {
+export async function browserHost(name: string, network: TestNetwork): Promise<BrowserHost> {
   const inside = (...command: string[]) => must("nsenter", [`--net=/var/run/netns/${name}`, ...command]);
   const destroy = async () => void (await capture("ip", ["netns", "del", name]));
   await destroy();
   await must("ip", ["netns", "add", name]);
   await inside("ip", "link", "set", "lo", "up");
-  await inside("ip", "link", "add", "uplink0", "type", "veth", "peer", "name", "browser0", "netns", wharf.name);
-  await wharf.inside("ip", "link", "set", "browser0", "master", "wharf0", "up");
+  await inside("ip", "link", "add", "uplink0", "type", "veth", "peer", "name", "browser0", "netns", network.name);
+  await network.inside("ip", "link", "set", "browser0", "master", "wharf0", "up");
   // Disable automatic IPv6 addresses, because they would appear seconds later and abort requests.
   await inside("ip", "link", "set", "uplink0", "addrgenmode", "none");
   await inside("ip", "address", "add", "192.0.2.20/24", "dev", "uplink0");
@@ -30,16 +30,21 @@ export async function browserHost(name: string, wharf: TestNetwork): Promise<Bro
   return { name, inside, destroy };
 }
 
-const quiet = ["--no-first-run", "--disable-background-networking", "--disable-component-update", "--disable-sync"];
+const quietFlags = [
+  "--no-first-run",
+  "--disable-background-networking",
+  "--disable-component-update",
+  "--disable-sync",
+];
 
 /** Launches Debian's Chromium in the given network namespace. */
-export async function browserOn(machine: string): Promise<Browser> {
+export async function browserOn(namespace: string): Promise<Browser> {
   const directory = await mkdtemp(join(tmpdir(), "wherry-browser-"));
   const executablePath = join(directory, "browser");
-  await writeFile(executablePath, `#!/bin/sh\nexec nsenter --net=/var/run/netns/${machine} chromium "$@"\n`);
+  await writeFile(executablePath, `#!/bin/sh\nexec nsenter --net=/var/run/netns/${namespace} chromium "$@"\n`);
   await chmod(executablePath, 0o755);
   try {
-    return await chromium.launch({ executablePath, args: quiet, handleSIGINT: false });
+    return await chromium.launch({ executablePath, args: quietFlags, handleSIGINT: false });
   } finally {
     await rm(directory, { recursive: true, force: true });
   }

@@ -34,17 +34,17 @@ export function capture(
     const stdout: Buffer[] = [];
     const stderr: Buffer[] = [];
     const timeoutMs = options.timeoutMs ?? defaultTimeoutMs(args);
-    const shown = [command, ...args].join(" ");
+    const commandLine = [command, ...args].join(" ");
     const timer = setTimeout(() => {
       child.kill("SIGKILL");
-      const written = `${Buffer.concat(stdout)}${Buffer.concat(stderr)}`.slice(-2000);
-      reject(new Error(`Cannot finish "${shown}" within ${timeoutMs} ms; it wrote: ${written}`));
+      const output = `${Buffer.concat(stdout)}${Buffer.concat(stderr)}`.slice(-2000);
+      reject(new Error(`Cannot finish "${commandLine}" within ${timeoutMs} ms; it wrote: ${output}`));
     }, timeoutMs);
     child.stdout.on("data", (chunk: Buffer) => stdout.push(chunk));
     child.stderr.on("data", (chunk: Buffer) => stderr.push(chunk));
     child.on("error", (cause) => {
       clearTimeout(timer);
-      reject(new Error(`Cannot start "${shown}"`, { cause }));
+      reject(new Error(`Cannot start "${commandLine}"`, { cause }));
     });
     child.on("close", (code) => {
       clearTimeout(timer);
@@ -67,22 +67,22 @@ export const noDiskEviction: readonly string[] = ["--eviction-hard", "memory.ava
 
 /** Polls until `condition` returns a value other than undefined or false. On timeout, its last error is the cause. */
 export async function eventually<T>(
-  what: string,
+  description: string,
   condition: () => Promise<T | undefined | false> | T | undefined | false,
   timeoutMs = 30_000,
 ): Promise<T> {
   const deadline = performance.now() + timeoutMs;
-  let last: unknown;
+  let lastError: unknown;
   for (;;) {
     try {
       const value = await condition();
       if (value !== undefined && value !== false) return value;
-      last = undefined;
+      lastError = undefined;
     } catch (error) {
-      last = error;
+      lastError = error;
     }
     if (performance.now() > deadline)
-      throw new Error(`Timed out after ${timeoutMs} ms waiting for ${what}`, { cause: last });
+      throw new Error(`Timed out after ${timeoutMs} ms waiting for ${description}`, { cause: lastError });
     await new Promise((resolve) => setTimeout(resolve, 50));
   }
 }

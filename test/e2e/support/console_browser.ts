@@ -19,8 +19,8 @@ const hasChromium = Bun.which("chromium") !== null;
 
 export const shows = (where: Locator, text: string | RegExp) => where.filter({ hasText: text }).first().waitFor();
 
-export const until = (what: string, condition: () => Promise<boolean>) =>
-  eventually(what, () => Bun.sleep(200).then(condition), timeoutMs);
+export const until = (description: string, condition: () => Promise<boolean>) =>
+  eventually(description, () => Bun.sleep(200).then(condition), timeoutMs);
 
 export interface ConsoleOptions {
   /** The prefix of the network namespaces, at most 12 characters. The first server is named NAME1. */
@@ -56,8 +56,8 @@ export class ConsoleFixture {
   readonly #cleanup = new AsyncDisposableStack();
   /** The browser's messages and failed requests, printed if a test fails. */
   readonly #log: string[] = [];
-  readonly #faults: string[] = [];
-  #latest: Page | undefined;
+  readonly #errors: string[] = [];
+  #latestPage: Page | undefined;
 
   constructor(options: ConsoleOptions) {
     this.#options = options;
@@ -65,13 +65,15 @@ export class ConsoleFixture {
 
   async start(): Promise<void> {
     const { name, images = [], prepare, setUp } = this.#options;
-    this.network = this.#cleanup.adopt(await TestNetwork.create(`${name}-wharf`), (made) => made.destroy());
+    this.network = this.#cleanup.adopt(await TestNetwork.create(`${name}-wharf`), (resource) => resource.destroy());
     this.server = await this.addHost(1);
     for (const image of images) await this.server.importImage(image);
     await this.server.startNode({ flags: (await prepare?.(this)) ?? [], timeoutMs });
     await setUp?.(this);
-    this.host = this.#cleanup.adopt(await browserHost(`${name}-browser`, this.network), (made) => made.destroy());
-    this.browser = this.#cleanup.adopt(await browserOn(this.host.name), (made) => made.close());
+    this.host = this.#cleanup.adopt(await browserHost(`${name}-browser`, this.network), (resource) =>
+      resource.destroy(),
+    );
+    this.browser = this.#cleanup.adopt(await browserOn(this.host.name), (resource) => resource.close());
     this.page = await this.newPage();
     await this.#checked(async () => {
       await this.page.goto(await this.signInLink());
@@ -85,10 +87,10 @@ export class ConsoleFixture {
 
   /** A host with Docker, but without Wherry, at 192.0.2.1NUMBER. */
   async addHost(number: number): Promise<DockerInNamespace> {
-    const options = { address: `192.0.2.1${number}`, wharf: this.network };
+    const options = { address: `192.0.2.1${number}`, network: this.network };
     const host = await DockerInNamespace.create(`${this.#options.name}${number}`, options);
     this.#cleanup.defer(() => host.destroy());
-    await host.startEngine();
+    await host.startDocker();
     return host;
   }
 
@@ -98,29 +100,29 @@ export class ConsoleFixture {
   /** A page without a session. The latest one is closed when its test finishes. */
   readonly newPage = async (browser = this.browser): Promise<Page> => {
     const page = await (await browser.newContext({ ignoreHTTPSErrors: true, viewport: screens.desktop })).newPage();
-    const note = (line: string) => this.#log.push(`${(performance.now() / 1000).toFixed(3)} ${line}`);
+    const log = (line: string) => this.#log.push(`${(performance.now() / 1000).toFixed(3)} ${line}`);
     page.setDefaultTimeout(timeoutMs);
     page.on("console", (message) => {
-      note(`console: ${message.text()}`);
-      if (/Content.Security.Policy/i.test(message.text())) this.#faults.push(message.text());
+      log(`console: ${message.text()}`);
+      if (/Content.Security.Policy/i.test(message.text())) this.#errors.push(message.text());
     });
-    page.on("pageerror", (error) => this.#faults.push(error.stack ?? error.message));
+    page.on("pageerror", (error) => this.#errors.push(error.stack ?? error.message));
     page.on("dialog", (dialog) => {
-      if (dialog.type() !== "beforeunload") this.#faults.push(`native dialog: ${dialog.message()}`);
+      if (dialog.type() !== "beforeunload") this.#errors.push(`native dialog: ${dialog.message()}`);
       void dialog.accept();
     });
     page.on("request", (request) => {
       const url = request.url();
       const isOwn = /^((blob:)?https:\/\/192\.0\.2\.11:6443\/|data:)/.test(url);
-      if (!isOwn && !this.#options.otherUrls?.test(url)) this.#faults.push(url);
+      if (!isOwn && !this.#options.otherUrls?.test(url)) this.#errors.push(url);
     });
     page.on("requestfailed", (request) =>
-      note(`${request.method()} ${request.url()} failed: ${request.failure()?.errorText}`),
+      log(`${request.method()} ${request.url()} failed: ${request.failure()?.errorText}`),
     );
     page.on("response", (response) => {
-      if (response.status() >= 400) note(`${response.request().method()} ${response.url()}: ${response.status()}`);
+      if (response.status() >= 400) log(`${response.request().method()} ${response.url()}: ${response.status()}`);
     });
-    this.#latest = page;
+    this.#latestPage = page;
     return page;
   };
 
@@ -189,14 +191,14 @@ export class ConsoleFixture {
   async #checked(steps: () => Promise<void>): Promise<void> {
     try {
       await steps();
-      expect(this.#faults.splice(0)).toEqual([]);
+      expect(this.#errors.splice(0)).toEqual([]);
     } catch (error) {
-      const text = await this.#latest?.textContent("body").catch(String);
-      console.error(`${this.#log.slice(-25).join("\n")}\n${this.#latest?.url()}\n${text}`);
+      const text = await this.#latestPage?.textContent("body").catch(String);
+      console.error(`${this.#log.slice(-25).join("\n")}\n${this.#latestPage?.url()}\n${text}`);
       throw error;
     } finally {
-      if (this.#latest !== this.page) await this.#latest?.context().close().catch(String);
-      this.#latest = this.page;
+      if (this.#latestPage !== this.page) await this.#latestPage?.context().close().catch(String);
+      this.#latestPage = this.page;
     }
   }
 }

@@ -31,7 +31,8 @@ export function consoleObjects(node: string): object[] {
     volumeMounts: [{ name: "files", mountPath: "/srv/files" }],
   };
   // The container fails on its first run, and keeps running after the restart.
-  const once = "if [ -e /tmp/ran ]; then echo second life; sleep 100000; fi; touch /tmp/ran; echo first life; exit 3";
+  const failOnce =
+    "if [ -e /tmp/ran ]; then echo second life; sleep 100000; fi; touch /tmp/ran; echo first life; exit 3";
   const backend = { service: { name: "shop", port: { number: 80 } } };
   const colour = { type: "string", description: "What the hull is painted in." };
   const boats = {
@@ -52,7 +53,7 @@ export function consoleObjects(node: string): object[] {
       "Deployment",
       "flaky",
       node,
-      { command: ["sh", "-c", once], volumeMounts: [{ name: "tmp", mountPath: "/tmp" }] },
+      { command: ["sh", "-c", failOnce], volumeMounts: [{ name: "tmp", mountPath: "/tmp" }] },
       [{ name: "tmp", emptyDir: {} }],
     ),
     workload("StatefulSet", "shop", node, { image: "nginx:1.27" }),

@@ -18,7 +18,7 @@ import {
 } from "../../../scripts/test_images.ts";
 import type { TarEntry } from "../../../src/node/docker/image_archive.ts";
 
-const start = `#!/bin/sh
+const startScript = `#!/bin/sh
 set -e
 if [ ! -d "$PGDATA" ]; then
   rm -rf "$PGDATA.new"; printf %s "$POSTGRES_PASSWORD" >/tmp/password
@@ -31,18 +31,19 @@ exec postgres -D "$PGDATA" -c listen_addresses='*' -c unix_socket_directories=/t
 `;
 
 /** Returns the files under `directory`, with paths relative to `root`. */
-function tree(root: string, folder: string, wanted: (path: string) => boolean = () => true): TarEntry[] {
-  return readdirSync(join(root, folder), { recursive: true, encoding: "utf8" })
-    .map((name) => join(folder, name))
-    .filter((path) => wanted(path) && statSync(join(root, path)).isFile())
+function tree(root: string, directory: string, filter: (path: string) => boolean = () => true): TarEntry[] {
+  return readdirSync(join(root, directory), { recursive: true, encoding: "utf8" })
+    .map((name) => join(directory, name))
+    .filter((path) => filter(path) && statSync(join(root, path)).isFile())
     .map((path) => ({ path, type: "file", mode: 0o755, content: readFileSync(join(root, path)) }) as const);
 }
 
 /** Finds or unpacks the distribution's PostgreSQL, and returns its root directory and version. */
 function postgres(scratch: string): { readonly root: string; readonly version: string } {
-  const folder = "usr/lib/postgresql";
-  const versions = (root: string) => (existsSync(join(root, folder)) ? readdirSync(join(root, folder)).sort() : []);
-  const installed = versions("/").findLast((version) => existsSync(join("/", folder, version, "bin", "postgres")));
+  const directory = "usr/lib/postgresql";
+  const versions = (root: string) =>
+    existsSync(join(root, directory)) ? readdirSync(join(root, directory)).sort() : [];
+  const installed = versions("/").findLast((version) => existsSync(join("/", directory, version, "bin", "postgres")));
   if (installed !== undefined) return { root: "/", version: installed };
   const root = join(scratch, "postgresql");
   unpack("postgresql", root);
@@ -73,7 +74,7 @@ function postgresLayer(scratch: string): TarEntry[] {
     { path: "usr/share/zoneinfo/UTC", type: "file", mode: 0o644, content: zone },
     { path: "usr/share/zoneinfo/Etc/UTC", type: "file", mode: 0o644, content: zone },
     text("etc/passwd", "root:x:0:0:root:/root:/bin/sh\npostgres:x:999:999::/tmp:/bin/sh\n"),
-    { path: "bin/start-database", type: "file", mode: 0o755, content: new TextEncoder().encode(start) },
+    { path: "bin/start-database", type: "file", mode: 0o755, content: new TextEncoder().encode(startScript) },
   ];
   return withParentDirectories(entries);
 }

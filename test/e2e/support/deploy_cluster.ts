@@ -28,7 +28,7 @@ import { imageName, images, imageVolumePath } from "../../../src/sim/workloads/d
 import { GitServer } from "./git_server.ts";
 
 const nodeAddress = "192.0.2.10";
-const responseLimitMs = 2000;
+const responseTimeoutMs = 2000;
 
 export class RealDeployCluster implements DeployCluster {
   readonly settleMs = 90_000;
@@ -119,7 +119,9 @@ export class RealDeployCluster implements DeployCluster {
     const listed = await this.#docker.listContainers();
     const found = await Promise.all(listed.map(({ Id }) => this.#inspect(Id)));
     // Docker lists a container for a moment after its process has exited.
-    return found.flatMap((one) => (one?.environment.PROJECT === project && existsSync(`${one.root}/bin`) ? [one] : []));
+    return found.flatMap((container) =>
+      container?.environment.PROJECT === project && existsSync(`${container.root}/bin`) ? [container] : [],
+    );
   }
 
   respondent(endpoint: Endpoint): Promise<string | undefined> {
@@ -128,7 +130,7 @@ export class RealDeployCluster implements DeployCluster {
         ? { host: nodeAddress, port: 80, headers: { host: endpoint.host } }
         : { host: endpoint.address === "node" ? nodeAddress : "127.0.0.1", port: endpoint.port };
     return new Promise((resolve) => {
-      const options = { ...target, agent: false, signal: AbortSignal.timeout(responseLimitMs) };
+      const options = { ...target, agent: false, signal: AbortSignal.timeout(responseTimeoutMs) };
       get(options, (response) => {
         const chunks: Buffer[] = [];
         response.on("data", (chunk: Buffer) => chunks.push(chunk)).on("error", () => resolve(undefined));

@@ -21,7 +21,7 @@ export interface NamespaceOptions {
   /** Default: 192.0.2.1. */
   readonly gateway?: string;
   /** The network shared with other hosts. By default, the host is not connected to any other. */
-  readonly wharf?: TestNetwork;
+  readonly network?: TestNetwork;
 }
 
 /** A virtual switch that connects test hosts: a bridge in a dedicated network namespace with no external route. */
@@ -35,10 +35,10 @@ export class TestNetwork {
   static async create(name: string): Promise<TestNetwork> {
     await capture("ip", ["netns", "del", name]);
     await must("ip", ["netns", "add", name]);
-    const wharf = new TestNetwork(name);
-    await wharf.inside("ip", "link", "add", "wharf0", "type", "bridge");
-    await wharf.inside("ip", "link", "set", "wharf0", "up");
-    return wharf;
+    const network = new TestNetwork(name);
+    await network.inside("ip", "link", "add", "wharf0", "type", "bridge");
+    await network.inside("ip", "link", "set", "wharf0", "up");
+    return network;
   }
 
   inside(...command: string[]): Promise<string> {
@@ -46,8 +46,8 @@ export class TestNetwork {
   }
 
   /** Disconnects a host from the network, or reconnects it. */
-  async cable(machine: string, state: "up" | "down"): Promise<void> {
-    await this.inside("ip", "link", "set", machine, state);
+  async setLink(host: string, state: "up" | "down"): Promise<void> {
+    await this.inside("ip", "link", "set", host, state);
   }
 
   async destroy(): Promise<void> {
@@ -58,7 +58,7 @@ export class TestNetwork {
 export class DockerInNamespace {
   readonly name: string;
   readonly directory: string;
-  #engine: ChildProcess | undefined;
+  #dockerd: ChildProcess | undefined;
   #node: ChildProcess | undefined;
   #nodeLog = "";
   /** The path of the kubectl executable. */
@@ -74,27 +74,27 @@ export class DockerInNamespace {
 
   static async create(name: string, options: NamespaceOptions = {}): Promise<DockerInNamespace> {
     const directory = await mkdtemp(join(tmpdir(), `${name}-`));
-    const machine = new DockerInNamespace(name, directory, options);
-    await machine.#createNetwork();
+    const host = new DockerInNamespace(name, directory, options);
+    await host.#createNetwork();
     await mkdir(join(directory, "data"), { recursive: true });
-    machine.#kubectl = await stockKubectl();
-    return machine;
+    host.#kubectl = await stockKubectl();
+    return host;
   }
 
   async #createNetwork(): Promise<void> {
     const { name } = this;
-    const { address = "192.0.2.10", gateway = "192.0.2.1", wharf } = this.#options;
+    const { address = "192.0.2.10", gateway = "192.0.2.1", network } = this.#options;
     await capture("ip", ["netns", "del", name]);
     await must("ip", ["netns", "add", name]);
     await this.inside("ip", "link", "set", "lo", "up");
-    if (wharf === undefined) {
+    if (network === undefined) {
       // An uplink with nothing behind it. It gives the node an address and a default route.
       await this.inside("ip", "link", "add", "uplink0", "type", "veth", "peer", "name", "nowhere0");
       await this.inside("ip", "link", "set", "nowhere0", "up");
     } else {
-      const other = ["peer", "name", name, "netns", wharf.name];
-      await this.inside("ip", "link", "add", "uplink0", "type", "veth", ...other);
-      await wharf.inside("ip", "link", "set", name, "master", "wharf0", "up");
+      const peer = ["peer", "name", name, "netns", network.name];
+      await this.inside("ip", "link", "add", "uplink0", "type", "veth", ...peer);
+      await network.inside("ip", "link", "set", name, "master", "wharf0", "up");
     }
     await this.inside("ip", "address", "add", `${address}/24`, "dev", "uplink0");
     await this.inside("ip", "link", "set", "uplink0", "up");
@@ -114,16 +114,16 @@ export class DockerInNamespace {
     return must("nsenter", this.#enter(...command));
   }
 
-  async startEngine(dockerd: readonly string[] = dockerdCommand()): Promise<void> {
+  async startDocker(dockerd: readonly string[] = dockerdCommand()): Promise<void> {
     const log = createWriteStream(join(this.directory, "dockerd.log"), { flags: "a" });
     await once(log, "open");
-    const folders = ["--data-root", join(this.directory, "docker"), "--exec-root", join(this.directory, "exec")];
+    const directories = ["--data-root", join(this.directory, "docker"), "--exec-root", join(this.directory, "exec")];
     const files = ["--pidfile", join(this.directory, "docker.pid"), "--host", `unix://${this.socket}`];
-    this.#engine = spawn("nsenter", this.#enter(...dockerd, ...folders, ...files), {
+    this.#dockerd = spawn("nsenter", this.#enter(...dockerd, ...directories, ...files), {
       stdio: ["ignore", log, log],
     });
     await eventually(
-      `the Engine in ${this.name}`,
+      `Docker in ${this.name}`,
       async () => {
         return (await capture("docker", ["-H", `unix://${this.socket}`, "version"])).code === 0;
       },
@@ -131,12 +131,12 @@ export class DockerInNamespace {
     );
   }
 
-  async stopEngine(): Promise<void> {
-    const engine = this.#engine;
-    if (!engine || engine.exitCode !== null || engine.signalCode !== null) return;
-    const gone = once(engine, "exit");
-    engine.kill("SIGTERM");
-    await gone;
+  async stopDocker(): Promise<void> {
+    const dockerd = this.#dockerd;
+    if (!dockerd || dockerd.exitCode !== null || dockerd.signalCode !== null) return;
+    const exited = once(dockerd, "exit");
+    dockerd.kill("SIGTERM");
+    await exited;
   }
 
   /** Copies an image from the real host's Docker daemon. */
@@ -181,7 +181,7 @@ export class DockerInNamespace {
       "the ready line",
       () => {
         if (node.exitCode !== null)
-          throw new Error(`wherry up ended with ${node.exitCode}: ${this.#nodeLog.slice(-2000)}`);
+          throw new Error(`wherry up exited with ${node.exitCode}: ${this.#nodeLog.slice(-2000)}`);
         return ready;
       },
       options.timeoutMs ?? 60_000,
@@ -190,8 +190,8 @@ export class DockerInNamespace {
 
   /** Runs a witness instead of a node, without waiting for it. */
   startWitness(flags: readonly string[]): void {
-    const own = ["--name", this.name, "--data-dir", join(this.directory, "data")];
-    this.#node = spawn("nsenter", this.#enter(executable, "witness", ...own, ...flags), { stdio: "pipe" });
+    const identity = ["--name", this.name, "--data-dir", join(this.directory, "data")];
+    this.#node = spawn("nsenter", this.#enter(executable, "witness", ...identity, ...flags), { stdio: "pipe" });
     this.#node.stderr?.on("data", (chunk: Buffer) => {
       this.#nodeLog += chunk.toString();
     });
@@ -208,9 +208,9 @@ export class DockerInNamespace {
    */
   async cutPower(): Promise<void> {
     const containers = await must("docker", ["-H", `unix://${this.socket}`, "ps", "--quiet", "--no-trunc"]);
-    await this.#options.wharf?.cable(this.name, "down");
+    await this.#options.network?.setLink(this.name, "down");
     await killHost(this.name, containers.split("\n").filter(Boolean));
-    await this.#options.wharf?.inside("ip", "link", "del", this.name);
+    await this.#options.network?.inside("ip", "link", "del", this.name);
     await this.#unmountAll();
     const inMemory = ["exec", "docker.pid", "docker.sock"].map((name) => join(this.directory, name));
     const dataDir = join(this.directory, "data");
@@ -221,7 +221,7 @@ export class DockerInNamespace {
   /** Starts the network and Docker after `cutPower`. */
   async powerOn(): Promise<void> {
     await this.#createNetwork();
-    await this.startEngine();
+    await this.startDocker();
   }
 
   nodeLog(): string {
@@ -235,7 +235,7 @@ export class DockerInNamespace {
   /** The PID of the Wherry process, for signals such as SIGSTOP. */
   get pid(): number {
     const pid = this.#node?.pid;
-    if (pid === undefined) throw new Error(`the node ${this.name} does not run`);
+    if (pid === undefined) throw new Error(`the node ${this.name} is not running`);
     return pid;
   }
 
@@ -263,9 +263,9 @@ export class DockerInNamespace {
   async stopNode(signal: "SIGTERM" | "SIGKILL"): Promise<void> {
     const node = this.#node;
     if (!node || node.exitCode !== null || node.signalCode !== null) return;
-    const gone = once(node, "exit");
+    const exited = once(node, "exit");
     node.kill(signal);
-    await gone;
+    await exited;
   }
 
   /** `stopOthers` stops what the test itself has started on this host, after Docker. */
@@ -274,7 +274,7 @@ export class DockerInNamespace {
     const data = join(this.directory, "data");
     const uninstall = [executable, "uninstall", "--yes", "--data-dir", data, "--docker-host", `unix://${this.socket}`];
     await capture("nsenter", this.#enter(...uninstall), { timeoutMs: 600_000 });
-    await this.stopEngine();
+    await this.stopDocker();
     await stopOthers?.();
     await capture("ip", ["netns", "del", this.name]);
     await this.#unmountAll();

@@ -82,7 +82,7 @@ export class NodeUnderTest {
       });
       child.on("exit", (code, signal) => {
         clearTimeout(timer);
-        reject(new Error(`wherry up ended with ${code ?? signal} before it was ready; log:\n${this.log()}`));
+        reject(new Error(`wherry up exited with ${code ?? signal} before it was ready; log:\n${this.log()}`));
       });
     });
     if (withoutReady) ready.catch(() => undefined);
@@ -95,17 +95,17 @@ export class NodeUnderTest {
 
   get pid(): number {
     const pid = this.#process?.pid;
-    if (pid === undefined) throw new Error("the node does not run");
+    if (pid === undefined) throw new Error("the node is not running");
     return pid;
   }
 
   /** Sends a signal to the Wherry process, and resolves to its exit code. */
-  async end(signal: "SIGTERM" | "SIGKILL"): Promise<number | null> {
+  async stop(signal: "SIGTERM" | "SIGKILL"): Promise<number | null> {
     const child = this.#process;
     if (!child || child.exitCode !== null || child.signalCode !== null) return child?.exitCode ?? null;
-    const gone = new Promise<number | null>((resolve) => child.once("exit", (code) => resolve(code)));
+    const exited = new Promise<number | null>((resolve) => child.once("exit", (code) => resolve(code)));
     child.kill(signal);
-    return gone;
+    return exited;
   }
 
   async kubectl(args: readonly string[], options: CommandOptions = {}): Promise<CommandResult> {
@@ -124,8 +124,8 @@ export class NodeUnderTest {
     return must(executable, args, { ...options, env: this.environment(options.env) });
   }
 
-  environment(more: Readonly<Record<string, string>> = {}): Record<string, string> {
-    return { KUBECONFIG: join(this.dataDir, "kubeconfig.yaml"), HOME: this.directory, ...more };
+  environment(overrides: Readonly<Record<string, string>> = {}): Record<string, string> {
+    return { KUBECONFIG: join(this.dataDir, "kubeconfig.yaml"), HOME: this.directory, ...overrides };
   }
 
   async kubeconfig(): Promise<{ ca: string; token: string }> {
@@ -156,7 +156,7 @@ export class NodeUnderTest {
 
   /** Stops the node and removes everything that it created. */
   async destroy(): Promise<void> {
-    await this.end("SIGTERM");
+    await this.stop("SIGTERM");
     await this.uninstall();
     await rm(this.directory, { recursive: true, force: true });
   }

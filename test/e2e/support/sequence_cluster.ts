@@ -21,7 +21,7 @@ import { until, VolumeCluster, wherry } from "./volume_cluster.ts";
 
 const image = "busybox:1.36";
 /** A frozen container does not respond. */
-const execLimitMs = 10_000;
+const execTimeoutMs = 10_000;
 
 export class RealCluster implements SequenceCluster {
   readonly container = { image, command: ["sh", "-c", "trap exit TERM; sleep 86400 & wait"] };
@@ -59,7 +59,7 @@ export class RealCluster implements SequenceCluster {
     for (let number = 1; number <= servers; number++) {
       const [first] = this.#cluster.hosts;
       const host = await this.#cluster.addHost(String(number));
-      await host.startEngine();
+      await host.startDocker();
       await host.importImage(image);
       const token = first && (await wherry(first, "token create --role server")).trim();
       await this.#cluster.startServer(host, token ? ["--server", "https://192.0.2.11:6443", "--token", token] : []);
@@ -102,7 +102,7 @@ export class RealCluster implements SequenceCluster {
         if (State !== "running" || !Mounts.some(({ Destination }) => Destination === "/data")) continue;
         const run = async (script: string) => {
           const exec = ["-H", `unix://${host.socket}`, "exec", id, "sh", "-c", script];
-          const result = await capture("docker", exec, { timeoutMs: execLimitMs }).catch(() => undefined);
+          const result = await capture("docker", exec, { timeoutMs: execTimeoutMs }).catch(() => undefined);
           return result?.code === 0 ? result.stdout : undefined;
         };
         if ((await run(`echo ${this.#dump} >/tmp/dump`)) !== undefined) found.push(processOf(id, host.name, run));
@@ -126,11 +126,11 @@ export class RealCluster implements SequenceCluster {
   }
 
   async setDestination(state: DestinationState): Promise<void> {
-    const away = `${this.destination}.away`;
-    if (this.#isMounted) await rename(this.destination, away);
+    const movedPath = `${this.destination}.away`;
+    if (this.#isMounted) await rename(this.destination, movedPath);
     await rm(this.destination, { recursive: true, force: true });
     this.#isMounted = state === "mounted";
-    if (this.#isMounted) await rename(away, this.destination);
+    if (this.#isMounted) await rename(movedPath, this.destination);
     if (state === "unmounted") await mkdir(this.destination);
   }
 

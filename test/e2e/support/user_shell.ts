@@ -6,72 +6,72 @@ import type { DockerInNamespace } from "./docker_in_namespace.ts";
 import { executable, stockKubectl } from "./node_under_test.ts";
 
 export class UserShell {
-  readonly machine: DockerInNamespace;
+  readonly host: DockerInNamespace;
   readonly environment: Readonly<Record<string, string>>;
 
-  private constructor(machine: DockerInNamespace, environment: Readonly<Record<string, string>>) {
-    this.machine = machine;
+  private constructor(host: DockerInNamespace, environment: Readonly<Record<string, string>>) {
+    this.host = host;
     this.environment = environment;
   }
 
   /** `variables` are added to the shell's environment. */
-  static async at(machine: DockerInNamespace, more: Readonly<Record<string, string>> = {}): Promise<UserShell> {
-    const bin = join(machine.directory, "bin");
+  static async at(host: DockerInNamespace, variables: Readonly<Record<string, string>> = {}): Promise<UserShell> {
+    const bin = join(host.directory, "bin");
     await mkdir(bin);
     await symlink(executable, join(bin, "wherry"));
     await symlink(await stockKubectl(), join(bin, "kubectl"));
-    const own = { PATH: `${bin}:${process.env.PATH}`, DOCKER_HOST: `unix://${machine.socket}` };
-    return new UserShell(machine, { ...own, NO_PROXY: "*", no_proxy: "*", ...more });
+    const defaults = { PATH: `${bin}:${process.env.PATH}`, DOCKER_HOST: `unix://${host.socket}` };
+    return new UserShell(host, { ...defaults, NO_PROXY: "*", no_proxy: "*", ...variables });
   }
 
   /** Starts the node and waits until it is Ready. Tolerates a heavily loaded host. */
   async startNode(flags: readonly string[] = []): Promise<void> {
-    const { machine } = this;
-    const asking = `kubectl get --raw /api/v1/nodes/${machine.name}/proxy/healthz && kubectl get nodes`;
+    const { host } = this;
+    const probe = `kubectl get --raw /api/v1/nodes/${host.name}/proxy/healthz && kubectl get nodes`;
     const isReady = async () => {
       // Restart the node as systemd would, because it exits if its proxy takes more than ten seconds to start.
-      if (!machine.isRunning) await machine.startNode({ withoutReady: true, flags });
+      if (!host.isRunning) await host.startNode({ withoutReady: true, flags });
       await Bun.sleep(500);
-      if (new RegExp(`^${machine.name} +Ready `, "m").test((await this.try(asking)).stdout)) return true;
-      throw new Error(`its log: ${machine.nodeLog().slice(-2000)}`);
+      if (new RegExp(`^${host.name} +Ready `, "m").test((await this.try(probe)).stdout)) return true;
+      throw new Error(`its log: ${host.nodeLog().slice(-2000)}`);
     };
-    await eventually(`the node ${machine.name}`, isReady, 300_000);
+    await eventually(`the node ${host.name}`, isReady, 300_000);
   }
 
-  with(more: Readonly<Record<string, string>>): UserShell {
-    return new UserShell(this.machine, { ...this.environment, ...more });
+  with(variables: Readonly<Record<string, string>>): UserShell {
+    return new UserShell(this.host, { ...this.environment, ...variables });
   }
 
   /** Runs a bash script, which stops at the first command that fails. */
-  try(lines: string, options: CommandOptions = {}): Promise<CommandResult> {
+  try(script: string, options: CommandOptions = {}): Promise<CommandResult> {
     const env = { ...this.environment, ...options.env };
-    const how = { cwd: this.machine.directory, timeoutMs: 400_000, ...options, env };
-    return this.machine.client("bash", ["-e", "-o", "pipefail", "-c", lines], how);
+    const merged = { cwd: this.host.directory, timeoutMs: 400_000, ...options, env };
+    return this.host.client("bash", ["-e", "-o", "pipefail", "-c", script], merged);
   }
 
   /** Runs a script and resolves to its standard output. Rejects if the script fails. */
-  async run(lines: string, options: CommandOptions = {}): Promise<string> {
-    const { code, stdout, stderr } = await this.try(lines, options);
-    if (code !== 0) throw new Error(`${lines}\nended with ${code}: ${stderr}${stdout}`);
+  async run(script: string, options: CommandOptions = {}): Promise<string> {
+    const { code, stdout, stderr } = await this.try(script, options);
+    if (code !== 0) throw new Error(`${script}\nexited with ${code}: ${stderr}${stdout}`);
     return stdout;
   }
 
   /** Repeats a script until its output matches `expected`, whatever its exit code, and resolves to that output. */
-  until(lines: string, wanted: string | RegExp, options: CommandOptions = {}): Promise<string> {
-    const look = async () => {
+  until(script: string, expected: string | RegExp, options: CommandOptions = {}): Promise<string> {
+    const poll = async () => {
       const startedMs = performance.now();
-      const { stdout, stderr } = await this.try(lines, options);
-      if (typeof wanted === "string" ? stdout.includes(wanted) : wanted.test(stdout)) return stdout;
+      const { stdout, stderr } = await this.try(script, options);
+      if (typeof expected === "string" ? stdout.includes(expected) : expected.test(stdout)) return stdout;
       // Back off on a loaded host, so that polling leaves CPU time for the awaited work.
       await Bun.sleep(Math.min(5000, 200 + performance.now() - startedMs));
       throw new Error(`it printed: ${stdout}${stderr}`);
     };
-    return eventually(`${wanted} of ${lines}`, look, 300_000);
+    return eventually(`${expected} of ${script}`, poll, 300_000);
   }
 
   /** Runs a command on a pseudo-terminal, and types `input` into it. */
-  answering(line: string, typed: string, options: CommandOptions = {}): Promise<CommandResult> {
-    const env = { ...options.env, LINE: line };
-    return this.try('script -qec "$LINE" /dev/null', { ...options, env, input: typed });
+  runOnTerminal(command: string, input: string, options: CommandOptions = {}): Promise<CommandResult> {
+    const env = { ...options.env, LINE: command };
+    return this.try('script -qec "$LINE" /dev/null', { ...options, env, input });
   }
 }

@@ -11,13 +11,13 @@ import { executable } from "./node_under_test.ts";
 export const slowMs = 240_000;
 
 /** Polls only twice a second, because each attempt starts a process. */
-export function until<T>(what: string, condition: () => Promise<T | undefined | false>): Promise<T> {
+export function until<T>(description: string, condition: () => Promise<T | undefined | false>): Promise<T> {
   let attempts = 0;
   const paced = async () => {
     if (attempts++ > 0) await Bun.sleep(500);
     return condition();
   };
-  return eventually(what, paced, slowMs);
+  return eventually(description, paced, slowMs);
 }
 
 /** Runs a Wherry command on `host`, and resolves to its output if it succeeds. */
@@ -84,7 +84,7 @@ export class VolumeCluster {
 
   /** The first host has the address 192.0.2.11. */
   async addHost(suffix: string): Promise<DockerInNamespace> {
-    const options = { address: `192.0.2.${++this.#lastAddress}`, wharf: this.network };
+    const options = { address: `192.0.2.${++this.#lastAddress}`, network: this.network };
     const host = await DockerInNamespace.create(`${this.network.name}-${suffix}`, options);
     this.#hosts.set(host.name, host);
     return host;
@@ -93,7 +93,7 @@ export class VolumeCluster {
   /** A host with Docker and the image `postgres:test`. */
   async addDatabaseHost(suffix: string): Promise<DockerInNamespace> {
     const host = await this.addHost(suffix);
-    await host.startEngine();
+    await host.startDocker();
     await loadPostgresImage(new Docker({ socketPath: host.socket }));
     return host;
   }

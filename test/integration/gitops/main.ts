@@ -20,7 +20,7 @@ const names = process.argv.length > 2 ? ToolName.array().parse(process.argv.slic
 const host = await DockerInNamespace.create("gitops");
 const cluster = new Cluster(host);
 try {
-  await host.startEngine();
+  await host.startDocker();
   const docker = new Docker({ socketPath: host.socket });
   for (const name of names) await tools[name].loadImages(docker);
   await loadGitImage(docker);

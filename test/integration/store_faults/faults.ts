@@ -37,8 +37,8 @@ export function faultsOf(
     return () => member.goOn();
   };
   const unplug = async (member: MemberProcess) => {
-    await member.cable("down");
-    return () => member.cable("up");
+    await member.setLink("down");
+    return () => member.setLink("up");
   };
   const block = async (...pairs: (readonly [MemberProcess, MemberProcess])[]) => {
     for (const [to, from] of pairs) await to.dropPacketsFrom(from);

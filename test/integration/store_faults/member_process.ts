@@ -28,7 +28,7 @@ export interface MemberProcessOptions {
   readonly directory: string;
   readonly identity: PeerIdentity;
   readonly role: "data" | "witness";
-  readonly wharf: TestNetwork;
+  readonly network: TestNetwork;
   readonly breaks: InjectedBug | undefined;
   readonly onLife: () => ProcessListener;
 }
@@ -65,14 +65,26 @@ export class MemberProcess implements Pick<Store, "range" | "txn" | "leaseGrant"
   }
 
   static async create(options: MemberProcessOptions): Promise<MemberProcess> {
-    const { machine, address, wharf, directory } = options;
+    const { machine, address, network, directory } = options;
     const member = new MemberProcess(options);
     mkdirSync(directory, { recursive: true });
     await capture("ip", ["netns", "del", machine]);
     await must("ip", ["netns", "add", machine]);
     await member.#inside("ip", "link", "set", "lo", "up");
-    await member.#inside("ip", "link", "add", "uplink0", "type", "veth", "peer", "name", machine, "netns", wharf.name);
-    await wharf.inside("ip", "link", "set", machine, "master", "wharf0", "up");
+    await member.#inside(
+      "ip",
+      "link",
+      "add",
+      "uplink0",
+      "type",
+      "veth",
+      "peer",
+      "name",
+      machine,
+      "netns",
+      network.name,
+    );
+    await network.inside("ip", "link", "set", machine, "master", "wharf0", "up");
     await member.#inside("ip", "address", "add", `${address}/24`, "dev", "uplink0");
     await member.#inside("ip", "link", "set", "uplink0", "up");
     await member.#inside("nft", "add table inet cut; add chain inet cut in { type filter hook input priority 0; }");
@@ -189,8 +201,8 @@ export class MemberProcess implements Pick<Store, "range" | "txn" | "leaseGrant"
     this.isStopped = false;
   }
 
-  cable(state: "up" | "down"): Promise<void> {
-    return this.#options.wharf.cable(this.#options.machine, state);
+  setLink(state: "up" | "down"): Promise<void> {
+    return this.#options.network.setLink(this.#options.machine, state);
   }
 
   /** Nothing that `other` sends arrives here any more. */

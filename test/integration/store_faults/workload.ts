@@ -53,10 +53,10 @@ export async function runFaults(options: FaultRunOptions): Promise<FaultRunResul
   const directory = mkdtempSync(join(tmpdir(), "wherry-faults-"));
   // Short, for they name interfaces too; several runs at a time do not meet.
   const machine = `wf${process.pid}-`;
-  const wharf = await TestNetwork.create(`${machine}w`);
+  const network = await TestNetwork.create(`${machine}w`);
   const run = new FaultRun(options);
   try {
-    await run.found(wharf, machine, directory);
+    await run.found(network, machine, directory);
     return await run.run();
   } catch (error) {
     // What the processes said is gone with them.
@@ -64,7 +64,7 @@ export async function runFaults(options: FaultRunOptions): Promise<FaultRunResul
     throw error;
   } finally {
     await run.destroy();
-    await wharf.destroy();
+    await network.destroy();
     rmSync(directory, { recursive: true, force: true });
   }
 }
@@ -92,7 +92,7 @@ class FaultRun {
     this.#random = new SeededRandom(options.seed);
   }
 
-  async found(wharf: TestNetwork, machine: string, directory: string): Promise<void> {
+  async found(network: TestNetwork, machine: string, directory: string): Promise<void> {
     const count = this.#options.members ?? 3;
     for (let at = 1; at <= count + (this.#options.witness === true ? 1 : 0); at++) {
       const role = at > count ? "witness" : "data";
@@ -105,7 +105,7 @@ class FaultRun {
         directory: join(directory, name),
         identity,
         role,
-        wharf,
+        network,
         breaks: this.#options.breaks,
         onLife: () => this.#attend(name),
       });
