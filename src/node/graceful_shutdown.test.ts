@@ -11,7 +11,7 @@ test("a host shutdown waits for the pods, terminates critical pods last, and rep
   node.settings = { ...node.settings, shutdown: { graceSeconds: 30, criticalSeconds: 10 } };
   node.start();
   await node.until(() => node.nodeReady() && node.power.isWatched, "a ready node");
-  const stubborn = { name: "stubborn", image: "busybox", command: ["sim", "deaf"] };
+  const stubborn = { name: "stubborn", image: "busybox", command: ["sim", "ignore-sigterm"] };
   await node.createPod("web", { containers: [{ name: "web", image: "nginx" }] });
   await node.createPod("stubborn", { containers: [stubborn], terminationGracePeriodSeconds: 3600 });
   await node.createPod("vital", { containers: [{ name: "vital", image: "nginx" }], priority: 2_000_001_000 });
@@ -44,7 +44,7 @@ test("critical pods still get their share if the host grants less time than was 
   node.settings = { ...node.settings, shutdown: { graceSeconds: 60, criticalSeconds: 20 } };
   node.power.maxDelaySeconds = 30;
   node.start();
-  const stubborn = { name: "stubborn", image: "busybox", command: ["sim", "deaf"] };
+  const stubborn = { name: "stubborn", image: "busybox", command: ["sim", "ignore-sigterm"] };
   await node.createPod("stubborn", { containers: [stubborn], terminationGracePeriodSeconds: 3600 });
   await node.createPod("vital", { containers: [{ name: "vital", image: "nginx" }], priority: 2_000_001_000 });
   await node.until(() => node.isReady("stubborn") && node.isReady("vital"), "ready pods");

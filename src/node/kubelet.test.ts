@@ -247,7 +247,7 @@ describe("a pod that is bound to the node", () => {
     const sidecar = (name: string) => ({
       name,
       image: "busybox",
-      command: ["sim", "deaf"],
+      command: ["sim", "ignore-sigterm"],
       restartPolicy: "Always",
     });
     await node.createPod("side", {
@@ -347,7 +347,7 @@ describe("a pod that is bound to the node", () => {
     await started();
     const sized = (memory: string) => ({ requests: { memory } });
     const resizePolicy = [{ resourceName: "memory", restartPolicy: "RestartContainer" }];
-    const main = { ...scripted("polite"), resources: sized("64Mi"), resizePolicy };
+    const main = { ...scripted("exit-on-sigterm"), resources: sized("64Mi"), resizePolicy };
     await node.createPod("web", { restartPolicy: "OnFailure", containers: [main] });
     await node.until(() => node.isReady("web"), "the pod to be ready");
     await node.resize("web", sized("32Mi"));
@@ -386,7 +386,7 @@ describe("a pod that is bound to the node", () => {
     await started();
     const readinessProbe = { httpGet: { path: "/", port: 80 }, periodSeconds: 1, failureThreshold: 1 };
     node.http.set("http://10.42.0.2:80/", 200);
-    await node.createPod("web", { containers: [{ ...scripted("deaf"), readinessProbe }] });
+    await node.createPod("web", { containers: [{ ...scripted("ignore-sigterm"), readinessProbe }] });
     await node.until(() => node.isReady("web"), "a ready pod");
     await node.clock.complete(node.client.delete(podKind, { namespace: "default", name: "web" }), 1000);
     node.http.set("http://10.42.0.2:80/", 500);

@@ -17,7 +17,7 @@ describe("after a failure on the host, the kubelet", () => {
 
   test("fails a run-once pod whose container was removed, and does not run it again", async () => {
     await started();
-    await node.createPod("once", { containers: [scripted("deaf")], restartPolicy: "Never" });
+    await node.createPod("once", { containers: [scripted("ignore-sigterm")], restartPolicy: "Never" });
     await node.until(() => node.isReady("once"), "a ready pod");
     node.docker.removeByHand(idOf("main"));
     await node.until(() => node.pod("once")?.status.phase === "Failed", "the failure");

@@ -56,7 +56,7 @@ describe("pod termination", () => {
 
   test("sends SIGKILL after the grace period to a container that ignores SIGTERM", async () => {
     await started();
-    await node.createPod("stubborn", { containers: [scripted("deaf")], terminationGracePeriodSeconds: 5 });
+    await node.createPod("stubborn", { containers: [scripted("ignore-sigterm")], terminationGracePeriodSeconds: 5 });
     await node.until(() => node.isReady("stubborn"), "a ready pod");
     await remove("stubborn");
     await node.clock.advance(4500);
@@ -67,7 +67,7 @@ describe("pod termination", () => {
   test("is immediate after a forced deletion, even if the pod is already terminating", async () => {
     await started();
     for (const name of ["running", "terminating"])
-      await node.createPod(name, { containers: [scripted("deaf")], terminationGracePeriodSeconds: 300 });
+      await node.createPod(name, { containers: [scripted("ignore-sigterm")], terminationGracePeriodSeconds: 300 });
     await node.until(() => node.isReady("running") && node.isReady("terminating"), "ready pods");
     await remove("terminating");
     await node.clock.advance(5000);
@@ -91,7 +91,7 @@ describe("pod termination", () => {
     await started();
     const livenessProbe = { exec: { command: ["false"] }, periodSeconds: 1, failureThreshold: 1 };
     await node.createPod("slow", {
-      containers: [{ ...scripted("deaf"), livenessProbe }],
+      containers: [{ ...scripted("ignore-sigterm"), livenessProbe }],
       terminationGracePeriodSeconds: 600,
     });
     await node.until(() => node.events("slow").some((event) => event.includes("Killing")), "the failed probe");
@@ -111,7 +111,7 @@ describe("pod termination", () => {
     await node.createPod("side", {
       restartPolicy: "Never",
       terminationGracePeriodSeconds: 20,
-      initContainers: [sidecar("first", "polite"), sidecar("second", "deaf")],
+      initContainers: [sidecar("first", "exit-on-sigterm"), sidecar("second", "ignore-sigterm")],
       containers: [web],
     });
     await node.until(() => node.isReady("side"), "a ready pod");
@@ -127,7 +127,7 @@ describe("pod termination", () => {
 
   test("finishes sooner if a second deletion shortens the grace period", async () => {
     await started();
-    await node.createPod("stubborn", { containers: [scripted("deaf")], terminationGracePeriodSeconds: 300 });
+    await node.createPod("stubborn", { containers: [scripted("ignore-sigterm")], terminationGracePeriodSeconds: 300 });
     await node.until(() => node.isReady("stubborn"), "a ready pod");
     await remove("stubborn");
     await node.clock.advance(5000);

@@ -95,7 +95,7 @@ const project = (services: Record<string, object>) =>
   JSON.stringify({ name: "shop", services, volumes: { data: {} } }).replace(/^\{|\}$/g, (brace) => `${brace}\n`);
 const web = { image: "nginx:1", restart: "always" };
 /** It ignores SIGTERM, so it writes until its grace period is over. */
-const db = { ...web, command: ["sim", "deaf"], volumes: ["data:/data"], stop_grace_period: "3s" };
+const db = { ...web, command: ["sim", "ignore-sigterm"], volumes: ["data:/data"], stop_grace_period: "3s" };
 const job = (...script: string[]) => ({ image: "nginx:1", restart: "no", command: ["sim", ...script] });
 const afterJob = { ...web, depends_on: { migrate: { condition: "service_completed_successfully" } } };
 const imageOf = (workload: AnyObject | undefined) =>

@@ -235,7 +235,7 @@ export function containerRuntimeContract(name: string, create: () => Promise<Run
       expect(terminated.exitCode).not.toBe(137);
       const stubborn = await subject.runtime.createContainer(
         terminated.sandboxId,
-        containerConfig({ name: "deaf", command: subject.programs.ignoresSigterm }),
+        containerConfig({ name: "stubborn", command: subject.programs.ignoresSigterm }),
       );
       await subject.runtime.startContainer(stubborn);
       await subject.runtime.stopContainer(stubborn, 1);

@@ -5,7 +5,7 @@ import type { LogChunk } from "../../node/container/runtime.ts";
 const encoder = new TextEncoder();
 
 export class SimProcess {
-  /** Resolves to the exit code: 137 after SIGKILL, and 143 after SIGTERM (0 after the instruction `polite`). */
+  /** Resolves to the exit code: 137 after SIGKILL, and 143 after SIGTERM (0 after `exit-on-sigterm`). */
   readonly ended: Promise<number>;
   readonly #clock: Clock;
   readonly #onOutput: (chunk: LogChunk) => void;
@@ -55,10 +55,10 @@ export class SimProcess {
           await this.#copy();
           this.#finish(0);
           break;
-        case "deaf":
+        case "ignore-sigterm":
           this.#ignoresSigterm = true;
           break;
-        case "polite":
+        case "exit-on-sigterm":
           this.#termCode = 0;
           break;
         case "exit":

@@ -15,7 +15,7 @@ containerRuntimeContract("the simulated engine", async () => {
     programs: {
       image: "busybox:latest",
       forever: ["sim"],
-      ignoresSigterm: ["sim", "deaf"],
+      ignoresSigterm: ["sim", "ignore-sigterm"],
       printAndExit: (out, err, code) => ["sim", "print", out, "print-error", err, "exit", String(code)],
       copy: ["sim", "copy"],
       absent: ["/no/such/program"],

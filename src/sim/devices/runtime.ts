@@ -3,9 +3,9 @@
  * seed. It passes the same contract suite as Docker.
  *
  * A script is a list of instructions: `print TEXT`, `print-error TEXT`, `sleep MS`, `copy` (standard input to standard
- * output, until EOF), `deaf` (ignore SIGTERM from now on), `polite` (exit with 0 on SIGTERM) and `exit CODE`. After the
- * last instruction, the process runs until it is stopped. A command that does not start with "sim" runs indefinitely,
- * so any image works. "/no/such/program" fails to start.
+ * output, until EOF), `ignore-sigterm` (ignore SIGTERM from now on), `exit-on-sigterm` (exit with 0 on SIGTERM) and
+ * `exit CODE`. After the last instruction, the process runs until it is stopped. A command that does not start with
+ * "sim" runs indefinitely, so any image works. "/no/such/program" fails to start.
  */
 import type { Clock } from "../../env/clock.ts";
 import { sleep } from "../../env/clock.ts";

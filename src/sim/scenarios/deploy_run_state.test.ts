@@ -13,7 +13,7 @@ for (const [kind, more] of [
   ["Job", { restart: "no" }],
 ] as const)
   scenario(`a second stop waits for the pod of a ${kind}, and -t shortens the wait`, async (shop, cluster) => {
-    const db = service("db", { command: "sim deaf", stop_grace_period: "90s", ...more });
+    const db = service("db", { command: "sim ignore-sigterm", stop_grace_period: "90s", ...more });
     await cluster.checkOut(checkout, composeFile(db));
     const note = () => shop.must(`get ${kind.toLowerCase()} db -n shop -o jsonpath={.metadata.annotations}`);
     for (const [stop, isShortened] of [

@@ -24,7 +24,7 @@ const claim = (name: string) => ({
 const podSpec = (name: string, more = {}) => ({
   containers: [
     {
-      ...{ name, image: "nginx:1", command: ["sim", "deaf", "sleep", "99999999"] },
+      ...{ name, image: "nginx:1", command: ["sim", "ignore-sigterm", "sleep", "99999999"] },
       volumeMounts: [{ name: "data", mountPath: "/data" }],
     },
   ],

@@ -12,7 +12,7 @@ import { imageName, images, imageVolumePath, type Site } from "./project.ts";
 
 const scripts = {
   // It takes its whole grace period to stop, as a database does.
-  serves: "deaf",
+  serves: "ignore-sigterm",
   succeeds: "sleep 1000 exit 0",
   slow: "sleep 330000 exit 0",
   fails: "sleep 1000 exit 1",

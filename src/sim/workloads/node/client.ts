@@ -151,7 +151,7 @@ export class WorkloadClient {
                 name: "app",
                 image: random.pick(["nginx:1", "nginx:2", "nginx:3"]),
                 ports: [{ containerPort: 80 }],
-                ...(random.chance(0.3) ? { command: ["sim", "deaf"] } : {}),
+                ...(random.chance(0.3) ? { command: ["sim", "ignore-sigterm"] } : {}),
                 ...(random.chance(0.3) ? { readinessProbe: probe } : {}),
                 ...(random.chance(0.2) ? { livenessProbe: probe } : {}),
               },
