@@ -1,0 +1,93 @@
+/** The kubelet's configuration and dependencies. All effects are injected, so it also runs in the simulator. */
+import type { Client } from "../client/client.ts";
+import type { Informer } from "../client/informer.ts";
+import type { Clock } from "../env/clock.ts";
+import type { HttpClient } from "../env/http.ts";
+import type { Log } from "../env/log.ts";
+import type { Pki } from "../env/pki.ts";
+import type { Random } from "../env/random.ts";
+import type { Pod } from "../kinds/core/pod.ts";
+import type { NodeTraffic } from "../kinds/metrics/traffic_report.ts";
+import type { Family } from "../lib/prometheus_text.ts";
+import type { ContainerRuntime } from "./container/runtime.ts";
+import type { PluginLink } from "./csi/plugin_link.ts";
+import type { EvictionOptions } from "./eviction/eviction.ts";
+import type { Dialer, HostInfo, PodFiles, ShutdownInhibitor } from "./host.ts";
+import type { ImageOrigins } from "./images/origins.ts";
+import type { ImagePeers } from "./images/peers.ts";
+import type { DiskStats } from "./metrics/disk_stats.ts";
+import type { KernelFiles } from "./metrics/kernel_files.ts";
+import type { EndpointGate } from "./network/endpoint_gate.ts";
+import type { PodNetwork } from "./network/pod_network_link.ts";
+import type { PodNetworkMode } from "./network/pod_network_mode.ts";
+import type { PolicyGate } from "./network/policy_gate.ts";
+import type { NodeSettings } from "./node_settings.ts";
+import type { PausedContainers } from "./probes/handlers.ts";
+import type { StoragePlugin } from "./volumes/storage_plugin.ts";
+
+export interface KubeletOptions {
+  readonly emptyTrash?: EvictionOptions["emptyTrash"];
+  readonly client: Client;
+  /** Only on a server: an administrator's client, which may set the Node's role and any label or taint. */
+  readonly serverClient?: Client | undefined;
+  /** An informer for this node's pods. The caller must run it. */
+  readonly pods: Informer<Pod>;
+  readonly runtime: ContainerRuntime;
+  /** The last monotonic time at which the fence had the pod frozen. Probes do not kill a frozen pod. */
+  readonly lastFrozenMs?: (podUid: string) => number | undefined;
+  readonly paused?: PausedContainers | undefined;
+  readonly podNetwork: PodNetwork;
+  readonly clock: Clock;
+  readonly random: Random;
+  readonly log: Log;
+  readonly http: HttpClient;
+  readonly dialer: Dialer;
+  readonly files: PodFiles;
+  readonly pki: Pick<Pki, "createStubRequest">;
+  readonly plugins: PluginLink;
+  /** Built-in CSI drivers. */
+  readonly storagePlugins?: readonly StoragePlugin[];
+  readonly hostInfo: HostInfo;
+  /** Reads the node's current resolv.conf, which changes with the host's network. */
+  readonly resolvConf: () => Promise<string>;
+  readonly kernelFiles: KernelFiles;
+  readonly disks: DiskStats;
+  readonly gate: EndpointGate;
+  /** Absent if NetworkPolicies are not enforced. */
+  readonly policies?: PolicyGate;
+  /** Absent if there are no other nodes to fetch images from. */
+  readonly imagePeers?: ImagePeers;
+  /** Shared with backups. */
+  readonly imageOrigins?: ImageOrigins;
+  /**
+   * A client that may watch all Nodes, which the node's own client may not. It is used for the routes to their pods.
+   */
+  readonly networkClient: Client;
+  readonly nodeName: string;
+  readonly nodeIp: string;
+  /** Pod files are stored under DATA-DIR/kubelet/pods. */
+  readonly dataDir: string;
+  /** This node's part of the cluster CIDR, such as "10.42.0.0/24". */
+  readonly podCidr: string;
+  readonly clusterCidr: string;
+  readonly serviceCidr: string;
+  readonly podNetworkMode: PodNetworkMode;
+  /** True on an agent, which may be behind NAT. */
+  readonly mayRoam?: boolean;
+  readonly mtu?: number;
+  /** The IP of the cluster DNS, if there is one. */
+  readonly clusterDns?: string;
+  readonly clusterDomain: string;
+  readonly settings: NodeSettings;
+  readonly power: ShutdownInhibitor;
+  /** Metrics about the API requests of the kubelet's clients. */
+  readonly requestMetrics: () => readonly Family[] | Promise<readonly Family[]>;
+  /** Statistics of the connections between this node's pods. Absent if they are not collected. */
+  readonly traffic?: KubeletTraffic;
+  /** The port that serves the kubelet's metrics. */
+  readonly kubeletPort: number;
+  /** For example "v1.37.0+wherry.0.1.0". */
+  readonly kubeletVersion: string;
+}
+
+type KubeletTraffic = (() => Promise<NodeTraffic>) | undefined;

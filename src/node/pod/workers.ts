@@ -1,0 +1,211 @@
+/**
+ * Runs a worker for each pod that is bound to the node and for each static pod, and terminates orphans, which have
+ * containers but no pod.
+ */
+import type { Informer } from "../../client/informer.ts";
+import { sleep } from "../../env/clock.ts";
+import { describeError } from "../../env/log.ts";
+import { isMirrorPod } from "../../kinds/core/pod/admission.ts";
+import type { Pod } from "../../kinds/core/pod.ts";
+import type { Observed } from "../../kinds/kind.ts";
+import { aborted } from "../../lib/abort.ts";
+import { identityOf } from "../container/config.ts";
+import type { PodIdentity } from "../container/names.ts";
+import { StaticPods } from "../static_pods/static_pods.ts";
+import { reportedAllocation } from "./resize.ts";
+import type { PodFailure } from "./status.ts";
+import type { PodStatusReporter } from "./status_writer.ts";
+import { PodWorker } from "./worker.ts";
+import type { WorkerContext } from "./worker_context.ts";
+
+const listRetryMs = 250;
+const staticPodsPollMs = 1000;
+/** How long static pods wait at startup for their mirror pods to be listed. */
+const mirrorPodTimeoutMs = 2000;
+
+export class PodWorkers {
+  readonly #context: WorkerContext;
+  readonly #informer: Informer<Pod>;
+  readonly #static: StaticPods;
+  readonly #workers = new Map<string, PodWorker>();
+  readonly #running = new Set<Promise<void>>();
+  /** True once workers may start. The containers must have been listed first, so that none is created twice. */
+  #canStartWorkers = false;
+  #signal: AbortSignal = AbortSignal.abort();
+
+  constructor(context: WorkerContext, informer: Informer<Pod>, nodeName: string) {
+    const { client, events, files, clock, log, settings } = context;
+    this.#context = context;
+    this.#informer = informer;
+    this.#static = new StaticPods({
+      client,
+      events,
+      files,
+      clock,
+      log,
+      nodeName,
+      directory: settings.podManifestPath,
+      startWorker: (pod, reporter) => {
+        const { worker, done } = this.#startWorker(identityOf(pod), pod, reporter);
+        return { done: done.then(() => worker.done), terminate: (terminating) => worker.update(terminating) };
+      },
+    });
+  }
+
+  /** Subscribes to the informer. Workers run until `signal` is aborted. */
+  watch(signal: AbortSignal): void {
+    this.#signal = signal;
+    this.#informer.on({
+      add: (pod) => {
+        if (isMirrorPod(pod)) return this.#static.mirrorUpdated(pod);
+        this.#context.meters.observePod(pod);
+        this.#add(pod);
+      },
+      update: (pod) => {
+        if (isMirrorPod(pod)) return this.#static.mirrorUpdated(pod);
+        this.#context.meters.observePod(pod);
+        this.#workers.get(pod.metadata.uid)?.update(pod);
+      },
+      delete: (pod) => {
+        if (isMirrorPod(pod)) this.#static.mirrorDeleted(pod);
+        else this.#workers.get(pod.metadata.uid)?.deleted();
+      },
+    });
+  }
+
+  /**
+   * Starts the workers once the containers and the pods have been listed, and `directory` (the creation of the kubelet
+   * root directory) has resolved. Call `watch` first.
+   */
+  async start(directory: Promise<void>): Promise<void> {
+    const signal = this.#signal;
+    while (!signal.aborted) {
+      try {
+        await this.#context.observed.refresh();
+        break;
+      } catch {
+        // The availability callback reports the error, and the node is not ready meanwhile.
+        await sleep(this.#context.clock, listRetryMs, signal);
+      }
+    }
+    await directory;
+    await this.#context.devices.loaded;
+    const synced = Promise.race([this.#informer.synced.then(() => true), aborted(signal).then(() => false)]);
+    // Static pods restore their status from their mirror pods, but must also start without the API.
+    await Promise.race([synced, sleep(this.#context.clock, mirrorPodTimeoutMs, signal)]);
+    const staticPodsLoop = this.#static.run(signal);
+    this.#running.add(staticPodsLoop);
+    if (!(await synced) || signal.aborted) return;
+    while (!this.#static.hasSynced && !signal.aborted) await sleep(this.#context.clock, staticPodsPollMs, signal);
+    this.#canStartWorkers = true;
+    // Restore all allocations before any worker starts, so that no pod takes resources that another one has.
+    const pods = this.#informer.list().filter((pod) => !isMirrorPod(pod));
+    for (const pod of pods) this.#context.allocations.hold(pod.metadata.uid, reportedAllocation(pod));
+    // After a reboot all pods start at once, so start them in order of priority.
+    const priority = ({ spec }: Observed<Pod>) => spec.priority ?? 0;
+    for (const pod of pods.sort((a, b) => priority(b) - priority(a))) this.#add(pod);
+    await this.#sweep();
+  }
+
+  /** Resolves when all current workers have returned. */
+  async stopped(): Promise<void> {
+    await Promise.all(this.#running);
+  }
+
+  /** The pods that are assigned to this node. Static pods are listed in place of their mirror pods. */
+  assignedPods(): Observed<Pod>[] {
+    return [...this.#informer.list().filter((pod) => !isMirrorPod(pod)), ...this.#static.pods()];
+  }
+
+  /** The pods that have a worker, in their latest known state. */
+  pods(): Observed<Pod>[] {
+    return [...this.#workers.values()].flatMap(({ pod }) => (pod === undefined ? [] : [pod]));
+  }
+
+  terminatingPods(): Observed<Pod>[] {
+    return [...this.#workers.values()].flatMap((one) => (one.isTerminating && one.pod) || []);
+  }
+
+  pod(uid: string): Observed<Pod> | undefined {
+    return this.#workers.get(uid)?.pod;
+  }
+
+  /** Maps a mirror pod's UID to its static pod's UID. Other UIDs are returned unchanged. */
+  localUid(uid: string): string {
+    return this.#static.localUid(uid);
+  }
+
+  /** Terminates a pod permanently, for example to evict it. */
+  finish(uid: string, failure: PodFailure): void {
+    this.#workers.get(uid)?.finish(failure);
+  }
+
+  /** Makes every worker sync immediately, even during a back-off. */
+  retryAll(): void {
+    for (const worker of this.#workers.values()) worker.retry();
+  }
+
+  /** Call it when a pod's containers have changed. Triggers the pod's worker, or starts one for an orphan. */
+  runtimeChanged(uid: string): void {
+    const worker = this.#workers.get(uid);
+    if (worker) {
+      worker.trigger();
+      return;
+    }
+    if (!this.#canStartWorkers || this.#signal.aborted) return;
+    const orphan = this.#context.observed.pods().find((pod) => pod.uid === uid);
+    if (orphan === undefined) return;
+    this.#context.log.info("terminating an orphaned pod that no longer exists in the API", {
+      pod: `${orphan.namespace}/${orphan.name}`,
+      uid,
+    });
+    this.#startWorker(orphan, undefined);
+  }
+
+  /** Terminates orphaned containers, and removes the files of pods that no longer exist. */
+  async #sweep(): Promise<void> {
+    for (const { uid } of this.#context.observed.pods()) this.runtimeChanged(uid);
+    const { files } = this.#context;
+    const isGone = (uid: string) => !this.#workers.has(uid);
+    await this.#context.devices.release(isGone);
+    try {
+      for (const uid of await this.#context.directory.podsWithFiles(files))
+        if (!this.#workers.has(uid)) {
+          await this.#context.storage.tearDown({ uid, root: `${this.#context.directory.pods}/${uid}` });
+          await this.#context.directory.removePod(files, uid);
+        }
+      await this.#context.unpackedImages.sweep(isGone);
+    } catch (error) {
+      this.#context.log.warn("cannot remove the directories of terminated pods", { error: describeError(error) });
+    }
+  }
+
+  #add(pod: Observed<Pod>): void {
+    if (!this.#canStartWorkers) return;
+    const { uid, deletionTimestamp } = pod.metadata;
+    const known = this.#workers.get(uid);
+    if (known) {
+      known.update(pod);
+      return;
+    }
+    const { phase } = pod.status;
+    const isTerminated = (phase === "Succeeded" || phase === "Failed") && !deletionTimestamp;
+    this.#startWorker(identityOf(pod), pod);
+    if (isTerminated) this.#context.log.debug("retaining a terminated pod for its logs", { pod: pod.metadata.name });
+  }
+
+  #startWorker(identity: PodIdentity, pod: Observed<Pod> | undefined, reporter?: PodStatusReporter) {
+    const worker = new PodWorker(this.#context, identity, pod, reporter);
+    this.#workers.set(identity.uid, worker);
+    const running = worker.run(this.#signal).finally(() => {
+      if (worker.done) {
+        this.#workers.delete(identity.uid);
+        this.#context.admission.forget(identity.uid);
+        this.#context.meters.forget(identity.uid);
+      }
+      this.#running.delete(running);
+    });
+    this.#running.add(running);
+    return { worker, done: running };
+  }
+}

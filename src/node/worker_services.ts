@@ -1,0 +1,83 @@
+/** Creates the services that all pod workers of a node share. */
+import type { Pod } from "../kinds/core/pod.ts";
+import type { Observed } from "../kinds/kind.ts";
+import { AttachGate } from "./container/attach_gate.ts";
+import type { PressureCondition } from "./eviction/pressure.ts";
+import type { ImageExchange } from "./images/exchange.ts";
+import type { ImageOrigins } from "./images/origins.ts";
+import { ImagePuller } from "./images/puller.ts";
+import type { KubeletOptions } from "./kubelet_options.ts";
+import { IpAllocator } from "./network/ip_allocator.ts";
+import { PodAdmitter } from "./pod/admitter.ts";
+import { ObjectCache } from "./pod/object_cache.ts";
+import { ResourceAllocations } from "./pod/resource_allocations.ts";
+import { concurrentStarts, StartQueue } from "./pod/start_queue.ts";
+import type { WorkerContext } from "./pod/worker_context.ts";
+import { allocatableOf } from "./status/node_status.ts";
+import { UnpackedImages } from "./volumes/unpacked_images.ts";
+
+/** The parts of the kubelet that the workers' services are built on. */
+export interface KubeletParts
+  extends Pick<
+    WorkerContext,
+    | "runtime"
+    | "observed"
+    | "storage"
+    | "devices"
+    | "meters"
+    | "policies"
+    | "events"
+    | "log"
+    | "directory"
+    | "networkReady"
+    | "terminatingPods"
+  > {
+  readonly images: ImageExchange;
+  readonly origins: ImageOrigins;
+  pressures(): readonly PressureCondition[];
+  isShuttingDown(): boolean;
+  assignedPods(): readonly Observed<Pod>[];
+}
+
+export function createWorkerContext(options: KubeletOptions, parts: KubeletParts): WorkerContext {
+  const { client, clock, files, hostInfo, settings, nodeName } = options;
+  const { images, origins, pressures, isShuttingDown, assignedPods, ...shared } = parts;
+  const { runtime, observed, devices, directory } = shared;
+  const allocations = new ResourceAllocations();
+  return {
+    ...shared,
+    client,
+    clock,
+    files,
+    hostInfo,
+    settings,
+    allocations,
+    admission: new PodAdmitter({
+      client,
+      nodeName,
+      hostInfo,
+      settings,
+      allocations,
+      pressures,
+      isShuttingDown,
+      pluginResources: () => devices.resources,
+      pods: assignedPods,
+    }),
+    podNetwork: options.podNetwork,
+    addresses: new IpAllocator(options.podCidr, () => observed.addresses()),
+    puller: new ImagePuller(runtime, clock, images, origins),
+    pki: options.pki,
+    unpackedImages: new UnpackedImages(files, runtime, directory.images),
+    probeEffects: { runtime, http: options.http, dialer: options.dialer, clock, paused: options.paused },
+    lastFrozenMs: options.lastFrozenMs,
+    gate: options.gate,
+    recent: new ObjectCache(client, clock),
+    startQueue: new StartQueue(clock, concurrentStarts(hostInfo.cpus)),
+    attachGate: new AttachGate(clock),
+    nodeIp: options.nodeIp,
+    allocatable: allocatableOf(hostInfo, settings),
+    dns: { clusterDns: options.clusterDns, clusterDomain: options.clusterDomain },
+    nodeResolvConf: options.resolvConf,
+    profileRoot: `${options.dataDir}/seccomp`,
+  };
+}
