@@ -1,8 +1,10 @@
-/** Implements ContainerRuntime on Docker Engine 20.10 to 29, through dockerode. */
+/**
+ * Implements ContainerRuntime on Docker Engine 20.10 to 29, through dockerode. This file creates, starts, stops and
+ * removes containers, and delegates lists, images, processes and storage to the other files in this directory.
+ */
 import { existsSync } from "node:fs";
 import { readFile } from "node:fs/promises";
-import type { z } from "zod";
-import { type Clock, sleep } from "../../../env/clock.ts";
+import type { Clock } from "../../../env/clock.ts";
 import { describeError, type Log } from "../../../env/log.ts";
 import { containerNameOf, labels, sandboxName } from "../../container/names.ts";
 import {
@@ -11,9 +13,7 @@ import {
   type ContainerRuntime,
   type ImageAccounts,
   type LogChunk,
-  type ObservedContainer,
   type ObservedImage,
-  type ObservedSandbox,
   type RegistryCredentials,
   RuntimeError,
   type RuntimeEvent,
@@ -28,21 +28,12 @@ import { capabilitiesMissing } from "../capabilities.ts";
 import { dockerError, statusOf } from "../errors.ts";
 import { imageStoreOf } from "../image_store.ts";
 import { containerBody, type DockerLimits, limitsBody, type SandboxNamespaces, sandboxBody } from "../requests.ts";
-import {
-  Created,
-  Info,
-  Inspected,
-  inspectedFrom,
-  isSandbox,
-  observedContainer,
-  observedSandbox,
-  Summaries,
-  type Summary,
-} from "../responses.ts";
+import { Created, Info } from "../responses.ts";
 import { runtimeHandlers } from "../runtime_handlers.ts";
 import { confines, seLinuxUnsupportedMessage } from "../selinux.ts";
 import { sharedShimOf, shimGroup, withShimGroup } from "../shim_groups.ts";
 import { DockerConnection, slowRequestMs } from "./connection.ts";
+import { ContainerList } from "./container_list.ts";
 import { followEvents } from "./events.ts";
 import { HiddenContainers, markerDirectory } from "./hidden_containers.ts";
 import { hostDevices } from "./host_devices.ts";
@@ -68,12 +59,10 @@ export interface DockerOptions {
   readonly log: Log;
 }
 
-/** How long a list waits for the inspection of a container that may be starting. */
-const inspectTimeoutMs = 2000;
-
 class DockerRuntime implements ContainerRuntime {
   readonly #options: DockerOptions;
   readonly #connection: DockerConnection;
+  readonly #list: ContainerList;
   readonly #processes: DockerProcesses;
   readonly #accounts: DockerAccounts;
   readonly #images: DockerImages;
@@ -86,15 +75,7 @@ class DockerRuntime implements ContainerRuntime {
   /** Identifies the build of containerd, as Docker last reported it. */
   #containerd: string | undefined;
   #podsLimited: Promise<boolean> | undefined;
-  /** Inspections by container and state. A container enters each state only once, so they stay valid. */
-  readonly #inspected = new Map<string, Inspected>();
-  /** Containers whose inspection has timed out and is still in flight. */
-  readonly #timedOut = new Set<string>();
   readonly #namespaces = new Map<string, SandboxNamespaces>();
-  /** Containers that this process created and has not started. They need no inspection. */
-  readonly #unstarted = new Set<string>();
-  /** Containers whose start is in flight. Docker blocks their inspection, which would delay every pod's list. */
-  readonly #starting = new Set<string>();
 
   constructor(options: DockerOptions) {
     const { dockerHost, dataDir, clock, log } = options;
@@ -106,17 +87,23 @@ class DockerRuntime implements ContainerRuntime {
       clock,
       log,
       info: () => this.#info(),
-      sandboxPid: () => [...this.#inspected.values()].find((one) => isSandbox(one) && one.State.Pid > 0)?.State.Pid,
+      sandboxPid: () => this.#list.sandboxPid(),
     });
     this.#hidden = dataDir === undefined ? undefined : new HiddenContainers(markerDirectory(dataDir), clock, log);
     this.#store = dataDir === undefined ? undefined : new StoreRecord(dataDir, clock, log);
     const remove = (id: string) => this.removeContainer(id);
     this.#accounts = new DockerAccounts({ ...options, connection: this.#connection, remove });
+    this.#list = new ContainerList({
+      ...options,
+      connection: this.#connection,
+      hidden: this.#hidden,
+      accounts: this.#accounts,
+    });
     this.#processes = new DockerProcesses({
       connection: this.#connection,
       clock,
       isLocal: dockerHost.startsWith("unix:"),
-      inspect: (containerId) => this.#inspect(containerId),
+      inspect: (containerId) => this.#list.inspect(containerId),
     });
   }
 
@@ -250,14 +237,14 @@ class DockerRuntime implements ContainerRuntime {
     const create = async () => {
       const call = { query: { name }, body, timeoutMs: slowRequestMs };
       const { Id: id } = Created.parse(await this.#connection.request("POST", "/containers/create", call));
-      this.#unstarted.add(id);
+      this.#list.recordCreated(id);
       return id;
     };
     try {
       return await create();
     } catch (error) {
       if (statusOf(error) !== 409) throw dockerError(`create the container ${name}`, error);
-      const existing = await this.#inspect(name);
+      const existing = await this.#list.inspect(name);
       const own = existing?.Config.Labels ?? {};
       if (existing === undefined || own[labels.cluster] !== this.#options.clusterUid)
         throw dockerError(
@@ -272,25 +259,16 @@ class DockerRuntime implements ContainerRuntime {
     }
   }
 
-  async #inspect(idOrName: string): Promise<Inspected | undefined> {
-    try {
-      return Inspected.parse(await this.#connection.request("GET", `/containers/${idOrName}/json`));
-    } catch (error) {
-      if (statusOf(error) === 404) return undefined;
-      throw dockerError(`inspect the container ${idOrName}`, error);
-    }
-  }
-
   async startPodSandbox(sandboxId: string): Promise<{ readonly pid: number }> {
     await this.startContainer(sandboxId);
-    const inspected = await this.#inspect(sandboxId);
+    const inspected = await this.#list.inspect(sandboxId);
     const pid = inspected?.State.Pid ?? 0;
     if (pid === 0)
       throw new RuntimeError(
         "StartFailed",
         `Cannot start the sandbox ${sandboxId}: it exited immediately (${inspected?.State.Error || "no reason given"})`,
       );
-    if (inspected?.State.Status === "running") this.#inspected.set(`${sandboxId} running`, inspected);
+    if (inspected?.State.Status === "running") this.#list.recordRunning(sandboxId, inspected);
     const limits = inspected?.Config.Labels[labels.podLimits];
     const parent = inspected?.HostConfig.CgroupParent ?? "";
     // Without limits this only checks that the host's cgroups are visible, which the reservations need too.
@@ -299,7 +277,7 @@ class DockerRuntime implements ContainerRuntime {
   }
 
   async stopPodSandbox(sandboxId: string): Promise<void> {
-    const members = await this.#summaries([`${labels.sandbox}=${sandboxId}`]);
+    const members = await this.#list.summaries([`${labels.sandbox}=${sandboxId}`]);
     const running = members.filter((member) => member.State === "running").map((member) => member.Id);
     await Promise.all(running.map((id) => this.#kill(id)));
     await this.#kill(sandboxId);
@@ -323,19 +301,19 @@ class DockerRuntime implements ContainerRuntime {
 
   async removePodSandbox(sandboxId: string): Promise<void> {
     const parent = (await this.#namespacesOf(sandboxId).catch(() => undefined))?.cgroupParent;
-    const podUid = parent && (await this.#inspect(sandboxId))?.Config.Labels[labels.podUid];
+    const podUid = parent && (await this.#list.inspect(sandboxId))?.Config.Labels[labels.podUid];
     this.#namespaces.delete(sandboxId);
     await this.removeContainer(sandboxId);
     if (!parent || !podUid) return;
     // A newer sandbox of the same pod uses the same cgroup.
-    const others = await this.#summaries([`${labels.podUid}=${podUid}`]);
+    const others = await this.#list.summaries([`${labels.podUid}=${podUid}`]);
     if (others.every(({ State: state }) => state === "exited" || state === "created")) await removePodCgroup(parent);
   }
 
   async #namespacesOf(sandboxId: string): Promise<SandboxNamespaces> {
     const known = this.#namespaces.get(sandboxId);
     if (known) return known;
-    const inspected = await this.#inspect(sandboxId);
+    const inspected = await this.#list.inspect(sandboxId);
     if (!inspected) throw new RuntimeError("NotFound", `Cannot find the sandbox ${sandboxId}: it was removed`);
     const found: SandboxNamespaces = {
       hostPid: inspected.HostConfig.PidMode === "host",
@@ -403,8 +381,7 @@ class DockerRuntime implements ContainerRuntime {
   }
 
   async startContainer(containerId: string): Promise<void> {
-    this.#unstarted.delete(containerId);
-    this.#starting.add(containerId);
+    this.#list.recordStartRequested(containerId);
     this.#hidden?.track(containerId);
     try {
       await this.#connection.request("POST", `/containers/${containerId}/start`, { timeoutMs: slowRequestMs });
@@ -415,7 +392,7 @@ class DockerRuntime implements ContainerRuntime {
         throw dockerError(`start the container ${containerId}`, error);
       throw dockerError(`start the container ${containerId}`, error, "start");
     } finally {
-      this.#starting.delete(containerId);
+      this.#list.recordStartSettled(containerId);
     }
   }
 
@@ -432,7 +409,7 @@ class DockerRuntime implements ContainerRuntime {
   }
 
   async removeContainer(containerId: string): Promise<void> {
-    this.#unstarted.delete(containerId);
+    this.#list.recordRemovalRequested(containerId);
     try {
       await this.#connection.request("DELETE", `/containers/${containerId}`, {
         query: { force: true, v: true },
@@ -445,7 +422,7 @@ class DockerRuntime implements ContainerRuntime {
       if (status === 404) await this.#hidden?.terminate([containerId]);
       else if (status !== 409) throw dockerError(`remove the container ${containerId}`, error);
     }
-    for (const state of ["created", "running", "exited"]) this.#inspected.delete(`${containerId} ${state}`);
+    this.#list.recordRemoved(containerId);
   }
 
   async updateContainer(containerId: string, resources: ContainerResources): Promise<void> {
@@ -471,7 +448,7 @@ class DockerRuntime implements ContainerRuntime {
    * set up.
    */
   async #memoryInUse(containerId: string): Promise<number> {
-    const pid = (await this.#inspect(containerId))?.State.Pid ?? 0;
+    const pid = (await this.#list.inspect(containerId))?.State.Pid ?? 0;
     if (pid === 0 || !this.#options.dockerHost.startsWith("unix:")) return 0;
     return workingSetOf(pid).catch((error: unknown) => {
       this.#options.log.debug("cannot read a container's memory usage", { error: describeError(error) });
@@ -479,87 +456,8 @@ class DockerRuntime implements ContainerRuntime {
     });
   }
 
-  async #summaries(filter: readonly string[]): Promise<z.infer<typeof Summaries>> {
-    try {
-      const label = [`${labels.cluster}=${this.#options.clusterUid}`, ...filter];
-      return Summaries.parse(
-        await this.#connection.request("GET", "/containers/json", { query: { all: true, filters: { label } } }),
-      );
-    } catch (error) {
-      throw dockerError("list the containers", error);
-    }
-  }
-
-  /**
-   * Docker looks up the image of every container that it lists. With the containerd image store that takes milliseconds
-   * each, so a pod's start or exit must not cost a list of the whole node.
-   */
-  async #summariesOf(podUids: readonly string[] | undefined): Promise<Summary[]> {
-    if (podUids === undefined) return this.#accounts.withoutReaders(await this.#summaries([]));
-    return (await Promise.all(podUids.map((uid) => this.#summaries([`${labels.podUid}=${uid}`])))).flat();
-  }
-
-  /** Read before a list begins, so that a container that is created meanwhile does not seem hidden. */
-  #expectedIds(podUids: readonly string[] | undefined): string[] {
-    if (podUids === undefined) return this.#hidden?.tracked() ?? [];
-    const known = [...this.#inspected.values()];
-    return known.filter(({ Config }) => podUids.includes(Config.Labels[labels.podUid] ?? "")).map(({ Id }) => Id);
-  }
-
-  async list(
-    podUids?: readonly string[],
-  ): Promise<{ sandboxes: readonly ObservedSandbox[]; containers: readonly ObservedContainer[] }> {
-    const expected = this.#expectedIds(podUids);
-    const summaries = await this.#summariesOf(podUids);
-    await this.#hidden?.reconcile(expected, summaries);
-    const inspected = await Promise.all(
-      summaries.map(async (summary) => {
-        const { Id: id, State: state } = summary;
-        const known = this.#inspected.get(`${id} ${state}`);
-        if (known) return known;
-        if (state === "created" && this.#unstarted.has(id)) return inspectedFrom(summary);
-        if (state === "created") return this.#inspectCreated(summary);
-        const fresh = await this.#inspect(id);
-        if (fresh && fresh.State.Status === state) this.#inspected.set(`${id} ${state}`, fresh);
-        return fresh;
-      }),
-    );
-    this.#forgetOtherStates(summaries, podUids === undefined);
-    const present = inspected.filter((one) => one !== undefined);
-    return {
-      sandboxes: present.filter(isSandbox).map(observedSandbox),
-      containers: present.filter((one) => !isSandbox(one)).map(observedContainer),
-    };
-  }
-
-  /** Drops cached states that containers have left. A partial list does not affect the containers that it omits. */
-  #forgetOtherStates(summaries: readonly Summary[], isComplete: boolean): void {
-    const states = new Map(summaries.map(({ Id: id, State: state }) => [id, state]));
-    const hasLeft = (id = "", state = "") => (isComplete || states.has(id)) && states.get(id) !== state;
-    for (const key of this.#inspected.keys()) if (hasLeft(...key.split(" "))) this.#inspected.delete(key);
-    for (const id of this.#unstarted) if (hasLeft(id, "created")) this.#unstarted.delete(id);
-  }
-
-  /**
-   * Docker blocks the inspection of a container while it starts, which can hang, for example on an NFS mount. So that
-   * other pods do not wait, the summary is used after a timeout. Omitting the container would get it replaced.
-   */
-  #inspectCreated(summary: Summary): Promise<Inspected | undefined> {
-    const { Id: id } = summary;
-    const fallback = inspectedFrom(summary);
-    if (this.#starting.has(id) || this.#timedOut.has(id)) return Promise.resolve(fallback);
-    const settled = new AbortController();
-    const inspection = this.#inspect(id).finally(() => {
-      settled.abort();
-      this.#timedOut.delete(id);
-    });
-    inspection.catch(() => undefined);
-    const late = sleep(this.#options.clock, inspectTimeoutMs, settled.signal).then(() => {
-      if (settled.signal.aborted) return inspection;
-      this.#timedOut.add(id);
-      return fallback;
-    });
-    return Promise.race([inspection, late]);
+  list(podUids?: readonly string[]): ReturnType<ContainerRuntime["list"]> {
+    return this.#list.list(podUids);
   }
 
   events(signal: AbortSignal): AsyncIterable<RuntimeEvent> {

@@ -1,0 +1,170 @@
+/** Lists and inspects this cluster's containers. Inspections are cached, so that a list rarely needs any. */
+import { type Clock, sleep } from "../../../env/clock.ts";
+import { labels } from "../../container/names.ts";
+import type { ObservedContainer, ObservedSandbox } from "../../container/runtime.ts";
+import { dockerError, statusOf } from "../errors.ts";
+import {
+  Inspected,
+  inspectedFrom,
+  isSandbox,
+  observedContainer,
+  observedSandbox,
+  Summaries,
+  type Summary,
+} from "../responses.ts";
+import type { DockerConnection } from "./connection.ts";
+import type { HiddenContainers } from "./hidden_containers.ts";
+import type { DockerAccounts } from "./image_accounts.ts";
+
+export interface ContainerListOptions {
+  readonly connection: DockerConnection;
+  readonly clusterUid: string;
+  readonly clock: Clock;
+  readonly hidden: HiddenContainers | undefined;
+  readonly accounts: Pick<DockerAccounts, "withoutReaders">;
+}
+
+/** How long a list waits for the inspection of a container that may be starting. */
+const inspectTimeoutMs = 2000;
+
+export class ContainerList {
+  readonly #options: ContainerListOptions;
+  /** Inspections by container and state. A container enters each state only once, so they stay valid. */
+  readonly #inspected = new Map<string, Inspected>();
+  /** Containers whose inspection has timed out and is still in flight. */
+  readonly #timedOut = new Set<string>();
+  /** Containers that this process created and has not started. They need no inspection. */
+  readonly #unstarted = new Set<string>();
+  /** Containers whose start is in flight. Docker blocks their inspection, which would delay every pod's list. */
+  readonly #starting = new Set<string>();
+
+  constructor(options: ContainerListOptions) {
+    this.#options = options;
+  }
+
+  recordCreated(id: string): void {
+    this.#unstarted.add(id);
+  }
+
+  recordStartRequested(id: string): void {
+    this.#unstarted.delete(id);
+    this.#starting.add(id);
+  }
+
+  /** Call it whether or not the start succeeded. */
+  recordStartSettled(id: string): void {
+    this.#starting.delete(id);
+  }
+
+  /** Caches an inspection that the caller needed anyway. */
+  recordRunning(id: string, inspected: Inspected): void {
+    this.#inspected.set(`${id} running`, inspected);
+  }
+
+  recordRemovalRequested(id: string): void {
+    this.#unstarted.delete(id);
+  }
+
+  recordRemoved(id: string): void {
+    for (const state of ["created", "running", "exited"]) this.#inspected.delete(`${id} ${state}`);
+  }
+
+  /** The PID of any running sandbox. */
+  sandboxPid(): number | undefined {
+    return [...this.#inspected.values()].find((one) => isSandbox(one) && one.State.Pid > 0)?.State.Pid;
+  }
+
+  /** Resolves to undefined if the container does not exist. */
+  async inspect(idOrName: string): Promise<Inspected | undefined> {
+    try {
+      return Inspected.parse(await this.#options.connection.request("GET", `/containers/${idOrName}/json`));
+    } catch (error) {
+      if (statusOf(error) === 404) return undefined;
+      throw dockerError(`inspect the container ${idOrName}`, error);
+    }
+  }
+
+  /** This cluster's containers that have all of the labels in `filter`, each given as NAME=VALUE. */
+  async summaries(filter: readonly string[]): Promise<Summary[]> {
+    try {
+      const label = [`${labels.cluster}=${this.#options.clusterUid}`, ...filter];
+      return Summaries.parse(
+        await this.#options.connection.request("GET", "/containers/json", { query: { all: true, filters: { label } } }),
+      );
+    } catch (error) {
+      throw dockerError("list the containers", error);
+    }
+  }
+
+  /**
+   * Docker looks up the image of every container that it lists. With the containerd image store that takes milliseconds
+   * each, so a pod's start or exit must not cost a list of the whole node.
+   */
+  async #summariesOf(podUids: readonly string[] | undefined): Promise<Summary[]> {
+    if (podUids === undefined) return this.#options.accounts.withoutReaders(await this.summaries([]));
+    return (await Promise.all(podUids.map((uid) => this.summaries([`${labels.podUid}=${uid}`])))).flat();
+  }
+
+  /** Read before a list begins, so that a container that is created meanwhile does not seem hidden. */
+  #expectedIds(podUids: readonly string[] | undefined): string[] {
+    if (podUids === undefined) return this.#options.hidden?.tracked() ?? [];
+    const known = [...this.#inspected.values()];
+    return known.filter(({ Config }) => podUids.includes(Config.Labels[labels.podUid] ?? "")).map(({ Id }) => Id);
+  }
+
+  async list(
+    podUids?: readonly string[],
+  ): Promise<{ sandboxes: readonly ObservedSandbox[]; containers: readonly ObservedContainer[] }> {
+    const expected = this.#expectedIds(podUids);
+    const summaries = await this.#summariesOf(podUids);
+    await this.#options.hidden?.reconcile(expected, summaries);
+    const inspected = await Promise.all(
+      summaries.map(async (summary) => {
+        const { Id: id, State: state } = summary;
+        const known = this.#inspected.get(`${id} ${state}`);
+        if (known) return known;
+        if (state === "created" && this.#unstarted.has(id)) return inspectedFrom(summary);
+        if (state === "created") return this.#inspectCreated(summary);
+        const fresh = await this.inspect(id);
+        if (fresh && fresh.State.Status === state) this.#inspected.set(`${id} ${state}`, fresh);
+        return fresh;
+      }),
+    );
+    this.#forgetOtherStates(summaries, podUids === undefined);
+    const present = inspected.filter((one) => one !== undefined);
+    return {
+      sandboxes: present.filter(isSandbox).map(observedSandbox),
+      containers: present.filter((one) => !isSandbox(one)).map(observedContainer),
+    };
+  }
+
+  /** Drops cached states that containers have left. A partial list does not affect the containers that it omits. */
+  #forgetOtherStates(summaries: readonly Summary[], isComplete: boolean): void {
+    const states = new Map(summaries.map(({ Id: id, State: state }) => [id, state]));
+    const hasLeft = (id = "", state = "") => (isComplete || states.has(id)) && states.get(id) !== state;
+    for (const key of this.#inspected.keys()) if (hasLeft(...key.split(" "))) this.#inspected.delete(key);
+    for (const id of this.#unstarted) if (hasLeft(id, "created")) this.#unstarted.delete(id);
+  }
+
+  /**
+   * Docker blocks the inspection of a container while it starts, which can hang, for example on an NFS mount. So that
+   * other pods do not wait, the summary is used after a timeout. Omitting the container would get it replaced.
+   */
+  #inspectCreated(summary: Summary): Promise<Inspected | undefined> {
+    const { Id: id } = summary;
+    const fallback = inspectedFrom(summary);
+    if (this.#starting.has(id) || this.#timedOut.has(id)) return Promise.resolve(fallback);
+    const settled = new AbortController();
+    const inspection = this.inspect(id).finally(() => {
+      settled.abort();
+      this.#timedOut.delete(id);
+    });
+    inspection.catch(() => undefined);
+    const late = sleep(this.#options.clock, inspectTimeoutMs, settled.signal).then(() => {
+      if (settled.signal.aborted) return inspection;
+      this.#timedOut.add(id);
+      return fallback;
+    });
+    return Promise.race([inspection, late]);
+  }
+}
