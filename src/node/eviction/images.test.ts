@@ -1,8 +1,8 @@
 import { expect, test } from "bun:test";
 import type { Log } from "../../env/log.ts";
 import { VirtualClock } from "../../sim/clock.ts";
+import { SimDocker } from "../../sim/devices/docker.ts";
 import { SimPodFiles } from "../../sim/devices/host.ts";
-import { SimDocker } from "../../sim/devices/runtime.ts";
 import { SeededRandom } from "../../sim/random.ts";
 import { ImageOrigins } from "../images/origins.ts";
 import { bytesToFree, ImageGc, imagesToRemove } from "./image_gc.ts";

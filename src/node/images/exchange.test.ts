@@ -1,6 +1,6 @@
 import { expect, test } from "bun:test";
 import { VirtualClock } from "../../sim/clock.ts";
-import { SimDocker } from "../../sim/devices/runtime.ts";
+import { SimDocker } from "../../sim/devices/docker.ts";
 import { SeededRandom } from "../../sim/random.ts";
 import type { RegistryCredentials } from "../container/runtime.ts";
 import { ImageExchange } from "./exchange.ts";

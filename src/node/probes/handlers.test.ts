@@ -1,7 +1,7 @@
 import { expect, test } from "bun:test";
 import { VirtualClock } from "../../sim/clock.ts";
+import { SimDocker } from "../../sim/devices/docker.ts";
 import { SimDialer } from "../../sim/devices/host.ts";
-import { SimDocker } from "../../sim/devices/runtime.ts";
 import { SeededRandom } from "../../sim/random.ts";
 import { runHandler, runProbe, withVariables } from "./handlers.ts";
 

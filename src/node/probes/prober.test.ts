@@ -1,6 +1,6 @@
 import { expect, test } from "bun:test";
+import { SimDocker } from "../../sim/devices/docker.ts";
 import { SimDialer } from "../../sim/devices/host.ts";
-import { SimDocker } from "../../sim/devices/runtime.ts";
 import { simulate } from "../../sim/simulation.ts";
 import type { ObservedContainer } from "../container/runtime.ts";
 import { Prober } from "./prober.ts";

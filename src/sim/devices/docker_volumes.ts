@@ -1,7 +1,7 @@
 /** The Docker volumes of a simulated engine. Their contents are in the host's files. */
 import type { DockerVolumes, MountedVolume } from "../../node/image_volumes/docker_volumes.ts";
+import type { SimDocker } from "./docker.ts";
 import type { SimPodFiles } from "./host.ts";
-import type { SimDocker } from "./runtime.ts";
 
 export const volumeDirectory = (volume: string) => `/var/lib/docker/volumes/${volume}/_data`;
 

@@ -2,7 +2,7 @@
 import type { Clock } from "../../env/clock.ts";
 import type { DiskStats, FileSystemStats } from "../../node/metrics/disk_stats.ts";
 import type { KernelFiles } from "../../node/metrics/kernel_files.ts";
-import type { SimDocker } from "./runtime.ts";
+import type { SimDocker } from "./docker.ts";
 
 interface Load {
   /** CPU usage, in cores. */

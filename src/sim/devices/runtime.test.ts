@@ -1,7 +1,7 @@
 import { realClock } from "../../env/real/clock.ts";
 import { containerRuntimeContract } from "../../node/container/runtime_contract.ts";
 import { SeededRandom } from "../random.ts";
-import { SimDocker } from "./runtime.ts";
+import { SimDocker } from "./docker.ts";
 
 let uid = 0;
 

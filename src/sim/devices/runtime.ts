@@ -1,15 +1,5 @@
-/**
- * A container runtime in memory and virtual time. Containers run small scripts, and latencies and faults come from the
- * seed. It passes the same contract suite as Docker.
- *
- * A script is a list of instructions: `print TEXT`, `print-error TEXT`, `sleep MS`, `copy` (standard input to standard
- * output, until EOF), `ignore-sigterm` (ignore SIGTERM from now on), `exit-on-sigterm` (exit with 0 on SIGTERM) and
- * `exit CODE`. After the last instruction, the process runs until it is stopped. A command that does not start with
- * "sim" runs indefinitely, so any image works. "/no/such/program" fails to start.
- */
-import type { Clock } from "../../env/clock.ts";
-import { sleep } from "../../env/clock.ts";
-import type { Random } from "../../env/random.ts";
+/** Implements ContainerRuntime on the simulated Docker daemon. It passes the same contract suite as real Docker. */
+import { type Clock, sleep } from "../../env/clock.ts";
 import {
   type ContainerConfig,
   type ContainerResources,
@@ -20,7 +10,6 @@ import {
   type ObservedImage,
   type ObservedSandbox,
   RuntimeError,
-  type RuntimeErrorCode,
   type RuntimeEvent,
   type RuntimeExecOptions,
   type RuntimeHandler,
@@ -29,12 +18,12 @@ import {
   type RuntimeVersion,
   type SandboxConfig,
 } from "../../node/container/runtime.ts";
-import { SimProcess } from "./container_process.ts";
+import type { SimProcess } from "./container_process.ts";
 
 /** The constant memory usage of every container. */
 const processBytes = 1_000_000;
 
-interface SimSandbox {
+export interface SimSandbox {
   readonly id: string;
   readonly cluster: string;
   readonly config: SandboxConfig;
@@ -43,7 +32,7 @@ interface SimSandbox {
   pid: number;
 }
 
-interface SimContainer {
+export interface SimContainer {
   readonly id: string;
   readonly cluster: string;
   readonly sandboxId: string;
@@ -61,17 +50,6 @@ interface SimContainer {
   readonly attached: Set<(chunk: LogChunk) => void>;
 }
 
-export interface SimRuntimeOptions {
-  readonly clock: Clock;
-  readonly random: Random;
-  /** Images that are already present on the node. */
-  readonly images?: readonly string[];
-  /** Images that can be pulled. */
-  readonly registry?: readonly string[];
-  /** Called for every runtime event, to record it in the simulation's trace. */
-  readonly note?: (text: string) => void;
-}
-
 export type Verb =
   | "list"
   | "create"
@@ -85,283 +63,41 @@ export type Verb =
   | "version"
   | "image";
 
-/** One host's Docker daemon. `forCluster` returns the `ContainerRuntime` for one cluster's kubelet. */
-export class SimDocker {
-  readonly #clock: Clock;
-  readonly #random: Random;
-  readonly #images = new Map<string, ObservedImage>();
-  readonly #registry: Set<string>;
-  readonly sandboxes = new Map<string, SimSandbox>();
-  readonly containers = new Map<string, SimContainer>();
-  /** The pods that the fencing guard has frozen. Their containers are listed as running, but cannot write. */
-  readonly frozenPods = new Set<string>();
-  /** Programs for `exec`, by name. Each returns the script to run in a container with this configuration. */
-  readonly programs = new Map<string, (container: ContainerConfig) => readonly string[]>();
-  /** Called at the instant when a container has started. */
-  onStart: (containerId: string) => void = () => undefined;
-  readonly #listeners = new Set<(event: RuntimeEvent | "cut") => void>();
-  handlers: readonly RuntimeHandler[] = ["", "runc"].map((name) => ({ name, recursiveReadOnly: true }));
-  /** The /etc/passwd and /etc/group that every image contains. */
-  accounts: ImageAccounts = { passwd: "root:x:0:0::/root:/bin/sh\n", group: "root:x:0:\n" };
-  #available = true;
-  #registryAvailable = true;
-  #slowness = 1;
-  /** Injected failures by verb. `share` is the probability, from 0 to 1, that a call fails. */
-  readonly #faults = new Map<
-    Verb,
-    { readonly share: number; readonly code: RuntimeErrorCode; readonly hangMs: number }
-  >();
-  readonly #note: (text: string) => void;
-  #sequence = 0;
-
-  constructor(options: SimRuntimeOptions) {
-    this.#note = options.note ?? (() => undefined);
-    this.#clock = options.clock;
-    this.#random = options.random;
-    this.#registry = new Set(options.registry ?? []);
-    for (const name of options.images ?? []) this.addImage(name);
-  }
-
-  addImage(name: string, isPulled = false, user = "", architecture?: string): void {
-    const tag = name.includes(":") ? name : `${name}:latest`;
-    const id = `sha256:${Buffer.from(tag).toString("hex").padEnd(64, "0").slice(0, 64)}`;
-    const repository = tag.replace(/@.*|:[^:/]*$/, "");
-    const origin = isPulled ? { sources: [repository], digests: [`${repository}@${id}`] } : { sources: [] };
-    this.#images.set(tag, {
-      id,
-      tags: [tag],
-      sizeBytes: 1_000_000,
-      ...origin,
-      user,
-      ...(architecture && { architecture }),
-    });
-  }
-
-  /** Like `docker tag`. */
-  tagImage(name: string, tag: string): void {
-    const found = this.image(name);
-    if (found === undefined) throw new Error(`there is no image ${name}`);
-    this.#setTags(found, [...found.tags, tag]);
-  }
-
-  #setTags(image: ObservedImage, tags: readonly string[]): void {
-    for (const key of [image.id, ...image.tags]) this.#images.delete(key);
-    for (const tag of tags) this.#images.set(tag, { ...image, tags });
-  }
-
-  /** Points the tag at a new image. The previous image remains available by its ID. */
-  moveTag(tag: string): void {
-    const earlier = this.#images.get(tag);
-    if (earlier === undefined) throw new Error(`there is no image ${tag}`);
-    const others = earlier.tags.filter((one) => one !== tag);
-    if (others.length > 0) this.#setTags(earlier, others);
-    else this.#images.set(earlier.id, { ...earlier, tags: [] });
-    this.#images.set(tag, {
-      ...earlier,
-      tags: [tag],
-      digests: [],
-      id: `sha256:${String(this.#images.size).padStart(64, "f")}`,
-    });
-  }
-
-  /** Makes an image available for pulling. */
-  addRegistryImage(name: string): void {
-    this.#registry.add(name);
-  }
-
-  // Faults
-
-  /** The daemon stops responding. Containers keep running. */
-  becomeUnavailable(): void {
-    this.#available = false;
-    for (const listener of [...this.#listeners]) listener("cut");
-  }
-
-  comeBack(): void {
-    this.#available = true;
-  }
-
-  /** Restarts the daemon without live-restore, which kills all containers and sandboxes. */
-  restart(): void {
-    for (const listener of [...this.#listeners]) listener("cut");
-    for (const container of this.containers.values()) if (container.state === "running") this.#ended(container, 137);
-    for (const sandbox of this.sandboxes.values()) if (sandbox.state === "running") this.#sandboxEnded(sandbox);
-    this.#available = true;
-  }
-
-  /** Kills a container's process. */
-  kill(containerId: string, exitCode = 137, oomKilled = false): void {
-    const container = this.containers.get(containerId);
-    if (container?.state !== "running") return;
-    container.oomKilled = oomKilled;
-    this.#ended(container, exitCode);
-  }
-
-  /** Kills a sandbox's pause process. Its containers keep running, without a network. */
-  killSandbox(sandboxId: string): void {
-    const sandbox = this.sandboxes.get(sandboxId);
-    if (sandbox?.state === "running") this.#sandboxEnded(sandbox);
-  }
-
-  /** Removes a sandbox or a container, like `docker rm -f`. A sandbox's containers keep running. */
-  removeByHand(id: string): void {
-    const container = this.containers.get(id);
-    const sandbox = this.sandboxes.get(id);
-    if (container?.state === "running") this.#ended(container, 137);
-    if (sandbox?.state === "running") this.#sandboxEnded(sandbox);
-    this.containers.delete(id);
-    this.sandboxes.delete(id);
-    const pod = (container ?? sandbox)?.config.pod;
-    if (pod) this.emit({ type: "removed", podUid: pod.uid });
-  }
-
-  /** Makes calls of `verb` fail with probability `share`, after hanging for `hangMs`. */
-  fail(verb: Verb, share: number, code: RuntimeErrorCode = "Unknown", hangMs = 0): void {
-    if (share === 0) this.#faults.delete(verb);
-    else this.#faults.set(verb, { share, code, hangMs });
-  }
-
-  /** Multiplies all latencies by `factor`. */
-  slow(factor: number): void {
-    this.#slowness = factor;
-  }
-
-  setRegistryAvailable(available: boolean): void {
-    this.#registryAvailable = available;
-  }
-
-  // Used by `SimRuntime`
-
-  async begin(verb: Verb, fromMs: number, toMs: number): Promise<void> {
-    const latency = (fromMs + this.#random.fraction() * (toMs - fromMs)) * this.#slowness;
-    if (!this.#available) throw new RuntimeError("Unavailable", "the simulated runtime is unavailable");
-    await sleep(this.#clock, latency);
-    if (!this.#available) throw new RuntimeError("Unavailable", "the simulated runtime became unavailable");
-    const fault = this.#faults.get(verb);
-    if (fault === undefined || this.#random.fraction() >= fault.share) return;
-    await sleep(this.#clock, fault.hangMs);
-    throw new RuntimeError(fault.code, `the simulated runtime failed to ${verb}`);
-  }
-
-  newId(): string {
-    const bytes = this.#random.bytes(28);
-    const prefix = (++this.#sequence).toString(16).padStart(8, "0");
-    return prefix + Array.from(bytes, (byte) => byte.toString(16).padStart(2, "0")).join("");
-  }
-
-  newPid(): number {
-    return 1000 + ++this.#sequence;
-  }
-
-  now(): number {
-    return this.#clock.now();
-  }
-
-  image(name: string): ObservedImage | undefined {
-    const tagged = this.#images.get(name.includes(":") ? name : `${name}:latest`);
-    return tagged ?? this.images().find(({ id, digests }) => id === name || digests?.includes(name));
-  }
-
-  images(): ObservedImage[] {
-    return [...new Map([...this.#images.values()].map((image) => [image.id, image])).values()];
-  }
-
-  /** Returns false if a container uses the image. */
-  removeImage(reference: string): boolean {
-    const found = this.image(reference);
-    if (found === undefined) return true;
-    const left = reference === found.id ? [] : found.tags.filter((tag) => tag !== reference);
-    const needs = ({ config }: SimContainer) => this.image(config.image)?.id === found.id;
-    if (left.length === 0 && [...this.containers.values()].some(needs)) return false;
-    this.#setTags(found, left);
-    return true;
-  }
-
-  pull(name: string): void {
-    if (!this.#registryAvailable)
-      throw new RuntimeError("RegistryUnavailable", `Cannot pull the image "${name}": dial tcp: i/o timeout`);
-    if (!this.#registry.has(name))
-      throw new RuntimeError("ImageNotFound", `Cannot pull the image "${name}": manifest unknown`);
-    this.addImage(name, true);
-  }
-
-  run(container: SimContainer): void {
-    const { command = [], args = [] } = container.config;
-    const argv = [...command, ...args];
-    if (argv[0] === "/no/such/program") {
-      container.state = "exited";
-      container.exitCode = 127;
-      container.finishedAtMs = this.now();
-      container.error = 'exec: "/no/such/program": no such file or directory';
-      throw new RuntimeError("StartFailed", `Cannot start the container ${container.id}: ${container.error}`);
-    }
-    container.state = "running";
-    container.startedAtMs = this.now();
-    const process = new SimProcess(this.#clock, argv, (chunk) => {
-      for (const attached of container.attached) attached(chunk);
-    });
-    container.process = process;
-    if (!container.config.stdin) process.endStdin();
-    this.onStart(container.id);
-    this.emit({ type: "started", podUid: container.config.pod.uid });
-    process.ended.then((code) => this.#ended(container, code));
-  }
-
-  startProcess(argv: readonly string[], onOutput: (chunk: LogChunk) => void): SimProcess {
-    return new SimProcess(this.#clock, argv, onOutput);
-  }
-
-  #ended(container: SimContainer, exitCode: number): void {
-    if (container.state !== "running") return;
-    container.state = "exited";
-    container.exitCode = exitCode;
-    container.finishedAtMs = this.now();
-    container.process?.kill();
-    this.emit({ type: "died", podUid: container.config.pod.uid });
-  }
-
-  #sandboxEnded(sandbox: SimSandbox): void {
-    sandbox.state = "exited";
-    this.emit({ type: "died", podUid: sandbox.config.pod.uid });
-  }
-
-  endSandbox(sandboxId: string): void {
-    for (const container of this.containers.values())
-      if (container.sandboxId === sandboxId && container.state === "running") this.#ended(container, 137);
-    const sandbox = this.sandboxes.get(sandboxId);
-    // A sandbox that never started stays "created", as in Docker.
-    if (sandbox?.state === "running") this.#sandboxEnded(sandbox);
-  }
-
-  emit(event: RuntimeEvent): void {
-    this.#note(`runtime: event ${event.type} for pod ${event.podUid}`);
-    if (!this.#available) return;
-    for (const listener of [...this.#listeners]) listener(event);
-  }
-
-  listen(listener: (event: RuntimeEvent | "cut") => void): () => void {
-    this.#listeners.add(listener);
-    return () => this.#listeners.delete(listener);
-  }
-
-  get clock(): Clock {
-    return this.#clock;
-  }
-
-  get available(): boolean {
-    return this.#available;
-  }
-
-  forCluster(cluster: string): ContainerRuntime {
-    return new SimRuntime(this, cluster);
-  }
+/** What the runtime needs from the daemon. `SimDocker` implements it. */
+export interface SimDaemon {
+  readonly clock: Clock;
+  readonly available: boolean;
+  readonly sandboxes: Map<string, SimSandbox>;
+  readonly containers: Map<string, SimContainer>;
+  readonly frozenPods: ReadonlySet<string>;
+  readonly programs: ReadonlyMap<string, (container: ContainerConfig) => readonly string[]>;
+  readonly handlers: readonly RuntimeHandler[];
+  readonly accounts: ImageAccounts;
+  /** Waits for a random latency between `fromMs` and `toMs`, and rejects if a fault is injected. */
+  begin(verb: Verb, fromMs: number, toMs: number): Promise<void>;
+  now(): number;
+  newId(): string;
+  newPid(): number;
+  run(container: SimContainer): void;
+  startProcess(argv: readonly string[], onOutput: (chunk: LogChunk) => void): SimProcess;
+  kill(containerId: string): void;
+  endSandbox(sandboxId: string): void;
+  removeByHand(id: string): void;
+  image(name: string): ObservedImage | undefined;
+  images(): ObservedImage[];
+  addImage(name: string): void;
+  pull(name: string): void;
+  removeImage(reference: string): boolean;
+  emit(event: RuntimeEvent): void;
+  /** The listener receives "cut" when the event stream breaks. Returns a function that unsubscribes it. */
+  listen(listener: (event: RuntimeEvent | "cut") => void): () => void;
 }
 
-class SimRuntime implements ContainerRuntime {
-  readonly #docker: SimDocker;
+export class SimRuntime implements ContainerRuntime {
+  readonly #docker: SimDaemon;
   readonly #cluster: string;
 
-  constructor(docker: SimDocker, cluster: string) {
+  constructor(docker: SimDaemon, cluster: string) {
     this.#docker = docker;
     this.#cluster = cluster;
   }

@@ -13,8 +13,8 @@ import {
   replicaRecordPatch,
   replicatedVolume,
 } from "../../kinds/storage/replicated.ts";
+import { SimDocker } from "../../sim/devices/docker.ts";
 import { SimGuard } from "../../sim/devices/guard.ts";
-import { SimDocker } from "../../sim/devices/runtime.ts";
 import { FakeApi } from "../../sim/fake_api.ts";
 import { ProcessLifetime } from "../../sim/process_lifetime.ts";
 import { type Simulation, simulate } from "../../sim/simulation.ts";
