@@ -26,7 +26,7 @@ export interface LogRequest {
   readonly pod: PodRef;
   readonly container: string;
   readonly follow: boolean;
-  /** The instance before the last restart. */
+  /** Whether to read the log of the container instance before the last restart. */
   readonly previous: boolean;
   readonly timestamps: boolean;
   readonly tailLines?: number;

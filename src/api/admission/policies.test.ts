@@ -75,10 +75,10 @@ describe("a validating policy", () => {
       { name: "level", expression: "namespaceObject.metadata.labels[?'level'].orValue('low')" },
       { name: "high", expression: "variables.level == 'high'" },
     ];
-    const who = "request.userInfo.username == 'admin' && request.namespace == namespaceObject.metadata.name";
+    const isAdmin = "request.userInfo.username == 'admin' && request.namespace == namespaceObject.metadata.name";
     const validations = [
       { expression: `!variables.high || has(object.data.owner)`, message: "owner" },
-      { expression: who, message: "who" },
+      { expression: isAdmin, message: "user" },
       { expression: "request.operation != 'UPDATE' || object.data == oldObject.data", message: "changed" },
     ];
     await policy({ variables, validations });
@@ -88,7 +88,7 @@ describe("a validating policy", () => {
     ).toEndWith("owner");
     expect((await rejectionOf(cluster.update("configmaps", "a", map("a", { x: "2" })))).message).toEndWith("changed");
     const eve: Identity = { name: "eve", groups: ["system:masters"] };
-    expect((await rejectionOf(cluster.create("configmaps", map("b"), { identity: eve }))).message).toEndWith("who");
+    expect((await rejectionOf(cluster.create("configmaps", map("b"), { identity: eve }))).message).toEndWith("user");
   });
 
   test("sees a deletion through oldObject", async () => {

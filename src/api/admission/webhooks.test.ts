@@ -226,8 +226,8 @@ test("a webhook is called if its match conditions are true, and a condition erro
   });
   await configure("validating", server.webhook("picky", conditions("request.userInfo.username == 'admin'")));
   await create("skipped");
-  await create("asked");
-  expect(server.requests.map(({ name }) => name)).toEqual(["asked"]);
+  await create("matched");
+  expect(server.requests.map(({ name }) => name)).toEqual(["matched"]);
   await cluster.delete("validatingwebhookconfigurations", "test-validating");
 
   await configure("validating", server.webhook("picky", conditions("object.missing == 1")));
@@ -305,11 +305,11 @@ describe("a webhook for a subresource", () => {
     await configure("mutating", server.webhook("status", about("UPDATE", "pods/status")));
     server.respond = () =>
       patchOf(
-        { op: "add", path: "/status/reason", value: "Told" },
+        { op: "add", path: "/status/reason", value: "Patched" },
         { op: "replace", path: "/spec/containers/0/image", value: "other" },
       );
     const pod = await cluster.update("pods", "web", await cluster.get("pods", "web"), { subresource: "status" });
-    expect([valueAt(pod, "status.reason"), valueAt(pod, "spec.containers.0.image")]).toEqual(["Told", "a"]);
+    expect([valueAt(pod, "status.reason"), valueAt(pod, "spec.containers.0.image")]).toEqual(["Patched", "a"]);
   });
 
   test("can change the resources, but not the status, through /resize", async () => {
@@ -319,7 +319,7 @@ describe("a webhook for a subresource", () => {
     await configure("mutating", server.webhook("resize", about("UPDATE", "pods/resize")));
     server.respond = () =>
       patchOf(
-        { op: "add", path: "/status/reason", value: "Told" },
+        { op: "add", path: "/status/reason", value: "Patched" },
         { op: "replace", path: "/spec/containers/0/resources/requests/cpu", value: "300m" },
       );
     const pod = await cluster.update("pods", "big", await cluster.get("pods", "big"), { subresource: "resize" });

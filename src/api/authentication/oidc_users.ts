@@ -140,7 +140,7 @@ export class OidcUsers implements TokenVerifier {
   }
 }
 
-/** undefined: not for signatures, or of a kind that is not known. */
+/** Returns undefined if the key is not for signatures or has an unsupported type. */
 function readKey(key: Readonly<Record<string, unknown>>): KeyObject | undefined {
   if (key.use !== undefined && key.use !== "sig") return undefined;
   try {

@@ -328,7 +328,7 @@ describe("watches", () => {
 
   test("a bad request gets an HTTP status, not an event", async () => {
     const server = testServer();
-    // biome-ignore lint/correctness/useYield: this watch never gets as far.
+    // biome-ignore lint/correctness/useYield: this watch fails before its first event.
     server.core.events = async function* () {
       throw badRequest("field label not supported: x");
     };
@@ -341,7 +341,7 @@ describe("watches", () => {
 
   test("an expired resourceVersion is reported as an event, even as the first one", async () => {
     const server = testServer();
-    // biome-ignore lint/correctness/useYield: this watch never gets as far.
+    // biome-ignore lint/correctness/useYield: this watch fails before its first event.
     server.core.events = async function* () {
       throw new StatusError(410, "Expired", "too old resource version: 1 (9)");
     };
@@ -437,18 +437,18 @@ describe("watches", () => {
 
   test("events are read from the core only as fast as the client reads them", async () => {
     const server = testServer();
-    let made = 0;
+    let produced = 0;
     server.core.events = async function* () {
       for (;;) {
-        made++;
-        yield { type: "ADDED" as const, object: pod(`p${made}`) };
+        produced++;
+        yield { type: "ADDED" as const, object: pod(`p${produced}`) };
       }
     };
     const response = await server.fetch(`${pods}?watch=true`);
     const reader = response.body?.getReader();
     await reader?.read();
     await reader?.read();
-    expect(made).toBeLessThanOrEqual(3);
+    expect(produced).toBeLessThanOrEqual(3);
     await reader?.cancel();
   });
 

@@ -47,8 +47,8 @@ function bearerToken(request: Request): string | undefined {
     if (!match) throw unauthorized();
     return match[1];
   }
-  const offered = (request.headers.get("sec-websocket-protocol") ?? "").split(",").map((word) => word.trim());
-  const encoded = offered.find((word) => word.startsWith(webSocketToken))?.slice(webSocketToken.length);
+  const offered = (request.headers.get("sec-websocket-protocol") ?? "").split(",").map((offer) => offer.trim());
+  const encoded = offered.find((offer) => offer.startsWith(webSocketToken))?.slice(webSocketToken.length);
   if (encoded === undefined) return undefined;
   try {
     return atob(encoded.replaceAll("-", "+").replaceAll("_", "/"));

@@ -8,7 +8,7 @@ import {
 import { type Check, containersOf, namesOf } from "./checked_pod.ts";
 
 export const hostAccess: Check = ({ annotations, spec }) => {
-  // The check of volumes already rejects such a pod.
+  // The hostPath check already rejects this pod.
   if (spec.volumes?.some(({ hostPath }) => hostPath !== undefined)) return undefined;
   const settings = composeSettingsOf({ metadata: { annotations } })?.containers ?? {};
   const bad = containersOf(spec).filter(({ name }) => needsHostAccess(settings[name] ?? {}));

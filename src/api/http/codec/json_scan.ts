@@ -70,9 +70,9 @@ export function scanJson(text: string): JsonScan {
     const raw = text.slice(start, at++);
     return escaped ? String(JSON.parse(`"${raw}"`)) : raw;
   };
-  const literal = (word: string) => {
-    for (let index = 0; index < word.length; index++, at++)
-      if (text[at] !== word[index]) fail(`in literal ${word} (expecting ${quoted(word[index] ?? "")})`);
+  const literal = (expected: string) => {
+    for (let index = 0; index < expected.length; index++, at++)
+      if (text[at] !== expected[index]) fail(`in literal ${expected} (expecting ${quoted(expected[index] ?? "")})`);
   };
   const digits = (context: string) => {
     if (!/[0-9]/.test(text[at] ?? "")) fail(context);

@@ -25,7 +25,7 @@ export function parseMediaRange(text: string): MediaRange {
   const parameters: Record<string, string> = {};
   let quality = 1;
   for (const part of rest) {
-    const [name = "", value = ""] = part.split("=").map((word) => word.trim().replace(/^"|"$/g, ""));
+    const [name = "", value = ""] = part.split("=").map((piece) => piece.trim().replace(/^"|"$/g, ""));
     if (name === "q") quality = Number.isFinite(Number(value)) ? Number(value) : 1;
     else parameters[name.toLowerCase()] = value;
   }

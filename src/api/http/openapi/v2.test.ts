@@ -87,8 +87,8 @@ test("all references resolve, and scalars with several types are described as st
 test("a matching ETag for the same format gets 304, and an unsupported format gets 406", async () => {
   const server = testServer();
   const etag = (await server.fetch("/openapi/v2", { headers: { accept } })).headers.get("etag") ?? "";
-  const ask = (headers: Record<string, string>) => server.fetch("/openapi/v2", { headers });
-  expect((await ask({ accept, "if-none-match": etag })).status).toBe(304);
-  expect((await ask({ accept: "application/json", "if-none-match": etag })).status).toBe(200);
-  expect((await ask({ accept: "application/yaml" })).status).toBe(406);
+  const get = (headers: Record<string, string>) => server.fetch("/openapi/v2", { headers });
+  expect((await get({ accept, "if-none-match": etag })).status).toBe(304);
+  expect((await get({ accept: "application/json", "if-none-match": etag })).status).toBe(200);
+  expect((await get({ accept: "application/yaml" })).status).toBe(406);
 });

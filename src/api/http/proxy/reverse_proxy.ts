@@ -74,7 +74,7 @@ function forwardedHeaders(original: Headers, { headers = [], clientAddress }: Up
   for (const name of [...passed.keys()])
     if (/^(authorization|host|expect|impersonate-.*|x-remote-.*)$/.test(name)) passed.delete(name);
   const protocols = passed.get("sec-websocket-protocol")?.split(",") ?? [];
-  const kept = protocols.filter((word) => !word.trim().startsWith("base64url.bearer.authorization.k8s.io."));
+  const kept = protocols.filter((offer) => !offer.trim().startsWith("base64url.bearer.authorization.k8s.io."));
   if (kept.length < protocols.length) {
     if (kept.length === 0) passed.delete("sec-websocket-protocol");
     else passed.set("sec-websocket-protocol", kept.join(","));

@@ -129,15 +129,15 @@ function offeredProtocols(request: Request): readonly string[] {
     throw badRequest(
       `Cannot upgrade to ${JSON.stringify(request.headers.get("upgrade"))}: this stream requires WebSocket or SPDY/3.1`,
     );
-  const values = (request.headers.get("sec-websocket-protocol") ?? "").split(",").map((word) => word.trim());
-  const offered = values.filter((word) => word !== "" && !word.startsWith(webSocketToken));
+  const values = (request.headers.get("sec-websocket-protocol") ?? "").split(",").map((offer) => offer.trim());
+  const offered = values.filter((offer) => offer !== "" && !offer.startsWith(webSocketToken));
   return offered.length === 0 ? [""] : offered;
 }
 
 /** The first offered subprotocol that is supported. */
 function agreedProtocol(request: Request, served: readonly string[]): string {
   const offered = offeredProtocols(request);
-  const agreed = offered.find((word) => served.includes(word));
+  const agreed = offered.find((offer) => served.includes(offer));
   if (agreed === undefined)
     throw new StatusError(
       403,

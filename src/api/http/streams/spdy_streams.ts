@@ -21,8 +21,8 @@ export function switchToSpdy(
   served: readonly string[],
   serveRaw: ProtocolSwitch["serveRaw"],
 ): ProtocolSwitch {
-  const offered = (request.headers.get("x-stream-protocol-version") ?? "").split(",").map((word) => word.trim());
-  const agreed = offered.find((word) => served.includes(word));
+  const offered = (request.headers.get("x-stream-protocol-version") ?? "").split(",").map((offer) => offer.trim());
+  const agreed = offered.find((offer) => served.includes(offer));
   if (agreed === undefined)
     throw new StatusError(
       403,

@@ -28,7 +28,7 @@ export interface WatchStreamOptions {
   start(signal: AbortSignal, dropped: () => void): AsyncIterable<CoreEvent>;
   /** Encodes one event, including its newline or length prefix. */
   encode(event: CoreEvent): Uint8Array;
-  /** Both are absent for JSON. */
+  /** `contentType` and `encodeError` are absent for JSON. */
   readonly contentType?: string;
   encodeError?(status: unknown): Uint8Array;
 }

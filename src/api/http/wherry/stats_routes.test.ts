@@ -34,15 +34,15 @@ test("the forecast requires listing nodes, and a Secret's certificate requires l
 });
 
 test("a namespace's time series requires listing its pods", async () => {
-  const ask = (query: string) => serveTimeSeries(options("pods/shop"), identity, new URL(`https://n1/?${query}`));
-  expect(await (await ask("namespace=shop&steps=288")).json()).toEqual({
+  const get = (query: string) => serveTimeSeries(options("pods/shop"), identity, new URL(`https://n1/?${query}`));
+  expect(await (await get("namespace=shop&steps=288")).json()).toEqual({
     namespace: "shop",
     minutes: 1440,
     steps: 288,
   });
-  await expect(ask("namespace=bank")).rejects.toMatchObject({ code: 403 });
+  await expect(get("namespace=bank")).rejects.toMatchObject({ code: 403 });
   for (const wrong of ["", "namespace=shop&minutes=0", "namespace=shop&steps=x"])
-    await expect(ask(wrong)).rejects.toMatchObject({ code: 400 });
+    await expect(get(wrong)).rejects.toMatchObject({ code: 400 });
 });
 
 test("closed routes are read with the caller's permissions", async () => {

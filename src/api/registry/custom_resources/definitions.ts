@@ -48,7 +48,7 @@ export class Definitions {
   /** The revision up to which `#known` is current. */
   #revision = 0;
   #published: readonly AnyKind[] = [];
-  #engine: SchemaCompiler | undefined;
+  #compiler: SchemaCompiler | undefined;
   /** The kinds of the built-in definitions, by the store key that each definition would have. */
   #builtIn: ReadonlyMap<string, readonly AnyKind[]> | undefined;
   #subscription: Subscription | undefined;
@@ -136,10 +136,10 @@ export class Definitions {
   async #publish(): Promise<void> {
     const isNew = ({ kinds }: Known) => kinds === undefined;
     if (
-      this.#engine === undefined &&
+      this.#compiler === undefined &&
       [...this.#known.values()].some((one) => isNew(one) && needsCompiler(one.definition.spec))
     )
-      this.#engine = await loadSchemaCompiler();
+      this.#compiler = await loadSchemaCompiler();
     this.#builtIn ??= await this.#loadBuiltIn();
     const stored = [...this.#known.values()].flatMap((one) => {
       one.kinds ??= this.#createKinds(one.definition);
@@ -168,7 +168,7 @@ export class Definitions {
   #createKinds(definition: Observed<CustomResourceDefinition>): readonly AnyKind[] {
     try {
       const converter = conversionWebhook(definition, this.#options.webhooks, this.#options.random);
-      return customKinds(definition, { compiler: this.#engine, converter });
+      return customKinds(definition, { compiler: this.#compiler, converter });
     } catch (error) {
       const { name } = definition.metadata;
       this.#options.log.error("a CustomResourceDefinition is invalid and is not served", {
