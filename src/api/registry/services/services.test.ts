@@ -1,6 +1,7 @@
 import { describe, expect, test } from "bun:test";
 import { formatIpv4, parseIpv4 } from "../../../lib/ipv4.ts";
 import { rejectionOf, TestCluster, valueAt } from "../cluster.test_support.ts";
+import { keyText } from "../storage/keys.ts";
 import { dynamicBand, serviceAddresses } from "./address_range.ts";
 
 const service = (name: string, spec: object = {}) => ({
@@ -123,13 +124,14 @@ describe("a ClusterIP", () => {
     const cluster = await TestCluster.started();
     cluster.store.beforeTxn = async (request) => {
       // A concurrent write takes the address that was picked.
-      const claim = request.success.find(
-        (operation) => operation.type === "put" && operation.key[1] === "c".charCodeAt(0),
+      const claims = request.success.filter(
+        (operation) => operation.type === "put" && keyText(operation.key).includes("/ipaddresses/"),
       );
-      if (claim) await cluster.store.txn({ compare: [], success: [claim], failure: [] });
+      await cluster.store.txn({ compare: [], success: claims, failure: [] });
     };
     await cluster.create("services", service("web"));
     expect(await cluster.list("services")).toHaveLength(1);
+    expect(await cluster.list("ipaddresses")).toHaveLength(2);
   });
 
   test("fails to allocate with a clear error, only after the last address is used", async () => {
