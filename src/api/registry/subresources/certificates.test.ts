@@ -57,6 +57,18 @@ describe("a certificate signing request", () => {
     expect((await rejectionOf(patch("status", { status: { certificate: btoa("x") } }))).code).toBe(422);
   });
 
+  test("is approved by server-side apply only through /approval", async () => {
+    const status = { conditions: [{ type: "Approved", status: "True" }] };
+    const body = { apiVersion: "certificates.k8s.io/v1", kind: "CertificateSigningRequest", status };
+    const apply = (subresource: string) =>
+      cluster.patch("certificatesigningrequests", "web", "application/apply-patch+yaml", body, {
+        subresource,
+        query: { fieldManager: "test" },
+      });
+    expect(valueAt(await apply("status"), "status.conditions")).toBeUndefined();
+    expect((await apply("approval")).status).toMatchObject(status);
+  });
+
   test("can be approved and signed only by users with permission for its signer", async () => {
     const approval = { status: { conditions: [{ type: "Approved", status: "True" }] } };
     expect((await rejectionOf(patch("approval", approval, jane))).message).toBe(

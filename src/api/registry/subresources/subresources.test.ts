@@ -322,6 +322,25 @@ describe("pods", () => {
     expect((await rejectionOf(cluster.patch("pods", "web", strategic, main))).code).toBe(422);
   });
 
+  test.each([
+    ["resize", { containers: [{ name: "nginx", image: "other", resources: { requests: { cpu: "2" } } }] }],
+    [
+      "ephemeralcontainers",
+      { containers: [{ name: "nginx", image: "other" }], ephemeralContainers: [{ name: "debug", image: "busybox" }] },
+    ],
+  ])("keep their image and labels in a server-side apply to /%s", async (subresource, spec) => {
+    const cluster = await TestCluster.started();
+    const containers = [{ name: "nginx", image: "nginx", resources: { requests: { cpu: "1" } } }];
+    await cluster.create("pods", { ...pod, spec: { containers } });
+    const body = { apiVersion: "v1", kind: "Pod", metadata: { labels: { a: "b" } }, spec };
+    const query = { fieldManager: "test", force: "true" };
+    const applied = await cluster.patch("pods", "web", "application/apply-patch+yaml", body, { subresource, query });
+    expect(valueAt(applied, "spec.containers.0.image")).toBe("nginx");
+    expect(valueAt(applied, "metadata.labels")).toBeUndefined();
+    expect(valueAt(applied, "metadata.generation")).toBe(2);
+    expect(valueAt(applied, "metadata.managedFields.0")).toMatchObject({ manager: "test", subresource });
+  });
+
   test("are resized by server-side apply too", async () => {
     const cluster = await TestCluster.started();
     const resources = { requests: { cpu: "100m" } };

@@ -14,9 +14,10 @@ import { isRecord } from "../../../lib/record.ts";
 import { authorize } from "../../authorization.ts";
 import type { CoreRequest } from "../../core.ts";
 import { ApplyConflict, type ApplyRequest, serverSideApply } from "../../fields/apply.ts";
+import { changesOf } from "../../fields/changes.ts";
 import { ConfigurationError } from "../../fields/configuration.ts";
-import { emptySet, type FieldSet, member, pathsOf } from "../../fields/field_set.ts";
-import { type Manager, type Owned, readEntries, writeEntries } from "../../fields/managers.ts";
+import { difference, emptySet, type FieldSet, isEmptySet, member, pathsOf } from "../../fields/field_set.ts";
+import { isSameManager, type Manager, type Owned, readEntries, writeEntries } from "../../fields/managers.ts";
 import { type ApiObject, copyJson, type Fields, type StoredObject, setField } from "../object.ts";
 import type { Registry, Subject } from "../registry.ts";
 import { statusMetadataRule } from "../subresources/status_metadata.ts";
@@ -30,6 +31,7 @@ import { updateObject } from "./update.ts";
 
 /**
  * Handles a PATCH of type application/apply-patch+yaml. `part` is the part of the object that the request can change.
+ * `limit` discards the changes that the subresource does not allow.
  */
 export async function applyConfiguration(
   registry: Registry,
@@ -37,6 +39,7 @@ export async function applyConfiguration(
   request: CoreRequest,
   part: "main" | "status",
   warnings: string[],
+  limit: (old: StoredObject, desired: ApiObject) => ApiObject = (_, desired) => desired,
 ): Promise<{ readonly object: StoredObject; readonly created: boolean }> {
   const { kind } = subject;
   const { name = "", query, subresource } = request;
@@ -65,7 +68,13 @@ export async function applyConfiguration(
         part,
         manager: "precomputed",
         warnings,
-        desiredFrom: (old) => appliedTo(kind, application, old),
+        desiredFrom: async (old) => {
+          const applied = await appliedTo(kind, application, old);
+          const desired = limit(old, applied);
+          if (desired !== applied)
+            desired.metadata.managedFields = withoutDiscarded(kind, application.by, applied, desired);
+          return desired;
+        },
       });
       return { object, created: false };
     } catch (error) {
@@ -93,6 +102,15 @@ export async function applyConfiguration(
       if (!isAlreadyExists(error)) throw error;
     }
   }
+}
+
+/** The managedFields of `applied`, without the applier's claim to values that are not in `desired`. */
+function withoutDiscarded(kind: AnyKind, applier: Manager, applied: ApiObject, desired: ApiObject) {
+  const { changed, removed } = changesOf(kind.schema, applied, desired);
+  const owned = (readEntries(applied.metadata.managedFields) ?? []).map((entry) =>
+    isSameManager(entry, applier) ? { ...entry, set: difference(difference(entry.set, changed), removed) } : entry,
+  );
+  return writeEntries(owned.filter(({ set }) => !isEmptySet(set)));
 }
 
 interface ObjectApplyRequest extends ApplyRequest {

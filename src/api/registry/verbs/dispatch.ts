@@ -86,7 +86,7 @@ async function onObject(call: Call): Promise<CoreResponse> {
     }
     case "update":
     case "patch":
-      if (isApply(request)) return apply(call);
+      if (isApply(request)) return apply(call, "main");
       return respond(call, await change(call, "main"));
     case "delete": {
       const removed = await deleteObject(registry, subject, name, removalOfCall(call));
@@ -128,7 +128,7 @@ async function onPart(
   const { registry, subject, request, name } = call;
   if (request.verb === "get") return respond(call, await getObject(registry, subject, name, request.query));
   if (request.verb !== "update" && request.verb !== "patch") throw methodNotAllowed();
-  if (part !== "exact" && isApply(request)) return apply(call);
+  if (part !== "exact" && isApply(request)) return apply(call, part, limit);
   return respond(call, await change(call, part, limit));
 }
 
@@ -136,10 +136,13 @@ function isApply({ verb, patchType }: CoreRequest): boolean {
   return verb === "patch" && patchType === "application/apply-patch+yaml";
 }
 
-async function apply(call: Call): Promise<CoreResponse> {
+async function apply(
+  call: Call,
+  part: "main" | "status",
+  limit?: (old: StoredObject, desired: ApiObject) => ApiObject,
+): Promise<CoreResponse> {
   const { registry, subject, request, warnings } = call;
-  const part = request.subresource === "status" ? "status" : "main";
-  const { object, created } = await applyConfiguration(registry, subject, request, part, warnings);
+  const { object, created } = await applyConfiguration(registry, subject, request, part, warnings, limit);
   return respond(call, object, created ? 201 : 200);
 }
 
