@@ -10,7 +10,7 @@ let node: NodeUnderTest;
 
 beforeAll(async () => {
   await loadTestImages();
-  // A client-go program that everybody has.
+  // kubectl serves as a typical client-go program.
   await buildProgramImage("wherry-kubectl:latest", await stockKubectl());
   node = await NodeUnderTest.start();
 }, 400_000);
@@ -19,7 +19,7 @@ afterAll(async () => {
   await node?.destroy();
 }, 120_000);
 
-/** What kubectl says in a pod of its own, without a kubeconfig. */
+/** Runs kubectl in a new pod, without a kubeconfig, and returns its output. */
 async function inPod(name: string, ...args: string[]): Promise<string> {
   const flags = ["--image=wherry-kubectl", "--image-pull-policy=IfNotPresent", "--restart=Never"];
   await node.mustKubectl(["run", name, ...flags, "--", ...args]);

@@ -71,7 +71,7 @@ beforeAll(async () => {
 
 afterAll(async () => {
   await node?.stop("SIGTERM");
-  // Without kubelet and proxy nothing of it is elsewhere on the machine.
+  // With the kubelet and the proxy disabled, the node has no state outside this directory.
   if (node) await rm(node.directory, { recursive: true, force: true });
   mail?.close();
   await web.stop(true);
@@ -97,7 +97,7 @@ test("a test message reaches every target", async () => {
     authorization: "Bearer of-the-hook",
     body: { status: "test", cluster: "harbour" },
   });
-  // ntfy takes JSON at its root.
+  // ntfy accepts JSON at its root path.
   expect(at("/")[0]).toMatchObject({ authorization: "Bearer tk_night", body: { topic: "night" } });
   expect(mail.mails[0]).toMatchObject({
     isEncrypted: true,
@@ -126,7 +126,7 @@ test("an outage and its resolution are each sent once to all three targets, and 
   await eventually("its end", () => all().join() === "3,3,3", 120_000);
   expect(at("/hook")[2]?.body).toMatchObject({ status: "resolved", title: "harbour: resolved: default/shop is down" });
   expect(at("/alive").length).toBeGreaterThanOrEqual(2);
-  // No more than these.
+  // No message was sent twice.
   expect(all()).toEqual([3, 3, 3]);
 });
 

@@ -79,7 +79,7 @@ async function failOver(name: string, fault: (host: number) => unknown): Promise
   await eventually("the former holder to release it", async () => (await onlyHolder()) !== before);
   await eventually("the API", async () => (await wherry(client, "-s", url, "get", "ns", "default")).code === 0);
   console.log(`${name}: the address moved after ${Math.round(movedMs)} ms`);
-  // The aim is 2 s. The margin is for a busy host, and is still below the address's lifetime in the kernel.
+  // The target is 2 s. The limit allows for a busy host, and is still below the address's lifetime in the kernel.
   expect(movedMs).toBeLessThan(6000);
   return before;
 }

@@ -31,13 +31,13 @@ async function must(tool: "helm" | "kubectl", line: string, release: Release = "
 }
 const kubectl = (line: string) => must("kubectl", line);
 
-/** What the shop answers through its Service, asked from the first machine. */
+/** Requests a path from the shop through its Service, from the first host. */
 async function ask(path: string): Promise<string> {
   const address = await kubectl("get service shop-web -o jsonpath={.spec.clusterIP}");
   return first().inside("curl", "-sS", "--fail", "--max-time", "20", `http://${address}${path}`);
 }
 
-/** Asks the shop again and again until `work` is done; resolves to the answers that were none. */
+/** Sends requests to the shop until `work` is done. Resolves to the number of requests and their errors. */
 async function whileAsking(work: () => Promise<unknown>): Promise<{ asked: number; failed: string[] }> {
   const address = await kubectl("get service shop-web -o jsonpath={.spec.clusterIP}");
   const failed: string[] = [];

@@ -44,7 +44,7 @@ test.skipIf(weed === null)(
       const place = s3Destination(realHttpClient, "s3://harbour/a b's+(c)&d", access);
       const seal = { passphrase: "correct horse", workFactor: 4 };
       const atMs = Date.parse("2026-11-23T12:00:00Z");
-      // Random, or it would be compressed to nothing: the second takes three parts.
+      // The content is random so that it cannot be compressed. The second backup then needs a three-part upload.
       const owner = ownerOf("the-uid", "1", "nightly");
       let latest = "";
       const sizes = [1000, 40_000_000];

@@ -60,7 +60,7 @@ describe("wherry's own commands", () => {
     expect(await apply("one")).toBe("configmap/settings created\n");
     expect(await apply("two")).toBe("configmap/settings configured\n");
     expect(await apply("two")).toBe("configmap/settings unchanged\n");
-    // What one tool applied, the other takes over without a change.
+    // kubectl sees no change in an object that Wherry's CLI applied.
     expect(await node.mustKubectl(["apply", "-f", "-"], { input: manifest("two") })).toBe(
       "configmap/settings unchanged\n",
     );
@@ -137,7 +137,7 @@ describe("wherry's own commands", () => {
     ]) {
       const words = line.split(" ");
       let [ours, theirs] = ["", ""];
-      // Ages go on, and so may the Deployment's status.
+      // Ages and the Deployment's status change over time, so retry until Wherry's output is stable around kubectl's.
       await eventually(`${line}: two answers of the same moment`, async () => {
         ours = await node.mustWherry(words);
         theirs = await node.mustKubectl(words);

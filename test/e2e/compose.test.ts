@@ -118,7 +118,7 @@ test("delete asks about volumes: after a no the data are there again, after a ye
   const deleting = "wherry delete -n shop -f compose.yaml";
   const { stdout } = await operator.runOnTerminal(deleting, "no\n", inProject("shop"));
   expect(stdout).toContain("Also delete the volumes and all their data (data)? (yes/no)");
-  // The record says whose data the claim holds.
+  // The project's ConfigMap remains, because it records which project owns the claim.
   await operator.until(left("shop"), /^configmap\/wherry-project\.shop\npersistentvolumeclaim\/data\n$/);
   await operator.run(applying.shop, inProject("shop"));
   await operator.until(page(8082, "cgi-bin/goods"), "oar\nsail\n");

@@ -1,5 +1,5 @@
 // biome-ignore-all lint/suspicious/noTemplateCurlyInString: they are the variables of Compose files
-/** `wherry compose` on a real node, and beside the real Docker Compose. */
+/** Tests `wherry compose` on a real node, and compares it with the real Docker Compose. */
 import { afterAll, beforeAll, describe, expect, setDefaultTimeout, test } from "bun:test";
 import { mkdir, symlink, writeFile } from "node:fs/promises";
 import { dirname, join } from "node:path";
@@ -92,7 +92,7 @@ test.concurrent("a project goes through up, exec, a new image, stop and down, an
       my_db: {${idle}, volumes: ["data:/data"]}
       web: {image: "${image}", init: true, command: "sh -c 'cat /version; sleep 3600'", depends_on: [my_db]}\nvolumes: {data: }`,
   });
-  // The tag is put back, so that only a pull brings the new version.
+  // The local tag is reset to the old image, so that only a pull gets the new version.
   const release = (version: string) =>
     app.run(`old=$(docker images -q ${image})
       printf 'FROM busybox:1.36\\nRUN echo ${version} >/version' | docker build -q --network none -t ${image} -

@@ -15,14 +15,14 @@ import { UserShell } from "./support/user_shell.ts";
 
 setDefaultTimeout(900_000);
 
-/** Where a script runs (a service, "host" or "client", which is another host), the script, and its output. */
+/** Where a script runs (a service, "host", or "client" for another host), the script, and its expected output. */
 type Fact = readonly [where: string, script: string, output: string];
 
 interface Stack {
   /** The services that keep running. observe.sh runs in each of them. */
   readonly services: readonly string[];
   readonly facts: readonly Fact[];
-  /** Variables for a second `up`, which re-creates containers, and the facts after it. */
+  /** Variables for a second `up`, which re-creates containers. `checksAfter` runs after it. */
   readonly change: Readonly<Record<string, string>>;
   readonly factsAfter: readonly Fact[];
 }
@@ -138,7 +138,7 @@ const tools: readonly Tool[] = [
   },
 ];
 
-/** Checks the stack's facts, and resolves to the output of observe.sh in each service. */
+/** Runs the stack's checks, and resolves to the output of observe.sh in each service. */
 async function run(tool: Tool, name: string): Promise<Record<string, string>> {
   const { services = [], facts = [], change, factsAfter = [] } = stacks[name] ?? {};
   const options = { cwd: join(machine.directory, tool.name, name), env: { PORTS: tool.ports } };
@@ -176,7 +176,7 @@ function withKnownDifference(observed: Record<string, string>): Record<string, s
   return Object.fromEntries(Object.entries(observed).map(([service, output]) => [service, adjusted(output)]));
 }
 
-/** Responds with `text` on port 8000 of a host of the test. */
+/** Responds with `text` on port 8000 in the given network namespace. */
 function serve(namespace: string, text: string): void {
   const program = `require("node:net").createServer((client) => client.on("error", () => {}).once("data", () => client.end("${text}\\n"))).listen(8000, "0.0.0.0")`;
   servers.push(Bun.spawn(["nsenter", `--net=/var/run/netns/${namespace}`, process.execPath, "-e", program]));
@@ -214,7 +214,7 @@ describe.skipIf(compose === null)("a project gives the same observations under C
     await network?.destroy();
   }, 400_000);
 
-  // Two stacks run at a time. With more, each of them would take longer than its timeouts on a busy machine.
+  // Two stacks run at a time. With more, they would time out on a busy host.
   const lanes: Promise<unknown>[] = [];
   for (const [at, name] of Object.keys(stacks).entries())
     test.concurrent(name, async () => {

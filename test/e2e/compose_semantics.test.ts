@@ -1,4 +1,4 @@
-/** What Wherry does for Compose projects beyond compose_differential.test.ts: failures, routes and upgrades. */
+/** Tests Compose behaviour that compose_differential.test.ts does not cover: failures, routes and upgrades. */
 import { afterAll, beforeAll, expect, setDefaultTimeout, test } from "bun:test";
 import { writeFile } from "node:fs/promises";
 import { join } from "node:path";

@@ -39,7 +39,7 @@ const Pod = z.object({
     }),
   }),
 });
-/** Both print a dollar sign as "$$" where it would otherwise start a variable. */
+/** Both tools print a dollar sign as "$$" where it would otherwise start a variable. */
 const unescaped = (text: string) => text.replaceAll("$$", "$");
 
 async function byCompose(files: Files): Promise<Outcome> {
@@ -132,7 +132,7 @@ const rawLine = fc.oneof(
   fc.constant("# c"),
 );
 
-/** As editors save files: with or without a BOM, with LF or CRLF. */
+/** Encodes a file the way editors do: with or without a BOM, and with LF or CRLF. */
 const saved = (text: fc.Arbitrary<string>) =>
   fc
     .tuple(fc.constantFrom("", "", "\uFEFF"), text, fc.constantFrom("\n", "\r\n"))

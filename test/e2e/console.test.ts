@@ -221,7 +221,7 @@ test("YAML is checked and explained while it is typed, by an editor that is load
   await button("Edit").click();
   await loaded;
   const problems = ui.page.locator(".problems");
-  // Near the top: the editor draws only lines that are about to be seen.
+  // Click near the top, because the editor renders only the lines close to the viewport.
   await ui.page.locator(".cm-line", { hasText: /^spec:/ }).click();
   await ui.page.keyboard.press("End");
   await ui.page.keyboard.press("Enter");

@@ -1,6 +1,7 @@
 /**
- * The console's volumes, backups, trash, join tokens and upgrades, in Chromium on one node. `CONSOLE_DATA_TEST=full` adds
- * the slower cases: a killed server, a bucket, a joining agent, and an upgrade with its rollback.
+ * Tests the console's volumes, backups, trash, join tokens and upgrades, in Chromium on one node.
+ * `CONSOLE_DATA_TEST=full` adds the slower cases: a killed server, a bucket, a joining agent, and an upgrade with its
+ * rollback.
  */
 import { describe, expect } from "bun:test";
 import { cp, mkdir, readdir, readFile, rm, writeFile } from "node:fs/promises";
@@ -28,7 +29,7 @@ volumes:
 
 const inHost = (...parts: string[]) => join(ui.server.directory, ...parts);
 const keyFile = () => inHost("key.txt");
-/** Found before the real restic while it exists. */
+/** While this file exists, it shadows the real restic on the PATH. */
 const oldRestic = () => inHost("bin", "restic");
 
 const ui = consoleUnderTest({

@@ -1,6 +1,6 @@
 /**
- * The life of a web app with PostgreSQL in Chromium. After the sign-in, the test uses no command and no API except
- * through the page, and reaches the app as a customer does: over HTTPS, under its domain.
+ * Tests a web app with PostgreSQL from deployment to restore, in Chromium. After signing in, the test uses only the
+ * page, and reaches the app as a customer does: over HTTPS, at its domain.
  */
 import { expect } from "bun:test";
 import { writeFile } from "node:fs/promises";

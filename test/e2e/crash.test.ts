@@ -16,7 +16,7 @@ afterAll(async () => {
   await node?.destroy();
 }, 120_000);
 
-/** A TCP connection that asks for a line and waits for its echo, for as long as the test likes. */
+/** A long-lived TCP connection to an echo server. */
 class Conversation {
   readonly #socket;
   #heard = "";

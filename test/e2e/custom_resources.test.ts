@@ -73,7 +73,7 @@ for (const release of testedReleases())
 
     test("deletes the definition, and its objects with it", async () => {
       await kubectl("delete crd wherries.river.example.com --timeout=20s");
-      // kubectl still has the resource in its cache of discovery.
+      // kubectl still has the resource in its discovery cache.
       expect((await run("get wherries")).stderr).toContain("the server could not find the requested resource");
       await kubectl(`apply -f ${definition}`);
       await kubectl("wait --for=condition=Established --timeout=10s crd/wherries.river.example.com");

@@ -40,7 +40,7 @@ afterAll(async () => {
 async function start(): Promise<void> {
   written = "";
   const flags = ["--data-dir", join(directory, "data"), "--https-listen-port", String(port), "--node-name", "boat"];
-  // The address is never dialled: the kubeconfig names 127.0.0.1.
+  // Nothing connects to this node IP, because the kubeconfig uses 127.0.0.1.
   const alone = [
     "--bind-address",
     "127.0.0.1",
@@ -88,7 +88,7 @@ test("a node on Deno keeps an object over a restart and ends by SIGTERM with 0",
   await start();
   await kubectl("create", "configmap", "crew", "--from-literal=captain=ann");
   await kubectl("create", "deployment", "sail", "--image=canvas", "--replicas=2");
-  // The controllers run on Deno as well: they make the ReplicaSet and its pods.
+  // The controllers also run on Deno, and create the ReplicaSet and its pods.
   await eventually("the deployment's pods", async () => {
     const names = await kubectl("get", "pods", "-l", "app=sail", "-o", "name");
     return names.trim().split("\n").length === 2;

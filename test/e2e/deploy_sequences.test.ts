@@ -1,6 +1,7 @@
 /**
- * Runs the simulator's generated deploy sequences on a real server, beside Docker Compose. By default it runs one short
- * sequence. WHERRY_TEST_DEPLOY_SEQUENCES=A..B runs those seeds instead, WHERRY_TEST_DEPLOY_CONCURRENCY at a time.
+ * Runs the simulator's generated deploy sequences on a real server, and compares them with Docker Compose. By default
+ * it runs one short sequence. WHERRY_TEST_DEPLOY_SEQUENCES=A..B runs those seeds instead,
+ * WHERRY_TEST_DEPLOY_CONCURRENCY at a time.
  */
 import { afterAll, beforeAll, expect, test } from "bun:test";
 import { join } from "node:path";

@@ -32,7 +32,7 @@ beforeAll(async () => {
   first = await DockerInNamespace.create("wherry-d1", { address: "192.0.2.11", network });
   second = await DockerInNamespace.create("wherry-d2", { address: "192.0.2.12", network });
   third = await DockerInNamespace.create("wherry-d3", { address: "192.0.2.13", network });
-  // A disk that can be filled.
+  // A small file system that a test can fill.
   await must("mount", [
     "-t",
     "tmpfs",
@@ -56,14 +56,14 @@ afterAll(async () => {
   await network?.destroy();
 }, 400_000);
 
-/** Resolves to the command with which it ends. Lines are broken at any space. */
+/** Waits until `wherry why` reports `cause`, which may be wrapped at any space. Resolves to the suggested command. */
 async function why(words: string, cause: string): Promise<string> {
   const text = await operator.until(`wherry why ${words}`, new RegExp(`Why: ${cause}`.replaceAll(" ", "\\s+")));
   show(text);
   return text.trimEnd().split("\n").at(-1)?.trim() ?? "";
 }
 
-/** Waits until it is among the findings, with its risk and a command. */
+/** Waits until `wherry doctor` reports the finding with its risk. */
 async function found(finding: string): Promise<void> {
   const pattern = `^(HIGH|MEDIUM|LOW) ${finding}[\\s\\S]*?Risk: `.replaceAll(" ", "\\s+");
   await operator.until("wherry doctor", new RegExp(pattern, "m"));

@@ -1,4 +1,4 @@
-/** A node whose Docker is switched from the classic image store to containerd's, with images on a separate disk. */
+/** Tests a node whose Docker switches from the classic image store to containerd's, with images on a separate disk. */
 import { afterAll, beforeAll, describe, expect, test } from "bun:test";
 import { mkdirSync, readFileSync, symlinkSync } from "node:fs";
 import { join } from "node:path";

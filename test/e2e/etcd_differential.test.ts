@@ -27,7 +27,7 @@ setDefaultTimeout(60_000);
 
 const common = { clock: realClock, log: silentLog };
 
-/** Someone who speaks etcd's API, in plain text. */
+/** A server that serves the etcd API without TLS. */
 interface Party {
   readonly url: string;
   readonly channel: GrpcChannel;
@@ -99,7 +99,7 @@ afterAll(async () => {
   await Promise.all([etcd?.close(), wherry?.close()]);
 });
 
-/** What was answered, without who and in which term; or the code and text of the refusal. */
+/** Returns the response without cluster ID, member ID and Raft term, or the error's code and message. */
 async function ask<Request, Response>(
   { channel }: Party,
   method: Method<Message<unknown, Request>, Message<Response, never>>,
@@ -114,17 +114,17 @@ async function ask<Request, Response>(
   }
 }
 
-/** For comparison and for being read when it fails. */
+/** Converts a message to plain values that can be compared, and are readable in a failure. */
 function plain(value: unknown): unknown {
   if (value instanceof Uint8Array) return Buffer.from(value).toString("latin1");
   if (Array.isArray(value)) return value.map(plain);
   if (typeof value === "bigint") return String(value);
   if (typeof value !== "object" || value === null) return value;
   const skipped = new Set(["clusterId", "memberId", "raftTerm"]);
-  // Time runs, and etcd has the keys of a lease in any order.
+  // The remaining TTL depends on timing, and etcd returns a lease's keys in arbitrary order.
   if ("grantedTtl" in value && "keys" in value && Array.isArray(value.keys))
     return { grantedTtl: value.grantedTtl, keys: value.keys.map(plain).sort() };
-  // etcd lists them as they end, we by id.
+  // etcd sorts leases by expiry, and Wherry by ID.
   if ("leases" in value && Array.isArray(value.leases))
     return { leases: value.leases.map(({ id }) => String(id)).sort() };
   return Object.fromEntries(
@@ -144,7 +144,7 @@ async function both<Request, Response>(
   return ours;
 }
 
-/** Requests as a careless client might make them. */
+/** Generates random requests, including invalid ones. */
 class Draw {
   readonly #random: SeededRandom;
   /** Revisions up to about this one exist. */
@@ -172,7 +172,7 @@ class Draw {
     if (this.chance(0.02)) return new Uint8Array();
     return Buffer.from(`${this.#prefix}${this.one(["a", "b", "c", "d", "e", "ab", "a\xff", "b\0"])}`, "latin1");
   }
-  /** Mostly one key, or all of ours; sometimes what makes no sense. */
+  /** The range end: usually a single key or the entire prefix, and sometimes a nonsensical range. */
   end(): Uint8Array {
     const kind = this.below(10);
     if (kind < 5) return new Uint8Array();
@@ -194,13 +194,13 @@ class Draw {
     const bound = () => (this.chance(0.1) ? this.someRevision() : 0);
     const sortOrder = this.one(["NONE", "NONE", "ASCEND", "DESCEND"]);
     const rangeEnd = this.end();
-    // What is equal in a long range comes in any order from etcd.
+    // In a long range, etcd returns keys with equal sort values in arbitrary order.
     const isLong = rangeEnd[0] === 0;
     return {
       key: this.key(),
       rangeEnd,
       revision: this.someRevision(),
-      // Without an order but with a target, etcd limits first and sorts then; we sort first.
+      // With a sort target but no sort order, etcd applies the limit before sorting. Wherry sorts first.
       limit: this.chance(0.3) && sortOrder !== "NONE" ? this.below(4) : 0,
       sortOrder,
       sortTarget: isLong ? "KEY" : this.one(["KEY", "KEY", "VERSION", "CREATE", "MOD", "VALUE"]),
@@ -220,7 +220,7 @@ class Draw {
       value: this.value(),
       lease,
       prevKv: this.chance(0.3),
-      // With both key and lease missing etcd tells now of one, now of the other.
+      // If both the key and the lease are missing, etcd may report either error.
       ignoreValue: lease === 0n && this.chance(0.05),
       ignoreLease: this.chance(0.05),
     };
@@ -250,8 +250,8 @@ class Draw {
     if (kind < 7) return { requestRange: this.range() };
     if (kind < 13) return { requestPut: this.put() };
     if (kind < 16) {
-      // We refuse every transaction that puts and deletes a key. etcd overlooks those with a deletion of all from a key on, and
-      // with a deletion in one nested transaction and the put in another before it.
+      // Wherry rejects every transaction that both puts and deletes a key. etcd misses the conflict if the delete range
+      // is open-ended, or if the delete is in a nested transaction and the put is in an earlier one.
       const remove = this.remove();
       return remove.rangeEnd?.[0] === 0 || depth < 2 ? {} : { requestDeleteRange: remove };
     }
@@ -293,7 +293,8 @@ describe("requests of every kind", () => {
       }
       for (const previous of [false, true]) {
         const drawn = draw.revision - draw.below(100);
-        // Of what is deleted in the very revision of a compaction etcd 3.4 says nothing afterwards; we do, as later ones.
+        // After a compaction, etcd 3.4 omits delete events at exactly the compacted revision. Wherry sends them, as
+        // later etcd releases do.
         const startRevision = compactions.has(drawn) ? draw.revision : drawn;
         await bothWatch({ startRevision, prevKv: previous, fragment: draw.chance(0.5) }, draw.revision);
       }
@@ -336,13 +337,13 @@ test("locks, elections, health and hashes of etcd's own", async () => {
   await both(methods.moveLeader, { targetId: 4711n });
 });
 
-/** Both tell the same changes from a revision on, one after the other. */
+/** Checks that both servers send the same events in the same order. */
 async function bothWatch(request: Encodable<typeof messages.watchCreateRequest>, upTo: number): Promise<void> {
   const [theirs, ours] = await Promise.all([watched(etcd, request, upTo), watched(wherry, request, upTo)]);
   expect({ asked: plain(request), told: ours }).toEqual({ asked: plain(request), told: theirs });
 }
 
-/** What all watchers of everything are told until `upTo`, or how the watch is cancelled. */
+/** Watches all keys, and collects the events up to revision `upTo`, or the cancellation. */
 function watched(
   { channel }: Party,
   request: Encodable<typeof messages.watchCreateRequest>,
@@ -365,7 +366,7 @@ function watched(
   return promise.finally(() => stream.cancel());
 }
 
-/** Runs etcdctl against both: the same output and the same end, but for who has answered. */
+/** Runs etcdctl against both servers, and expects the same output and exit code, apart from server identity. */
 async function bothRun(args: readonly string[], input = ""): Promise<string> {
   const run = async ({ url }: Party) => {
     const options = { env: { ETCDCTL_API: "3" }, input };
@@ -378,7 +379,7 @@ async function bothRun(args: readonly string[], input = ""): Promise<string> {
   return ours.stdout;
 }
 
-/** Without ids of clusters, members and leases, and terms. */
+/** Masks cluster, member and lease IDs, and Raft terms. */
 function anonymous(text: string): string {
   return text
     .replace(/"(cluster_id|member_id|raft_term|ClusterID|MemberID|RaftTerm|lease|ID)" ?: ?\d+/g, '"$1":N')
@@ -458,7 +459,7 @@ describe("etcdctl", () => {
   });
 });
 
-/** Posts to both gateways: the same status and the same JSON, but for who has answered. */
+/** Posts to both JSON gateways, and expects the same status and body, apart from server identity. */
 async function bothPost(path: string, body: string): Promise<unknown> {
   const post = async ({ url }: Party) => {
     const response = await fetch(`${url}${path}`, { method: "POST", body });
@@ -471,7 +472,7 @@ async function bothPost(path: string, body: string): Promise<unknown> {
     try {
       answer = JSON.parse(text);
     } catch {
-      // Not JSON: compared as it is.
+      // The body is not JSON, so it is compared as text.
     }
     return { path, body, status: response.status, type, answer };
   };

@@ -22,7 +22,7 @@ import { executable } from "./support/node_under_test.ts";
 
 setDefaultTimeout(60_000);
 
-/** Servers cannot be reached at loopback: the first address of this machine that others may use. */
+/** Returns the host's first routable IPv4 address, because servers cannot advertise a loopback address. */
 function machineAddress(): string {
   const all = Object.values(networkInterfaces()).flatMap((addresses) => addresses ?? []);
   const found = all.find(
@@ -34,7 +34,7 @@ function machineAddress(): string {
 
 const address = machineAddress();
 
-/** A server without Docker: store, API and etcd's port. */
+/** A server that runs only the store, the API and the etcd port, so it does not need Docker. */
 class Shore {
   readonly name: string;
   readonly directory: string;
@@ -89,7 +89,7 @@ class Shore {
     return ["--cacert", this.file("ca.crt"), "--cert", this.file("client.crt"), "--key", this.file("client.key")];
   }
 
-  /** Runs etcdctl to its end. */
+  /** Runs etcdctl and waits for it to exit. */
   etcdctl(args: readonly string[], input?: string): Promise<CommandResult> {
     return capture("etcdctl", ["--endpoints", this.url, ...this.credentials, ...args], {
       env: { ETCDCTL_API: "3" },
@@ -97,14 +97,14 @@ class Shore {
     });
   }
 
-  /** As etcdctl, which must succeed; what it printed, without the last line's end. */
+  /** Runs etcdctl, which must succeed, and returns its output without the trailing newline. */
   async ok(...args: string[]): Promise<string> {
     const { code, stdout, stderr } = await this.etcdctl(args);
     if (code !== 0) throw new Error(`etcdctl ${args.join(" ")} ended with ${code}: ${stderr}${stdout}\n${this.#log}`);
     return stdout.trimEnd();
   }
 
-  /** The reason with which it is refused. */
+  /** Runs etcdctl, which must fail, and returns its error message. */
   async refused(...args: string[]): Promise<string> {
     const { code, stderr } = await this.etcdctl(args);
     if (code === 0) throw new Error(`etcdctl ${args.join(" ")} succeeded`);
@@ -130,7 +130,7 @@ class Shore {
   }
 }
 
-/** An etcdctl that goes on: watch, lock, elect. */
+/** A long-running etcdctl command, such as watch, lock or elect. */
 class Running {
   readonly #child: ChildProcess;
   stdout = "";
@@ -153,7 +153,7 @@ class Running {
     );
   }
 
-  /** As Ctrl-C does it. */
+  /** Sends SIGINT, like Ctrl-C. */
   async end(): Promise<void> {
     if (this.#child.exitCode !== null || this.#child.signalCode !== null) return;
     const gone = new Promise((resolve) => this.#child.once("exit", resolve));
@@ -162,7 +162,7 @@ class Running {
   }
 }
 
-/** What holds on a server alone and on each of three. */
+/** Defines the tests that run against a single server, and against each server of a three-server cluster. */
 function commands(shore: () => Shore, prefix: string) {
   const k = (name: string) => `${prefix}/${name}`;
 
@@ -287,7 +287,7 @@ function commands(shore: () => Shore, prefix: string) {
 
   test("check perf: its writes come through, as many as it wants", async () => {
     const written = ["--prefix", "/etcdctl-check-perf/"];
-    // It takes a minute; what it does after two seconds it does to its end.
+    // The full check takes a minute, but its load is constant, so the first seconds are enough.
     const check = shore().start("check", "perf", "--load", "s");
     await eventually("300 writes", async () => {
       const count = /"Count" : (\d+)/.exec(await shore().ok("get", ...written, "--limit", "1", "-w", "fields"))?.[1];
@@ -343,7 +343,7 @@ describe("one server", () => {
     for (const pair of [
       [],
       ["--cert", join(shore.directory, "foreign.crt"), "--key", join(shore.directory, "foreign.key")],
-      // The API's own credentials open another door.
+      // The API server's certificate is not valid for the etcd port.
       ["--cert", join(api, "apiserver.crt"), "--key", join(api, "apiserver.key")],
     ]) {
       const { code, stdout } = await capture("etcdctl", [...common, ...pair, "get", "", "--prefix"], {
@@ -484,7 +484,7 @@ describe("three servers", () => {
     const watch = new Running([...endpoints, ...credentials, "watch", "count", "--rev", String(kvs[0].mod_revision)]);
     const written: string[] = [];
     let number = 0;
-    /** A put whose answer was lost may have been done: only what is known to be there is expected. */
+    /** A put whose response was lost may have been applied, so only acknowledged puts are expected. */
     const write = async (count: number) => {
       for (let done = 0; done < count; number++) {
         const { code } = await run("put", "count", String(number));
@@ -517,7 +517,7 @@ describe("three servers", () => {
 });
 
 test("a learner that keeps up is promoted, one that was never started is not", async () => {
-  // `wherry up` promotes itself at once: here are two stores without it.
+  // `wherry up` promotes its learner immediately, so this test opens two stores directly.
   const common = { clock: realClock, random: realRandom, log: silentLog };
   const pki = realPki(realClock, realRandom);
   const directory = await mkdtemp(join(tmpdir(), "wherry-promote-"));

@@ -26,10 +26,10 @@ afterAll(async () => {
 }, 120_000);
 
 test("kubectl creates an object of each", async () => {
-  // Some examples need a pod called web, and so have another; what can only be read is not created.
+  // Some examples also define a pod named web, which then already exists. Read-only kinds cannot be created.
   const expected = /"web" already exists|MethodNotAllowed/;
   const refused: string[] = [];
-  // A binding that is sent twice, because an answer was lost, is refused the second time.
+  // Bindings are skipped, because one that is re-sent after a lost response is rejected the second time.
   for (const file of readdirSync(examples, { recursive: true, encoding: "utf8" })
     .filter((path) => path.endsWith(".yaml"))
     .filter((path) => !path.startsWith("core/bindings."))) {

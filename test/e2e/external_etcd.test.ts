@@ -58,7 +58,7 @@ afterAll(async () => {
   await rm(directory, { recursive: true, force: true });
 }, 120_000);
 
-/** What `kubectl get --watch` prints, line by line. */
+/** Collects the lines that `kubectl get --watch` prints. */
 class Follower {
   readonly lines: string[] = [];
   readonly #child: ChildProcess;
@@ -141,7 +141,7 @@ test("a pod runs, and both servers show it; a watch through either goes on while
   await see("after");
   for (const { lines } of followers) {
     const own = lines.filter((line) => !line.includes("kube-root-ca"));
-    // One that was in doubt may be there; nothing is shown twice, and nothing out of order.
+    // The timed-out write may have been applied. No event is duplicated or out of order.
     expect(own.filter((line) => line !== "configmap/during")).toEqual(["configmap/before", "configmap/after"]);
   }
   for (const follower of followers) follower.end();

@@ -7,7 +7,7 @@ import { DockerInNamespace } from "./support/docker_in_namespace.ts";
 setDefaultTimeout(180_000);
 
 const chart = join(import.meta.dirname, "..", "fixtures", "ferry");
-/** Its workloads have images that are not there. */
+/** Uses the features of popular charts. Its workloads never start, because their images do not exist. */
 const popular = join(import.meta.dirname, "..", "fixtures", "harbour");
 let machine: DockerInNamespace;
 

@@ -49,13 +49,13 @@ afterAll(async () => {
   await network?.destroy();
 }, 400_000);
 
-/** On the laptop: one more layer on `base`, in which /edition has the words. */
+/** Builds an image on the laptop. It adds one layer to `base`, with `text` in /edition. */
 const build = (image: string, words: string, base = "busybox:1.36") =>
   laptop.run(
     `mkdir -p build; cd build; echo ${words} > edition; printf 'FROM ${base}\\nCOPY edition /\\n' > Dockerfile; docker build -q -t ${image} .`,
   );
 
-/** A pod that says which edition it has, and ends. */
+/** Creates a pod that prints /edition and exits. */
 function start(name: string, on: UserShell, image: string, imagePullPolicy = "IfNotPresent", more = {}) {
   const containers = [{ name: "main", image, imagePullPolicy, command: ["cat", "/edition"] }];
   const spec = { nodeName: on.host.name, restartPolicy: "Never", containers, ...more };
@@ -81,7 +81,7 @@ describe("a laptop", () => {
     await build("shop:2", "two", "shop:1");
     const before = await sent();
     expect((await laptop.run("wherry push shop:2")).match(/is on wherry-i\d: 1 of 3 layers sent/g)).toHaveLength(2);
-    // The lowest layer alone has more than a megabyte.
+    // The base layer alone is larger than a megabyte.
     expect((await sent()) - before).toBeLessThan(500_000);
     await start("pushed", second, "shop:2", "Never");
     await said("pushed", "two");

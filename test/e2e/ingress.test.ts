@@ -37,12 +37,12 @@ async function kubectl(args: readonly string[], input?: object[]): Promise<strin
   if (code !== 0) throw new Error(`kubectl ${args.join(" ")} ended with ${code}: ${stderr}${stdout}`);
   return stdout;
 }
-/** Again if it fails: on a busy machine servers may be electing a leader. */
+/** Retries on failure, because on a busy host the servers may be electing a leader. */
 const apply = (...objects: object[]) =>
   comes("", () => kubectl(["apply", "--server-side", "--validate=false", "-f", "-"], objects));
 const rolledOut = () => kubectl(["rollout", "status", "daemonset/web", "--watch=false"]);
 
-/** Waits until `ask` gives what fits, and fails with what it gave last. */
+/** Polls until the output of `read` matches `expected`. On timeout, the error includes the last output. */
 function comes(wanted: string | RegExp, ask: () => Promise<string>): Promise<string> {
   const check = async () => {
     const said = await ask();
@@ -53,7 +53,7 @@ function comes(wanted: string | RegExp, ask: () => Promise<string>): Promise<str
   return eventually(String(wanted), check, 180_000);
 }
 
-/** The answer, then its status; "000" when there is none. */
+/** Returns the response body followed by the status code, which is "000" if there is no response. */
 async function curl(...args: string[]): Promise<string> {
   const command = ["curl", "-s", "--noproxy", "*", "--connect-timeout", "2", "-w", " %{http_code}", ...args];
   return (await capture("nsenter", [`--net=/var/run/netns/${network.name}`, ...command])).stdout.trim();
@@ -61,7 +61,7 @@ async function curl(...args: string[]): Promise<string> {
 const byIngress = (address: string) =>
   curl("--cacert", join(folder, "shop.crt"), "--resolve", `${host}:443:${address}`, `https://${host}/`);
 
-/** Bun, in a network namespace. It ends with its standard input. */
+/** Starts Bun in a network namespace. */
 function startBun(namespace: string, ...args: string[]) {
   const child = spawn("nsenter", [`--net=/var/run/netns/${namespace}`, process.execPath, ...args], {
     stdio: ["pipe", "pipe", "inherit"],
@@ -70,7 +70,10 @@ function startBun(namespace: string, ...args: string[]) {
   return child;
 }
 
-/** Runs `change` while clients ask every node, and returns their lines. Each of them is answered before and after it. */
+/**
+ * Runs `change` while clients send requests to every node, and returns their output lines. Every client gets responses
+ * both before and after the change.
+ */
 async function underLoad(change: () => Promise<unknown>): Promise<string[]> {
   const program = join(import.meta.dirname, "programs", "steady_clients.ts");
   const clients = startBun(network.name, program, join(folder, "shop.crt"), host, ...addresses);
@@ -95,7 +98,7 @@ async function underLoad(change: () => Promise<unknown>): Promise<string[]> {
 const failed = (lines: readonly string[]) => lines.filter((line) => line.split(" ")[2] !== "200");
 
 const labels = { app: "web" };
-/** A pod on each node, which answers with its revision, its caller, and whom that calls for. */
+/** A DaemonSet whose pods respond with their revision, the source IP and the X-Forwarded-For header. */
 function web(revision: string): object {
   const server = `server { listen 80; return 200 "${revision} from $remote_addr for $http_x_forwarded_for"; }`;
   const settings = `daemon off; user root; pid /run/nginx.pid; events {} http { access_log off; ${server} }`;
@@ -104,7 +107,7 @@ function web(revision: string): object {
     image: "nginx:1.27",
     command: ["/usr/sbin/nginx", "-e", "/dev/stderr", "-c", "/settings/nginx.conf"],
     readinessProbe: { httpGet: { port: 80 }, periodSeconds: 1, timeoutSeconds: 10 },
-    // For other nodes to hear of its end.
+    // Gives the other nodes time to remove the endpoint.
     lifecycle: { preStop: { sleep: { seconds: 3 } } },
     volumeMounts: [{ name: "settings", mountPath: "/settings" }],
   };
@@ -242,7 +245,7 @@ describe("the way in", () => {
   test("bad input is told with what to do, and disturbs nothing else", async () => {
     const lines = await underLoad(async () => {
       await apply(
-        // Of the same second or a later one: then the name decides.
+        // Conflicts with the Ingress "shop". The older Ingress wins, and the name breaks a tie.
         ingress("twin", host),
         await secret("misfit", "other.crt", "shop.key"),
         ingress("misfit", "other.example.com", "misfit"),
@@ -307,7 +310,7 @@ describe("the way in", () => {
     for (const address of addresses) await comes(/ 200$/, () => byIngress(address));
     for (const address of Object.values(pooled)) await comes(/ 200$/, () => curl(`http://${address}:8080/`));
     expect(await fromGuest()).toContain("timed out");
-    // The nodes' probes were never in doubt.
+    // The policy never blocked the kubelets' probes.
     expect(await kubectl(["get", "daemonset/web", "-o=jsonpath={.status.numberReady}"])).toBe("3");
 
     await kubectl(["delete", "networkpolicy/closed"]);
@@ -326,7 +329,7 @@ describe("the way in", () => {
   });
 
   test("no request fails in an upgrade, in which each proxy gives way to another and ends", async () => {
-    // The same sources, as a later version.
+    // Copy the sources, and give the copy a later version.
     const later = join(folder, "later");
     for (const name of ["src", "package.json", "tsconfig.json"])
       await cp(join(root, name), join(later, name), { recursive: true });

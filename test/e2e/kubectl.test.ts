@@ -33,13 +33,13 @@ for (const release of testedReleases())
         ...(input === undefined ? {} : { input }),
         ...(env === undefined ? {} : { env }),
       });
-    /** Standard output of a command that must go well, given as a user types it; a word in quotes may have blanks. */
+    /** Runs a command line that must succeed, and returns its standard output. Single quotes group words. */
     const kubectl = async (line: string, input?: string): Promise<string> => {
       const { code, stdout, stderr } = await run(words(line), input);
       if (code !== 0) throw new Error(`kubectl ${line} ended with ${code}: ${stderr}${stdout}`);
       return stdout;
     };
-    /** What a command says that must go wrong. */
+    /** Runs a command line that must fail, and returns its standard error. */
     const refused = async (line: string, input?: string): Promise<string> => {
       const { code, stdout, stderr }: CommandResult = await run(words(line), input);
       expect(code, `kubectl ${line}: ${stdout}`).not.toBe(0);
@@ -69,7 +69,7 @@ for (const release of testedReleases())
         const line = await kubectl("top pod -l app=busy --containers --no-headers --sort-by=cpu");
         return /^busy +spin +(\d+)m +\d+Mi/.exec(line) ?? undefined;
       });
-      // Its limit holds on a busy machine too; what it gets of it does not.
+      // On a busy host the pod may get less CPU than its limit, but never more.
       expect(Number(shown[1])).toBeGreaterThan(0);
       expect(Number(shown[1])).toBeLessThan(250);
       expect(await kubectl("top node")).toMatch(/\S+ +\d+m +\d+% +\d+Mi +\d+%/);
@@ -203,7 +203,8 @@ for (const release of testedReleases())
       ).toBe("other");
       expect(await apply("four", "--server-side --force-conflicts")).toBe("configmap/applied serverside-applied\n");
       const labels = { labels: { set: release } };
-      // Kubernetes does not store an empty map, and kubectl looks for what was applied in what is stored: it sends the map again each time.
+      // Kubernetes does not store an empty map. kubectl finds it missing from the stored object, so it sends the map
+      // again on each apply.
       expect(await kubectl("apply -f -", configMap("pruned", {}, labels))).toBe("configmap/pruned created\n");
       expect(await kubectl("apply -f -", configMap("pruned", {}, labels))).toBe("configmap/pruned configured\n");
       await kubectl("apply -f -", configMap("kept", { a: "b" }, labels));
@@ -311,7 +312,7 @@ for (const release of testedReleases())
       );
       await kubectl("debug shell --copy-to=twin --image=busybox --share-processes -- sleep 3600");
       expect(await kubectl("get pod twin -o jsonpath={.spec.shareProcessNamespace}")).toBe("true");
-      // It waits for a line: what a program writes before somebody is attached is in its log alone.
+      // The command waits for input, because output written before kubectl attaches appears only in the log.
       const debugNode = "debug node/kubectl -i --quiet --image=busybox -- sh -c 'read line; ls /host'";
       expect(await kubectl(debugNode, "\n")).toMatch(/^etc$/m);
       const file = join(machine.directory, `${release}.txt`);
@@ -456,7 +457,7 @@ test("pods that write more to the disk than their limits allow are evicted, whet
   await run("delete", "pod", "in-volume", "in-layer", "--now");
 });
 
-/** As a shell splits a line, with single quotes alone. */
+/** Splits a command line like a shell, but supports only single quotes. */
 function words(line: string): string[] {
   return [...line.matchAll(/(?:'[^']*'|[^\s'])+/g)].map(([word]) => word.replaceAll("'", ""));
 }

@@ -20,14 +20,14 @@ beforeAll(async () => {
 });
 afterAll(() => rm(folder, { recursive: true, force: true }));
 
-/** From another folder, with nothing but the machine's own programs. */
+/** Runs an executable outside the repository, with only the system directories on the PATH. */
 const told = (path: string, ...args: string[]) =>
   must("env", ["-i", "PATH=/usr/bin:/bin", path, ...args], { cwd: folder });
 
 async function installed(source: string): Promise<string> {
   const place = await mkdtemp(join(folder, "npm-"));
   const quiet = ["--no-audit", "--no-fund", "--loglevel=error"];
-  // As on a server without a compiler. This also saves building the optional addons of ssh2.
+  // Disable the compiler, as on a typical server. This also skips building the optional addons of ssh2.
   const env = { CXX: "false", CC: "false" };
   await must("npm", ["install", "--prefix", place, ...quiet, source], { cwd: place, env, timeoutMs });
   return join(place, "node_modules", ".bin", "wherry");

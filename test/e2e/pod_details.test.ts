@@ -92,7 +92,7 @@ test("while a container waits for its next start, logs --previous shows the run 
     "crashing",
     ".status.containerStatuses[0].state.waiting.reason} {.status.containerStatuses[0].restartCount",
   );
-  // Between two equal looks nothing has started.
+  // The state is read before and after the logs. If both are equal, the container did not restart in between.
   const seen = await operator.until(
     `echo $(${state}) $(kubectl logs crashing --previous) $(${state})`,
     /^(CrashLoopBackOff [1-9]) \d+ \1$/m,
@@ -106,7 +106,7 @@ test("an unknown variable in subPathExpr, and a confinement that the machine lac
   const volumeMounts = [{ name: "data", mountPath: "/data", subPathExpr: "$(NOBODY)" }];
   await create("unknown", { volumeMounts }, { volumes: [{ name: "data", emptyDir: {} }] });
   await operator.until(whyWaiting("unknown"), /missing value for NOBODY.*CreateContainerConfigError/);
-  // Unmasked is for pods with users of their own only.
+  // `procMount: Unmasked` is allowed only in pods with a user namespace.
   const unmasked = { securityContext: { procMount: "Unmasked" } };
   await expect(create("unmasked", unmasked)).rejects.toThrow(/procMount.*hostUsers/);
   await create("unmasked", unmasked, { hostUsers: false });
@@ -121,7 +121,7 @@ test("seccomp confines only who asks for it, until --seccomp-default", async () 
     await start(name, container);
     return Number(await inside(name, "awk '/^Seccomp_filters/ { print $2 }' /proc/1/status"));
   };
-  // The machine itself may be confined.
+  // The host itself may already run under seccomp filters.
   const ofMachine = Number(await operator.run("awk '/^Seccomp_filters/ { print $2 }' /proc/self/status"));
   expect(await filters("free")).toBe(ofMachine);
   const asking = { securityContext: { seccompProfile: { type: "RuntimeDefault" } } };

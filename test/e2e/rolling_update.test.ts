@@ -24,7 +24,7 @@ interface Traffic {
   stop(): Promise<void>;
 }
 
-/** `clients` loops of requests one after the other; each loop keeps its connection or opens one a request. */
+/** Runs `clients` loops of sequential requests. Without `keepAlive`, each request opens a new connection. */
 function traffic(url: string, clients: number, keepAlive: boolean): Traffic {
   const answers = new Map<string, number>();
   const failures: string[] = [];

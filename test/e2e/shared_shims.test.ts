@@ -14,7 +14,7 @@ const timeoutMs = 120_000;
 describe.skipIf(newer === undefined)("shared shims (needs Debian 13's Docker)", () => {
   let host: DockerInNamespace;
   let containerd: Awaited<ReturnType<typeof startContainerd>> | undefined;
-  /** One more than there are shims, so that at least two share one. */
+  /** One more pod than there are shims, so that at least two pods share one. */
   const names = Array.from({ length: sharedShims + 1 }, (_, index) => `p${index}`);
   let [first, second] = ["", ""];
 
@@ -77,7 +77,7 @@ describe.skipIf(newer === undefined)("shared shims (needs Debian 13's Docker)", 
     const shared = shims.find((shim, index) => shims.indexOf(shim) < index);
     [first = "", second = ""] = names.filter((name) => all[name]?.shim === shared);
     expect(second).not.toBe("");
-    // So neither the fence's freezer nor a pod's memory limit applies to the shim.
+    // The shim is outside the pods' cgroups, so neither the fence's freezer nor a pod's memory limit applies to it.
     expect(procFile(shared, "cgroup")).toBe(procFile("self", "cgroup"));
     expect(Number(procFile(shared, "oom_score_adj"))).toBeLessThan(Number(procFile(all[first]?.pid, "oom_score_adj")));
   });

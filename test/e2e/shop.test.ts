@@ -121,7 +121,7 @@ async function startBlog(): Promise<void> {
   chownSync(data, 999, 999);
   writeFileSync(file, JSON.stringify({ name: "blog", services: { db } }));
   await wherry(one, "create namespace blog");
-  // The test's hosts share one machine, so only the host name tells the command which node has the directory.
+  // The test hosts share one file system, so the command can identify the directory's node only by its host name.
   const script = 'echo "$0" >/proc/sys/kernel/hostname && exec "$@"';
   const command = ["--uts", "sh", "-c", script, one.name, executable, "apply", "-n", "blog", "-f", file];
   expect(await one.client("unshare", command, { timeoutMs: slowMs })).toMatchObject({ code: 0 });

@@ -1,6 +1,6 @@
 /**
- * Tests Git sources with the built executable: a server without a kubelet, and `git daemon` on loopback. The tests share
- * one cluster, and each has its own repository.
+ * Tests Git sources with the built executable: a server without a kubelet, and `git daemon` on loopback. The tests
+ * share one cluster, and each has its own repository.
  */
 import { afterAll, beforeAll, expect, setDefaultTimeout, test } from "bun:test";
 import { writeFile } from "node:fs/promises";
@@ -273,7 +273,7 @@ test("a source has only the rights of its user, for as long as the user has them
   expect((await send("GET", sourcesPath, undefined, token)).body.items).toHaveLength(1);
   expect((await send("DELETE", `${sourcesPath}/tidy`, undefined, token)).code).toBe(404);
 
-  // The administrator requests these syncs, which does not lend the source any rights.
+  // The administrator requests these syncs, but the source does not gain the administrator's permissions.
   const binding = { roleRef: { apiGroup: "rbac.authorization.k8s.io", kind: "ClusterRole", name: "view" } };
   const escalation = manifest("rbac.authorization.k8s.io/v1", "ClusterRoleBinding", "more", binding);
   await git.push("team", { "own.yaml": configMap("own", "two"), "more.yaml": escalation });

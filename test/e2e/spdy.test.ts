@@ -70,7 +70,7 @@ afterAll(async () => {
   rmSync(folder, { recursive: true, force: true });
 });
 
-/** Without WebSockets; kubectl 1.30 forwards ports by SPDY whatever it is told. */
+/** Disables WebSockets. kubectl 1.30 always uses SPDY for port-forward. */
 const environment = {
   ...process.env,
   HOME: folder,

@@ -57,7 +57,7 @@ test("a StatefulSet's volume is there after its pod, the node's process and the 
   const storage = join(machine.directory, "data", "storage");
   const [folder = ""] = readdirSync(storage);
   expect(folder).toMatch(/^pvc-[0-9a-f-]{36}_default_data-db-0$/);
-  // Other users of the machine do not get there; the pod's group owns what is in it.
+  // Other users of the host cannot enter the directory. The pod's fsGroup owns the volume's files.
   expect(statSync(storage).mode & 0o777).toBe(0o700);
   expect(statSync(join(storage, folder, "log")).gid).toBe(2000);
   expect(await kubectl("exec", "db-0", "--", "ls", "/data/a/b")).toBe("file\n");
@@ -123,7 +123,7 @@ test("what the API says in volumes never lies on the disk", async () => {
   await kubectl("wait", "pod/reader", "--for=condition=Ready", "--timeout=60s");
   expect(await kubectl("exec", "reader", "--", "cat", "/key/word")).toBe("a-word-that-nobody-else-writes");
   const data = join(machine.directory, "data");
-  // One file system alone: what is in memory is another.
+  // -xdev keeps the search on the disk's file system, and out of the tmpfs mounts.
   const found = await must("sh", [
     "-c",
     `find "$1" -xdev -type f -exec grep -l a-word-that-nobody-else-writes {} + || true`,

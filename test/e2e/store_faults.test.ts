@@ -6,7 +6,7 @@ import { runFaults } from "../integration/store_faults/workload.ts";
 
 setDefaultTimeout(400_000);
 
-/** What the first run that is caught is caught by. */
+/** Tries up to six seeds with an injected bug, and returns the first violation that is detected. */
 async function caught(breaks: InjectedBug, seconds: number, only: readonly string[]): Promise<string> {
   for (let seed = 1; seed <= 6; seed++)
     try {

@@ -91,7 +91,7 @@ describe("three servers", () => {
     for (const { name } of machines) expect(nodes.filter((node) => node === name).length).toBe(2);
     await must(first(), "expose", "deployment", "web", "--port=8080", "--target-port=80");
     const ip = await must(second(), "get", "svc", "web", "--template={{.spec.clusterIP}}");
-    // More often than there are pods: some answers come from other nodes.
+    // Send more requests than there are pods, so that some responses come from other nodes.
     for (const machine of machines)
       for (let times = 0; times < 12; times++)
         await eventually(`the page on ${machine.name}`, async () =>
@@ -193,7 +193,7 @@ describe("three servers", () => {
     const drain = ["drain", third().name, "--pod-selector=app=shop"];
     const { code, stdout, stderr } = await first().kubectl([...drain, "--timeout=120s"]);
     expect([code, stdout]).toEqual([0, expect.stringContaining(`node/${third().name} drained`)]);
-    // Two pods were there, and one at a time may be away.
+    // The node had two pods, and the budget allows only one to be unavailable.
     expect(stderr).toContain(
       "(will retry after 5s): Cannot evict pod as it would violate the pod's disruption budget.",
     );
@@ -204,7 +204,7 @@ describe("three servers", () => {
     expect(answers.filter((answer) => answer !== "200")).toEqual([]);
     await must(first(), "uncordon", third().name);
 
-    // A budget that allows nothing says so, and the drain gives up in time.
+    // If the budget allows no disruption, the drain reports that and fails at its timeout.
     await must(first(), "patch", "pdb", "shop", "-p", '{"spec":{"maxUnavailable":0}}');
     await must(first(), "wait", budget("0"), "pdb/shop", "--timeout=30s");
     const stuck = [second().name, "--pod-selector=app=shop", "--timeout=2s"];

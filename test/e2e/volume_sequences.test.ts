@@ -1,6 +1,7 @@
 /**
- * Runs the simulator's generated sequences on real servers, with btrfs and restic. By default it runs one short sequence
- * on one server. WHERRY_TEST_SEQUENCES=A..B runs those seeds instead, on one or three servers, in minutes for each.
+ * Runs the simulator's generated sequences on real servers, with btrfs and restic. By default it runs one short
+ * sequence on one server. WHERRY_TEST_SEQUENCES=A..B runs those seeds instead, on one or three servers. Each seed takes
+ * minutes.
  */
 import { expect, setDefaultTimeout, test } from "bun:test";
 import { describeResult } from "../../src/sim/workloads/sequences.ts";

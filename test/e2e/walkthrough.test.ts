@@ -62,10 +62,10 @@ describe("the walk-through", () => {
     await node.mustKubectl(["wait", "--for=condition=Ready", "pod/shell", "--timeout=60s"]);
     const inside = await node.mustKubectl(["exec", "shell", "--", "wget", "-q", "-O-", `http://${ip}:8080/`]);
     expect(inside).toContain("Welcome to nginx");
-    // A port that no Service has is refused.
+    // Connections to a port that the Service does not define are refused.
     const pod = (await node.mustKubectl(["get", "pods", "-l", "app=nginx", "-o", "name"])).trim();
     const refused = await capture("curl", ["-sS", "--max-time", "5", `http://${ip}:81/`]);
-    // 7: the connection was refused at once, not left to time out.
+    // curl exits with 7 if the connection is refused, instead of timing out.
     expect(refused.code).toBe(7);
     expect(pod).toMatch(/^pod\/nginx-/);
   });
@@ -187,7 +187,7 @@ describe("the walk-through", () => {
     const run = ["run", "sized", "--image=busybox", "--override-type=strategic", `--overrides=${overrides}`];
     await node.mustKubectl([...run, "--", "sleep", "1000"]);
     await node.mustKubectl(["wait", "--for=condition=Ready", "pod/sized", "--timeout=60s"]);
-    // By the version of the machine's cgroups.
+    // The first path is for cgroups v2, and the second for v1.
     const files = "/sys/fs/cgroup/memory.max /sys/fs/cgroup/memory/memory.limit_in_bytes";
     const limit = async () =>
       (await node.mustKubectl(["exec", "sized", "--", "sh", "-c", `cat ${files} 2>/dev/null || true`])).trim();

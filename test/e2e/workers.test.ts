@@ -91,7 +91,7 @@ beforeAll(async () => {
   agents.push(hidden);
   plain = agents[0] ?? hidden;
   await Promise.all([server, ...agents].map((host) => host.startDocker()));
-  // The agents get it from the server.
+  // The agents pull this image from the server.
   await server.importImage("busybox:latest");
   await server.startNode();
 }, 400_000);

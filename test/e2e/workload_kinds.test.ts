@@ -62,12 +62,13 @@ for (const release of testedReleases())
         );
       expect(files.length).toBeGreaterThan(12);
       for (const file of files) {
-        // Revisions are owned by nothing that there is, and collected at once; a volume belongs to who claims it.
+        // A ControllerRevision without an owner is garbage-collected immediately, and a claim may bind a
+        // PersistentVolume.
         if (/^(controllerrevisions|persistentvolumes)\./.test(basename(file))) continue;
         const path = join(examples, file);
         await kubectl("delete --ignore-not-found -f", path);
         expect(await kubectl("apply --server-side -f", path)).toEndWith(" serverside-applied\n");
-        // Controllers write too, maybe between the two looks that diff takes.
+        // Retry, because a controller may write between the two reads that `kubectl diff` makes.
         const isSame = async () => (await run("diff", "--server-side", "-f", path)).code === 0;
         await eventually(`an unchanged ${file}`, isSame, 30_000);
         expect(await kubectl("describe -f", path)).toMatch(/^Name: /);
