@@ -24,7 +24,7 @@ async function inPod(name: string, ...args: string[]): Promise<string> {
   const flags = ["--image=wherry-kubectl", "--image-pull-policy=IfNotPresent", "--restart=Never"];
   await node.mustKubectl(["run", name, ...flags, "--", ...args]);
   return eventually(
-    `the pod ${name} to end`,
+    `the pod ${name} to finish`,
     async () => {
       const phase = await node.mustKubectl(["get", "pod", name, "-o", "jsonpath={.status.phase}"]);
       return /Succeeded|Failed/.test(phase) ? await node.mustKubectl(["logs", name]) : undefined;
@@ -34,7 +34,7 @@ async function inPod(name: string, ...args: string[]): Promise<string> {
 }
 
 describe("a client-go program in a pod", () => {
-  test("is its ServiceAccount, checks the server's certificate, and may do what a role says", async () => {
+  test("authenticates as its ServiceAccount, verifies the server's certificate, and is authorized by RBAC", async () => {
     expect(await inPod("who", "auth", "whoami", "-o", "jsonpath={.status.userInfo.username}")).toBe(
       "system:serviceaccount:default:default",
     );
@@ -72,15 +72,15 @@ describe("a subPath", () => {
     },
   });
 
-  test("may be a link inside of its volume", async () => {
+  test("may be a symlink to a path inside its volume", async () => {
     await node.mustKubectl(["apply", "-f", "-"], { input: JSON.stringify(pod("inner", "link", "inside")) });
     await node.mustKubectl(["wait", "--for=jsonpath={.status.phase}=Succeeded", "pod/inner", "--timeout=60s"]);
     expect(await node.mustKubectl(["logs", "inner"])).toBe("mine\n");
   });
 
-  test("shows nothing of the machine through a link that a container made", async () => {
+  test("is rejected if a container made it a symlink to a host path", async () => {
     await node.mustKubectl(["apply", "-f", "-"], { input: JSON.stringify(pod("outer", "link", "/etc")) });
-    await eventually("the refusal", async () =>
+    await eventually("the rejection", async () =>
       (await node.mustKubectl(["get", "events", "--field-selector=involvedObject.name=outer"])).includes(
         "leaves the volume",
       ),
@@ -89,7 +89,7 @@ describe("a subPath", () => {
   });
 });
 
-test("a pod that ends slowly keeps what it stands on, though its namespace is deleted", async () => {
+test("a deleted namespace keeps its ConfigMaps and ServiceAccounts until its pods have terminated", async () => {
   const inNamespace = (...args: string[]) => node.mustKubectl(["--namespace", "leaving", ...args]);
   await node.mustKubectl(["create", "namespace", "leaving"]);
   await inNamespace("create", "configmap", "settings", "--from-literal=a=b");
@@ -97,8 +97,11 @@ test("a pod that ends slowly keeps what it stands on, though its namespace is de
   await inNamespace("run", "slow", "--image=busybox:1.36", "--restart=Never", "--", "sh", "-c", script);
   await inNamespace("wait", "--for=condition=Ready", "pod/slow", "--timeout=60s");
   await node.mustKubectl(["delete", "namespace", "leaving", "--wait=false"]);
-  const since = ["-o", "jsonpath={.metadata.deletionTimestamp}"];
-  await eventually("the pod to be told", async () => (await inNamespace("get", "pod", "slow", ...since)) !== "");
+  const deletionTimestamp = ["-o", "jsonpath={.metadata.deletionTimestamp}"];
+  await eventually(
+    "the pod's deletion timestamp",
+    async () => (await inNamespace("get", "pod", "slow", ...deletionTimestamp)) !== "",
+  );
   expect(await inNamespace("get", "configmap,serviceaccount", "-o", "name")).toBe(
     "configmap/kube-root-ca.crt\nconfigmap/settings\nserviceaccount/default\n",
   );

@@ -15,13 +15,13 @@ import { NodeUnderTest } from "./support/node_under_test.ts";
 
 setDefaultTimeout(240_000);
 
-interface Called {
+interface ReceivedRequest {
   readonly path: string;
   readonly authorization: string | null;
   readonly body: Readonly<Record<string, unknown>>;
 }
 
-const calls: Called[] = [];
+const calls: ReceivedRequest[] = [];
 const web = Bun.serve({
   hostname: "127.0.0.1",
   port: 0,
@@ -34,14 +34,14 @@ const web = Bun.serve({
 });
 let mail: MailServer;
 let node: NodeUnderTest;
-const at = (path: string) => calls.filter((call) => call.path === path);
+const requestsTo = (path: string) => calls.filter((call) => call.path === path);
 
 beforeAll(async () => {
   const pki = realPki(realClock, realRandom);
-  const authority = await pki.createCa("mail-ca", 1);
+  const ca = await pki.createCa("mail-ca", 1);
   const names = { commonName: "mail", ipAddresses: ["127.0.0.1"] };
-  const own = await pki.issue(authority, { ...names, usages: ["server"], validDays: 1 });
-  mail = await startMailServer({ cert: own.certificatePem, key: own.privateKeyPem }, false);
+  const serverCertificate = await pki.issue(ca, { ...names, usages: ["server"], validDays: 1 });
+  mail = await startMailServer({ cert: serverCertificate.certificatePem, key: serverCertificate.privateKeyPem }, false);
   const disabled = "kubelet,proxy,dns,ingress,local-storage,load-balancer";
   node = await NodeUnderTest.start({
     flags: ["--disable", disabled, "--peer-port", String(await freePort()), "--kubelet-port", String(await freePort())],
@@ -57,7 +57,7 @@ beforeAll(async () => {
         server: `smtp://127.0.0.1:${mail.port}`,
         user: "wherry",
         password: "correct horse",
-        ca: authority.certificatePem,
+        ca: ca.certificatePem,
       },
     ],
     heartbeat: { url: `${web.url}alive`, every: "30s" },
@@ -93,12 +93,12 @@ test("a test message reaches every target", async () => {
   await apply(join(node.directory, "alerts.yaml"));
   const out = await node.mustWherry(["alerts", "test"]);
   expect(out.match(/^Sent: /gm)).toHaveLength(3);
-  expect(at("/hook")[0]).toMatchObject({
+  expect(requestsTo("/hook")[0]).toMatchObject({
     authorization: "Bearer of-the-hook",
     body: { status: "test", cluster: "harbour" },
   });
   // ntfy accepts JSON at its root path.
-  expect(at("/")[0]).toMatchObject({ authorization: "Bearer tk_night", body: { topic: "night" } });
+  expect(requestsTo("/")[0]).toMatchObject({ authorization: "Bearer tk_night", body: { topic: "night" } });
   expect(mail.mails[0]).toMatchObject({
     isEncrypted: true,
     signedInAs: "wherry correct horse",
@@ -108,34 +108,41 @@ test("a test message reaches every target", async () => {
 
 test("an outage and its resolution are each sent once to all three targets, and the heartbeat is sent", async () => {
   await node.mustWherry(["create", "deployment", "shop", "--image=nginx"]);
-  await eventually("mail of it", () => mail.mails.length > 1, 120_000);
+  await eventually("the outage mail", () => mail.mails.length > 1, 120_000);
   expect(mail.mails[1]?.text).toContain("Subject: harbour: default/shop is down");
   expect(mail.mails[1]?.text).toContain("wherry why deployment/shop -n default");
-  await eventually("the other messages", () => at("/hook").length > 1 && at("/").length > 1);
-  const [, told] = at("/hook");
-  expect(told?.body).toMatchObject({
+  await eventually("the other messages", () => requestsTo("/hook").length > 1 && requestsTo("/").length > 1);
+  const [, firing] = requestsTo("/hook");
+  expect(firing?.body).toMatchObject({
     status: "firing",
     alerts: [{ key: "AppDown default/shop", severity: "high", gravity: "high" }],
   });
-  expect(at("/")[1]?.body).toMatchObject({ topic: "night", priority: 5, title: "harbour: default/shop is down" });
+  expect(requestsTo("/")[1]?.body).toMatchObject({
+    topic: "night",
+    priority: 5,
+    title: "harbour: default/shop is down",
+  });
   expect(await node.mustWherry(["get", "configmap", "wherry-alerts", "-n", "kube-system", "-o", "yaml"])).not.toContain(
     "tk_night",
   );
   await node.mustWherry(["scale", "deployment/shop", "--replicas=0"]);
-  const all = () => [mail.mails.length, at("/hook").length, at("/").length];
-  await eventually("its end", () => all().join() === "3,3,3", 120_000);
-  expect(at("/hook")[2]?.body).toMatchObject({ status: "resolved", title: "harbour: resolved: default/shop is down" });
-  expect(at("/alive").length).toBeGreaterThanOrEqual(2);
+  const messageCounts = () => [mail.mails.length, requestsTo("/hook").length, requestsTo("/").length];
+  await eventually("the resolution messages", () => messageCounts().join() === "3,3,3", 120_000);
+  expect(requestsTo("/hook")[2]?.body).toMatchObject({
+    status: "resolved",
+    title: "harbour: resolved: default/shop is down",
+  });
+  expect(requestsTo("/alive").length).toBeGreaterThanOrEqual(2);
   // No message was sent twice.
-  expect(all()).toEqual([3, 3, 3]);
+  expect(messageCounts()).toEqual([3, 3, 3]);
 });
 
-test("settings that are wrong are named by wherry status and in an event", async () => {
+test("invalid settings are reported by wherry status and in an event", async () => {
   const wrong = join(node.directory, "wrong.yaml");
   await writeFile(wrong, "to: [{ntfy: https://ntfy.example}]");
   await node.mustWherry(["delete", "secret", "wherry-alerts", "-n", "kube-system"]);
   await apply(wrong);
-  const says = "to[0].ntfy: must end with the topic";
-  await eventually("the status", async () => (await node.wherry(["status"])).stdout.includes(says), 60_000);
-  expect(await node.mustWherry(["events", "-n", "kube-system", "--types=Warning"])).toContain(says);
+  const message = "to[0].ntfy: must end with the topic";
+  await eventually("the status", async () => (await node.wherry(["status"])).stdout.includes(message), 60_000);
+  expect(await node.mustWherry(["events", "-n", "kube-system", "--types=Warning"])).toContain(message);
 });

@@ -60,11 +60,12 @@ const onlyHolder = () =>
     return found.length === 1 && found[0];
   });
 
-const hasAllVoters = () =>
+const waitForAllVoters = () =>
   eventually("three connected voters", async () => {
     const { members } = JSON.parse((await wherry(client, "-s", url, "get", "--raw", "/wherry/v1/members")).stdout);
     return (
-      members.filter((one: { role: string; connected: boolean }) => one.role === "voter" && one.connected).length === 3
+      members.filter((member: { role: string; connected: boolean }) => member.role === "voter" && member.connected)
+        .length === 3
     );
   });
 
@@ -130,11 +131,11 @@ describe.skipIf(process.getuid?.() !== 0)("--api-address (needs root)", () => {
     expect((await wherry(2, ...upArguments(2, "192.0.2.51"))).stderr).toContain(`--api-address ${address}`);
     await start(2);
     await start(3);
-    await hasAllVoters();
+    await waitForAllVoters();
     expect(await holders()).toHaveLength(1);
   });
 
-  test("connect adds the name that it came by to the certificate", async () => {
+  test("connect adds the address that it used to the API server's certificate", async () => {
     await inside(2, "ip", "address", "add", "192.0.2.99/24", "dev", "uplink0");
     const ssh = `#!/bin/sh\necho "192.0.2.14 50000 192.0.2.12 22"\ncat ${kubeconfig()}\n`;
     await writeFile(join(directory, "ssh"), ssh, { mode: 0o755 });
@@ -147,13 +148,13 @@ describe.skipIf(process.getuid?.() !== 0)("--api-address (needs root)", () => {
 
   test("the address moves when its holder is killed", async () => {
     await start(await failOver("kill", (host) => stop(host, "SIGKILL")));
-    await hasAllVoters();
+    await waitForAllVoters();
   });
 
-  test("the address moves when its holder's cable is pulled, and has one holder afterwards", async () => {
+  test("the address moves when its holder's link goes down, and has one holder afterwards", async () => {
     const host = await failOver("cable", (host) => network.setLink(`p${host}`, "down"));
     await network.setLink(`p${host}`, "up");
-    await hasAllVoters();
+    await waitForAllVoters();
     expect(await holders()).toHaveLength(1);
   });
 
@@ -162,13 +163,13 @@ describe.skipIf(process.getuid?.() !== 0)("--api-address (needs root)", () => {
     const rules = `table ip cut { chain input { type filter hook input priority 0; ${drop} }; chain output { type filter hook output priority 0; ${drop} }; }`;
     const host = await failOver("no quorum", (host) => inside(host, "nft", rules));
     await inside(host, "nft", "delete table ip cut");
-    await hasAllVoters();
+    await waitForAllVoters();
   });
 
   test("the address moves when its holder hangs", async () => {
     const host = await failOver("hang", (host) => running.get(host)?.child.kill("SIGSTOP"));
     running.get(host)?.child.kill("SIGCONT");
-    await hasAllVoters();
+    await waitForAllVoters();
     await onlyHolder();
   });
 

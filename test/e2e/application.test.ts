@@ -15,11 +15,11 @@ setDefaultTimeout(400_000);
 
 const chart = join(import.meta.dirname, "..", "fixtures", "shop");
 let network: TestNetwork;
-const machines: DockerInNamespace[] = [];
+const hosts: DockerInNamespace[] = [];
 const first = () => {
-  const [machine] = machines;
-  if (machine === undefined) throw new Error("there is no machine");
-  return machine;
+  const [host] = hosts;
+  if (host === undefined) throw new Error("there is no host");
+  return host;
 };
 
 async function must(tool: "helm" | "kubectl", line: string, release: Release = "v35"): Promise<string> {
@@ -32,19 +32,19 @@ async function must(tool: "helm" | "kubectl", line: string, release: Release = "
 const kubectl = (line: string) => must("kubectl", line);
 
 /** Requests a path from the shop through its Service, from the first host. */
-async function ask(path: string): Promise<string> {
+async function request(path: string): Promise<string> {
   const address = await kubectl("get service shop-web -o jsonpath={.spec.clusterIP}");
   return first().inside("curl", "-sS", "--fail", "--max-time", "20", `http://${address}${path}`);
 }
 
 /** Sends requests to the shop until `work` is done. Resolves to the number of requests and their errors. */
-async function whileAsking(work: () => Promise<unknown>): Promise<{ asked: number; failed: string[] }> {
+async function underLoad(work: () => Promise<unknown>): Promise<{ requestCount: number; failed: string[] }> {
   const address = await kubectl("get service shop-web -o jsonpath={.spec.clusterIP}");
   const failed: string[] = [];
-  let [asked, done] = [0, false];
+  let [requestCount, done] = [0, false];
   const loop = async () => {
     while (!done) {
-      asked++;
+      requestCount++;
       await first()
         .inside("curl", "-sS", "--fail", "--max-time", "20", `http://${address}/`)
         .catch((error: unknown) => failed.push(String(error)));
@@ -57,38 +57,38 @@ async function whileAsking(work: () => Promise<unknown>): Promise<{ asked: numbe
     done = true;
     await Promise.all(loops);
   }
-  return { asked, failed };
+  return { requestCount, failed };
 }
 
-const orders = async () => Number(/^(\d+) orders/.exec(await ask("/"))?.[1]);
-const order = async (what: string) => {
+const orders = async () => Number(/^(\d+) orders/.exec(await request("/"))?.[1]);
+const order = async (item: string) => {
   const before = await orders();
-  await ask(`/order?what=${what}`);
-  await eventually("the order to be kept", async () => (await orders()) === before + 1, 60_000);
+  await request(`/order?what=${item}`);
+  await eventually("the order to be stored", async () => (await orders()) === before + 1, 60_000);
 };
 
 beforeAll(async () => {
   await Promise.all([loadDatabaseImages(), programImage("shop_program")]);
   network = await TestNetwork.create("wherry-shop");
   for (const number of [1, 2, 3])
-    machines.push(await DockerInNamespace.create(`wherry-s${number}`, { address: `192.0.2.1${number}`, network }));
-  await Promise.all(machines.map((machine) => machine.startDocker()));
-  for (const machine of machines)
+    hosts.push(await DockerInNamespace.create(`wherry-s${number}`, { address: `192.0.2.1${number}`, network }));
+  await Promise.all(hosts.map((host) => host.startDocker()));
+  for (const host of hosts)
     for (const image of ["busybox:latest", "postgres:test", "redis:test", "wherry-shop-program:latest"])
-      await machine.importImage(image);
+      await host.importImage(image);
   await first().startNode();
   const { stdout: token } = await first().wherry("token", "create");
-  for (const machine of machines.slice(1))
-    await machine.startNode({ flags: ["--server", "https://192.0.2.11:6443", "--token", token.trim()] });
+  for (const host of hosts.slice(1))
+    await host.startNode({ flags: ["--server", "https://192.0.2.11:6443", "--token", token.trim()] });
 }, 900_000);
 
 afterAll(async () => {
-  for (const machine of machines) await machine.destroy();
+  for (const host of hosts) await host.destroy();
   await network?.destroy();
 }, 400_000);
 
 describe("an ordinary application", () => {
-  test("is installed by Helm 4, which waits until all of it is there", async () => {
+  test("is installed by Helm 4, which waits until all resources are ready", async () => {
     const installed = await must("helm", `install shop ${chart} --wait --timeout 350s`);
     expect(installed).toContain("STATUS: deployed");
     expect(await kubectl("get job shop-migrate --no-headers")).toContain(" Complete ");
@@ -96,7 +96,7 @@ describe("an ordinary application", () => {
     await order("bread");
   });
 
-  test("has its nightly job, and its logs where agents look", async () => {
+  test("runs its nightly job, and its logs are visible to log agents in /var/log/containers", async () => {
     await kubectl("create job --from=cronjob/shop-report now");
     await kubectl("wait --for=condition=complete job/now --timeout=120s");
     expect(await kubectl("logs job/now")).toBe("report: 1 orders\n");
@@ -108,23 +108,23 @@ describe("an ordinary application", () => {
     });
   });
 
-  test("is upgraded, and a node is drained, without one failed request", async () => {
-    const { asked, failed } = await whileAsking(async () => {
+  test("is upgraded, and a node is drained, without a failed request", async () => {
+    const { requestCount, failed } = await underLoad(async () => {
       await must("helm", `upgrade shop ${chart} --set revision=two --wait --timeout 350s`);
       const database = await kubectl("get pod shop-db-0 -o jsonpath={.spec.nodeName}");
-      const node = machines.find(({ name }) => name !== database && name !== first().name)?.name;
+      const node = hosts.find(({ name }) => name !== database && name !== first().name)?.name;
       await kubectl(`drain ${node} --ignore-daemonsets --delete-emptydir-data --timeout=300s`);
       await kubectl(`uncordon ${node}`);
     });
     expect(failed).toEqual([]);
-    expect(asked).toBeGreaterThan(20);
+    expect(requestCount).toBeGreaterThan(20);
   });
 
   test("is scaled up under load, and down after it", async () => {
     const replicas = async () => Number(await kubectl("get deployment shop-web -o jsonpath={.spec.replicas}"));
     let busy = true;
     const load = [1, 2, 3].map(async () => {
-      while (busy) await ask("/bake?ms=300").catch(() => undefined);
+      while (busy) await request("/bake?ms=300").catch(() => undefined);
     });
     try {
       await eventually("more replicas", async () => (await replicas()) > 2, 240_000);
@@ -132,12 +132,12 @@ describe("an ordinary application", () => {
       busy = false;
       await Promise.all(load);
     }
-    await eventually("as few as before", async () => (await replicas()) === 2, 300_000);
+    await eventually("the original replica count", async () => (await replicas()) === 2, 300_000);
   });
 
-  test("goes on when a node is lost, and has its data when the database's own node comes back", async () => {
+  test("survives the loss of a node, and keeps its data when the database pod is re-created", async () => {
     const database = await kubectl("get pod shop-db-0 -o jsonpath={.spec.nodeName}");
-    const lost = machines.find(({ name }) => name !== database && name !== first().name);
+    const lost = hosts.find(({ name }) => name !== database && name !== first().name);
     if (lost === undefined) throw new Error("every node is needed");
     const before = await orders();
     await lost.stopNode("SIGKILL");
@@ -150,7 +150,7 @@ describe("an ordinary application", () => {
     await eventually("the same database", async () => (await orders()) === before + 1, 180_000);
   });
 
-  test("goes with Helm 3, but for its data", async () => {
+  test("is uninstalled by Helm 3, and keeps its data for the next install", async () => {
     await must("helm", "uninstall shop --wait --timeout 200s", "v30");
     expect(await kubectl("get pvc -o name")).toBe("persistentvolumeclaim/data-shop-db-0\n");
     await must("helm", `install shop ${chart} --wait --timeout 350s`, "v30");

@@ -38,11 +38,11 @@ async function checkResticIn(to: string, s3: S3Access): Promise<void> {
 }
 
 test.skipIf(weed === null)(
-  "a bucket gives back backups of any size, keeps the newest, and says why it refuses (needs weed from SeaweedFS)",
+  "a bucket stores and returns backups of any size, pruning keeps the newest, and S3 errors are reported (needs weed from SeaweedFS)",
   async () => {
     await withStore(async (access) => {
-      const place = s3Destination(realHttpClient, "s3://harbour/a b's+(c)&d", access);
-      const seal = { passphrase: "correct horse", workFactor: 4 };
+      const destination = s3Destination(realHttpClient, "s3://harbour/a b's+(c)&d", access);
+      const encryption = { passphrase: "correct horse", workFactor: 4 };
       const atMs = Date.parse("2026-11-23T12:00:00Z");
       // The content is random so that it cannot be compressed. The second backup then needs a three-part upload.
       const owner = ownerOf("the-uid", "1", "nightly");
@@ -56,21 +56,21 @@ test.skipIf(weed === null)(
         };
         const { name } = await saveBackup({
           archive: archive(),
-          encryption: seal,
-          destination: place,
+          encryption,
+          destination,
           owner,
           nowMs: atMs + minute * 60_000,
         });
         latest = name;
-        const back = await Array.fromAsync(await decryptBackup(name, place.read(name), seal));
-        expect(Buffer.concat(back).equals(content)).toBe(true);
+        const decrypted = await Array.fromAsync(await decryptBackup(name, destination.read(name), encryption));
+        expect(Buffer.concat(decrypted).equals(content)).toBe(true);
       }
       const retention = { schedule: { keep: 1 }, owner, incarnation: "1", latest };
-      expect(await prune(place, retention, new AbortController().signal)).toEqual({ unadopted: 0 });
-      expect((await listBackups(place)).map(({ name }) => name)).toEqual([latest]);
-      if (Bun.which(resticProgram) !== null) await checkResticIn(place.name, access);
-      const stranger = s3Destination(realHttpClient, "s3://harbour", { ...access, secretAccessKey: "wrong" });
-      await expect(stranger.list()).rejects.toThrow(/rejected GET s3:\/\/harbour: 403, /);
+      expect(await prune(destination, retention, new AbortController().signal)).toEqual({ unadopted: 0 });
+      expect((await listBackups(destination)).map(({ name }) => name)).toEqual([latest]);
+      if (Bun.which(resticProgram) !== null) await checkResticIn(destination.name, access);
+      const wrongCredentials = s3Destination(realHttpClient, "s3://harbour", { ...access, secretAccessKey: "wrong" });
+      await expect(wrongCredentials.list()).rejects.toThrow(/rejected GET s3:\/\/harbour: 403, /);
       await expect(s3Destination(realHttpClient, "s3://nobody", access).list()).rejects.toThrow(/404, /);
     });
   },

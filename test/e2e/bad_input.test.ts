@@ -36,8 +36,8 @@ async function post(
 
 const configMaps = "/api/v1/namespaces/default/configmaps";
 const deployments = "/apis/apps/v1/namespaces/default/deployments";
-const configMap = (name: string, more: object = {}) =>
-  JSON.stringify({ apiVersion: "v1", kind: "ConfigMap", metadata: { name }, ...more });
+const configMap = (name: string, extra: object = {}) =>
+  JSON.stringify({ apiVersion: "v1", kind: "ConfigMap", metadata: { name }, ...extra });
 const deployment = (name: string, image = "nginx") => ({
   apiVersion: "apps/v1",
   kind: "Deployment",
@@ -68,7 +68,7 @@ describe("bad input", () => {
     expect(type.code).toBe(415);
   });
 
-  test("unknown fields: Strict refuses, Warn warns, Ignore is silent", async () => {
+  test("unknown fields are rejected by Strict, warned about by Warn, and ignored by Ignore", async () => {
     const body = configMap("extra", { dta: { a: "b" } });
     const strict = await post(`${configMaps}?fieldValidation=Strict`, body);
     expect(strict.code).toBe(400);
@@ -83,19 +83,19 @@ describe("bad input", () => {
 
   test("a wrong type is a bad request that names the field", async () => {
     const bad = { ...deployment("typed"), spec: { ...deployment("typed").spec, replicas: "three" } };
-    const answer = await post(deployments, JSON.stringify(bad));
-    expect(answer.code).toBe(400);
-    expect(answer.status.message).toContain("spec.replicas");
+    const response = await post(deployments, JSON.stringify(bad));
+    expect(response.code).toBe(400);
+    expect(response.status.message).toContain("spec.replicas");
   });
 
-  test("a name that is no DNS label is invalid, with its cause", async () => {
-    const answer = await post(
+  test("a name that is not a DNS label is invalid, and the cause names the field", async () => {
+    const response = await post(
       "/api/v1/namespaces",
       JSON.stringify({ apiVersion: "v1", kind: "Namespace", metadata: { name: "Not_A_Name" } }),
     );
-    expect(answer.code).toBe(422);
-    expect(answer.status.reason).toBe("Invalid");
-    expect(answer.status.details?.causes?.[0]?.field).toBe("metadata.name");
+    expect(response.code).toBe(422);
+    expect(response.status.reason).toBe("Invalid");
+    expect(response.status.details?.causes?.[0]?.field).toBe("metadata.name");
   });
 
   test("an immutable field cannot be changed", async () => {
@@ -103,16 +103,16 @@ describe("bad input", () => {
     const changed = deployment("fixed");
     changed.spec.selector.matchLabels.app = "other";
     changed.spec.template.metadata.labels.app = "other";
-    const answer = await node.kubectl(["apply", "-f", "-"], { input: JSON.stringify(changed) });
-    expect(answer.code).toBe(1);
-    expect(answer.stderr).toContain('The Deployment "fixed" is invalid: spec.selector: Invalid value:');
-    expect(answer.stderr).toContain("field is immutable");
+    const response = await node.kubectl(["apply", "-f", "-"], { input: JSON.stringify(changed) });
+    expect(response.code).toBe(1);
+    expect(response.stderr).toContain('The Deployment "fixed" is invalid: spec.selector: Invalid value:');
+    expect(response.stderr).toContain("field is immutable");
   });
 
   test("a body of 4 MB is too large", async () => {
-    const answer = await post(configMaps, configMap("big", { data: { a: "x".repeat(4 << 20) } }));
-    expect(answer.code).toBe(413);
-    expect(answer.status.reason).toBe("RequestEntityTooLarge");
+    const response = await post(configMaps, configMap("big", { data: { a: "x".repeat(4 << 20) } }));
+    expect(response.code).toBe(413);
+    expect(response.status.reason).toBe("RequestEntityTooLarge");
   });
 
   test("a stale resourceVersion is a conflict", async () => {
@@ -129,11 +129,11 @@ describe("bad input", () => {
           data: { value },
         }),
       });
-    const present: { metadata: { resourceVersion: string } } = await (
+    const current: { metadata: { resourceVersion: string } } = await (
       await node.request(`${configMaps}/versioned`)
     ).json();
-    expect((await put(present.metadata.resourceVersion, "one")).status).toBe(200);
-    const stale = await put(present.metadata.resourceVersion, "two");
+    expect((await put(current.metadata.resourceVersion, "one")).status).toBe(200);
+    const stale = await put(current.metadata.resourceVersion, "two");
     expect(stale.status).toBe(409);
     const status: StatusBody = await stale.json();
     expect(status.message).toContain(
@@ -141,7 +141,7 @@ describe("bad input", () => {
     );
   });
 
-  test("a wrong token is unauthorized, no token learns only health and version", async () => {
+  test("a wrong token is unauthorized, and anonymous requests can read only health and version", async () => {
     const wrong = await node.request("/api/v1/pods", { bearer: "wrong-token-wrong-token" });
     expect(wrong.status).toBe(401);
     expect(((await wrong.json()) as StatusBody).reason).toBe("Unauthorized");
@@ -154,15 +154,15 @@ describe("bad input", () => {
   test("a missing image is reported as ErrImagePull, and the pod stays", async () => {
     await node.mustKubectl(["run", "absent", "--image=registry.invalid/absent:1"]);
     const deadline = performance.now() + 30_000;
-    let shown = "";
-    while (!/ErrImagePull|ImagePullBackOff/.test(shown) && performance.now() < deadline)
-      shown = await node.mustKubectl(["get", "pod", "absent"]);
-    expect(shown).toMatch(/absent +0\/1 +(ErrImagePull|ImagePullBackOff) +0/);
+    let output = "";
+    while (!/ErrImagePull|ImagePullBackOff/.test(output) && performance.now() < deadline)
+      output = await node.mustKubectl(["get", "pod", "absent"]);
+    expect(output).toMatch(/absent +0\/1 +(ErrImagePull|ImagePullBackOff) +0/);
     const events = await node.mustKubectl(["get", "events", "--field-selector=involvedObject.name=absent"]);
     expect(events).toContain("Failed");
   });
 
-  test("a second node on the same machine is refused by name, before it touches anything", async () => {
+  test("a second node on the same host fails early, with an error that names the first", async () => {
     const port = String(await freePort());
     const flags = ["--data-dir", join(node.directory, "second"), "--https-listen-port", port];
     const second = await node.wherry(["up", ...flags]);
@@ -176,7 +176,7 @@ describe("bad input", () => {
     expect(typo.stderr).toContain('did you mean "data-dir"?');
   });
 
-  test("after all this, what was acknowledged is still there", async () => {
+  test("all acknowledged writes still exist after the bad input", async () => {
     const names = await node.mustKubectl(["get", "configmaps", "-o", "jsonpath={.items[*].metadata.name}"]);
     for (const name of ["extra", "extra2", "versioned"]) expect(names.split(" ")).toContain(name);
   });

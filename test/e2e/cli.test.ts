@@ -19,14 +19,14 @@ afterAll(async () => {
   await node?.destroy();
 }, 120_000);
 
-describe("wherry's own commands", () => {
+describe("Wherry's CLI", () => {
   test("version, status and get nodes", async () => {
     expect(await node.mustWherry(["version"])).toMatch(/v1\.37\.\d+\+wherry/);
     expect(await node.mustWherry(["status"])).toContain("boat");
     expect(await node.mustWherry(["get", "nodes"])).toMatch(/^NAME +STATUS +ROLES +AGE +VERSION\nboat +Ready /);
   });
 
-  test("run, create deployment, expose, get: the page comes through the Service", async () => {
+  test("run, create deployment, expose and get produce a Service that serves the page", async () => {
     expect(await node.mustWherry(["run", "nginx", "--image=nginx", "--port=80"])).toBe("pod/nginx created\n");
     expect(await node.mustWherry(["create", "deployment", "nginx", "--image=nginx", "--port=80"])).toBe(
       "deployment.apps/nginx created\n",
@@ -76,12 +76,12 @@ describe("wherry's own commands", () => {
 
   test("cp copies into a container and back", async () => {
     const file = join(node.directory, "cargo");
-    const cargo = "tea ".repeat(100_000);
-    await writeFile(file, cargo);
+    const content = "tea ".repeat(100_000);
+    await writeFile(file, content);
     await node.mustWherry(["cp", file, "shell:/tmp/hold"]);
     expect(await node.mustWherry(["exec", "shell", "--", "wc", "-c", "/tmp/hold"])).toBe("400000 /tmp/hold\n");
     await node.mustWherry(["cp", "shell:/tmp", join(node.directory, "back")]);
-    expect(await readFile(join(node.directory, "back", "hold"), "utf8")).toBe(cargo);
+    expect(await readFile(join(node.directory, "back", "hold"), "utf8")).toBe(content);
   });
 
   test("attach joins a container, and port-forward reaches a Service's pods", async () => {
@@ -95,8 +95,8 @@ describe("wherry's own commands", () => {
     expect(attached.stdout).toBe("got ahoy\n");
 
     const port = await freePort();
-    const words = ["port-forward", "service/nginx", `${port}:8080`];
-    const forwarding = spawn(executable, words, { env: { ...process.env, ...node.environment() }, stdio: "ignore" });
+    const args = ["port-forward", "service/nginx", `${port}:8080`];
+    const forwarding = spawn(executable, args, { env: { ...process.env, ...node.environment() }, stdio: "ignore" });
     try {
       await eventually("the welcome page", async () =>
         (await must("curl", ["-sS", "--max-time", "5", `http://127.0.0.1:${port}/`])).includes("Welcome to nginx"),
@@ -113,7 +113,7 @@ describe("wherry's own commands", () => {
     expect(await node.mustWherry(["get", "pod", "shell", "-o", "name"])).toBe("pod/shell\n");
   });
 
-  test("what kubectl prints too is the same, byte for byte", async () => {
+  test("output is byte for byte the same as kubectl's", async () => {
     const data = {
       host: "*.example.com",
       mode: "0755",
@@ -135,19 +135,19 @@ describe("wherry's own commands", () => {
       "config view",
       "config get-contexts",
     ]) {
-      const words = line.split(" ");
+      const args = line.split(" ");
       let [ours, theirs] = ["", ""];
       // Ages and the Deployment's status change over time, so retry until Wherry's output is stable around kubectl's.
-      await eventually(`${line}: two answers of the same moment`, async () => {
-        ours = await node.mustWherry(words);
-        theirs = await node.mustKubectl(words);
-        return ours === (await node.mustWherry(words));
+      await eventually(`${line}: stable output`, async () => {
+        ours = await node.mustWherry(args);
+        theirs = await node.mustKubectl(args);
+        return ours === (await node.mustWherry(args));
       });
       expect([line, ours]).toEqual([line, theirs]);
     }
   });
 
-  test("a typo gets the nearest word and exit code 2, an absent object exit code 1", async () => {
+  test("a typo gets a suggestion and exit code 2, and a missing object gets exit code 1", async () => {
     const command = await node.wherry(["git", "pods"]);
     expect(command.code).toBe(2);
     expect(command.stderr).toContain("get");

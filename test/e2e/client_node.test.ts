@@ -5,26 +5,26 @@ import { DockerInNamespace } from "./support/docker_in_namespace.ts";
 
 setDefaultTimeout(120_000);
 
-let machine: DockerInNamespace;
+let host: DockerInNamespace;
 
 beforeAll(async () => {
-  machine = await DockerInNamespace.create("client-node");
-  await machine.startDocker();
-  await machine.importImage("busybox:latest");
-  await machine.startNode();
+  host = await DockerInNamespace.create("client-node");
+  await host.startDocker();
+  await host.importImage("busybox:latest");
+  await host.startNode();
 }, 400_000);
 
 afterAll(async () => {
-  await machine?.destroy();
+  await host?.destroy();
 }, 120_000);
 
-test("lists, watches, informs, applies and executes", async () => {
+test("list, watch, informer, server-side apply and exec work", async () => {
   const program = join(import.meta.dirname, "programs", "client_node_user.ts");
-  const built = await Bun.build({ entrypoints: [program], target: "node", outdir: machine.directory });
+  const built = await Bun.build({ entrypoints: [program], target: "node", outdir: host.directory });
   expect(built.success).toBe(true);
   for (const line of ["run shell --image=busybox -- sleep 3600", "wait --for=condition=Ready pod/shell --timeout=60s"])
-    expect(await machine.kubectl(line.split(" "))).toMatchObject({ code: 0 });
-  const { code, stdout, stderr } = await machine.client("node", [join(machine.directory, "client_node_user.js")]);
+    expect(await host.kubectl(line.split(" "))).toMatchObject({ code: 0 });
+  const { code, stdout, stderr } = await host.client("node", [join(host.directory, "client_node_user.js")]);
   expect(code, stderr).toBe(0);
   expect(JSON.parse(stdout)).toEqual({
     listed: ["kube-root-ca.crt"],

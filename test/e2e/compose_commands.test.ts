@@ -13,13 +13,13 @@ import { UserShell } from "./support/user_shell.ts";
 setDefaultTimeout(900_000);
 
 const compose = await installedCompose();
-let machine: DockerInNamespace;
+let host: DockerInNamespace;
 let shell: UserShell;
 let services: SshdAndRegistry;
 
 /** Writes a project's files. Its commands run in its directory. */
 async function project(name: string, files: Readonly<Record<string, string>>) {
-  const cwd = join(machine.directory, "projects", name);
+  const cwd = join(host.directory, "projects", name);
   for (const [path, text] of Object.entries(files)) {
     await mkdir(dirname(join(cwd, path)), { recursive: true });
     await writeFile(join(cwd, path), text);
@@ -27,7 +27,7 @@ async function project(name: string, files: Readonly<Record<string, string>>) {
   return {
     run: (lines: string) => shell.run(lines, { cwd }),
     try: (lines: string) => shell.try(lines, { cwd }),
-    until: (lines: string, wanted: string | RegExp) => shell.until(lines, wanted, { cwd }),
+    until: (lines: string, expected: string | RegExp) => shell.until(lines, expected, { cwd }),
   };
 }
 
@@ -35,16 +35,16 @@ const failure = (text: string, code = 1) => ({ code, stderr: expect.stringContai
 const idle = "image: busybox:1.36, init: true, command: sleep 3600";
 
 beforeAll(async () => {
-  machine = await DockerInNamespace.create("wherry-commands");
+  host = await DockerInNamespace.create("wherry-commands");
   services = await SshdAndRegistry.create();
-  await machine.startDocker();
-  await machine.importImage("busybox:1.36");
-  shell = await UserShell.at(machine);
-  if (compose !== null) await symlink(compose, join(machine.directory, "bin", "docker-compose"));
-  await Promise.all([shell.startNode(), loadPostgresImage(new Docker({ socketPath: machine.socket }))]);
+  await host.startDocker();
+  await host.importImage("busybox:1.36");
+  shell = await UserShell.at(host);
+  if (compose !== null) await symlink(compose, join(host.directory, "bin", "docker-compose"));
+  await Promise.all([shell.startNode(), loadPostgresImage(new Docker({ socketPath: host.socket }))]);
 }, 600_000);
 
-afterAll(() => machine?.destroy(() => services?.destroy()), 400_000);
+afterAll(() => host?.destroy(() => services?.destroy()), 400_000);
 
 test.concurrent.skipIf(compose === null)(
   "files, names and variables are found as Docker Compose finds them",
@@ -133,7 +133,7 @@ test.concurrent("a project goes through up, exec, a new image, stop and down, an
   await app.until("wherry undelete --list -n my-app", /\bdata\b/);
 });
 
-test.concurrent("a project that apply has created stays in its namespace, and orphans go only on request", async () => {
+test.concurrent("a project created by apply stays in its namespace, and orphans are removed only on request", async () => {
   const app = await project("Old.Shop", {
     "compose.yaml": `services: {db: {${idle}, volumes: ["data:/data"]}, old: {${idle}}}\nvolumes: {data: }`,
   });
@@ -171,12 +171,12 @@ test.concurrent.skipIf(compose === null)("Wherry and Docker Compose never write 
   const second = await app.try("wherry compose up -d");
   await app.run("wherry compose import --yes; wherry compose stop; wherry compose run -d db");
   await app.run("wherry compose import --cancel --yes");
-  const left = await app.run("wherry get pods -n writer -o name");
+  const remainingPods = await app.run("wherry get pods -n writer -o name");
   await app.run("docker-compose stop; wherry compose up -d; wherry compose stop; docker-compose start");
   const third = await app.try("wherry compose start");
   await app.run("docker-compose down");
   const rejected = failure("runs under Docker Compose and writes to");
-  expect([second, left, third]).toMatchObject([rejected, "", rejected]);
+  expect([second, remainingPods, third]).toMatchObject([rejected, "", rejected]);
 });
 
 test.concurrent("up without -d prints the logs, passes an exit code on, and stops the services on Ctrl-C", async () => {
@@ -199,7 +199,7 @@ test.concurrent("up and apply release a held port, but not one on which a proces
   const server = (port: number) =>
     `services: {web: {image: busybox:1.36, init: true, command: httpd -f -h /etc, ports: ["${port}:80"]}}`;
   const app = await project("held", { "compose.yaml": server(8071), "applied/compose.yaml": server(8072) });
-  const held = `wherry get node ${machine.name} -o 'jsonpath={.metadata.annotations.wherry\\.io/taken-ports}'`;
+  const held = `wherry get node ${host.name} -o 'jsonpath={.metadata.annotations.wherry\\.io/taken-ports}'`;
   const listen = (port: number) => `python3 -m http.server ${port} </dev/null >/dev/null 2>&1 & echo $! >${port}.pid`;
   await app.run(`${listen(8071)}; ${listen(8072)}`);
   try {
@@ -217,7 +217,7 @@ test.concurrent("up and apply release a held port, but not one on which a proces
   for (const port of [8071, 8072]) await app.until(`curl -fsS --max-time 3 http://192.0.2.10:${port}/passwd`, "root");
 });
 
-test.concurrent("up builds, pulls and scales, and ps, exec and logs tell the replicas apart", async () => {
+test.concurrent("up builds, pulls and scales, and ps, exec and logs distinguish the replicas", async () => {
   const app = await project("flags", {
     Dockerfile: "FROM busybox:1.36\nCOPY version /",
     version: "one\n",
@@ -270,12 +270,12 @@ volumes: {data: }`,
   expect(await app.try("DOCKER_HOST=unix:///none wherry compose cp site/index.html db:/none/")).toMatchObject({
     code: 1,
   });
-  const [twin, missing, listed] = await Promise.all([
+  const [secondWriter, missing, listed] = await Promise.all([
     app.try("wherry compose run db"),
     app.try("wherry compose run task missing </dev/null"),
     app.run("wherry compose port db 80; wherry compose top; wherry compose images"),
   ]);
-  expect([twin, missing]).toMatchObject([failure("add: --allow writer:db:run"), failure("missing", 127)]);
+  expect([secondWriter, missing]).toMatchObject([failure("add: --allow writer:db:run"), failure("missing", 127)]);
   expect(listed).toMatch(/^0.0.0.0:8073\nSERVICE +# +UID .*httpd -f.*\ndb-\S+ +busybox +1.36 /s);
   await app.run("wherry compose run -d task sh -c 'sleep 2; exit 4'");
   expect(await app.try("wherry compose wait task")).toMatchObject({ code: 4 });
@@ -312,7 +312,7 @@ volumes: {data: }`,
 });
 
 describe.skipIf(compose === null)("import", () => {
-  test.concurrent("takes over PostgreSQL with its rows, after a failure and a crash that lose nothing", async () => {
+  test.concurrent("migrates PostgreSQL with its rows, and loses nothing if an earlier attempt fails or crashes", async () => {
     const app = await project("clinic", {
       Dockerfile: "FROM postgres:test\nRUN mkdir /db && chown 999 /db\nVOLUME /db\nUSER 999\nSTOPSIGNAL SIGINT",
       "prod.env": "PASSWORD=swordfish",
@@ -370,7 +370,7 @@ describe.skipIf(compose === null)("import", () => {
     expect(await sql(imported, "insert into patients values (0); select count(*) from patients")).toEndWith("1001\n");
     await app.until("curl -fsS --max-time 3 http://192.0.2.10:8070/", "open");
     expect(
-      await app.run(`cd ${machine.directory}/data/*/pvc-*_clinic_pages; stat -c '%a %u %g' key; stat -c %u .; readlink link
+      await app.run(`cd ${host.directory}/data/*/pvc-*_clinic_pages; stat -c '%a %u %g' key; stat -c %u .; readlink link
         python3 -c 'import os; print(os.getxattr("key", "user.a"))'`),
     ).toBe("2640 12 34\n56\n/etc\nb'b'\n");
 

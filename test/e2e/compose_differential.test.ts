@@ -16,15 +16,15 @@ import { UserShell } from "./support/user_shell.ts";
 setDefaultTimeout(900_000);
 
 /** Where a script runs (a service, "host", or "client" for another host), the script, and its expected output. */
-type Fact = readonly [where: string, script: string, output: string];
+type Check = readonly [where: string, script: string, output: string];
 
 interface Stack {
   /** The services that keep running. observe.sh runs in each of them. */
   readonly services: readonly string[];
-  readonly facts: readonly Fact[];
+  readonly checks: readonly Check[];
   /** Variables for a second `up`, which re-creates containers. `checksAfter` runs after it. */
   readonly change: Readonly<Record<string, string>>;
-  readonly factsAfter: readonly Fact[];
+  readonly checksAfter: readonly Check[];
 }
 
 const curl = (url: string) => `curl -fsS --noproxy '*' --max-time 5 "http://${url}" 2>/dev/null || echo unreachable`;
@@ -35,29 +35,29 @@ const redis = (command: string) => `echo ${command} | nc redis 6379 | tail -1 | 
 const stacks: Readonly<Record<string, Stack>> = {
   shop: {
     services: ["web", "app", "shop_db"],
-    facts: [
+    checks: [
       ["client", curl("192.0.2.10:${PORTS}1/?order"), "hello €, orders: 1"],
       ["host", curl("localhost:${PORTS}1"), "hello €, orders: 1"],
       ["app", "psql -Atc 'select count(*) from runs'; echo $PGPASSWORD", "1\nsword$fish #1"],
       ["shop_db", "id -un; stat -c '%U %a' /var/lib/postgresql", "postgres\npostgres 700"],
     ],
     change: { GREETING: "welcome" },
-    factsAfter: [["client", curl("192.0.2.10:${PORTS}1"), "welcome €, orders: 1"]],
+    checksAfter: [["client", curl("192.0.2.10:${PORTS}1"), "welcome €, orders: 1"]],
   },
   queue: {
     services: ["redis", "worker", "tools"],
-    facts: [
+    checks: [
       ["worker", "wc -l < /runs/log", "4"],
       ["worker", `${redis("SET job done")}; ${redis("GET seeds")}`, "+OK\n1"],
       ["redis", "id -un; ulimit -n", "redis\n2048"],
       ["tools", "id -G; cat /seed/file", "997 35 50\nimage"],
     ],
     change: { CLIENTS: "200" },
-    factsAfter: [["worker", `${redis("CONFIG GET maxclients")}; ${redis("GET job")}`, "200\ndone"]],
+    checksAfter: [["worker", `${redis("CONFIG GET maxclients")}; ${redis("GET job")}`, "200\ndone"]],
   },
   gateway: {
     services: ["proxy", "api", "my_store", "offline"],
-    facts: [
+    checks: [
       ["client", curl("192.0.2.10:${PORTS}3"), "api1"],
       ["client", curl("192.0.2.10:${PORTS}3/client"), "client 192.0.2.1"],
       ["host", curl("127.0.0.1:${PORTS}4"), "api1"],
@@ -74,11 +74,11 @@ const stacks: Readonly<Record<string, Stack>> = {
       ["offline", "ip route | wc -l", "0"],
     ],
     change: { VERSION: "2" },
-    factsAfter: [["client", curl("192.0.2.10:${PORTS}3"), "api2"]],
+    checksAfter: [["client", curl("192.0.2.10:${PORTS}3"), "api2"]],
   },
   vpn: {
     services: ["tunnel", "downloader", "indexer"],
-    facts: [
+    checks: [
       ["client", curl("192.0.2.10:${PORTS}5"), "queue empty"],
       ["downloader", `${get("10.8.0.2", 8080)}; ${get("indexer")}`, "queue empty\nindex"],
       ["downloader", "ip address add 10.8.0.3/32 dev lo 2>/dev/null || echo denied", "denied"],
@@ -87,18 +87,18 @@ const stacks: Readonly<Record<string, Stack>> = {
       ["tunnel", get("host.docker.internal", 8000), "host"],
     ],
     change: { QUEUE: "full" },
-    factsAfter: [["indexer", get("tunnel", 8080), "queue full"]],
+    checksAfter: [["indexer", get("tunnel", 8080), "queue full"]],
   },
   sync: {
     services: ["sync", "monitor"],
-    facts: [
+    checks: [
       ["monitor", `${get("sync")}; cat /run/secrets/token /targets`, "synced\nmarlinsync:80"],
       ["monitor", "stat -c '%u:%g %a' /run/secrets/token /targets", "0:0 400\n0:0 444"],
       ["sync", "stat -c '%u %a' /run/secrets/key; cat /run/secrets/key", "1234 600\noar"],
       ["sync", "touch /tmp/mark; test -e /cache/mark || echo apart; touch /x 2>&1 | grep -c Read-only", "apart\n1"],
     ],
     change: { ROUND: "2" },
-    factsAfter: [
+    checksAfter: [
       ["monitor", "cat /history/log", "1\n2"],
       ["host", "cat state.json", "{}\n1\n2"],
     ],
@@ -108,7 +108,7 @@ const stacks: Readonly<Record<string, Stack>> = {
 const fixtures = join(import.meta.dirname, "..", "fixtures", "compose", "stacks");
 const compose = await installedCompose();
 let network: TestNetwork;
-let machine: DockerInNamespace;
+let testHost: DockerInNamespace;
 let shell: UserShell;
 const servers: Bun.Subprocess[] = [];
 
@@ -140,8 +140,8 @@ const tools: readonly Tool[] = [
 
 /** Runs the stack's checks, and resolves to the output of observe.sh in each service. */
 async function run(tool: Tool, name: string): Promise<Record<string, string>> {
-  const { services = [], facts = [], change, factsAfter = [] } = stacks[name] ?? {};
-  const options = { cwd: join(machine.directory, tool.name, name), env: { PORTS: tool.ports } };
+  const { services = [], checks = [], change, checksAfter = [] } = stacks[name] ?? {};
+  const options = { cwd: join(testHost.directory, tool.name, name), env: { PORTS: tool.ports } };
   const runIn = async (where: string, input: string) => {
     const filters = tool.labels(name, where).map((label) => `--filter label=${label}`);
     const inContainer = `docker exec -i "$(docker ps --quiet ${filters.join(" ")})" sh`;
@@ -149,21 +149,21 @@ async function run(tool: Tool, name: string): Promise<Record<string, string>> {
     const { stdout, stderr } = await shell.try(line, { ...options, input });
     return `${stdout}${stderr}`.trim();
   };
-  const check = async (list: readonly Fact[]) => {
+  const runChecks = async (list: readonly Check[]) => {
     for (const [where, script, output] of list) {
-      const holds = async () => {
+      const matches = async () => {
         const found = await runIn(where, script);
         if (found === output) return true;
         await Bun.sleep(500);
         throw new Error(`it printed: ${found}`);
       };
-      await eventually(`${JSON.stringify(output)} from ${where} under ${tool.name}: ${script}`, holds, 120_000);
+      await eventually(`${JSON.stringify(output)} from ${where} under ${tool.name}: ${script}`, matches, 120_000);
     }
   };
   await shell.run(tool.up(name), options);
-  await check(facts);
+  await runChecks(checks);
   await shell.run(tool.up(name), { ...options, env: { ...options.env, ...change } });
-  await check(factsAfter);
+  await runChecks(checksAfter);
   const script = await readFile(join(fixtures, "observe.sh"), "utf8");
   const observed: Record<string, string> = {};
   for (const service of services) observed[service] = await runIn(service, script);
@@ -186,14 +186,14 @@ describe.skipIf(compose === null)("a project gives the same observations under C
   beforeAll(async () => {
     network = await TestNetwork.create("wherry-diff-net");
     await network.inside("ip", "address", "add", "192.0.2.1/24", "dev", "wharf0");
-    machine = await DockerInNamespace.create("wherry-diff", { network });
-    await machine.startDocker();
-    shell = await UserShell.at(machine);
+    testHost = await DockerInNamespace.create("wherry-diff", { network });
+    await testHost.startDocker();
+    shell = await UserShell.at(testHost);
     serve(network.name, "outside");
-    serve(machine.name, "host");
+    serve(testHost.name, "host");
     const buildImages = async () => {
-      for (const image of ["busybox:1.36", "nginx:1.27"]) await machine.importImage(image);
-      await loadDatabaseImages(new Docker({ socketPath: machine.socket }));
+      for (const image of ["busybox:1.36", "nginx:1.27"]) await testHost.importImage(image);
+      await loadDatabaseImages(new Docker({ socketPath: testHost.socket }));
       const build = (name: string) => `docker build --quiet --tag stack/${name}:1 - < images/${name}.Dockerfile`;
       await Promise.all(["web", "postgres", "redis"].map((name) => shell.run(build(name), { cwd: fixtures })));
     };
@@ -210,7 +210,7 @@ describe.skipIf(compose === null)("a project gives the same observations under C
   afterAll(async () => {
     for (const server of servers) server.kill();
     await shell?.try("docker ps --quiet --filter label=com.docker.compose.project | xargs -r docker rm --force");
-    await machine?.destroy();
+    await testHost?.destroy();
     await network?.destroy();
   }, 400_000);
 

@@ -7,25 +7,25 @@ import { UserShell } from "./support/user_shell.ts";
 
 setDefaultTimeout(600_000);
 
-let machine: DockerInNamespace;
+let testHost: DockerInNamespace;
 let shell: UserShell;
 
 /** Applies a project in its own namespace. */
 async function apply(name: string, text: string) {
-  await writeFile(join(machine.directory, `${name}.yaml`), `name: ${name}\n${text}`);
+  await writeFile(join(testHost.directory, `${name}.yaml`), `name: ${name}\n${text}`);
   await shell.try(`wherry create namespace ${name}`);
   return shell.try(`wherry apply -n ${name} -f ${name}.yaml`);
 }
 
 beforeAll(async () => {
-  machine = await DockerInNamespace.create("wherry-semantic");
-  await machine.startDocker();
-  await machine.importImage("busybox:1.36");
-  shell = await UserShell.at(machine);
+  testHost = await DockerInNamespace.create("wherry-semantic");
+  await testHost.startDocker();
+  await testHost.importImage("busybox:1.36");
+  shell = await UserShell.at(testHost);
   await shell.startNode();
 }, 600_000);
 
-afterAll(() => machine?.destroy(), 400_000);
+afterAll(() => testHost?.destroy(), 400_000);
 
 test("routes and expose use the image's port, and projects on a shared network find each other", async () => {
   await shell.run("printf 'FROM busybox:1.36\\nEXPOSE 53/udp 9000 3000\\n' | docker build --quiet --tag page:1 -");

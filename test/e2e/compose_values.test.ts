@@ -58,10 +58,10 @@ async function byCompose(files: Files): Promise<Outcome> {
 async function byWherry(given: Files): Promise<Outcome> {
   const files = { readText: async (path: string) => given[path.slice(directory.length + 1)] };
   const source = { path: join(directory, "compose.yaml"), text: given["compose.yaml"] ?? "" };
-  const folders = { read: async () => undefined, node: async () => undefined };
+  const directories = { read: async () => undefined, node: async () => undefined };
   try {
     const project = await readProject([source], { environment: shell, profiles: [], files });
-    const { objects, project: name } = await composedObjects(project, { files, directories: folders });
+    const { objects, project: name } = await composedObjects(project, { files, directories });
     const [{ env }] = Pod.parse(objects.find(({ kind }) => kind === "Deployment")?.spec).template.spec.containers;
     const data = z.record(z.string(), z.string()).parse(objects.find(({ kind }) => kind === "Secret")?.data ?? {});
     const textOf = ({ value = "", valueFrom }: z.infer<typeof Variable>) =>
@@ -157,11 +157,11 @@ const yamlValue = fc.oneof(
 const composeFile = saved(
   fc
     .tuple(fc.array(yamlValue, { minLength: 25, maxLength: 25 }), fc.subarray(["A:", "C:", "E:", "D: own"]))
-    .map(([values, more]) =>
+    .map(([values, extra]) =>
       [
         "name: fromfile\nservices:\n  app:\n    image: app",
         "    env_file: [first.env, second.env, {path: raw.env, format: raw}]\n    environment:",
-        ...[...values.map((value, at) => `Y${at}: ${value}`), ...more].map((line) => `      ${line}`),
+        ...[...values.map((value, at) => `Y${at}: ${value}`), ...extra].map((line) => `      ${line}`),
         "",
       ].join("\n"),
     ),

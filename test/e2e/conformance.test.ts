@@ -20,7 +20,7 @@ const create = (...objects: object[]) =>
 const ready = (pod: string) => node.mustKubectl(["wait", "--for=condition=Ready", `pod/${pod}`, "--timeout=60s"]);
 const configMap = (name: string, data: object) => ({ apiVersion: "v1", kind: "ConfigMap", metadata: { name }, data });
 
-test("a container reads in its volumes what labels and ConfigMaps say by now, and all files change together", async () => {
+test("ConfigMap and downward API volumes follow changes, and update all files atomically", async () => {
   await create(configMap("settings", { colour: "blue", shape: "round" }), {
     apiVersion: "v1",
     kind: "Pod",
@@ -58,7 +58,7 @@ test("a container reads in its volumes what labels and ConfigMaps say by now, an
   expect(await read("readlink /settings/..data")).not.toBe(before);
 });
 
-test("a Service without a selector leads to the Endpoints that somebody writes for it, also by its name", async () => {
+test("a Service without a selector routes to manually created Endpoints, also by DNS name", async () => {
   await node.mustKubectl(["run", "web", "--image=nginx:latest", "--port=80"]);
   await ready("web");
   const ip = await node.mustKubectl(["get", "pod", "web", "-o", "jsonpath={.status.podIP}"]);
@@ -79,9 +79,9 @@ test("a Service without a selector leads to the Endpoints that somebody writes f
   expect(await node.mustKubectl(byName)).toContain("Welcome to nginx");
 });
 
-test("a host port leads to its pod, but not the API's, nor one on which a program of the machine listens", async () => {
-  const program = Bun.serve({ hostname: "0.0.0.0", port: 0, fetch: () => new Response("the machine's own") });
-  const ports = [8098, node.port, program.port].map((hostPort) => ({ containerPort: 80, hostPort }));
+test("a host port forwards to its pod, unless the API server or a host process uses that port", async () => {
+  const hostServer = Bun.serve({ hostname: "0.0.0.0", port: 0, fetch: () => new Response("the machine's own") });
+  const ports = [8098, node.port, hostServer.port].map((hostPort) => ({ containerPort: 80, hostPort }));
   await create({
     apiVersion: "v1",
     kind: "Pod",
@@ -91,14 +91,17 @@ test("a host port leads to its pod, but not the API's, nor one on which a progra
   await eventually("the page", async () =>
     (await capture("curl", ["-sS", "--max-time", "5", "http://127.0.0.1:8098/"])).stdout.includes("Welcome to nginx"),
   );
-  expect((await capture("curl", ["-sS", "--max-time", "5", program.url.href])).stdout).toBe("the machine's own");
+  expect((await capture("curl", ["-sS", "--max-time", "5", hostServer.url.href])).stdout).toBe("the machine's own");
   const events = ["get", "events", "--field-selector", "reason=HostPortConflict", "-o", "name"];
-  await eventually("both refusals", async () => (await node.mustKubectl(events)).trim().split("\n").length === 2);
+  await eventually(
+    "both HostPortConflict events",
+    async () => (await node.mustKubectl(events)).trim().split("\n").length === 2,
+  );
   await node.mustKubectl(["delete", "pod", "greedy", "--now"]);
-  await program.stop(true);
+  await hostServer.stop(true);
 });
 
-test("sidecars begin in their order, and end in the opposite one after the others; only then the pod is over", async () => {
+test("sidecars start in order, and stop in reverse order after the main containers, before the pod completes", async () => {
   const volumeMounts = [{ name: "log", mountPath: "/log" }];
   const container = (name: string, script: string) => ({
     name,

@@ -53,11 +53,12 @@ const { test, newPage, signedIn, signInLink, open, card, button, confirm, kubect
 const rolledOut = (app: string) =>
   until(app, async () => (await ui.server.kubectl(["rollout", "status", app, "--timeout=30s"])).code === 0);
 
-const kept = (of: Page) => of.evaluate(() => [document.cookie, Object.keys(localStorage), sessionStorage.length]);
+const browserStorage = (page: Page) =>
+  page.evaluate(() => [document.cookie, Object.keys(localStorage), sessionStorage.length]);
 
-test("the link signs in, and leaves only the session's key where scripts can read it", async () => {
+test("the link signs in, and only the session key is readable by scripts", async () => {
   expect(ui.page.url()).toBe(home);
-  expect(await kept(ui.page)).toEqual(["", ["wherry-session-key"], 0]);
+  expect(await browserStorage(ui.page)).toEqual(["", ["wherry-session-key"], 0]);
   await ui.page.locator(".findings").getByText("the cluster is not backed up").waitFor();
 });
 
@@ -71,9 +72,9 @@ test("a new tab shares the session, and the cookie alone does not", async () => 
 });
 
 test("a browser whose network changes loses responses, and still signs in", async () => {
-  const traveller = await newPage();
+  const page = await newPage();
   const lost = new Set<string>();
-  await traveller.route("**/*", async (route) => {
+  await page.route("**/*", async (route) => {
     const { pathname, href, origin } = new URL(route.request().url());
     if (pathname === "/console/" || lost.has(pathname)) return route.continue();
     lost.add(pathname);
@@ -92,14 +93,14 @@ test("a browser whose network changes loses responses, and still signs in", asyn
       );
     await route.abort("connectionaborted");
   });
-  await traveller.goto(await signInLink());
-  await traveller.waitForSelector(".facts");
+  await page.goto(await signInLink());
+  await page.waitForSelector(".facts");
   expect([...lost]).toEqual(expect.arrayContaining(["/console/app.js", "/console/session", "/api/v1/nodes"]));
 });
 
 test("the overview shows failures tolerated, certificate expiry, each disk, bytes written", async () => {
-  const authority = await realPki(realClock, realRandom).createCa("shop.test", 10);
-  const stringData = { "tls.crt": authority.certificatePem, "tls.key": authority.privateKeyPem };
+  const ca = await realPki(realClock, realRandom).createCa("shop.test", 10);
+  const stringData = { "tls.crt": ca.certificatePem, "tls.key": ca.privateKeyPem };
   await apply({
     apiVersion: "v1",
     kind: "Secret",
@@ -108,15 +109,15 @@ test("the overview shows failures tolerated, certificate expiry, each disk, byte
     stringData,
   });
   await ui.page.reload();
-  const facts = ui.page.locator(".fact");
-  await shows(facts, /Server failures tolerated1$/);
-  await shows(facts, /Next certificate expiry(9|10) days/);
+  const tiles = ui.page.locator(".fact");
+  await shows(tiles, /Server failures tolerated1$/);
+  await shows(tiles, /Next certificate expiry(9|10) days/);
   await shows(ui.page.locator(".finding"), "the certificate in the Secret default/shop-tls expires on");
   for (const { name } of servers)
     await shows(ui.page.locator(".disks tr"), new RegExp(`${name}.* of .*(not known yet|not growing|day|year).* .?B`));
 });
 
-test("an app has its volumes and configuration, and who changed what", async () => {
+test("an app's page shows its volumes, its configuration and the authors of recent changes", async () => {
   const secrets = ui.page.waitForResponse(/\/secrets\?resourceVersion=0$/);
   await open("app/default/deployment/web");
   const rows = card("Volumes and configuration").locator("tr");
@@ -129,7 +130,7 @@ test("an app has its volumes and configuration, and who changed what", async () 
   await shows(card("Recent changes").locator("tr"), /ConfigMap web-settings.*ada.*data\.TONE/);
 });
 
-test("logs hold what a dead container wrote, and the last lines of a pod that is gone", async () => {
+test("logs include a crashed container's output, and the last lines of a deleted pod", async () => {
   await open("app/default/deployment/flaky");
   await shows(ui.page.locator(".why"), /exit code 3.*Last log linesfirst life/);
   await open("app/default/deployment/flaky/logs");
@@ -152,11 +153,11 @@ test("logs hold what a dead container wrote, and the last lines of a pod that is
 });
 
 test("requests and restarts are counted and plotted, with deploys marked", async () => {
-  const course = async (): Promise<TimeSeries> =>
+  const timeSeries = async (): Promise<TimeSeries> =>
     JSON.parse(await kubectl(["get", "--raw", "/wherry/v1/timeseries?namespace=default"]));
-  const sum = async (what: "requests" | "restarts", name: string) =>
-    (await course()).nodes
-      .flatMap((node) => node[what].filter((one) => one.name === name))
+  const sum = async (metric: "requests" | "restarts", name: string) =>
+    (await timeSeries()).nodes
+      .flatMap((node) => node[metric].filter((item) => item.name === name))
       .flatMap(({ counts }) => counts)
       .reduce((all, count) => all + count, 0);
   await until("requests", async () => {
@@ -181,14 +182,14 @@ test("requests and restarts are counted and plotted, with deploys marked", async
   expect(captions.at(-1)).toStartWith("Restarts 1,");
 });
 
-for (const [word, name] of [
+for (const [resource, name] of [
   ["deployment", "web"],
   ["statefulset", "shop"],
 ] as const)
-  test(`any two revisions of a ${word} are compared, and one is rolled back to`, async () => {
-    await open(`app/default/${word}/${name}/history`);
+  test(`any two revisions of a ${resource} can be compared, and a rollback restores one`, async () => {
+    await open(`app/default/${resource}/${name}/history`);
     for (const [at, value] of ["two", "three"].entries()) {
-      await kubectl(["set", "env", `${word}/${name}`, `STEP=${value}`]);
+      await kubectl(["set", "env", `${resource}/${name}`, `STEP=${value}`]);
       await ui.page
         .getByLabel("From", { exact: true })
         .locator(`option[value="${at + 2}"]`)
@@ -198,11 +199,14 @@ for (const [word, name] of [
     await ui.page.getByLabel("From", { exact: true }).selectOption("1");
     await ui.page.getByLabel("To", { exact: true }).selectOption("2");
     await shows(ui.page.locator(".difference .added"), "value: two");
-    await shows(card("Revisions"), `wherry rollout undo ${word}/${name} --to-revision=1 -n default`);
+    await shows(card("Revisions"), `wherry rollout undo ${resource}/${name} --to-revision=1 -n default`);
     await button("Roll back to revision 1").click();
     await confirm("Roll back");
-    await until("the first", async () => !(await field(`${word}/${name}`, ".spec.template")).includes("STEP"));
-    await rolledOut(`${word}/${name}`);
+    await until(
+      "the first revision",
+      async () => !(await field(`${resource}/${name}`, ".spec.template")).includes("STEP"),
+    );
+    await rolledOut(`${resource}/${name}`);
   });
 
 /** Replaces the cursor's line, except for its indentation. */
@@ -211,12 +215,12 @@ async function retype(line: string): Promise<void> {
   await ui.page.keyboard.type(line);
 }
 
-test("YAML is checked and explained while it is typed, by an editor that is loaded only then", async () => {
+test("YAML is validated and explained during typing, by a lazily loaded editor", async () => {
   await ui.page.setViewportSize({ width: 1280, height: 1000 });
   await open("object/apps%2Fv1/deployments/default/web");
   await shows(ui.page.locator(".manifest"), "kind: Deployment");
   const loaded = ui.page.waitForResponse(
-    async (answer) => answer.url().endsWith(".js") && (await answer.text()).includes("cm-scroller"),
+    async (response) => response.url().endsWith(".js") && (await response.text()).includes("cm-scroller"),
   );
   await button("Edit").click();
   await loaded;
@@ -257,8 +261,8 @@ test("a custom kind has a live table, filters, and bulk actions whose commands w
   await ui.page.getByText("No objects found.").waitFor();
   await apply(boat("skiff", "red"), boat("punt", "red"), boat("gig", markup));
   const names = ui.page.locator("tbody a");
-  const listed = (...wanted: string[]) =>
-    until(wanted.join(), async () => (await names.allTextContents()).join() === wanted.join());
+  const listed = (...expected: string[]) =>
+    until(expected.join(), async () => (await names.allTextContents()).join() === expected.join());
   await listed("gig", "punt", "skiff");
   await ui.page.getByRole("cell", { name: markup }).waitFor();
   await ui.page.getByLabel("Filter").fill("red");
@@ -311,14 +315,14 @@ test("every view fits a phone and a desktop, light and dark", async () => {
     await ui.page.getByText("The manifest is valid.").waitFor();
     await ui.checkLayout("editor");
   }
-  const ground = () => ui.page.evaluate(() => getComputedStyle(document.body).backgroundColor);
+  const background = () => ui.page.evaluate(() => getComputedStyle(document.body).backgroundColor);
   await ui.page.emulateMedia({ colorScheme: "dark" });
-  expect(await ground()).toBe("rgb(20, 23, 28)");
+  expect(await background()).toBe("rgb(20, 23, 28)");
   await ui.page.emulateMedia({ colorScheme: "light" });
-  expect(await ground()).toBe("rgb(246, 247, 249)");
+  expect(await background()).toBe("rgb(246, 247, 249)");
 });
 
-test("a closed Ingress takes its app down, and a phone's first screen says so", async () => {
+test("a closed Ingress marks its app as down, which a phone shows without scrolling", async () => {
   await kubectl(["annotate", "ingress/shop", "nginx.com/jwt-key=keys"]);
   await ui.page.setViewportSize(screens.phone);
   await open("home");
@@ -333,7 +337,7 @@ test("a closed Ingress takes its app down, and a phone's first screen says so", 
   await ui.page.setViewportSize(screens.desktop);
 });
 
-test("what users wrote stays text: in logs, annotations, events and names", async () => {
+test("user content is rendered as text in logs, annotations, events and names", async () => {
   const pod = await kubectl(["get", "pods", "-l", "app=web", "-o", "jsonpath={.items[0].metadata.name}"]);
   expect((await ui.server.kubectl(["label", "pod", pod, `note=${markup}`])).code).toBe(1);
   expect((await ui.server.kubectl(["run", markupName, "--image=busybox:1.36"])).code).toBe(1);
@@ -347,7 +351,7 @@ test("what users wrote stays text: in logs, annotations, events and names", asyn
     reason: markupName,
     message: markup,
   });
-  const places = [
+  const cases = [
     ["app/default/deployment/web/logs", ".logs .line", markup],
     ["app/default/deployment/web/history", ".events li", markup],
     [`object/v1/pods/default/${pod}`, ".manifest", "onerror"],
@@ -355,7 +359,7 @@ test("what users wrote stays text: in logs, annotations, events and names", asyn
     ["browse/rbac.authorization.k8s.io%2Fv1/clusterroles", "td a", markupName],
     [`object/rbac.authorization.k8s.io%2Fv1/clusterroles//${encodeURIComponent(markupName)}`, "h1", markupName],
   ] as const;
-  for (const [view, where, text] of places) {
+  for (const [view, where, text] of cases) {
     await open(view);
     if (view.endsWith("events")) await ui.page.getByLabel("Filter").fill("onerror");
     await shows(ui.page.locator(where), text);
@@ -364,7 +368,7 @@ test("what users wrote stays text: in logs, annotations, events and names", asyn
   expect(await ui.page.title()).toBe("Wherry");
 });
 
-test("by keyboard alone: signing in, to an app, scaling it, into a shell and the editor, and out of both", async () => {
+test("the keyboard alone can sign in, open and scale an app, and enter and leave a shell and the editor", async () => {
   await kubectl(["create", "serviceaccount", "typist"]);
   await kubectl([
     "create",
@@ -375,32 +379,32 @@ test("by keyboard alone: signing in, to an app, scaling it, into a shell and the
   ]);
   const typist = await newPage();
   const { keyboard } = typist;
-  const reach = async (target: Locator, key = "Tab") => {
+  const focus = async (target: Locator, key = "Tab") => {
     await target.waitFor();
-    for (let presses = 0; !(await target.evaluate((one) => one === document.activeElement)); presses++) {
+    for (let presses = 0; !(await target.evaluate((item) => item === document.activeElement)); presses++) {
       if (presses > 100) throw new Error(`${key} does not lead to ${target}`);
       await keyboard.press(key);
     }
   };
   const follow = async (name: string, key = "Tab") => {
-    await reach(typist.getByRole("link", { name, exact: true }).first(), key);
+    await focus(typist.getByRole("link", { name, exact: true }).first(), key);
     await keyboard.press("Enter");
   };
   await typist.goto(home);
-  await reach(typist.getByLabel("Token"));
+  await focus(typist.getByLabel("Token"));
   await keyboard.insertText(await kubectl(["create", "token", "typist"]));
   await keyboard.press("Enter");
   await follow("Apps");
   await follow("web");
   await follow("Settings");
-  await reach(typist.getByLabel("Replicas"));
+  await focus(typist.getByLabel("Replicas"));
   await keyboard.type("2\n");
-  await reach(typist.getByRole("button", { name: "Scale anyway" }));
+  await focus(typist.getByRole("button", { name: "Scale anyway" }));
   await keyboard.press("Enter");
   await until("two replicas", async () => (await field("deployment/web", ".spec.replicas")) === "2");
-  await reach(typist.locator(".tabs a").first(), "Shift+Tab");
+  await focus(typist.locator(".tabs a").first(), "Shift+Tab");
   await keyboard.press("Enter");
-  await reach(typist.locator("a[href*='/shell/']").first());
+  await focus(typist.locator("a[href*='/shell/']").first());
   await keyboard.press("Enter");
   await shows(typist.locator(".xterm-rows"), "/ #");
   await keyboard.type("echo $((6 * 7))\n");
@@ -410,29 +414,29 @@ test("by keyboard alone: signing in, to an app, scaling it, into a shell and the
   await follow("Settings");
   await follow("Manifest");
   await shows(typist.locator(".manifest"), "kind: Deployment");
-  await reach(typist.getByRole("button", { name: "Edit" }));
+  await focus(typist.getByRole("button", { name: "Edit" }));
   await keyboard.press("Enter");
   await typist.waitForSelector(".cm-focused");
   await keyboard.press("Escape");
-  await reach(typist.getByRole("button", { name: "Cancel" }), "Shift+Tab");
+  await focus(typist.getByRole("button", { name: "Cancel" }), "Shift+Tab");
 });
 
 test("a user without permissions gets an explanation, and no data", async () => {
   const token = await kubectl(["create", "token", "default"]);
-  const stranger = await newPage();
-  await stranger.goto(home);
-  await stranger.getByLabel("Token").fill("wrong");
-  await stranger.keyboard.press("Enter");
-  await stranger.getByText("The cluster rejected this token").waitFor();
-  await picture("sign in", stranger);
-  expect(await stranger.textContent("body")).not.toContain(ui.server.name);
-  await stranger.getByLabel("Token").fill(token);
-  await stranger.keyboard.press("Enter");
-  await stranger.getByText("You do not have permission to view the cluster's health.").waitFor();
+  const page = await newPage();
+  await page.goto(home);
+  await page.getByLabel("Token").fill("wrong");
+  await page.keyboard.press("Enter");
+  await page.getByText("The cluster rejected this token").waitFor();
+  await picture("sign in", page);
+  expect(await page.textContent("body")).not.toContain(ui.server.name);
+  await page.getByLabel("Token").fill(token);
+  await page.keyboard.press("Enter");
+  await page.getByText("You do not have permission to view the cluster's health.").waitFor();
   for (const view of ["servers", "browse/v1/secrets", "object/v1/secrets/default/web-settings"]) {
-    await open(view, stranger);
-    await shows(stranger.getByRole("alert"), "forbidden");
-    expect(await stranger.textContent("body")).not.toMatch(/wherry-c\d|web-keys/);
+    await open(view, page);
+    await shows(page.getByRole("alert"), "forbidden");
+    expect(await page.textContent("body")).not.toMatch(/wherry-c\d|web-keys/);
   }
   for (const path of ["forecast", "timeseries?namespace=default", "outlook", "course?namespace=default"])
     expect((await ui.server.kubectl(["get", "--raw", `/wherry/v1/${path}`, "--token", token])).stderr).toContain(
@@ -458,9 +462,9 @@ test("a user signs in with OpenID Connect, and has the permissions of their grou
   await kubectl(["create", "clusterrolebinding", "staff", "--clusterrole=view", "--group=staff"]);
   await rolledOut("deployment/web");
   // The issuer listens on the first server's loopback.
-  const beside = await browserOn(ui.server.name);
+  const localBrowser = await browserOn(ui.server.name);
   try {
-    const ada = await newPage(beside);
+    const ada = await newPage(localBrowser);
     await ada.goto(home);
     const begin = () => ada.getByRole("link", { name: "Sign in with 127.0.0.1:9443" }).click();
     await begin();
@@ -470,13 +474,13 @@ test("a user signs in with OpenID Connect, and has the permissions of their grou
     await ada.getByText("openid email groups").waitFor();
     await ada.getByRole("link", { name: "I am Ada" }).click();
     await ada.getByTitle("ada@example.com").waitFor();
-    expect([ada.url(), ...(await kept(ada))]).toEqual([home, "", ["wherry-session-key"], 0]);
+    expect([ada.url(), ...(await browserStorage(ada))]).toEqual([home, "", ["wherry-session-key"], 0]);
     await open("apps", ada);
     await ada.getByRole("link", { name: "web", exact: true }).waitFor();
     await open("browse/v1/secrets", ada);
     await shows(ada.getByRole("alert"), 'User "ada@example.com" cannot list');
   } finally {
-    await beside.close();
+    await localBrowser.close();
   }
 });
 
@@ -491,8 +495,8 @@ test("if its own server is killed, the page reports it, links to the others, and
   expect(await ui.page.getByRole("link", { name: "web-settings" }).count()).toBe(1);
   await picture("server away");
   await until("a change meanwhile", async () => {
-    const made = await servers[1]?.kubectl(["create", "configmap", "meanwhile"]);
-    return made?.code === 0 || made?.stderr.includes("already exists") === true;
+    const created = await servers[1]?.kubectl(["create", "configmap", "meanwhile"]);
+    return created?.code === 0 || created?.stderr.includes("already exists") === true;
   });
   await ui.server.startNode({ flags: firstFlags, timeoutMs });
   await ui.page.getByRole("link", { name: "meanwhile" }).waitFor();
@@ -507,19 +511,19 @@ test("after a server fails and then quorum is lost, every view still works, also
   await shows(ui.page.locator(".verdict"), "The cluster needs attention.");
   await servers[1]?.stopNode("SIGKILL");
   await ui.page.getByText("The cluster has lost quorum").waitFor();
-  const late = await newPage();
-  await late.goto(await signInLink());
-  await shows(late.locator(".finding"), "writes are rejected until another server is back");
-  await shows(late.locator(".disks tr"), ui.server.name);
-  await shows(late.locator(".fact"), "Nodes ready1/3");
-  expect(await late.locator(".findings").textContent()).not.toContain("clock");
-  await picture("no majority", late);
+  const newSession = await newPage();
+  await newSession.goto(await signInLink());
+  await shows(newSession.locator(".finding"), "writes are rejected until another server is back");
+  await shows(newSession.locator(".disks tr"), ui.server.name);
+  await shows(newSession.locator(".fact"), "Nodes ready1/3");
+  expect(await newSession.locator(".findings").textContent()).not.toContain("clock");
+  await picture("no majority", newSession);
   for (const [view, text] of Object.entries({ ...views, servers: "Store: unreachable" })) {
     if (view.startsWith("shell")) continue;
-    await open(view, late);
-    await shows(late.locator("main"), text);
-    if (view.endsWith("/logs")) await shows(late.locator(".logs .line"), markup);
+    await open(view, newSession);
+    await shows(newSession.locator("main"), text);
+    if (view.endsWith("/logs")) await shows(newSession.locator(".logs .line"), markup);
   }
-  await open("browse/example.com%2Fv1/boats", late);
-  await late.getByRole("link", { name: "gig" }).waitFor();
+  await open("browse/example.com%2Fv1/boats", newSession);
+  await newSession.getByRole("link", { name: "gig" }).waitFor();
 });

@@ -233,46 +233,49 @@ ui.test("a join token is created and revoked, and a damaged archive is not uploa
 });
 
 describe.if(isFull)("slow cases", () => {
-  ui.test("a volume is restored in place after an interruption, and a path beside it (needs restic)", async () => {
-    const restoreInPlace = async () => {
+  ui.test(
+    "a volume is restored in place after an interruption, and a path or a namespace is restored as a copy (needs restic)",
+    async () => {
+      const restoreInPlace = async () => {
+        await unlockBackup();
+        await card("Volumes").getByRole("button", { name: "Restore" }).click();
+        await ui.page.getByLabel("In place").check();
+        await button("Preview").click();
+        await shows(main(), /goes to the trash of node wherry-cd1 for/);
+        await button("Restore now").click();
+        await ui.picture("confirm restore");
+        await confirm("Restore", "orders");
+      };
+      await sql("insert into orders values ('mistake')");
+      await restoreInPlace();
+      await shows(card("Restore of volume"), "Running");
+      await ui.picture("running");
+      await ui.server.stopNode("SIGKILL");
+      await ui.server.startNode();
+      await shows(card("Restore of volume"), "Interrupted");
+      await restoreInPlace();
+      await shows(card("Restore of volume"), "Running");
+      await succeeds("Restore of volume");
+      expect(await orders()).toBe("anchor,rope");
       await unlockBackup();
-      await card("Volumes").getByRole("button", { name: "Restore" }).click();
-      await ui.page.getByLabel("In place").check();
+      await button("Files").click();
+      await button("pg").click();
+      await button("Restore PG_VERSION").click();
       await button("Preview").click();
-      await shows(main(), /goes to the trash of node wherry-cd1 for/);
       await button("Restore now").click();
-      await ui.picture("confirm restore");
-      await confirm("Restore", "orders");
-    };
-    await sql("insert into orders values ('mistake')");
-    await restoreInPlace();
-    await shows(card("Restore of volume"), "Running");
-    await ui.picture("running");
-    await ui.server.stopNode("SIGKILL");
-    await ui.server.startNode();
-    await shows(card("Restore of volume"), "Interrupted");
-    await restoreInPlace();
-    await shows(card("Restore of volume"), "Running");
-    await succeeds("Restore of volume");
-    expect(await orders()).toBe("anchor,rope");
-    await unlockBackup();
-    await button("Files").click();
-    await button("pg").click();
-    await button("Restore PG_VERSION").click();
-    await button("Preview").click();
-    await button("Restore now").click();
-    await confirm("Restore");
-    await succeeds("Restore of pg/PG_VERSION");
-    expect(await kubectl(["get", "pvc", "-n", "shop", "-o", "name"])).toContain("orders-restored");
-    await unlockBackup();
-    await button("Restore namespace").click();
-    await ui.page.getByLabel("Beside it").check();
-    await button("Preview").click();
-    await button("Restore now").click();
-    await confirm("Restore");
-    await succeeds("Restore of namespace shop as shop-restored");
-    expect(await orders("shop-restored")).toBe("anchor,rope");
-  });
+      await confirm("Restore");
+      await succeeds("Restore of pg/PG_VERSION");
+      expect(await kubectl(["get", "pvc", "-n", "shop", "-o", "name"])).toContain("orders-restored");
+      await unlockBackup();
+      await button("Restore namespace").click();
+      await ui.page.getByLabel("Beside it").check();
+      await button("Preview").click();
+      await button("Restore now").click();
+      await confirm("Restore");
+      await succeeds("Restore of namespace shop as shop-restored");
+      expect(await orders("shop-restored")).toBe("anchor,rope");
+    },
+  );
 
   ui.test("the schedule is changed to a bucket only if the bucket responds (needs restic)", async () => {
     const { page } = ui;
@@ -309,7 +312,7 @@ describe.if(isFull)("slow cases", () => {
     }
   });
 
-  ui.test("a passphrase that the cluster stores is not asked for, and a costly one is left to the CLI", async () => {
+  ui.test("a stored passphrase needs no prompt, and one with a high work factor requires the CLI", async () => {
     await writeFile(inHost("phrase"), "a long phrase for a test");
     await mkdir(inHost("other"));
     const flags = ["--to", inHost("other"), "--no-volumes", "--passphrase-file", inHost("phrase")];
@@ -352,7 +355,7 @@ describe.if(isFull)("slow cases", () => {
     expect(await must(inHost("wherry"), ["version", "--client"])).not.toContain("9.9.9");
   });
 
-  ui.test("the shown command joins an agent, which is shown arriving", async () => {
+  ui.test("the displayed command joins an agent, and the page reports the join", async () => {
     await ui.page.reload();
     await open("servers/add");
     await button("Create join command").click();

@@ -138,7 +138,7 @@ ui.test(
   },
 );
 
-ui.test("an image is deployed with a domain and a volume, but not by a user without the right", async () => {
+ui.test("an image is deployed with a domain and a volume, but not by a user without permission", async () => {
   await ui.kubectl(["create", "serviceaccount", "viewer"]);
   await ui.kubectl(["create", "clusterrolebinding", "viewer", "--clusterrole=view", "--serviceaccount=default:viewer"]);
   const viewer = await ui.signedIn(await ui.kubectl(["create", "token", "viewer"]));

@@ -43,7 +43,7 @@ async function curl(host: string, path: string, ...args: string[]): Promise<stri
 const serves = (text: string) =>
   until(`the app serves "${text}"`, async () => (await curl("shop.example.com", "/")).trim() === text);
 
-test("a domain is added, and its certificate arrives or the reason is shown", async () => {
+test("a domain is added, and either its certificate is issued or the failure is shown", async () => {
   const { page } = ui;
   await open(`${app}/domains`);
   await page.getByLabel("Domain", { exact: true }).fill("https://shop.example.com");

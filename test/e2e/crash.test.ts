@@ -17,32 +17,32 @@ afterAll(async () => {
 }, 120_000);
 
 /** A long-lived TCP connection to an echo server. */
-class Conversation {
+class EchoConnection {
   readonly #socket;
-  #heard = "";
-  #broken: string | undefined;
+  #received = "";
+  #failure: string | undefined;
 
   constructor(address: string, port: number) {
     this.#socket = connect(port, address);
     this.#socket.on("data", (chunk) => {
-      this.#heard += chunk.toString();
+      this.#received += chunk.toString();
     });
     this.#socket.on("close", () => {
-      this.#broken ??= "closed";
+      this.#failure ??= "closed";
     });
     this.#socket.on("error", (error) => {
-      this.#broken = error.message;
+      this.#failure = error.message;
     });
   }
 
-  async say(line: string): Promise<void> {
-    this.#heard = "";
+  async expectEcho(line: string): Promise<void> {
+    this.#received = "";
     this.#socket.write(`${line}\n`);
     await eventually(
       `the echo of ${line}`,
       () => {
-        if (this.#broken !== undefined) throw new Error(`the connection is ${this.#broken}`);
-        return this.#heard === `${line}\n`;
+        if (this.#failure !== undefined) throw new Error(`the connection is ${this.#failure}`);
+        return this.#received === `${line}\n`;
       },
       5000,
     );
@@ -54,7 +54,7 @@ class Conversation {
 }
 
 describe("kill -9 of the control plane", () => {
-  test("loses no acknowledged object, restarts no container, breaks no connection", async () => {
+  test("loses no acknowledged object, restarts no container, and breaks no connection", async () => {
     const manifests = [
       {
         apiVersion: "v1",
@@ -73,10 +73,10 @@ describe("kill -9 of the control plane", () => {
     await node.mustKubectl(["apply", "-f", "-"], { input });
     await node.mustKubectl(["wait", "--for=condition=Ready", "pod/echo", "--timeout=60s"]);
     const address = await node.mustKubectl(["get", "svc", "echo", "-o", "jsonpath={.spec.clusterIP}"]);
-    const conversation = await eventually("a conversation through the Service", async () => {
-      const candidate = new Conversation(address, 7007);
+    const connection = await eventually("a connection through the Service", async () => {
+      const candidate = new EchoConnection(address, 7007);
       try {
-        await candidate.say("ahoy");
+        await candidate.expectEcho("ahoy");
         return candidate;
       } catch (error) {
         candidate.end();
@@ -109,21 +109,21 @@ describe("kill -9 of the control plane", () => {
       await node.stop("SIGKILL");
       stop = true;
       await Promise.all(writers);
-      await conversation.say(`still here in round ${round}`);
+      await connection.expectEcho(`still here in round ${round}`);
       await node.launch();
       const listed = await node.mustKubectl(["get", "configmaps", "-o", "jsonpath={.items[*].metadata.name}"]);
       const present = new Set(listed.split(" "));
       expect(acknowledged.filter((name) => !present.has(name))).toEqual([]);
-      await conversation.say(`and back in round ${round}`);
+      await connection.expectEcho(`and back in round ${round}`);
     }
 
     const after = await must("docker", ["ps", "--no-trunc", "--format", "{{.ID}} {{.Names}}"]);
     expect(after).toBe(before);
     expect(await node.mustKubectl(["get", "pod", "echo"])).toMatch(/echo +1\/1 +Running +0 /);
-    conversation.end();
+    connection.end();
   });
 
-  test("SIGTERM ends with 0 and leaves containers and connections alone", async () => {
+  test("SIGTERM exits with 0 and does not affect containers or connections", async () => {
     const before = await must("docker", ["ps", "-q", "--no-trunc"]);
     expect(await node.stop("SIGTERM")).toBe(0);
     expect(await must("docker", ["ps", "-q", "--no-trunc"])).toBe(before);

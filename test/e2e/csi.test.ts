@@ -15,7 +15,7 @@ import { NodeUnderTest } from "./support/node_under_test.ts";
 setDefaultTimeout(120_000);
 
 let node: NodeUnderTest;
-let folder: KubeletRoot;
+let kubeletRoot: KubeletRoot;
 let storage: string;
 const servers: GrpcServer[] = [];
 
@@ -28,22 +28,22 @@ const driver = new TestDriver({
   clock: realClock,
   mounts: {
     async mount(source, target) {
-      const [from, to] = [join(storage, source), folder.onHost(target)];
+      const [from, to] = [join(storage, source), kubeletRoot.onHost(target)];
       for (const path of [from, to]) await mkdir(path, { recursive: true });
       await must("mount", ["--bind", from, to]);
     },
     async unmount(target) {
-      await capture("umount", [folder.onHost(target)]);
+      await capture("umount", [kubeletRoot.onHost(target)]);
     },
   },
 });
 
 beforeAll(async () => {
   node = await NodeUnderTest.start();
-  folder = new KubeletRoot(node.dataDir);
+  kubeletRoot = new KubeletRoot(node.dataDir);
   storage = join(node.directory, "storage");
-  await serve(folder.onHost(driver.socket), driver.driver);
-  await serve(join(folder.registry, "boats.example.com-reg.sock"), driver.registrar);
+  await serve(kubeletRoot.onHost(driver.socket), driver.driver);
+  await serve(join(kubeletRoot.registry, "boats.example.com-reg.sock"), driver.registrar);
 }, 400_000);
 
 afterAll(async () => {
@@ -75,11 +75,11 @@ const pod = (name: string, command: string) => ({
   },
 });
 
-test("a pod's data is the driver's, outlives pods and a restart of Wherry, and everything is given back", async () => {
+test("a CSI volume keeps its data across pods and a Wherry restart, and is unmounted when unused", async () => {
   await eventually("the driver in CSINode", async () =>
     (await node.mustKubectl(["get", "csinode", node.nodeName, "-o", "yaml"])).includes(driver.name),
   );
-  const about = { accessModes: ["ReadWriteOnce"], storageClassName: "" };
+  const commonSpec = { accessModes: ["ReadWriteOnce"], storageClassName: "" };
   await apply(
     {
       apiVersion: "storage.k8s.io/v1",
@@ -91,13 +91,13 @@ test("a pod's data is the driver's, outlives pods and a restart of Wherry, and e
       apiVersion: "v1",
       kind: "PersistentVolume",
       metadata: { name: "data" },
-      spec: { ...about, capacity: { storage: "1Gi" }, csi: { driver: driver.name, volumeHandle: "hold-1" } },
+      spec: { ...commonSpec, capacity: { storage: "1Gi" }, csi: { driver: driver.name, volumeHandle: "hold-1" } },
     },
     {
       apiVersion: "v1",
       kind: "PersistentVolumeClaim",
       metadata: { name: "data" },
-      spec: { ...about, volumeName: "data", resources: { requests: { storage: "1Gi" } } },
+      spec: { ...commonSpec, volumeName: "data", resources: { requests: { storage: "1Gi" } } },
     },
     pod("first", "echo rum > /v/cargo"),
   );
@@ -112,15 +112,15 @@ test("a pod's data is the driver's, outlives pods and a restart of Wherry, and e
   expect(await node.mustKubectl(["exec", "second", "--", "cat", "/v/cargo"])).toBe("rum\n");
   await node.mustKubectl(["delete", "pod", "second"]);
   await eventually(
-    "nothing of it is mounted",
+    "the volume to be unmounted",
     async () => !(await must("cat", ["/proc/mounts"])).includes("kubernetes.io~csi"),
   );
   expect(await readdir(join(storage, "volumes", "hold-1"))).toEqual(["cargo"]);
 });
 
-test("what a privileged pod mounts below /var/lib/kubelet is there for the machine and for other pods", async () => {
-  const place = "/var/lib/kubelet/plugins/boats.example.com/shared";
-  const using = (name: string, mountPropagation: string, privileged: boolean, command: string) => ({
+test("a privileged pod's mount under /var/lib/kubelet propagates to the host and to other pods", async () => {
+  const mountPoint = "/var/lib/kubelet/plugins/boats.example.com/shared";
+  const podWithPropagation = (name: string, mountPropagation: string, privileged: boolean, command: string) => ({
     apiVersion: "v1",
     kind: "Pod",
     metadata: { name },
@@ -132,21 +132,21 @@ test("what a privileged pod mounts below /var/lib/kubelet is there for the machi
           image: "busybox:1.36",
           command: ["sh", "-c", `${command}; sleep 10000`],
           securityContext: { privileged },
-          volumeMounts: [{ name: "v", mountPath: dirname(place), mountPropagation }],
+          volumeMounts: [{ name: "v", mountPath: dirname(mountPoint), mountPropagation }],
         },
       ],
-      volumes: [{ name: "v", hostPath: { path: dirname(place), type: "Directory" } }],
+      volumes: [{ name: "v", hostPath: { path: dirname(mountPoint), type: "Directory" } }],
     },
   });
-  await apply(using("guest", "HostToContainer", false, "true"));
+  await apply(podWithPropagation("guest", "HostToContainer", false, "true"));
   await ready("guest");
-  const mount = `mkdir -p ${place} && mount -t tmpfs none ${place} && echo rum > ${place}/cargo`;
-  await apply(using("driver", "Bidirectional", true, mount));
+  const mount = `mkdir -p ${mountPoint} && mount -t tmpfs none ${mountPoint} && echo rum > ${mountPoint}/cargo`;
+  await apply(podWithPropagation("driver", "Bidirectional", true, mount));
   await ready("driver");
-  const cargo = join(folder.onHost(place), "cargo");
-  await eventually("the file on the machine", () => existsSync(cargo));
-  expect(await node.mustKubectl(["exec", "guest", "--", "cat", `${place}/cargo`])).toBe("rum\n");
-  await node.mustKubectl(["exec", "driver", "--", "umount", place]);
-  expect(existsSync(cargo)).toBe(false);
+  const hostFile = join(kubeletRoot.onHost(mountPoint), "cargo");
+  await eventually("the file on the host", () => existsSync(hostFile));
+  expect(await node.mustKubectl(["exec", "guest", "--", "cat", `${mountPoint}/cargo`])).toBe("rum\n");
+  await node.mustKubectl(["exec", "driver", "--", "umount", mountPoint]);
+  expect(existsSync(hostFile)).toBe(false);
   await node.mustKubectl(["delete", "pod", "guest", "driver"]);
 });

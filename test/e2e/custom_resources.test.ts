@@ -8,26 +8,26 @@ import { DockerInNamespace } from "./support/docker_in_namespace.ts";
 setDefaultTimeout(60_000);
 
 const definition = join(import.meta.dirname, "..", "fixtures", "wherries.yaml");
-let machine: DockerInNamespace;
+let host: DockerInNamespace;
 
 const start = async () => {
-  await machine.startNode({ withoutReady: true, flags: ["--disable", "kubelet,proxy"] });
-  await eventually("the API", async () => (await machine.kubectl(["get", "--raw", "/livez"])).stdout === "ok");
+  await host.startNode({ withoutReady: true, flags: ["--disable", "kubelet,proxy"] });
+  await eventually("the API", async () => (await host.kubectl(["get", "--raw", "/livez"])).stdout === "ok");
 };
 
 beforeAll(async () => {
-  machine = await DockerInNamespace.create("wherry-custom");
+  host = await DockerInNamespace.create("wherry-custom");
   await start();
 }, 400_000);
 
 afterAll(async () => {
-  await machine?.destroy();
+  await host?.destroy();
 }, 120_000);
 
 for (const release of testedReleases())
   describe(`kubectl ${release}`, () => {
     const run = (line: string, input?: string) =>
-      machine.client(stockTool("kubectl", release), line.split(" "), input === undefined ? {} : { input });
+      host.client(stockTool("kubectl", release), line.split(" "), input === undefined ? {} : { input });
     const kubectl = async (line: string, input?: string): Promise<string> => {
       const { code, stdout, stderr } = await run(line, input);
       if (code !== 0) throw new Error(`kubectl ${line} ended with ${code}: ${stderr}${stdout}`);
@@ -43,7 +43,7 @@ for (const release of testedReleases())
       expect(await kubectl("explain wherry.spec.oars")).toContain("Oars on board.");
     });
 
-    test("applies an object, with the schema's defaults and refusals", async () => {
+    test("applies an object, with defaulting and validation from the schema", async () => {
       await kubectl("apply -f -", wherry({ port: "wapping", crew: ["tom"] }));
       expect(await kubectl("get wh")).toMatch(/^NAME +OARS +PORT\nanne +2 +wapping\n$/);
       expect(await kubectl("get boats -o name")).toBe("wherry.river.example.com/anne\n");
@@ -59,14 +59,14 @@ for (const release of testedReleases())
       }
     });
 
-    test("scales it and writes its status", async () => {
+    test("scales the object and writes its status", async () => {
       await kubectl("scale wherry anne --replicas=4");
       await kubectl('patch wherry anne --subresource=status --type=merge -p {"status":{"place":"afloat"}}');
       expect(await kubectl("get wherry anne -o jsonpath={.spec.oars}/{.status.place}")).toBe("4/afloat");
     });
 
-    test("finds it after the node was killed", async () => {
-      await machine.stopNode("SIGKILL");
+    test("finds the object after the node is killed and restarted", async () => {
+      await host.stopNode("SIGKILL");
       await start();
       expect(await kubectl("get wherries")).toMatch(/\nanne +4 +wapping\n$/);
     });

@@ -19,7 +19,7 @@ let directory: string;
 let port: number;
 let etcdPort: number;
 let node: ChildProcess | undefined;
-let written = "";
+let output = "";
 
 beforeAll(async () => {
   if (!existsSync(deno)) throw new Error(`Cannot find ${deno}: run npm ci first`);
@@ -38,10 +38,10 @@ afterAll(async () => {
  * otherwise run the native executable in node_modules/.bin as JavaScript.
  */
 async function start(): Promise<void> {
-  written = "";
+  output = "";
   const flags = ["--data-dir", join(directory, "data"), "--https-listen-port", String(port), "--node-name", "boat"];
   // Nothing connects to this node IP, because the kubeconfig uses 127.0.0.1.
-  const alone = [
+  const controlPlaneFlags = [
     "--bind-address",
     "127.0.0.1",
     "--node-ip",
@@ -51,18 +51,21 @@ async function start(): Promise<void> {
     "--etcd-port",
     String(etcdPort),
   ];
-  const child = spawn(deno, ["task", "start", ...flags, ...alone], { cwd: root, stdio: ["ignore", "pipe", "pipe"] });
+  const child = spawn(deno, ["task", "start", ...flags, ...controlPlaneFlags], {
+    cwd: root,
+    stdio: ["ignore", "pipe", "pipe"],
+  });
   node = child;
-  const keep = (chunk: Buffer) => {
-    written += chunk.toString();
+  const collect = (chunk: Buffer) => {
+    output += chunk.toString();
   };
-  child.stdout.on("data", keep);
-  child.stderr.on("data", keep);
+  child.stdout.on("data", collect);
+  child.stderr.on("data", collect);
   await eventually(
     "the ready line of a node on Deno",
     () => {
-      if (child.exitCode !== null) throw new Error(`the node ended with ${child.exitCode}: ${written}`);
-      return written.includes(`ready https://192.0.2.7:${port} node=boat`);
+      if (child.exitCode !== null) throw new Error(`the node ended with ${child.exitCode}: ${output}`);
+      return output.includes(`ready https://192.0.2.7:${port} node=boat`);
     },
     60_000,
   );
@@ -71,9 +74,9 @@ async function start(): Promise<void> {
 async function stop(): Promise<number | null> {
   const child = node;
   if (!child) throw new Error("the node does not run");
-  const gone = new Promise<number | null>((resolve) => child.once("exit", (code) => resolve(code)));
+  const exited = new Promise<number | null>((resolve) => child.once("exit", (code) => resolve(code)));
   child.kill("SIGTERM");
-  return gone;
+  return exited;
 }
 
 function environment(): Record<string, string> {
@@ -84,7 +87,7 @@ async function kubectl(...args: string[]): Promise<string> {
   return must(await stockKubectl(), ["--cache-dir", join(directory, "cache"), ...args], { env: environment() });
 }
 
-test("a node on Deno keeps an object over a restart and ends by SIGTERM with 0", async () => {
+test("a node on Deno keeps objects across a restart, and exits with 0 on SIGTERM", async () => {
   await start();
   await kubectl("create", "configmap", "crew", "--from-literal=captain=ann");
   await kubectl("create", "deployment", "sail", "--image=canvas", "--replicas=2");
@@ -99,10 +102,10 @@ test("a node on Deno keeps an object over a restart and ends by SIGTERM with 0",
   expect(await kubectl("get", "configmap", "crew", "-o", "jsonpath={.data.captain}")).toBe("ann");
   expect((await kubectl("get", "pods", "-l", "app=sail", "-o", "name")).trim().split("\n")).toHaveLength(2);
   expect(await stop()).toBe(0);
-  expect(written).not.toContain("ERROR");
+  expect(output).not.toContain("ERROR");
 });
 
-test("a watch, a refused stream and the command line work on Deno", async () => {
+test("a watch, a rejected exec and the CLI work on Deno", async () => {
   await start();
   const stock = await stockKubectl();
   const watching = spawn(stock, ["get", "configmaps", "-w", "-o", "name"], {
@@ -128,10 +131,10 @@ test("a watch, a refused stream and the command line work on Deno", async () => 
   });
   expect(cli.trim()).toBe("configmap/crew");
   expect(await stop()).toBe(0);
-  expect(written).not.toContain("ERROR");
+  expect(output).not.toContain("ERROR");
 });
 
-test("etcdctl works on Deno: puts, gets, a watch, a lease, and JSON over HTTP/1.1 beside them", async () => {
+test("etcdctl's put, get, watch and lease work on Deno, as does the JSON gateway over HTTP/1.1", async () => {
   await start();
   const file = (name: string) => join(directory, "data", "pki", "etcd", name);
   const endpoint = `https://127.0.0.1:${etcdPort}`;
@@ -161,7 +164,7 @@ test("etcdctl works on Deno: puts, gets, a watch, a lease, and JSON over HTTP/1.
     watching.kill("SIGTERM");
   }
   expect(await etcdctl("lease", "grant", "60")).toContain("granted with TTL(60s)");
-  const asked = JSON.stringify({ key: Buffer.from("tide-before").toString("base64") });
+  const body = JSON.stringify({ key: Buffer.from("tide-before").toString("base64") });
   const curl = [
     "-sS",
     "--http1.1",
@@ -172,11 +175,15 @@ test("etcdctl works on Deno: puts, gets, a watch, a lease, and JSON over HTTP/1.
     "--key",
     file("client.key"),
   ];
-  const answer = await must("curl", [...curl, "-d", asked, `${endpoint}/v3/kv/range`]);
-  expect(answer).toContain(Buffer.from("low").toString("base64"));
-  const stranger = await capture("etcdctl", ["--endpoints", endpoint, "--cacert", file("ca.crt"), "get", "tide"], {
-    env,
-  });
-  expect(stranger.code).not.toBe(0);
+  const response = await must("curl", [...curl, "-d", body, `${endpoint}/v3/kv/range`]);
+  expect(response).toContain(Buffer.from("low").toString("base64"));
+  const withoutCertificate = await capture(
+    "etcdctl",
+    ["--endpoints", endpoint, "--cacert", file("ca.crt"), "get", "tide"],
+    {
+      env,
+    },
+  );
+  expect(withoutCertificate.code).not.toBe(0);
   expect(await stop()).toBe(0);
 });

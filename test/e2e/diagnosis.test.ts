@@ -16,19 +16,19 @@ import { UserShell } from "./support/user_shell.ts";
 setDefaultTimeout(900_000);
 
 let network: TestNetwork;
-let beside: SshdAndRegistry;
+let services: SshdAndRegistry;
 let first: DockerInNamespace;
 let second: DockerInNamespace;
 let third: DockerInNamespace;
 let operator: UserShell;
-let joining: string[];
+let joinFlags: string[];
 
 const show = (text: string) => process.env.WHERRY_SHOW && console.log(text);
 const broken = join(import.meta.dirname, "..", "fixtures", "broken_applications.yaml");
 
 beforeAll(async () => {
   network = await TestNetwork.create("wherry-dock");
-  beside = await SshdAndRegistry.create();
+  services = await SshdAndRegistry.create();
   first = await DockerInNamespace.create("wherry-d1", { address: "192.0.2.11", network });
   second = await DockerInNamespace.create("wherry-d2", { address: "192.0.2.12", network });
   third = await DockerInNamespace.create("wherry-d3", { address: "192.0.2.13", network });
@@ -44,27 +44,27 @@ beforeAll(async () => {
   await Promise.all([first.startDocker(), second.startDocker()]);
   operator = await UserShell.at(first);
   await Promise.all([first.importImage("busybox:1.36"), second.importImage("busybox:1.36"), operator.startNode()]);
-  await beside.registry(operator, 5000);
-  joining = ["--server", "https://192.0.2.11:6443", "--token", (await operator.run("wherry token create")).trim()];
-  await (await UserShell.at(second)).startNode(joining);
+  await services.registry(operator, 5000);
+  joinFlags = ["--server", "https://192.0.2.11:6443", "--token", (await operator.run("wherry token create")).trim()];
+  await (await UserShell.at(second)).startNode(joinFlags);
   await operator.run(`wherry apply -f ${broken}`);
 }, 900_000);
 
 afterAll(async () => {
-  await beside?.destroy();
-  await Promise.all([first, second, third].map((machine) => machine?.destroy()));
+  await services?.destroy();
+  await Promise.all([first, second, third].map((host) => host?.destroy()));
   await network?.destroy();
 }, 400_000);
 
 /** Waits until `wherry why` reports `cause`, which may be wrapped at any space. Resolves to the suggested command. */
-async function why(words: string, cause: string): Promise<string> {
-  const text = await operator.until(`wherry why ${words}`, new RegExp(`Why: ${cause}`.replaceAll(" ", "\\s+")));
+async function why(target: string, cause: string): Promise<string> {
+  const text = await operator.until(`wherry why ${target}`, new RegExp(`Why: ${cause}`.replaceAll(" ", "\\s+")));
   show(text);
   return text.trimEnd().split("\n").at(-1)?.trim() ?? "";
 }
 
 /** Waits until `wherry doctor` reports the finding with its risk. */
-async function found(finding: string): Promise<void> {
+async function expectFinding(finding: string): Promise<void> {
   const pattern = `^(HIGH|MEDIUM|LOW) ${finding}[\\s\\S]*?Risk: `.replaceAll(" ", "\\s+");
   await operator.until("wherry doctor", new RegExp(pattern, "m"));
 }
@@ -85,23 +85,23 @@ describe("why names the cause", () => {
     ["service/deaf", "The Service deaf targets port 8080, but its pods do not listen on that port"],
     ["crowd -n small", "The quota few is exhausted"],
   ] as const;
-  for (const [words, cause] of fixable)
-    test(`${words}, and its command fixes it`, async () => {
-      await operator.run(await why(words, cause));
-      await operator.until(`wherry why ${words}`, "No problems found.");
+  for (const [object, cause] of fixable)
+    test(`${object}, and the suggested command fixes it`, async () => {
+      await operator.run(await why(object, cause));
+      await operator.until(`wherry why ${object}`, "No problems found.");
     });
 });
 
 describe("doctor finds", () => {
   test("a cluster without backups, and one that the loss of either server would stop", async () => {
-    await found("the cluster is not backed up");
-    await found("the cluster has an even number of voting members \\(2\\)");
-    const witness = [executable, "witness", "--data-dir", join(third.directory, "data"), ...joining];
-    await beside.listening(await UserShell.at(third), 2380, witness);
+    await expectFinding("the cluster is not backed up");
+    await expectFinding("the cluster has an even number of voting members \\(2\\)");
+    const witness = [executable, "witness", "--data-dir", join(third.directory, "data"), ...joinFlags];
+    await services.listening(await UserShell.at(third), 2380, witness);
     await operator.until("wherry doctor", /^(?![\s\S]*even\s+number\s+of\s+voting)[\s\S]*Checked the cluster/);
   });
 
-  test("a certificate that ends, a port that is taken, a disk that is nearly full", async () => {
+  test("an expiring certificate, a port conflict and a nearly full disk", async () => {
     const pki = realPki(realClock, realRandom);
     const soon = await pki.issue(await pki.createCa("test", 1), {
       commonName: "soon",
@@ -115,36 +115,36 @@ describe("doctor finds", () => {
       wherry expose deployment deaf --name wanted --type LoadBalancer --port 8099 --target-port 80
       fallocate -l $(( $(df -B1 --output=avail data | tail -1) - 50000000 )) data/ballast
       mkdir data/crumbs; seq $(( $(df --output=iavail data | tail -1) - 400 )) | (cd data/crumbs; xargs touch)`);
-    await found("the certificate in the Secret default/soon expires on");
-    await found("httpd is listening on port 8099");
-    await found("the disk of \\S+ is 8\\d % full");
-    await found("the disk of \\S+ has only \\d+ free inodes");
+    await expectFinding("the certificate in the Secret default/soon expires on");
+    await expectFinding("httpd is listening on port 8099");
+    await expectFinding("the disk of \\S+ is 8\\d % full");
+    await expectFinding("the disk of \\S+ has only \\d+ free inodes");
     show((await operator.try("wherry doctor")).stdout);
     await operator.run("rm -r data/ballast data/crumbs; docker rm --force squatter");
   });
 
-  test("a node that takes no pods; --fix asks first, and the command fixes it", async () => {
+  test("a cordoned node, and --fix prompts before it runs the command that fixes it", async () => {
     await operator.run("wherry cordon wherry-d2");
-    await found("the node wherry-d2 is cordoned");
+    await expectFinding("the node wherry-d2 is cordoned");
     const { stdout } = await operator.runOnTerminal("wherry doctor --fix", "no\n".repeat(8));
     expect(stdout).toMatch(/wherry uncordon wherry-d2\s+Run it\?/);
     expect(await operator.run("wherry uncordon wherry-d2")).toContain("wherry-d2 uncordoned");
   });
 });
 
-test("the bundle tells what fails, and has no secret: not of Secrets, settings, arguments, logs, probes or hooks", async () => {
+test("the bundle reports failures, and leaks no secret from Secrets, settings, arguments, logs, probes or hooks", async () => {
   await operator.until("wherry events", "oar-in-a-probe");
   await operator.until("wherry events", "FailedPostStartHook");
   await operator.try("wherry doctor --bundle report.txt");
   const report = await operator.run("cat report.txt");
-  for (const wanted of ["default/hungry-", "OOMKilled", "Unhealthy", "FailedPostStartHook", "shop:typo"])
-    expect(report).toContain(wanted);
+  for (const expected of ["default/hungry-", "OOMKilled", "Unhealthy", "FailedPostStartHook", "shop:typo"])
+    expect(report).toContain(expected);
   const token = (await operator.run("sed -n 's/ *token: //p' data/kubeconfig.yaml")).trim().replaceAll('"', "");
-  for (const secret of ["oar-in-", btoa("oar-in-a-secret"), token, joining.at(-1) ?? "", "PRIVATE KEY"])
+  for (const secret of ["oar-in-", btoa("oar-in-a-secret"), token, joinFlags.at(-1) ?? "", "PRIVATE KEY"])
     expect(report).not.toContain(secret);
 });
 
-test("status --watch has the cluster and what fails on one screen, follows a change, and ends at q", async () => {
+test("status --watch shows the cluster and its failures on one screen, follows a change, and quits on q", async () => {
   const typing = `(until grep -q default/unwell screen; do sleep 0.5; done; wherry create deployment newcomer --image=Wrong >&2
     until grep -q default/newcomer screen; do sleep 0.5; done; printf q)`;
   await operator.run(`wherry delete deployments leaky leaky-hook full no-secret; touch screen
@@ -152,7 +152,7 @@ test("status --watch has the cluster and what fails on one screen, follows a cha
   expect(await operator.run("cat screen")).toMatch(/API: +ready/);
 });
 
-test("how an application ended, and its last lines, are told when it is deleted, its events are gone and the server was restarted", async () => {
+test("why reports a deleted application's exit and last log lines, even without events and after a server restart", async () => {
   await operator.run("wherry delete deployment hungry");
   await operator.until("wherry get pods -l app=hungry -o name", /^$/);
   await first.stopNode("SIGTERM");
@@ -161,24 +161,24 @@ test("how an application ended, and its last lines, are told when it is deleted,
   show(await operator.until("wherry why hungry", /killed for lack of memory[\s\S]*reading the catalogue/));
 });
 
-test("a server that is lost: why names it for its application, and doctor finds it", async () => {
+test("why and doctor both report an unreachable server", async () => {
   await operator.run("wherry rollout status deployment/far");
   await network.setLink(second.name, "down");
   await why("far", "The node wherry-d2 is unreachable");
   expect(await operator.run("wherry why far")).not.toContain("main: ready");
   await why("node/wherry-d2", "The node wherry-d2 is unreachable");
-  await found("wherry-d2 is unreachable");
-  await found("the node wherry-d2 is not ready");
+  await expectFinding("wherry-d2 is unreachable");
+  await expectFinding("the node wherry-d2 is not ready");
   show((await operator.try("wherry doctor")).stdout);
 });
 
-test("doctor finds Docker away, and the API away", async () => {
+test("doctor reports that Docker and the API server are down", async () => {
   await first.stopNode("SIGTERM");
   await operator.run("docker ps --quiet | xargs docker kill || true");
   await first.stopDocker();
   operator = operator.with({ WHERRY_DATA_DIR: join(first.directory, "data") });
-  await found("Docker is not responding");
-  await found("the API server is not responding");
+  await expectFinding("Docker is not responding");
+  await expectFinding("the API server is not responding");
   show((await operator.try("wherry doctor")).stdout);
   await first.startDocker();
 });

@@ -5,38 +5,34 @@ import { DockerInNamespace } from "./support/docker_in_namespace.ts";
 
 setDefaultTimeout(120_000);
 
-let machine: DockerInNamespace;
+let host: DockerInNamespace;
 
 beforeAll(async () => {
-  machine = await DockerInNamespace.create("wherry-away");
+  host = await DockerInNamespace.create("wherry-away");
 }, 400_000);
 
 afterAll(async () => {
-  await machine?.destroy();
+  await host?.destroy();
 }, 120_000);
 
-describe("a Docker Engine that is away", () => {
-  test("at the start: the API answers, the Node is not Ready; it comes, and the Node is Ready and runs the pod", async () => {
-    await machine.startNode({ withoutReady: true });
-    await eventually(
-      "the API",
-      async () => (await machine.kubectl(["get", "--raw", "/livez"])).stdout === "ok",
-      30_000,
-    );
-    expect((await machine.kubectl(["create", "namespace", "early"])).code).toBe(0);
-    await machine.startDocker();
+describe("Docker is down at startup", () => {
+  test("the API responds, and when Docker starts, the Node becomes Ready and runs a pod", async () => {
+    await host.startNode({ withoutReady: true });
+    await eventually("the API", async () => (await host.kubectl(["get", "--raw", "/livez"])).stdout === "ok", 30_000);
+    expect((await host.kubectl(["create", "namespace", "early"])).code).toBe(0);
+    await host.startDocker();
     await eventually(
       "the Node to be Ready",
-      async () => / Ready /.test((await machine.kubectl(["get", "nodes"])).stdout),
+      async () => / Ready /.test((await host.kubectl(["get", "nodes"])).stdout),
       60_000,
     );
-    await machine.importImage("busybox:latest");
-    expect((await machine.kubectl(["run", "late", "--image=busybox", "--", "sleep", "3600"])).code).toBe(0);
+    await host.importImage("busybox:latest");
+    expect((await host.kubectl(["run", "late", "--image=busybox", "--", "sleep", "3600"])).code).toBe(0);
     await eventually(
       "the pod to run",
-      async () => / Running /.test((await machine.kubectl(["get", "pod", "late"])).stdout),
+      async () => / Running /.test((await host.kubectl(["get", "pod", "late"])).stdout),
       60_000,
     );
-    expect((await machine.kubectl(["get", "namespace", "early"])).code).toBe(0);
+    expect((await host.kubectl(["get", "namespace", "early"])).code).toBe(0);
   });
 });

@@ -28,13 +28,13 @@ setDefaultTimeout(60_000);
 const common = { clock: realClock, log: silentLog };
 
 /** A server that serves the etcd API without TLS. */
-interface Party {
+interface EtcdEndpoint {
   readonly url: string;
   readonly channel: GrpcChannel;
   close(): Promise<void>;
 }
 
-async function startEtcd(): Promise<Party> {
+async function startEtcd(): Promise<EtcdEndpoint> {
   const directory = await mkdtemp(join(tmpdir(), "wherry-beside-etcd-"));
   const url = `http://127.0.0.1:${await freePort()}`;
   const peer = `http://127.0.0.1:${await freePort()}`;
@@ -47,25 +47,25 @@ async function startEtcd(): Promise<Party> {
     ],
     { stdio: "ignore", env: { ...process.env, ETCD_UNSUPPORTED_ARCH: process.arch } },
   );
-  const ended = new Promise<never>((_, reject) => child.once("error", reject));
-  ended.catch(() => undefined);
+  const spawnError = new Promise<never>((_, reject) => child.once("error", reject));
+  spawnError.catch(() => undefined);
   const channel = openChannel({ endpoints: [url], ...common });
   const status = () => channel.unary(methods.status.path, methods.status.request.encode({}));
-  await Promise.race([ended, eventually("etcd", async () => (await status()).length > 0)]);
+  await Promise.race([spawnError, eventually("etcd", async () => (await status()).length > 0)]);
   return {
     url,
     channel,
     async close() {
       channel.close();
-      const gone = new Promise((resolve) => child.once("exit", resolve));
+      const exited = new Promise((resolve) => child.once("exit", resolve));
       child.kill("SIGKILL");
-      await gone;
+      await exited;
       await rm(directory, { recursive: true, force: true });
     },
   };
 }
 
-async function startWherry(): Promise<Party> {
+async function startWherry(): Promise<EtcdEndpoint> {
   const directory = await mkdtemp(join(tmpdir(), "wherry-beside-"));
   const store: ClusterStore = await openEmbeddedStore({
     disk: realDisk,
@@ -90,8 +90,8 @@ async function startWherry(): Promise<Party> {
   };
 }
 
-let etcd: Party;
-let wherry: Party;
+let etcd: EtcdEndpoint;
+let wherry: EtcdEndpoint;
 beforeAll(async () => {
   [etcd, wherry] = await Promise.all([startEtcd(), startWherry()]);
 }, 120_000);
@@ -100,14 +100,14 @@ afterAll(async () => {
 });
 
 /** Returns the response without cluster ID, member ID and Raft term, or the error's code and message. */
-async function ask<Request, Response>(
-  { channel }: Party,
+async function call<Request, Response>(
+  { channel }: EtcdEndpoint,
   method: Method<Message<unknown, Request>, Message<Response, never>>,
   request: Request,
 ): Promise<unknown> {
   try {
-    const answer = method.response.decode(await channel.unary(method.path, method.request.encode(request)));
-    return plain(answer);
+    const result = method.response.decode(await channel.unary(method.path, method.request.encode(request)));
+    return plain(result);
   } catch (error) {
     if (error instanceof GrpcError) return { code: error.code, text: error.message };
     throw error;
@@ -132,20 +132,20 @@ function plain(value: unknown): unknown {
   );
 }
 
-async function both<Request, Response>(
+async function callBoth<Request, Response>(
   method: Method<Message<unknown, Request>, Message<Response, never>>,
   request: Request,
 ): Promise<unknown> {
-  const [theirs, ours] = await Promise.all([ask(etcd, method, request), ask(wherry, method, request)]);
-  expect({ asked: [method.path, plain(request)], answer: ours }).toEqual({
-    asked: [method.path, plain(request)],
-    answer: theirs,
+  const [theirs, ours] = await Promise.all([call(etcd, method, request), call(wherry, method, request)]);
+  expect({ request: [method.path, plain(request)], result: ours }).toEqual({
+    request: [method.path, plain(request)],
+    result: theirs,
   });
   return ours;
 }
 
 /** Generates random requests, including invalid ones. */
-class Draw {
+class RequestGenerator {
   readonly #random: SeededRandom;
   /** Revisions up to about this one exist. */
   revision = 1;
@@ -161,16 +161,16 @@ class Draw {
   below(limit: number): number {
     return Math.floor(this.#random.fraction() * limit);
   }
-  chance(share: number): boolean {
-    return this.#random.fraction() < share;
+  chance(probability: number): boolean {
+    return this.#random.fraction() < probability;
   }
-  one<const T>(items: readonly [T, ...T[]]): T {
+  pick<const T>(items: readonly [T, ...T[]]): T {
     return items[this.below(items.length)] ?? items[0];
   }
 
   key(): Uint8Array {
     if (this.chance(0.02)) return new Uint8Array();
-    return Buffer.from(`${this.#prefix}${this.one(["a", "b", "c", "d", "e", "ab", "a\xff", "b\0"])}`, "latin1");
+    return Buffer.from(`${this.#prefix}${this.pick(["a", "b", "c", "d", "e", "ab", "a\xff", "b\0"])}`, "latin1");
   }
   /** The range end: usually a single key or the entire prefix, and sometimes a nonsensical range. */
   end(): Uint8Array {
@@ -181,7 +181,7 @@ class Draw {
     return new Uint8Array([0]);
   }
   value(): Uint8Array {
-    return Buffer.from(this.one(["", "1", "2", "longer"]));
+    return Buffer.from(this.pick(["", "1", "2", "longer"]));
   }
   someRevision(): number {
     const kind = this.below(12);
@@ -192,7 +192,7 @@ class Draw {
 
   range(): Encodable<typeof messages.rangeRequest> {
     const bound = () => (this.chance(0.1) ? this.someRevision() : 0);
-    const sortOrder = this.one(["NONE", "NONE", "ASCEND", "DESCEND"]);
+    const sortOrder = this.pick(["NONE", "NONE", "ASCEND", "DESCEND"]);
     const rangeEnd = this.end();
     // In a long range, etcd returns keys with equal sort values in arbitrary order.
     const isLong = rangeEnd[0] === 0;
@@ -203,7 +203,7 @@ class Draw {
       // With a sort target but no sort order, etcd applies the limit before sorting. Wherry sorts first.
       limit: this.chance(0.3) && sortOrder !== "NONE" ? this.below(4) : 0,
       sortOrder,
-      sortTarget: isLong ? "KEY" : this.one(["KEY", "KEY", "VERSION", "CREATE", "MOD", "VALUE"]),
+      sortTarget: isLong ? "KEY" : this.pick(["KEY", "KEY", "VERSION", "CREATE", "MOD", "VALUE"]),
       keysOnly: this.chance(0.1),
       countOnly: this.chance(0.1),
       serializable: this.chance(0.2),
@@ -214,7 +214,7 @@ class Draw {
     };
   }
   put(): Encodable<typeof messages.putRequest> {
-    const lease = this.chance(0.2) ? this.one([0n, ...this.leases, 4711n]) : 0n;
+    const lease = this.chance(0.2) ? this.pick([0n, ...this.leases, 4711n]) : 0n;
     return {
       key: this.key(),
       value: this.value(),
@@ -229,19 +229,19 @@ class Draw {
     return { key: this.key(), rangeEnd: this.end(), prevKv: this.chance(0.3) };
   }
   compare(): Encodable<typeof messages.compare> {
-    const target = this.one(["VERSION", "CREATE", "MOD", "VALUE", "LEASE"] as const);
+    const target = this.pick(["VERSION", "CREATE", "MOD", "VALUE", "LEASE"] as const);
     const operand = {
       VERSION: { version: this.below(4) },
       CREATE: { createRevision: this.chance(0.5) ? 0 : this.someRevision() },
       MOD: { modRevision: this.someRevision() },
       VALUE: { value: this.value() },
-      LEASE: { lease: this.one([0n, ...this.leases]) },
+      LEASE: { lease: this.pick([0n, ...this.leases]) },
     }[target];
     return {
       key: this.key(),
       rangeEnd: this.chance(0.3) ? this.end() : new Uint8Array(),
       target,
-      result: this.one(["EQUAL", "NOT_EQUAL", "LESS", "GREATER"]),
+      result: this.pick(["EQUAL", "NOT_EQUAL", "LESS", "GREATER"]),
       ...(this.chance(0.95) ? operand : {}),
     };
   }
@@ -259,9 +259,9 @@ class Draw {
     return kind === 19 && this.chance(0.1) ? {} : { requestRange: this.range() };
   }
   txn(depth = 2): messages.TxnRequestInput {
-    const some = <T>(most: number, make: () => T) => Array.from({ length: this.below(most + 1) }, make);
-    const branch = () => some(3, () => this.operation(depth));
-    return { compare: some(2, () => this.compare()), success: branch(), failure: branch() };
+    const listOf = <T>(max: number, generate: () => T) => Array.from({ length: this.below(max + 1) }, generate);
+    const branch = () => listOf(3, () => this.operation(depth));
+    return { compare: listOf(2, () => this.compare()), success: branch(), failure: branch() };
   }
 }
 
@@ -269,110 +269,113 @@ const seeds = Number(process.env.ETCD_BESIDE_SEEDS ?? "4");
 
 describe("requests of every kind", () => {
   for (let seed = 1; seed <= seeds; seed++)
-    test(`seed ${seed}: 400 requests have equal answers`, async () => {
+    test(`seed ${seed}: 400 requests get equal responses`, async () => {
       const leases = [BigInt(seed * 10 + 1), BigInt(seed * 10 + 2)];
-      for (const id of leases) await both(methods.leaseGrant, { ttl: 600, id });
-      const draw = new Draw(seed, leases, `s${seed}/`);
+      for (const id of leases) await callBoth(methods.leaseGrant, { ttl: 600, id });
+      const generator = new RequestGenerator(seed, leases, `s${seed}/`);
       const compactions = new Set<number>();
       for (let at = 0; at < 400; at++) {
-        const kind = draw.below(200) / 2;
-        let answer: unknown;
-        if (kind < 35) answer = await both(methods.put, draw.put());
-        else if (kind < 60) answer = await both(methods.range, draw.range());
-        else if (kind < 70) answer = await both(methods.deleteRange, draw.remove());
-        else if (kind < 96) answer = await both(methods.txn, draw.txn());
+        const kind = generator.below(200) / 2;
+        let result: unknown;
+        if (kind < 35) result = await callBoth(methods.put, generator.put());
+        else if (kind < 60) result = await callBoth(methods.range, generator.range());
+        else if (kind < 70) result = await callBoth(methods.deleteRange, generator.remove());
+        else if (kind < 96) result = await callBoth(methods.txn, generator.txn());
         else if (kind < 97) {
-          const compacted = Math.max(0, draw.revision - draw.below(20));
-          answer = await both(methods.compact, { revision: compacted });
+          const compacted = Math.max(0, generator.revision - generator.below(20));
+          result = await callBoth(methods.compact, { revision: compacted });
           compactions.add(compacted);
-        } else if (kind < 98) answer = await both(methods.leaseLeases, {});
-        else if (kind < 99) answer = await both(methods.leaseRevoke, { id: draw.one([4711n, ...leases]) });
-        else answer = await both(methods.leaseGrant, { ttl: 600, id: draw.one([1n, ...leases]) });
-        const { revision } = Object(Object(answer).header);
-        if (typeof revision === "number") draw.revision = revision;
+        } else if (kind < 98) result = await callBoth(methods.leaseLeases, {});
+        else if (kind < 99) result = await callBoth(methods.leaseRevoke, { id: generator.pick([4711n, ...leases]) });
+        else result = await callBoth(methods.leaseGrant, { ttl: 600, id: generator.pick([1n, ...leases]) });
+        const { revision } = Object(Object(result).header);
+        if (typeof revision === "number") generator.revision = revision;
       }
       for (const previous of [false, true]) {
-        const drawn = draw.revision - draw.below(100);
+        const candidate = generator.revision - generator.below(100);
         // After a compaction, etcd 3.4 omits delete events at exactly the compacted revision. Wherry sends them, as
         // later etcd releases do.
-        const startRevision = compactions.has(drawn) ? draw.revision : drawn;
-        await bothWatch({ startRevision, prevKv: previous, fragment: draw.chance(0.5) }, draw.revision);
+        const startRevision = compactions.has(candidate) ? generator.revision : candidate;
+        await watchBoth({ startRevision, prevKv: previous, fragment: generator.chance(0.5) }, generator.revision);
       }
     });
 });
 
-test("locks, elections, health and hashes of etcd's own", async () => {
+test("locks, elections, health checks, hashes and membership calls get equal responses", async () => {
   const [one, two] = [71n, 72n];
-  for (const id of [one, two]) await both(methods.leaseGrant, { ttl: 600, id });
+  for (const id of [one, two]) await callBoth(methods.leaseGrant, { ttl: 600, id });
   const name = Buffer.from("name");
-  await both(methods.lock, { name, lease: one });
-  const waiting = both(methods.lock, { name, lease: two });
-  for (const party of [etcd, wherry])
+  await callBoth(methods.lock, { name, lease: one });
+  const waiting = callBoth(methods.lock, { name, lease: two });
+  for (const endpoint of [etcd, wherry])
     await eventually("a queue", async () => {
       const count = { key: Buffer.from("name/"), rangeEnd: Buffer.from("name0"), countOnly: true };
-      return Object(await ask(party, methods.range, count)).count === 2;
+      return Object(await call(endpoint, methods.range, count)).count === 2;
     });
-  await both(methods.unlock, { key: Buffer.from("name/47") });
+  await callBoth(methods.unlock, { key: Buffer.from("name/47") });
   await waiting;
-  await both(methods.unlock, { key: Buffer.from("name/48") });
+  await callBoth(methods.unlock, { key: Buffer.from("name/48") });
 
-  const office = Buffer.from("office");
-  await both(methods.leader, { name: office });
-  await both(methods.campaign, { name: office, lease: one, value: Buffer.from("1") });
-  await both(methods.leader, { name: office });
+  const election = Buffer.from("office");
+  await callBoth(methods.leader, { name: election });
+  await callBoth(methods.campaign, { name: election, lease: one, value: Buffer.from("1") });
+  await callBoth(methods.leader, { name: election });
   const key = Buffer.from("office/47");
-  const held = await both(methods.range, { key });
-  const rev: number = Object(held).kvs[0].createRevision;
-  await both(methods.proclaim, { leader: { name: office, key, rev, lease: one }, value: Buffer.from("3") });
-  await both(methods.proclaim, { leader: { name: office, key, rev: rev + 1, lease: one }, value: Buffer.from("3") });
-  await both(methods.proclaim, {});
-  await both(methods.resign, { leader: { name: office, key, rev, lease: one } });
-  await both(methods.resign, { leader: { name: office, key, rev, lease: one } });
-  await both(methods.leader, { name: office });
-  await both(methods.healthCheck, {});
-  await both(methods.healthCheck, { service: "none" });
-  await both(methods.hashKv, { revision: 1_000_000 });
-  await both(methods.memberPromote, { id: 4711n });
-  await both(methods.memberUpdate, { id: 4711n, peerUrls: ["http://192.0.2.1:2380"] });
-  await both(methods.moveLeader, { targetId: 4711n });
+  const leaderEntry = await callBoth(methods.range, { key });
+  const rev: number = Object(leaderEntry).kvs[0].createRevision;
+  await callBoth(methods.proclaim, { leader: { name: election, key, rev, lease: one }, value: Buffer.from("3") });
+  await callBoth(methods.proclaim, {
+    leader: { name: election, key, rev: rev + 1, lease: one },
+    value: Buffer.from("3"),
+  });
+  await callBoth(methods.proclaim, {});
+  await callBoth(methods.resign, { leader: { name: election, key, rev, lease: one } });
+  await callBoth(methods.resign, { leader: { name: election, key, rev, lease: one } });
+  await callBoth(methods.leader, { name: election });
+  await callBoth(methods.healthCheck, {});
+  await callBoth(methods.healthCheck, { service: "none" });
+  await callBoth(methods.hashKv, { revision: 1_000_000 });
+  await callBoth(methods.memberPromote, { id: 4711n });
+  await callBoth(methods.memberUpdate, { id: 4711n, peerUrls: ["http://192.0.2.1:2380"] });
+  await callBoth(methods.moveLeader, { targetId: 4711n });
 });
 
 /** Checks that both servers send the same events in the same order. */
-async function bothWatch(request: Encodable<typeof messages.watchCreateRequest>, upTo: number): Promise<void> {
-  const [theirs, ours] = await Promise.all([watched(etcd, request, upTo), watched(wherry, request, upTo)]);
-  expect({ asked: plain(request), told: ours }).toEqual({ asked: plain(request), told: theirs });
+async function watchBoth(request: Encodable<typeof messages.watchCreateRequest>, upTo: number): Promise<void> {
+  const [theirs, ours] = await Promise.all([collectEvents(etcd, request, upTo), collectEvents(wherry, request, upTo)]);
+  expect({ request: plain(request), events: ours }).toEqual({ request: plain(request), events: theirs });
 }
 
 /** Watches all keys, and collects the events up to revision `upTo`, or the cancellation. */
-function watched(
-  { channel }: Party,
+function collectEvents(
+  { channel }: EtcdEndpoint,
   request: Encodable<typeof messages.watchCreateRequest>,
   upTo: number,
 ): Promise<unknown[]> {
-  const told: unknown[] = [];
+  const received: unknown[] = [];
   const { promise, resolve, reject } = Promise.withResolvers<unknown[]>();
-  const { path, request: asked, response } = methods.watch;
+  const { path, request: watchRequest, response } = methods.watch;
   const stream = channel.stream(path, {
     message(bytes) {
       const { events, canceled, compactRevision, watchId } = response.decode(bytes);
-      told.push(...events.map(plain));
-      if (canceled) told.push({ canceled, compactRevision, watchId });
-      if (canceled || (events.at(-1)?.kv?.modRevision ?? 0) >= upTo) resolve(told);
+      received.push(...events.map(plain));
+      if (canceled) received.push({ canceled, compactRevision, watchId });
+      if (canceled || (events.at(-1)?.kv?.modRevision ?? 0) >= upTo) resolve(received);
     },
     ended: (error) => reject(error ?? new Error("the watch has ended")),
   });
   const all = { key: new Uint8Array([0]), rangeEnd: new Uint8Array([0]) };
-  stream.send(asked.encode({ createRequest: { ...all, ...request } }));
+  stream.send(watchRequest.encode({ createRequest: { ...all, ...request } }));
   return promise.finally(() => stream.cancel());
 }
 
 /** Runs etcdctl against both servers, and expects the same output and exit code, apart from server identity. */
-async function bothRun(args: readonly string[], input = ""): Promise<string> {
-  const run = async ({ url }: Party) => {
+async function runOnBoth(args: readonly string[], input = ""): Promise<string> {
+  const run = async ({ url }: EtcdEndpoint) => {
     const options = { env: { ETCDCTL_API: "3" }, input };
     const { code, stdout, stderr } = await capture("etcdctl", ["--endpoints", url, ...args], options);
     const error = /^Error: .*$/m.exec(stderr)?.[0];
-    return { args, code, stdout: anonymous(stdout).replaceAll(url, "URL"), error: error?.replaceAll(url, "URL") };
+    return { args, code, stdout: maskIds(stdout).replaceAll(url, "URL"), error: error?.replaceAll(url, "URL") };
   };
   const [theirs, ours] = await Promise.all([run(etcd), run(wherry)]);
   expect(ours).toEqual(theirs);
@@ -380,7 +383,7 @@ async function bothRun(args: readonly string[], input = ""): Promise<string> {
 }
 
 /** Masks cluster, member and lease IDs, and Raft terms. */
-function anonymous(text: string): string {
+function maskIds(text: string): string {
   return text
     .replace(/"(cluster_id|member_id|raft_term|ClusterID|MemberID|RaftTerm|lease|ID)" ?: ?\d+/g, '"$1":N')
     .replace(/\b[0-9a-f]{15,16}\b/g, "ID")
@@ -388,13 +391,13 @@ function anonymous(text: string): string {
 }
 
 describe("etcdctl", () => {
-  test("prints the same, whoever answers", async () => {
+  test("prints the same output for both servers", async () => {
     for (const [key, value] of [
       ["c/a", "3"],
       ["c/b", "1"],
       ["c/c", "2"],
     ] as const)
-      await bothRun(["put", key, value]);
+      await runOnBoth(["put", key, value]);
     for (const args of [
       ["put", "c/a", "4", "--prev-kv"],
       ["put", "c/a", "4", "-w", "json"],
@@ -441,11 +444,11 @@ describe("etcdctl", () => {
       ["defrag"],
       ["endpoint", "health"],
     ])
-      await bothRun(args);
+      await runOnBoth(args);
   });
 
-  test("transactions are read and answered the same", async () => {
-    await bothRun(["put", "t", "1"]);
+  test("transactions give the same output", async () => {
+    await runOnBoth(["put", "t", "1"]);
     for (const script of [
       `value("t") = "1"\n\nput t 2\nget t\n\nget t\n\n`,
       `value("t") = "1"\n\nput t 2\nget t\n\nget t\ndel t\n\n`,
@@ -453,38 +456,38 @@ describe("etcdctl", () => {
       `mod("t") < "5"\n\nput t 3\n\ndel u --prev-kv\n\n`,
       `\nput t 1\nput t 2\n\n\n`,
     ]) {
-      await bothRun(["txn"], script);
-      await bothRun(["txn", "-w", "json"], script);
+      await runOnBoth(["txn"], script);
+      await runOnBoth(["txn", "-w", "json"], script);
     }
   });
 });
 
 /** Posts to both JSON gateways, and expects the same status and body, apart from server identity. */
-async function bothPost(path: string, body: string): Promise<unknown> {
-  const post = async ({ url }: Party) => {
+async function postToBoth(path: string, body: string): Promise<unknown> {
+  const post = async ({ url }: EtcdEndpoint) => {
     const response = await fetch(`${url}${path}`, { method: "POST", body });
-    const text = anonymous(await response.text()).replace(
+    const text = maskIds(await response.text()).replace(
       /"(cluster_id|member_id|raft_term|ID|lease)":"\d+"/g,
       '"$1":"N"',
     );
     const type = response.headers.get("content-type");
-    let answer: unknown = text;
+    let result: unknown = text;
     try {
-      answer = JSON.parse(text);
+      result = JSON.parse(text);
     } catch {
       // The body is not JSON, so it is compared as text.
     }
-    return { path, body, status: response.status, type, answer };
+    return { path, body, status: response.status, type, result };
   };
   const [theirs, ours] = await Promise.all([post(etcd), post(wherry)]);
   expect(ours).toEqual(theirs);
-  return ours.answer;
+  return ours.result;
 }
 
 const base64 = (text: string) => Buffer.from(text).toString("base64");
 
 describe("the JSON gateway", () => {
-  test("answers with the same JSON", async () => {
+  test("responds with the same JSON", async () => {
     const [a, b, end] = ["g/a", "g/b", "g0"].map(base64);
     for (const [path, body] of [
       ["/v3/kv/put", { key: a, value: b }],
@@ -524,14 +527,14 @@ describe("the JSON gateway", () => {
       ["/v3/election/proclaim", {}],
       ["/v3/lock/unlock", { key: a }],
     ] as const)
-      await bothPost(path, JSON.stringify(body));
+      await postToBoth(path, JSON.stringify(body));
     for (const { url } of [etcd, wherry]) {
       const health = await fetch(`${url}/health`);
       expect([health.status, await health.json()]).toEqual([200, { health: "true" }]);
     }
   });
 
-  test("refuses what is no request the same way, but for the words", async () => {
+  test("rejects malformed requests with the same status codes", async () => {
     for (const [path, body] of [
       ["/v3/kv/range", "{"],
       ["/v3/kv/range", "[]"],
@@ -550,16 +553,16 @@ describe("the JSON gateway", () => {
 
   test("streams a watch as lines", async () => {
     const key = base64("g/w");
-    const put = await bothPost("/v3/kv/put", JSON.stringify({ key, value: base64("1") }));
+    const put = await postToBoth("/v3/kv/put", JSON.stringify({ key, value: base64("1") }));
     const start = Object(Object(put).header).revision;
     const body = JSON.stringify({ create_request: { key, start_revision: start } });
-    const lines = async ({ url }: Party) => {
+    const lines = async ({ url }: EtcdEndpoint) => {
       const response = await fetch(`${url}/v3/watch`, { method: "POST", body });
       const reader = response.body?.getReader();
       let text = "";
       while (text.split("\n").length < 3) text += Buffer.from((await reader?.read())?.value ?? []).toString();
       await reader?.cancel();
-      return anonymous(text)
+      return maskIds(text)
         .replace(/"(cluster_id|member_id|raft_term)":"\d+"/g, '"$1":"N"')
         .trim()
         .split("\n")

@@ -23,19 +23,19 @@ import { executable } from "./support/node_under_test.ts";
 setDefaultTimeout(60_000);
 
 /** Returns the host's first routable IPv4 address, because servers cannot advertise a loopback address. */
-function machineAddress(): string {
+function hostAddress(): string {
   const all = Object.values(networkInterfaces()).flatMap((addresses) => addresses ?? []);
   const found = all.find(
     ({ family, internal, address }) => family === "IPv4" && !internal && !address.startsWith("169.254."),
   );
-  if (found === undefined) throw new Error("this machine has no address but loopback's");
+  if (found === undefined) throw new Error("this host has only a loopback address");
   return found.address;
 }
 
-const address = machineAddress();
+const address = hostAddress();
 
 /** A server that runs only the store, the API and the etcd port, so it does not need Docker. */
-class Shore {
+class Server {
   readonly name: string;
   readonly directory: string;
   readonly apiPort: number;
@@ -58,11 +58,11 @@ class Shore {
     ];
   }
 
-  static async start(name: string, flags: readonly string[] = []): Promise<Shore> {
+  static async start(name: string, flags: readonly string[] = []): Promise<Server> {
     const directory = await mkdtemp(join(tmpdir(), `wherry-etcdctl-${name}-`));
-    const shore = new Shore(name, directory, [await freePort(), await freePort(), await freePort()], flags);
-    await shore.launch();
-    return shore;
+    const server = new Server(name, directory, [await freePort(), await freePort(), await freePort()], flags);
+    await server.launch();
+    return server;
   }
 
   async launch(): Promise<void> {
@@ -105,33 +105,33 @@ class Shore {
   }
 
   /** Runs etcdctl, which must fail, and returns its error message. */
-  async refused(...args: string[]): Promise<string> {
+  async errorOf(...args: string[]): Promise<string> {
     const { code, stderr } = await this.etcdctl(args);
     if (code === 0) throw new Error(`etcdctl ${args.join(" ")} succeeded`);
     return /^Error: (.*)$/m.exec(stderr)?.[1] ?? stderr;
   }
 
   /** Starts etcdctl and leaves it running. */
-  start(...args: string[]): Running {
-    return new Running(["--endpoints", this.url, ...this.credentials, ...args]);
+  start(...args: string[]): RunningEtcdctl {
+    return new RunningEtcdctl(["--endpoints", this.url, ...this.credentials, ...args]);
   }
 
-  async end(signal: "SIGTERM" | "SIGKILL" = "SIGTERM"): Promise<void> {
+  async stop(signal: "SIGTERM" | "SIGKILL" = "SIGTERM"): Promise<void> {
     const child = this.#process;
     if (child === undefined || child.exitCode !== null || child.signalCode !== null) return;
-    const gone = new Promise((resolve) => child.once("exit", resolve));
+    const exited = new Promise((resolve) => child.once("exit", resolve));
     child.kill(signal);
-    await gone;
+    await exited;
   }
 
   async destroy(): Promise<void> {
-    await this.end();
+    await this.stop();
     await rm(this.directory, { recursive: true, force: true });
   }
 }
 
 /** A long-running etcdctl command, such as watch, lock or elect. */
-class Running {
+class RunningEtcdctl {
   readonly #child: ChildProcess;
   stdout = "";
 
@@ -142,9 +142,9 @@ class Running {
     });
   }
 
-  async prints(text: string): Promise<void> {
+  async waitForOutput(text: string): Promise<void> {
     await eventually(
-      `what etcdctl prints to have "${text}"`,
+      `etcdctl to print "${text}"`,
       () => {
         if (!this.stdout.includes(text)) throw new Error(`it has printed "${this.stdout}"`);
         return true;
@@ -154,17 +154,17 @@ class Running {
   }
 
   /** Sends SIGINT, like Ctrl-C. */
-  async end(): Promise<void> {
+  async stop(): Promise<void> {
     if (this.#child.exitCode !== null || this.#child.signalCode !== null) return;
-    const gone = new Promise((resolve) => this.#child.once("exit", resolve));
+    const exited = new Promise((resolve) => this.#child.once("exit", resolve));
     this.#child.kill("SIGINT");
-    await gone;
+    await exited;
   }
 }
 
 /** Defines the tests that run against a single server, and against each server of a three-server cluster. */
-function commands(shore: () => Shore, prefix: string) {
-  const k = (name: string) => `${prefix}/${name}`;
+function commandTests(server: () => Server, prefix: string) {
+  const prefixed = (name: string) => `${prefix}/${name}`;
 
   test("put, get with its flags, del", async () => {
     for (const [key, value] of [
@@ -172,103 +172,105 @@ function commands(shore: () => Shore, prefix: string) {
       ["b", "1"],
       ["c", "2"],
     ] as const)
-      expect(await shore().ok("put", k(key), value)).toBe("OK");
-    expect(await shore().ok("get", k("a"))).toBe(`${k("a")}\n3`);
-    expect(await shore().ok("get", k(""), "--prefix", "--print-value-only")).toBe("3\n1\n2");
-    expect(await shore().ok("get", k("a"), k("c"), "--keys-only")).toBe(`${k("a")}\n\n${k("b")}`);
-    expect(await shore().ok("get", k(""), "--prefix", "--limit", "2", "--print-value-only")).toBe("3\n1");
+      expect(await server().ok("put", prefixed(key), value)).toBe("OK");
+    expect(await server().ok("get", prefixed("a"))).toBe(`${prefixed("a")}\n3`);
+    expect(await server().ok("get", prefixed(""), "--prefix", "--print-value-only")).toBe("3\n1\n2");
+    expect(await server().ok("get", prefixed("a"), prefixed("c"), "--keys-only")).toBe(
+      `${prefixed("a")}\n\n${prefixed("b")}`,
+    );
+    expect(await server().ok("get", prefixed(""), "--prefix", "--limit", "2", "--print-value-only")).toBe("3\n1");
     const sorted = ["--sort-by", "VALUE", "--order", "DESCEND", "--print-value-only"];
-    expect(await shore().ok("get", k(""), "--prefix", ...sorted)).toBe("3\n2\n1");
-    const before = JSON.parse(await shore().ok("get", k("a"), "-w", "json"));
+    expect(await server().ok("get", prefixed(""), "--prefix", ...sorted)).toBe("3\n2\n1");
+    const before = JSON.parse(await server().ok("get", prefixed("a"), "-w", "json"));
     expect(Buffer.from(before.kvs[0].value, "base64").toString()).toBe("3");
-    expect(await shore().ok("put", k("a"), "4", "--prev-kv")).toBe(`OK\n${k("a")}\n3`);
+    expect(await server().ok("put", prefixed("a"), "4", "--prev-kv")).toBe(`OK\n${prefixed("a")}\n3`);
     const rev = String(before.kvs[0].mod_revision);
-    expect(await shore().ok("get", k("a"), "--rev", rev, "--print-value-only")).toBe("3");
-    expect(await shore().ok("get", k("a"), "--consistency", "s", "--print-value-only")).toBe("4");
-    expect(await shore().ok("del", k("a"), "--prev-kv")).toBe(`1\n${k("a")}\n4`);
-    expect(await shore().ok("del", k(""), "--prefix")).toBe("2");
-    expect(await shore().refused("get", k("a"), "--rev", "100000000")).toBe(
+    expect(await server().ok("get", prefixed("a"), "--rev", rev, "--print-value-only")).toBe("3");
+    expect(await server().ok("get", prefixed("a"), "--consistency", "s", "--print-value-only")).toBe("4");
+    expect(await server().ok("del", prefixed("a"), "--prev-kv")).toBe(`1\n${prefixed("a")}\n4`);
+    expect(await server().ok("del", prefixed(""), "--prefix")).toBe("2");
+    expect(await server().errorOf("get", prefixed("a"), "--rev", "100000000")).toBe(
       "etcdserver: mvcc: required revision is a future revision",
     );
   });
 
-  test("txn takes the branch that it should", async () => {
-    await shore().ok("put", k("t"), "1");
-    const script = `value("${k("t")}") = "1"\n\nput ${k("t")} 2\nget ${k("t")}\n\nget ${k("t")}\n\n`;
-    expect((await shore().etcdctl(["txn"], script)).stdout).toBe(`SUCCESS\n\nOK\n\n${k("t")}\n2\n`);
-    expect((await shore().etcdctl(["txn"], script)).stdout).toBe(`FAILURE\n\n${k("t")}\n2\n`);
-    const twice = `\nput ${k("t")} 1\nput ${k("t")} 2\n\n\n`;
-    expect((await shore().etcdctl(["txn"], twice)).stderr).toContain("etcdserver: duplicate key given in txn request");
+  test("txn takes the correct branch", async () => {
+    await server().ok("put", prefixed("t"), "1");
+    const script = `value("${prefixed("t")}") = "1"\n\nput ${prefixed("t")} 2\nget ${prefixed("t")}\n\nget ${prefixed("t")}\n\n`;
+    expect((await server().etcdctl(["txn"], script)).stdout).toBe(`SUCCESS\n\nOK\n\n${prefixed("t")}\n2\n`);
+    expect((await server().etcdctl(["txn"], script)).stdout).toBe(`FAILURE\n\n${prefixed("t")}\n2\n`);
+    const twice = `\nput ${prefixed("t")} 1\nput ${prefixed("t")} 2\n\n\n`;
+    expect((await server().etcdctl(["txn"], twice)).stderr).toContain("etcdserver: duplicate key given in txn request");
   });
 
-  test("watch begins in the past and goes on", async () => {
-    await shore().ok("put", k("w"), "1");
-    const { kvs } = JSON.parse(await shore().ok("get", k("w"), "-w", "json"));
-    const watch = shore().start("watch", k("w"), "--rev", String(kvs[0].mod_revision), "--prev-kv");
-    await watch.prints(`PUT\n${k("w")}\n1\n`);
-    await shore().ok("put", k("w"), "2");
-    await watch.prints(`PUT\n${k("w")}\n1\n${k("w")}\n2\n`);
-    await shore().ok("del", k("w"));
-    await watch.prints(`DELETE\n${k("w")}\n2\n${k("w")}\n\n`);
-    await watch.end();
+  test("watch replays past events and then streams new ones", async () => {
+    await server().ok("put", prefixed("w"), "1");
+    const { kvs } = JSON.parse(await server().ok("get", prefixed("w"), "-w", "json"));
+    const watch = server().start("watch", prefixed("w"), "--rev", String(kvs[0].mod_revision), "--prev-kv");
+    await watch.waitForOutput(`PUT\n${prefixed("w")}\n1\n`);
+    await server().ok("put", prefixed("w"), "2");
+    await watch.waitForOutput(`PUT\n${prefixed("w")}\n1\n${prefixed("w")}\n2\n`);
+    await server().ok("del", prefixed("w"));
+    await watch.waitForOutput(`DELETE\n${prefixed("w")}\n2\n${prefixed("w")}\n\n`);
+    await watch.stop();
   });
 
   test("leases: grant, keys, keep-alive, time to live, list, revoke", async () => {
     const id =
-      /^lease ([0-9a-f]+) granted with TTL\(300s\)$/.exec(await shore().ok("lease", "grant", "300"))?.[1] ?? "";
-    await shore().ok("put", k("l"), "1", "--lease", id);
-    expect(await shore().ok("lease", "keep-alive", "--once", id)).toBe(`lease ${id} keepalived with TTL(300)`);
-    expect(await shore().ok("lease", "timetolive", id, "--keys")).toMatch(
+      /^lease ([0-9a-f]+) granted with TTL\(300s\)$/.exec(await server().ok("lease", "grant", "300"))?.[1] ?? "";
+    await server().ok("put", prefixed("l"), "1", "--lease", id);
+    expect(await server().ok("lease", "keep-alive", "--once", id)).toBe(`lease ${id} keepalived with TTL(300)`);
+    expect(await server().ok("lease", "timetolive", id, "--keys")).toMatch(
       new RegExp(
-        `^lease ${id} granted with TTL\\(300s\\), remaining\\(2\\d\\ds\\), attached keys\\(\\[${k("l")}\\]\\)$`,
+        `^lease ${id} granted with TTL\\(300s\\), remaining\\(2\\d\\ds\\), attached keys\\(\\[${prefixed("l")}\\]\\)$`,
       ),
     );
-    expect(await shore().ok("lease", "list")).toContain(id);
-    expect(await shore().ok("lease", "revoke", id)).toBe(`lease ${id} revoked`);
-    expect(await shore().ok("get", k("l"))).toBe("");
-    expect(await shore().ok("lease", "timetolive", id)).toBe(`lease ${id} already expired`);
-    expect(await shore().refused("lease", "revoke", id)).toContain("etcdserver: requested lease not found");
+    expect(await server().ok("lease", "list")).toContain(id);
+    expect(await server().ok("lease", "revoke", id)).toBe(`lease ${id} revoked`);
+    expect(await server().ok("get", prefixed("l"))).toBe("");
+    expect(await server().ok("lease", "timetolive", id)).toBe(`lease ${id} already expired`);
+    expect(await server().errorOf("lease", "revoke", id)).toContain("etcdserver: requested lease not found");
   });
 
-  test("lock and elect: one after the other", async () => {
-    expect(await shore().ok("lock", k("lock"), "echo", "held")).toBe("held");
-    const first = shore().start("lock", k("lock"));
-    await first.prints(k("lock"));
-    const second = shore().start("lock", k("lock"));
+  test("lock admits one holder at a time, and elect announces the leader", async () => {
+    expect(await server().ok("lock", prefixed("lock"), "echo", "held")).toBe("held");
+    const first = server().start("lock", prefixed("lock"));
+    await first.waitForOutput(prefixed("lock"));
+    const second = server().start("lock", prefixed("lock"));
     await eventually(
       "a queue",
-      async () => (await shore().ok("get", k("lock"), "--prefix", "--keys-only")).length > 40,
+      async () => (await server().ok("get", prefixed("lock"), "--prefix", "--keys-only")).length > 40,
     );
     expect(second.stdout).toBe("");
-    await first.end();
-    await second.prints(k("lock"));
-    await second.end();
-    const candidate = shore().start("elect", k("election"), "me");
-    await candidate.prints("me");
-    const listener = shore().start("elect", "--listen", k("election"));
-    await listener.prints("me");
-    await listener.end();
-    await candidate.end();
+    await first.stop();
+    await second.waitForOutput(prefixed("lock"));
+    await second.stop();
+    const candidate = server().start("elect", prefixed("election"), "me");
+    await candidate.waitForOutput("me");
+    const listener = server().start("elect", "--listen", prefixed("election"));
+    await listener.waitForOutput("me");
+    await listener.stop();
+    await candidate.stop();
   });
 
-  test("compaction: what is before it is gone", async () => {
-    await shore().ok("put", k("c"), "1");
-    await shore().ok("put", k("c"), "2");
-    const { kvs } = JSON.parse(await shore().ok("get", k("c"), "-w", "json"));
+  test("compaction removes earlier revisions", async () => {
+    await server().ok("put", prefixed("c"), "1");
+    await server().ok("put", prefixed("c"), "2");
+    const { kvs } = JSON.parse(await server().ok("get", prefixed("c"), "-w", "json"));
     const revision: number = kvs[0].mod_revision;
-    expect(await shore().ok("compaction", String(revision))).toBe(`compacted revision ${revision}`);
-    expect(await shore().refused("get", k("c"), "--rev", String(revision - 1))).toBe(
+    expect(await server().ok("compaction", String(revision))).toBe(`compacted revision ${revision}`);
+    expect(await server().errorOf("get", prefixed("c"), "--rev", String(revision - 1))).toBe(
       "etcdserver: mvcc: required revision has been compacted",
     );
-    expect(await shore().ok("get", k("c"), "--rev", String(revision), "--print-value-only")).toBe("2");
-    expect((await shore().etcdctl(["watch", k("c"), "--rev", String(revision - 1)])).stderr).toContain(
+    expect(await server().ok("get", prefixed("c"), "--rev", String(revision), "--print-value-only")).toBe("2");
+    expect((await server().etcdctl(["watch", prefixed("c"), "--rev", String(revision - 1)])).stderr).toContain(
       "required revision has been compacted",
     );
   });
 
-  test("snapshot save: Wherry's backup with etcd's check-sum behind it", async () => {
-    const path = join(shore().directory, "saved.db");
-    await shore().ok("snapshot", "save", path);
+  test("snapshot save writes a Wherry backup followed by etcd's checksum", async () => {
+    const path = join(server().directory, "saved.db");
+    await server().ok("snapshot", "save", path);
     const saved = await readFile(path);
     expect((await stat(path)).mode & 0o077).toBe(0);
     const hash = createHash("sha256").update(saved.subarray(0, -32)).digest();
@@ -277,72 +279,72 @@ function commands(shore: () => Shore, prefix: string) {
   });
 
   test("alarms, defragmentation, status, health, hash", async () => {
-    expect(await shore().ok("alarm", "list")).toBe("");
-    expect(await shore().ok("alarm", "disarm")).toBe("");
-    expect(await shore().ok("defrag")).toContain("Finished defragmenting etcd member");
-    expect(await shore().ok("endpoint", "status")).toContain(shore().url);
-    expect((await shore().etcdctl(["endpoint", "health"])).stderr).toContain("is healthy");
-    expect(await shore().ok("endpoint", "hashkv")).toMatch(/^https:\S+, \d+$/);
+    expect(await server().ok("alarm", "list")).toBe("");
+    expect(await server().ok("alarm", "disarm")).toBe("");
+    expect(await server().ok("defrag")).toContain("Finished defragmenting etcd member");
+    expect(await server().ok("endpoint", "status")).toContain(server().url);
+    expect((await server().etcdctl(["endpoint", "health"])).stderr).toContain("is healthy");
+    expect(await server().ok("endpoint", "hashkv")).toMatch(/^https:\S+, \d+$/);
   });
 
-  test("check perf: its writes come through, as many as it wants", async () => {
+  test("the writes of check perf succeed", async () => {
     const written = ["--prefix", "/etcdctl-check-perf/"];
     // The full check takes a minute, but its load is constant, so the first seconds are enough.
-    const check = shore().start("check", "perf", "--load", "s");
+    const check = server().start("check", "perf", "--load", "s");
     await eventually("300 writes", async () => {
-      const count = /"Count" : (\d+)/.exec(await shore().ok("get", ...written, "--limit", "1", "-w", "fields"))?.[1];
+      const count = /"Count" : (\d+)/.exec(await server().ok("get", ...written, "--limit", "1", "-w", "fields"))?.[1];
       return Number(count) >= 300;
     });
-    await check.end();
-    await shore().ok("del", ...written);
+    await check.stop();
+    await server().ok("del", ...written);
   });
 
-  test("members: what cannot be is refused with the reason", async () => {
-    expect(await shore().refused("member", "add", "x", "--peer-urls", "https://192.0.2.99:2380")).toContain(
+  test("invalid member commands are rejected with a reason", async () => {
+    expect(await server().errorOf("member", "add", "x", "--peer-urls", "https://192.0.2.99:2380")).toContain(
       "wherry token create",
     );
-    expect(await shore().refused("member", "remove", "1234")).toBe("etcdserver: member not found");
-    const own = (await shore().ok("member", "list")).split(",")[0] ?? "";
-    expect(await shore().refused("member", "promote", own)).toBe("etcdserver: can only promote a learner member");
+    expect(await server().errorOf("member", "remove", "1234")).toBe("etcdserver: member not found");
+    const memberId = (await server().ok("member", "list")).split(",")[0] ?? "";
+    expect(await server().errorOf("member", "promote", memberId)).toBe("etcdserver: can only promote a learner member");
   });
 }
 
 describe("one server", () => {
-  let shore: Shore;
+  let server: Server;
   beforeAll(async () => {
-    shore = await Shore.start("one");
+    server = await Server.start("one");
   });
-  afterAll(() => shore?.destroy());
+  afterAll(() => server?.destroy());
 
-  commands(() => shore, "one");
+  commandTests(() => server, "one");
 
-  test("the only member stays, and keeps the lead", async () => {
-    const [id = "", state, name, peers, clients] = (await shore.ok("member", "list")).split(", ");
+  test("the only member cannot be removed, and remains the leader", async () => {
+    const [id = "", state, name, peers, clients] = (await server.ok("member", "list")).split(", ");
     expect([state, name]).toEqual(["started", "one"]);
     expect([peers, clients]).toEqual([
       expect.stringContaining(`https://${address}:`),
-      `https://${address}:${shore.etcdPort}`,
+      `https://${address}:${server.etcdPort}`,
     ]);
-    expect(await shore.refused("member", "remove", id)).toBe(
+    expect(await server.errorOf("member", "remove", id)).toBe(
       "etcdserver: re-configuration failed due to not enough started members",
     );
-    expect(await shore.ok("move-leader", id)).toBe(`Leadership transferred from ${id} to ${id}`);
+    expect(await server.ok("move-leader", id)).toBe(`Leadership transferred from ${id} to ${id}`);
   });
 
-  test("without a certificate, or with one of another authority, nobody gets in", async () => {
+  test("a client without a certificate, or with one from another CA, is rejected", async () => {
     const pki = realPki(realClock, realRandom);
-    const stranger = await pki.issue(await pki.createCa("wherry-etcd-ca", 1), {
+    const foreign = await pki.issue(await pki.createCa("wherry-etcd-ca", 1), {
       commonName: "wherry-etcd-client",
       usages: ["client"],
       validDays: 1,
     });
-    await Bun.write(join(shore.directory, "foreign.crt"), stranger.certificatePem);
-    await Bun.write(join(shore.directory, "foreign.key"), stranger.privateKeyPem);
-    const common = ["--endpoints", shore.url, "--cacert", shore.file("ca.crt"), "--command-timeout", "2s"];
-    const api = join(shore.directory, "pki");
+    await Bun.write(join(server.directory, "foreign.crt"), foreign.certificatePem);
+    await Bun.write(join(server.directory, "foreign.key"), foreign.privateKeyPem);
+    const common = ["--endpoints", server.url, "--cacert", server.file("ca.crt"), "--command-timeout", "2s"];
+    const api = join(server.directory, "pki");
     for (const pair of [
       [],
-      ["--cert", join(shore.directory, "foreign.crt"), "--key", join(shore.directory, "foreign.key")],
+      ["--cert", join(server.directory, "foreign.crt"), "--key", join(server.directory, "foreign.key")],
       // The API server's certificate is not valid for the etcd port.
       ["--cert", join(api, "apiserver.crt"), "--key", join(api, "apiserver.key")],
     ]) {
@@ -352,92 +354,92 @@ describe("one server", () => {
       expect([code, stdout]).toEqual([1, ""]);
     }
     for (const name of ["client.key", "server.key", "client.crt"])
-      expect((await stat(shore.file(name))).mode & 0o077).toBe(0);
+      expect((await stat(server.file(name))).mode & 0o077).toBe(0);
   });
 
-  test("curl speaks JSON with it, as it comes", async () => {
+  test("curl can use the JSON gateway", async () => {
     const credentials = [
       "--cacert",
-      shore.file("ca.crt"),
+      server.file("ca.crt"),
       "--cert",
-      shore.file("client.crt"),
+      server.file("client.crt"),
       "--key",
-      shore.file("client.key"),
+      server.file("client.key"),
     ];
     const curl = async (path: string, ...args: string[]) =>
-      JSON.parse(await must("curl", ["-sS", "--max-time", "10", ...credentials, ...args, `${shore.url}${path}`]));
+      JSON.parse(await must("curl", ["-sS", "--max-time", "10", ...credentials, ...args, `${server.url}${path}`]));
     const key = Buffer.from("curl").toString("base64");
     await curl("/v3/kv/put", "-d", JSON.stringify({ key, value: key }));
     expect((await curl("/v3/kv/range", "-d", JSON.stringify({ key }))).kvs[0].value).toBe(key);
     expect(await curl("/health")).toEqual({ health: "true" });
-    const { code } = await capture("curl", ["-sS", "--cacert", shore.file("ca.crt"), `${shore.url}/health`]);
+    const { code } = await capture("curl", ["-sS", "--cacert", server.file("ca.crt"), `${server.url}/health`]);
     expect(code).not.toBe(0);
   });
 
-  test("a restart keeps the authority, the certificates and the keys", async () => {
-    await shore.ok("put", "kept", "1");
-    const before = await readFile(shore.file("client.crt"), "utf8");
-    await shore.end();
-    await shore.launch();
-    expect(await shore.ok("get", "kept", "--print-value-only")).toBe("1");
-    expect(await readFile(shore.file("client.crt"), "utf8")).toBe(before);
+  test("a restart keeps the CA, the certificates and the data", async () => {
+    await server.ok("put", "kept", "1");
+    const before = await readFile(server.file("client.crt"), "utf8");
+    await server.stop();
+    await server.launch();
+    expect(await server.ok("get", "kept", "--print-value-only")).toBe("1");
+    expect(await readFile(server.file("client.crt"), "utf8")).toBe(before);
   });
 });
 
 describe("three servers", () => {
-  const shores: Shore[] = [];
+  const servers: Server[] = [];
   beforeAll(async () => {
-    const first = await Shore.start("n1");
-    shores.push(first);
+    const first = await Server.start("n1");
+    servers.push(first);
     const kubeconfig = ["--kubeconfig", join(first.directory, "kubeconfig.yaml")];
     const token = (await must(executable, ["token", "create", ...kubeconfig])).trim();
     const flags = ["--server", `https://${address}:${first.apiPort}`, "--token", token];
-    for (const name of ["n2", "n3"]) shores.push(await Shore.start(name, flags));
+    for (const name of ["n2", "n3"]) servers.push(await Server.start(name, flags));
     await eventually("three voters", async () => {
       const members = (await first.ok("member", "list")).split("\n");
       return members.length === 3 && members.every((line) => line.endsWith(", false") && line.includes(", started, "));
     });
   });
-  afterAll(() => Promise.all(shores.map((shore) => shore.destroy())));
+  afterAll(() => Promise.all(servers.map((server) => server.destroy())));
 
-  const shore = (at: number) => () => {
-    const one = shores[at];
-    if (one === undefined) throw new Error(`there is no server ${at}`);
-    return one;
+  const server = (at: number) => () => {
+    const candidate = servers[at];
+    if (candidate === undefined) throw new Error(`there is no server ${at}`);
+    return candidate;
   };
-  const status = async (): Promise<{ url: string; id: string; leads: boolean }[]> =>
-    (await shore(0)().ok("endpoint", "status", "--cluster")).split("\n").map((line) => {
-      const [url = "", id = "", , , leads] = line.split(", ");
-      return { url, id, leads: leads === "true" };
+  const status = async (): Promise<{ url: string; id: string; isLeader: boolean }[]> =>
+    (await server(0)().ok("endpoint", "status", "--cluster")).split("\n").map((line) => {
+      const [url = "", id = "", , , isLeader] = line.split(", ");
+      return { url, id, isLeader: isLeader === "true" };
     });
 
-  for (const at of [0, 1, 2]) describe(`through n${at + 1}`, () => commands(shore(at), `n${at + 1}`));
+  for (const at of [0, 1, 2]) describe(`through n${at + 1}`, () => commandTests(server(at), `n${at + 1}`));
 
-  test("each is found by its etcd port, all are healthy and hold the same", async () => {
+  test("each member advertises its etcd port, is healthy and has the same hash", async () => {
     const all = await status();
     expect(all.map(({ url }) => url).sort()).toEqual(
-      shores.map(({ etcdPort }) => `https://${address}:${etcdPort}`).sort(),
+      servers.map(({ etcdPort }) => `https://${address}:${etcdPort}`).sort(),
     );
-    expect(all.filter(({ leads }) => leads)).toHaveLength(1);
-    const { code, stderr } = await shore(2)().etcdctl(["endpoint", "health", "--cluster"]);
+    expect(all.filter(({ isLeader }) => isLeader)).toHaveLength(1);
+    const { code, stderr } = await server(2)().etcdctl(["endpoint", "health", "--cluster"]);
     expect([code, stderr.match(/is healthy/g)?.length]).toEqual([0, 3]);
     await eventually("equal hashes", async () => {
-      const hashes = (await shore(1)().ok("endpoint", "hashkv", "--cluster")).split("\n");
+      const hashes = (await server(1)().ok("endpoint", "hashkv", "--cluster")).split("\n");
       return hashes.length === 3 && new Set(hashes.map((line) => line.split(", ")[1])).size === 1;
     });
   });
 
-  test("what one server takes the others tell at once, and any server's client gets in anywhere", async () => {
-    const watch = shore(2)().start("watch", "shared");
-    await shore(0)().ok("put", "ready", "1");
-    await eventually("the watch to be there", async () => {
-      await shore(0)().ok("put", "shared", "ahoy");
+  test("a write to one server is seen on the others, and a client certificate is valid on every server", async () => {
+    const watch = server(2)().start("watch", "shared");
+    await server(0)().ok("put", "ready", "1");
+    await eventually("the watch to start", async () => {
+      await server(0)().ok("put", "shared", "ahoy");
       return watch.stdout.includes("ahoy");
     });
-    await watch.end();
+    await watch.stop();
     const { stdout } = await capture(
       "etcdctl",
-      ["--endpoints", shore(1)().url, ...shore(0)().credentials, "get", "shared"],
+      ["--endpoints", server(1)().url, ...server(0)().credentials, "get", "shared"],
       {
         env: { ETCDCTL_API: "3" },
       },
@@ -445,24 +447,24 @@ describe("three servers", () => {
     expect(stdout).toBe("shared\nahoy\n");
   });
 
-  test("move-leader moves the lead", async () => {
+  test("move-leader transfers leadership", async () => {
     const before = await status();
-    const from = before.find(({ leads }) => leads);
-    const to = before.find(({ leads }) => !leads);
-    if (from === undefined || to === undefined) throw new Error("one leads, and others do not");
+    const from = before.find(({ isLeader }) => isLeader);
+    const to = before.find(({ isLeader }) => !isLeader);
+    if (from === undefined || to === undefined) throw new Error("expected a leader and a follower");
     const all = ["--endpoints", before.map(({ url }) => url).join(","), "move-leader", to.id];
-    const { stdout, stderr } = await shore(0)().etcdctl(all);
+    const { stdout, stderr } = await server(0)().etcdctl(all);
     expect(`${stdout}${stderr}`).toContain(`Leadership transferred from ${from.id} to ${to.id}`);
-    await eventually("the new leader", async () => (await status()).find(({ leads }) => leads)?.id === to.id);
+    await eventually("the new leader", async () => (await status()).find(({ isLeader }) => isLeader)?.id === to.id);
   });
 
-  test("with the leader killed, a client of all endpoints goes on", async () => {
-    const leader = (await status()).find(({ leads }) => leads);
-    const victim = shores.find(({ etcdPort }) => leader?.url.endsWith(`:${etcdPort}`));
-    if (victim === undefined) throw new Error("the leader is one of the three");
-    await victim.end("SIGKILL");
-    const endpoints = shores.map(({ url }) => url).join(",");
-    const other = shores.find((one) => one !== victim);
+  test("a client with all endpoints can still write after the leader is killed", async () => {
+    const leader = (await status()).find(({ isLeader }) => isLeader);
+    const victim = servers.find(({ etcdPort }) => leader?.url.endsWith(`:${etcdPort}`));
+    if (victim === undefined) throw new Error("the leader is not among the servers");
+    await victim.stop("SIGKILL");
+    const endpoints = servers.map(({ url }) => url).join(",");
+    const other = servers.find((candidate) => candidate !== victim);
     await eventually("a write", async () => {
       const { code } = await capture(
         "etcdctl",
@@ -475,13 +477,20 @@ describe("three servers", () => {
     expect(await victim.ok("get", "after", "--print-value-only")).toBe("1");
   });
 
-  test("a watch of all endpoints misses and doubles nothing while servers are killed, one after the other", async () => {
-    const endpoints = ["--endpoints", shores.map(({ url }) => url).join(",")];
-    const credentials = shore(0)().credentials;
+  test("a watch on all endpoints loses and duplicates no event while each server is killed in turn", async () => {
+    const endpoints = ["--endpoints", servers.map(({ url }) => url).join(",")];
+    const credentials = server(0)().credentials;
     const run = (...args: string[]) =>
       capture("etcdctl", [...endpoints, ...credentials, ...args], { env: { ETCDCTL_API: "3" } });
     const { kvs } = JSON.parse((await run("get", "after", "-w", "json")).stdout);
-    const watch = new Running([...endpoints, ...credentials, "watch", "count", "--rev", String(kvs[0].mod_revision)]);
+    const watch = new RunningEtcdctl([
+      ...endpoints,
+      ...credentials,
+      "watch",
+      "count",
+      "--rev",
+      String(kvs[0].mod_revision),
+    ]);
     const written: string[] = [];
     let number = 0;
     /** A put whose response was lost may have been applied, so only acknowledged puts are expected. */
@@ -494,29 +503,29 @@ describe("three servers", () => {
       }
     };
     await write(5);
-    for (const victim of shores) {
-      await victim.end("SIGKILL");
+    for (const victim of servers) {
+      await victim.stop("SIGKILL");
       await write(5);
       await victim.launch();
-      await eventually("its return", async () => (await victim.etcdctl(["get", "count"])).code === 0);
+      await eventually("the restarted server", async () => (await victim.etcdctl(["get", "count"])).code === 0);
     }
-    await watch.prints(`count\n${written.at(-1)}\n`);
-    await watch.end();
-    const told = [...watch.stdout.matchAll(/^PUT\ncount\n(\d+)$/gm)].map(([, value]) => Number(value));
-    expect(told).toEqual([...new Set(told)].sort((a, b) => a - b));
-    expect(told.map(String)).toEqual(expect.arrayContaining(written));
+    await watch.waitForOutput(`count\n${written.at(-1)}\n`);
+    await watch.stop();
+    const received = [...watch.stdout.matchAll(/^PUT\ncount\n(\d+)$/gm)].map(([, value]) => Number(value));
+    expect(received).toEqual([...new Set(received)].sort((a, b) => a - b));
+    expect(received.map(String)).toEqual(expect.arrayContaining(written));
   });
 
-  test("a member that is removed is gone from the list", async () => {
+  test("a removed member is no longer listed", async () => {
     const all = await status();
-    const gone = all.find(({ leads }) => !leads);
-    const leader = shores.find(({ etcdPort }) => all.find(({ leads }) => leads)?.url.endsWith(`:${etcdPort}`));
-    expect(await leader?.ok("member", "remove", gone?.id ?? "")).toContain(`${gone?.id} removed from cluster`);
+    const follower = all.find(({ isLeader }) => !isLeader);
+    const leader = servers.find(({ etcdPort }) => all.find(({ isLeader }) => isLeader)?.url.endsWith(`:${etcdPort}`));
+    expect(await leader?.ok("member", "remove", follower?.id ?? "")).toContain(`${follower?.id} removed from cluster`);
     expect((await leader?.ok("member", "list"))?.split("\n")).toHaveLength(2);
   });
 });
 
-test("a learner that keeps up is promoted, one that was never started is not", async () => {
+test("a learner is promoted only if it is in sync with the leader", async () => {
   // `wherry up` promotes its learner immediately, so this test opens two stores directly.
   const common = { clock: realClock, random: realRandom, log: silentLog };
   const pki = realPki(realClock, realRandom);
@@ -535,25 +544,25 @@ test("a learner that keeps up is promoted, one that was never started is not", a
     return { ...common, disk: realDisk, directory: join(directory, name), cluster };
   };
   const founder = await openEmbeddedStore(await prepare("founder"));
-  const face = await startEtcdServer({
+  const etcdServer = await startEtcdServer({
     store: founder,
     listen: { address: "127.0.0.1", port: 0 },
     tls: undefined,
     ...common,
   });
   const promote = (id: bigint) =>
-    capture("etcdctl", ["--endpoints", `http://127.0.0.1:${face.port}`, "member", "promote", id.toString(16)], {
+    capture("etcdctl", ["--endpoints", `http://127.0.0.1:${etcdServer.port}`, "member", "promote", id.toString(16)], {
       env: { ETCDCTL_API: "3" },
     });
   const options = await prepare("learner");
   const { publicKey, self } = options.cluster;
   const { id: memberId } = await founder.memberAdd({ ...self, publicKey, role: "learner" });
   expect((await promote(memberId)).stderr).toContain("can only promote a learner member which is in sync with leader");
-  const place = { clusterId: founder.status().clusterId, memberId, members: founder.members() };
-  const learner = await openEmbeddedStore({ ...options, slot: place });
+  const slot = { clusterId: founder.status().clusterId, memberId, members: founder.members() };
+  const learner = await openEmbeddedStore({ ...options, slot });
   expect((await promote(memberId)).stdout).toMatch(/^Member +[0-9a-f]+ promoted in cluster/);
   expect(founder.members().map(({ role }) => role)).toEqual(["voter", "voter"]);
-  await face.close(0);
+  await etcdServer.close(0);
   await Promise.all([founder.close(), learner.close()]);
   await rm(directory, { recursive: true, force: true });
 });

@@ -17,7 +17,7 @@ beforeAll(async () => {
     flags: ["--disable", "kubelet,proxy"],
     withoutReady: true,
   });
-  await eventually("the API answers", async () => (await node.kubectl(["get", "--raw", "/readyz"])).code === 0);
+  await eventually("the API", async () => (await node.kubectl(["get", "--raw", "/readyz"])).code === 0);
   resources = (await node.mustKubectl(["api-resources", "--verbs=list", "-o", "name"])).trim().split("\n");
 }, 120_000);
 
@@ -25,36 +25,36 @@ afterAll(async () => {
   await node?.destroy();
 }, 120_000);
 
-test("kubectl creates an object of each", async () => {
+test("kubectl creates an object of each kind", async () => {
   // Some examples also define a pod named web, which then already exists. Read-only kinds cannot be created.
   const expected = /"web" already exists|MethodNotAllowed/;
-  const refused: string[] = [];
+  const failures: string[] = [];
   // Bindings are skipped, because one that is re-sent after a lost response is rejected the second time.
   for (const file of readdirSync(examples, { recursive: true, encoding: "utf8" })
     .filter((path) => path.endsWith(".yaml"))
     .filter((path) => !path.startsWith("core/bindings."))) {
     const { code, stderr } = await node.kubectl(["create", "-f", join(examples, file)]);
-    if (code !== 0 && !expected.test(stderr)) refused.push(`${file}: ${stderr}`);
+    if (code !== 0 && !expected.test(stderr)) failures.push(`${file}: ${stderr}`);
   }
-  expect(refused).toEqual([]);
+  expect(failures).toEqual([]);
 });
 
-for (const form of [
+for (const outputFlags of [
   ["-o", "wide"],
   ["-o", "yaml"],
   ["-o", "json"],
   ["-o", "name"],
   ["--show-labels", "-L", "app"],
 ])
-  test(`kubectl get of all of them, ${form.join(" ")}`, async () => {
-    const { code, stdout, stderr } = await node.kubectl(["get", resources.join(","), "-A", ...form]);
+  test(`kubectl get lists every kind with ${outputFlags.join(" ")}`, async () => {
+    const { code, stdout, stderr } = await node.kubectl(["get", resources.join(","), "-A", ...outputFlags]);
     expect([code, stderr.replace(/^Warning: .*\n/gm, "")]).toEqual([0, ""]);
     expect(stdout).toContain("system-node-critical");
     // Kubernetes' event for a PodDisruptionBudget with unmanaged pods mentions "undefined behavior".
     expect(stdout).not.toMatch(/undefined(?!\s+behavior)|\[object|NaN/);
   });
 
-test("kubectl explain has the descriptions, of a kind and of its fields", async () => {
+test("kubectl explain describes a kind and its fields", async () => {
   for (const resource of ["pods", "deployments", "storageclasses"]) {
     const text = await node.mustKubectl(["explain", resource, "--recursive"]);
     expect(text).toMatch(/DESCRIPTION:\n +\S/);

@@ -19,14 +19,14 @@ const apply = (...objects: object[]) =>
 beforeAll(async () => {
   await programImage("extension_server");
   node = await NodeUnderTest.start();
-  const authority = await pki.createCa("harbour", 1);
-  const { certificatePem, privateKeyPem } = await pki.issue(authority, {
+  const ca = await pki.createCa("harbour", 1);
+  const { certificatePem, privateKeyPem } = await pki.issue(ca, {
     commonName: "harbour.default.svc",
     dnsNames: ["harbour.default.svc"],
     usages: ["server"],
     validDays: 1,
   });
-  caBundle = btoa(authority.certificatePem);
+  caBundle = btoa(ca.certificatePem);
   const labels = { app: "harbour" };
   const container = {
     name: "server",
@@ -65,7 +65,7 @@ afterAll(async () => {
   await node?.destroy();
 }, 120_000);
 
-test("an admission webhook refuses an object, and an attachment by what it asks for", async () => {
+test("an admission webhook denies an object, and denies an attach based on its options", async () => {
   const rule = (operations: string[], resource: string) => ({
     operations,
     apiGroups: [""],
@@ -86,11 +86,12 @@ test("an admission webhook refuses an object, and an attachment by what it asks 
     metadata,
     webhooks: [webhook],
   });
-  const load = (cargo: string) => node.kubectl(["create", "configmap", cargo, `--from-literal=cargo=${cargo}`]);
-  expect((await load("gunpowder")).stderr).toContain(
+  const createConfigMap = (cargo: string) =>
+    node.kubectl(["create", "configmap", cargo, `--from-literal=cargo=${cargo}`]);
+  expect((await createConfigMap("gunpowder")).stderr).toContain(
     'admission webhook "admit.harbour.example.com" denied the request: no gunpowder in the harbour',
   );
-  expect((await load("wool")).code).toBe(0);
+  expect((await createConfigMap("wool")).code).toBe(0);
   const pod = (await node.mustKubectl(["get", "pods", "-l", "app=harbour", "-o", "name"])).trim();
   const attached = await node.kubectl(["attach", pod, "-i", "-c", "server"]);
   expect(attached.stderr).toContain(`nobody speaks to server in ${pod.replace("pod/", "")}`);
@@ -135,13 +136,13 @@ test("a conversion webhook serves objects in a version that they were not writte
     ...fields,
   });
   await apply(berth("v1", "old", { place: "east-3" }), berth("v2", "new", { quay: "west", number: "4" }));
-  const shown = (form: string, path: string) =>
-    node.mustKubectl(["get", `berths.${form}.harbour.example.com`, "-o", `jsonpath={.items[*]${path}}`]);
-  expect(await shown("v1", ".place")).toBe("west-4 east-3");
-  expect(await shown("v2", ".quay")).toBe("west east");
+  const fieldIn = (apiVersion: string, path: string) =>
+    node.mustKubectl(["get", `berths.${apiVersion}.harbour.example.com`, "-o", `jsonpath={.items[*]${path}}`]);
+  expect(await fieldIn("v1", ".place")).toBe("west-4 east-3");
+  expect(await fieldIn("v2", ".quay")).toBe("west east");
 });
 
-test("an extension server is part of the API, and learns who asks", async () => {
+test("an aggregated API server appears in discovery, and receives the user's identity", async () => {
   await apply({
     apiVersion: "apiregistration.k8s.io/v1",
     kind: "APIService",
@@ -159,36 +160,36 @@ test("an extension server is part of the API, and learns who asks", async () => 
   await eventually("the resource in discovery", async () =>
     (await node.mustKubectl(["api-resources", "--api-group=tide.example.com", "-o", "name"])).includes("tides"),
   );
-  const who = "jsonpath={.items[0].metadata.annotations.asked-by}";
+  const userPath = "jsonpath={.items[0].metadata.annotations.asked-by}";
   const asJane = ["--as=jane", "--as-group=system:masters"];
-  expect(await node.mustKubectl(["get", "tides", "-o", who, ...asJane])).toBe("jane");
+  expect(await node.mustKubectl(["get", "tides", "-o", userPath, ...asJane])).toBe("jane");
   expect(await node.mustKubectl(["explain", "tides.metres", "--output=plaintext-openapiv2"])).toContain(
     "Above the chart's zero.",
   );
   await node.mustKubectl(["delete", "apiservice", "v1.tide.example.com"]);
 });
 
-const waitFor = (what: string, object: string) =>
-  node.mustKubectl(["wait", `--for=${what}`, object, "--timeout=100s"], { timeoutMs: 120_000 });
-const share = { type: "AverageValue", averageValue: "10" };
+const waitFor = (condition: string, object: string) =>
+  node.mustKubectl(["wait", `--for=${condition}`, object, "--timeout=100s"], { timeoutMs: 120_000 });
+const target = { type: "AverageValue", averageValue: "10" };
 const harbour = { apiVersion: "v1", kind: "Service", name: "harbour" };
 for (const { name, group, version, metric, replicas } of [
   {
     name: "porters",
     group: "external.metrics.k8s.io",
     version: "v1beta1",
-    metric: { type: "External", external: { metric: { name: "crates" }, target: share } },
+    metric: { type: "External", external: { metric: { name: "crates" }, target } },
     replicas: 3,
   },
   {
     name: "pilots",
     group: "custom.metrics.k8s.io",
     version: "v1beta2",
-    metric: { type: "Object", object: { describedObject: harbour, metric: { name: "ships" }, target: share } },
+    metric: { type: "Object", object: { describedObject: harbour, metric: { name: "ships" }, target } },
     replicas: 2,
   },
 ])
-  test(`an autoscaler follows a metric of the type ${metric.type} that an extension server has`, async () => {
+  test(`an autoscaler follows a metric of type ${metric.type} from an aggregated API server`, async () => {
     const labels = { app: name };
     const container = { name: "server", image: "wherry-extension-server", command: ["/bin/false"] };
     await apply({
@@ -220,7 +221,7 @@ for (const { name, group, version, metric, replicas } of [
       },
     );
     await waitFor(`jsonpath={.spec.replicas}=${replicas}`, `deployment/${name}`);
-    await eventually("the value in the autoscaler's line", async () =>
+    await eventually("the metric value in the autoscaler's row", async () =>
       / \d+m?\/10 \(avg\) /.test(await node.mustKubectl(["get", "hpa", name, "--no-headers"])),
     );
     await node.mustKubectl(["delete", "hpa,deployment", name]);

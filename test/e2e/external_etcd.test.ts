@@ -28,15 +28,15 @@ beforeAll(async () => {
   directory = await mkdtemp(join(tmpdir(), "wherry-external-"));
   const pki = realPki(realClock, realRandom);
   const write = (name: string, content: string) => writeFile(file(name), content, { mode: 0o600 });
-  const authority = await pki.createCa("etcd-ca", 30);
-  await write("ca.crt", authority.certificatePem);
+  const ca = await pki.createCa("etcd-ca", 30);
+  await write("ca.crt", ca.certificatePem);
   await write("other.crt", (await pki.createCa("other-ca", 30)).certificatePem);
   const common = { validDays: 30, ipAddresses: ["127.0.0.1"] };
   for (const [name, usages] of [
     ["server", ["server", "client"]],
     ["client", ["client"]],
   ] as const) {
-    const pair = await pki.issue(authority, { ...common, commonName: name, usages });
+    const pair = await pki.issue(ca, { ...common, commonName: name, usages });
     await write(`${name}.crt`, pair.certificatePem);
     await write(`${name}.key`, pair.privateKeyPem);
   }
@@ -59,7 +59,7 @@ afterAll(async () => {
 }, 120_000);
 
 /** Collects the lines that `kubectl get --watch` prints. */
-class Follower {
+class KubectlWatch {
   readonly lines: string[] = [];
   readonly #child: ChildProcess;
 
@@ -73,9 +73,9 @@ class Follower {
     });
   }
 
-  static async of(node: NodeUnderTest, ...args: string[]): Promise<Follower> {
+  static async of(node: NodeUnderTest, ...args: string[]): Promise<KubectlWatch> {
     const env = { ...process.env, ...node.environment() };
-    return new Follower(
+    return new KubectlWatch(
       spawn(await stockKubectl(), ["get", ...args, "--watch"], { env, stdio: ["ignore", "pipe", "pipe"] }),
     );
   }
@@ -104,7 +104,7 @@ const etcdctl = (...args: string[]) =>
     { env: { ETCDCTL_API: "3" } },
   );
 
-test("nothing of a store is on the node's disk, and everything is in etcd", async () => {
+test("all data is in etcd, and the nodes have no local store", async () => {
   expect(existsSync(join(first.dataDir, "store"))).toBe(false);
   expect(existsSync(join(second.dataDir, "store"))).toBe(false);
   const keys = (await etcdctl("get", "/", "--prefix", "--keys-only")).split("\n");
@@ -112,15 +112,15 @@ test("nothing of a store is on the node's disk, and everything is in etcd", asyn
     expect(keys).toContain(key);
 });
 
-test("a pod runs, and both servers show it; a watch through either goes on while etcd is started again", async () => {
-  const followers = [
-    await Follower.of(first, "configmaps", "-o", "name"),
-    await Follower.of(second, "configmaps", "-o", "name"),
+test("both servers show a running pod, and watches through both survive an etcd restart", async () => {
+  const watches = [
+    await KubectlWatch.of(first, "configmaps", "-o", "name"),
+    await KubectlWatch.of(second, "configmaps", "-o", "name"),
   ];
-  const see = (name: string) =>
-    eventually(`${name} in both watches`, () => followers.every(({ lines }) => lines.includes(`configmap/${name}`)));
+  const waitForEvent = (name: string) =>
+    eventually(`${name} in both watches`, () => watches.every(({ lines }) => lines.includes(`configmap/${name}`)));
   await second.mustKubectl(["create", "configmap", "before"]);
-  await see("before");
+  await waitForEvent("before");
   await first.mustKubectl(["create", "deployment", "web", "--image=nginx", "--port=80"]);
   await first.mustKubectl(["rollout", "status", "deployment/web", "--timeout=60s"]);
   expect(await second.mustKubectl(["get", "pods", "-o", "jsonpath={.items[*].status.phase}"])).toBe("Running");
@@ -138,13 +138,13 @@ test("a pod runs, and both servers show it; a watch through either goes on while
     const { code, stderr } = await first.kubectl(["create", "configmap", "after"]);
     return code === 0 || stderr.includes("already exists");
   });
-  await see("after");
-  for (const { lines } of followers) {
-    const own = lines.filter((line) => !line.includes("kube-root-ca"));
+  await waitForEvent("after");
+  for (const { lines } of watches) {
+    const testLines = lines.filter((line) => !line.includes("kube-root-ca"));
     // The timed-out write may have been applied. No event is duplicated or out of order.
-    expect(own.filter((line) => line !== "configmap/during")).toEqual(["configmap/before", "configmap/after"]);
+    expect(testLines.filter((line) => line !== "configmap/during")).toEqual(["configmap/before", "configmap/after"]);
   }
-  for (const follower of followers) follower.end();
+  for (const watch of watches) watch.end();
   const pods = await first.mustKubectl([
     "get",
     "pods",
@@ -154,14 +154,14 @@ test("a pod runs, and both servers show it; a watch through either goes on while
   expect(pods).toBe("0");
 });
 
-test("when the server that leads is killed the other one takes over, and pods go on", async () => {
+test("if the leader is killed, the other server takes over and pods keep running", async () => {
   const leader = async () => (await etcdctl("get", "/wherry/leader", "--print-value-only")).trim();
   expect(await leader()).toBe("first");
   const before = await first.dockerPs();
   await first.stop("SIGKILL");
-  await eventually("the lead of the other server", async () => (await leader()) === "second");
+  await eventually("the second server to become the leader", async () => (await leader()) === "second");
   await second.mustKubectl(["create", "deployment", "idle", "--image=nginx", "--replicas=2"]);
-  await eventually("the work of its controllers", async () => {
+  await eventually("the new leader's controllers to create pods", async () => {
     const pods = await second.mustKubectl(["get", "pods", "-l", "app=idle", "-o", "name"]);
     return pods.trim().split("\n").length === 2;
   });
@@ -170,7 +170,7 @@ test("when the server that leads is killed the other one takes over, and pods go
   await second.mustKubectl(["rollout", "status", "deployment/idle", "--timeout=60s"]);
 });
 
-test("commands for members say that the store is an etcd", async () => {
+test("member and token commands report that the store is an external etcd", async () => {
   for (const command of [
     ["member", "list"],
     ["token", "create"],
@@ -183,8 +183,8 @@ test("commands for members say that the store is an etcd", async () => {
   }
 });
 
-test("an etcd that is not trusted, and flags that do not go together, are named", async () => {
-  const start = (...more: string[]) =>
+test("an untrusted etcd, conflicting flags and a duplicate server name are reported", async () => {
+  const start = (...extra: string[]) =>
     capture(executable, [
       "up",
       "--data-dir",
@@ -193,23 +193,23 @@ test("an etcd that is not trusted, and flags that do not go together, are named"
       "third",
       "--disable",
       "kubelet,proxy",
-      ...more,
+      ...extra,
     ]);
   const untrusted = await start("--datastore-endpoint", etcd.url, "--datastore-cafile", file("other.crt"));
   expect([untrusted.code, untrusted.stderr]).toEqual([
     1,
     expect.stringMatching(/Cannot use the etcd at https:.*certificate/),
   ]);
-  const clash = await start(...flags, "--server", "https://192.0.2.1:6443");
-  expect([clash.code, clash.stderr]).toEqual([
+  const conflict = await start(...flags, "--server", "https://192.0.2.1:6443");
+  expect([conflict.code, conflict.stderr]).toEqual([
     2,
     expect.stringContaining("--server cannot be used with --datastore-endpoint"),
   ]);
-  const namesake = await capture(executable, [
+  const duplicateName = await capture(executable, [
     ...["up", "--data-dir", file("data"), "--node-name", "second", "--disable", "kubelet,proxy"],
     ...flags,
   ]);
-  expect([namesake.code, namesake.stderr]).toEqual([
+  expect([duplicateName.code, duplicateName.stderr]).toEqual([
     1,
     expect.stringContaining('A server named "second" with a different data directory already uses that etcd'),
   ]);

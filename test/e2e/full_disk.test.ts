@@ -35,24 +35,24 @@ function write(name: string): Promise<Response> {
 }
 
 describe("a full disk", () => {
-  test("refuses writes, keeps reads, loses nothing and recovers by itself", async () => {
+  test("rejects writes, serves reads, loses nothing and recovers automatically", async () => {
     const { bavail, bsize } = await statfs(node.dataDir);
     const filler = join(node.dataDir, "filler");
     await writeFile(filler, new Uint8Array(bavail * bsize - 65_536));
     const acknowledged: string[] = [];
-    const refused = await eventually("a refused write", async () => {
+    const rejected = await eventually("a rejected write", async () => {
       const name = `fill-${acknowledged.length}`;
       const response = await write(name);
       if (response.status === 201) acknowledged.push(name);
       return response.status === 201 ? undefined : { code: response.status, text: await response.text() };
     });
-    expect([500, 503, 507]).toContain(refused.code);
-    expect(refused.text).toContain("is full: nothing was changed");
+    expect([500, 503, 507]).toContain(rejected.code);
+    expect(rejected.text).toContain("is full: nothing was changed");
     const listed = () => node.mustKubectl(["get", "configmaps", "-o", "jsonpath={.items[*].metadata.name}"]);
     const present = (await listed()).split(" ");
     expect(acknowledged.filter((name) => !present.includes(name))).toEqual([]);
     await rm(filler);
-    await eventually("a write that is taken again", async () => (await write("after")).status === 201);
+    await eventually("a successful write", async () => (await write("after")).status === 201);
     await node.stop("SIGKILL");
     await node.launch();
     const after = (await listed()).split(" ");

@@ -34,8 +34,8 @@ const object = (kind: string, name: string, spec: object) => ({
   metadata: { name },
   spec,
 });
-const route = (kind: string, sectionName: string, backendRefs: object[], more: object = {}) =>
-  object(kind, sectionName, { parentRefs: [{ name: "edge", sectionName }], rules: [{ backendRefs }], ...more });
+const route = (kind: string, sectionName: string, backendRefs: object[], extra: object = {}) =>
+  object(kind, sectionName, { parentRefs: [{ name: "edge", sectionName }], rules: [{ backendRefs }], ...extra });
 
 beforeAll(async () => {
   network = await TestNetwork.create("wherry-gw-net");
@@ -101,12 +101,12 @@ test("TCP, UDP and TLS routes reach their backends, and other server names are r
   await replyIs("rejected", "tls", "443", "other.test");
 });
 
-test("the share of an invalid backend is rejected", async () => {
+test("connections in an invalid backend's share are rejected", async () => {
   await replyIs("tcp", "tcp", "5433");
   await replyIs("rejected", "tcp", "5433");
 });
 
-test("a listener does not get the API's port, and its status says so", async () => {
+test("a listener cannot use the API server's port, and its status reports that", async () => {
   const template = '{range .status.listeners[*]}{.name}={.conditions[?(@.type=="Programmed")].status} {end}';
   await eventually("the listeners' conditions", async () => {
     const { stdout } = await host.kubectl(["get", "gateway", "edge", "-o", `jsonpath=${template}`]);

@@ -8,18 +8,18 @@ setDefaultTimeout(180_000);
 
 const chart = join(import.meta.dirname, "..", "fixtures", "ferry");
 /** Uses the features of popular charts. Its workloads never start, because their images do not exist. */
-const popular = join(import.meta.dirname, "..", "fixtures", "harbour");
-let machine: DockerInNamespace;
+const typicalChart = join(import.meta.dirname, "..", "fixtures", "harbour");
+let host: DockerInNamespace;
 
 beforeAll(async () => {
-  machine = await DockerInNamespace.create("helm");
-  await machine.startDocker();
-  for (const image of ["busybox:latest", "nginx:latest"]) await machine.importImage(image);
-  await machine.startNode();
+  host = await DockerInNamespace.create("helm");
+  await host.startDocker();
+  for (const image of ["busybox:latest", "nginx:latest"]) await host.importImage(image);
+  await host.startNode();
 }, 400_000);
 
 afterAll(async () => {
-  await machine?.destroy();
+  await host?.destroy();
 }, 120_000);
 
 for (const [major, release] of [
@@ -28,16 +28,16 @@ for (const [major, release] of [
 ] as const satisfies readonly (readonly [string, Release])[])
   describe(`Helm ${major}`, () => {
     const name = `ferry${major}`;
-    const said = async (tool: "helm" | "kubectl", line: string): Promise<string> => {
-      const { code, stdout, stderr } = await machine.client(stockTool(tool, release), line.split(" "));
+    const run = async (tool: "helm" | "kubectl", line: string): Promise<string> => {
+      const { code, stdout, stderr } = await host.client(stockTool(tool, release), line.split(" "));
       if (code !== 0) throw new Error(`${tool} ${line} ended with ${code}: ${stderr}${stdout}`);
       return stdout;
     };
-    const helm = (line: string) => said("helm", line);
-    const kubectl = (line: string) => said("kubectl", line);
+    const helm = (line: string) => run("helm", line);
+    const kubectl = (line: string) => run("kubectl", line);
     const greeting = () => kubectl(`get configmap ${name}-greeting -o jsonpath={.data.greeting}/{.data.revision}`);
 
-    test("installs a chart with its definition, its hook and its workload, and waits for it", async () => {
+    test("installs a chart with a CRD, a hook and a workload, and waits for it", async () => {
       expect(await helm("version")).toContain(`v${major}.`);
       expect(await helm(`install ${name} ${chart} --wait --timeout 90s`)).toContain("STATUS: deployed");
       expect(await greeting()).toBe("ahoy/1");
@@ -48,11 +48,11 @@ for (const [major, release] of [
       expect(await kubectl(`get job ${name}-migrate --no-headers`)).toContain(" Complete ");
     });
 
-    test("tests it", async () => {
+    test("runs the chart's tests", async () => {
       expect(await helm(`test ${name} --timeout 60s`)).toMatch(/Phase: +Succeeded/);
     });
 
-    test("upgrades, rolls back, shows the history", async () => {
+    test("upgrades, rolls back and shows the history", async () => {
       const upgrade = `upgrade ${name} ${chart} --set greeting=hello,replicas=2 --wait --timeout 90s`;
       expect(await helm(upgrade)).toContain("REVISION: 2");
       expect(await greeting()).toBe("hello/2");
@@ -64,15 +64,17 @@ for (const [major, release] of [
       expect(await helm("list")).toContain(name);
     });
 
-    test("takes, upgrades, rolls back and removes all that well-known charts are made of", async () => {
+    test("installs, upgrades, rolls back and uninstalls a chart with the resources that popular charts use", async () => {
       const release = `harbour${major}`;
       const flags = `--namespace ${release}`;
-      expect(await helm(`install ${release} ${popular} ${flags} --dry-run=server`)).toContain("kind: StatefulSet");
-      expect(await helm(`install ${release} ${popular} ${flags} --create-namespace`)).toContain("STATUS: deployed");
+      expect(await helm(`install ${release} ${typicalChart} ${flags} --dry-run=server`)).toContain("kind: StatefulSet");
+      expect(await helm(`install ${release} ${typicalChart} ${flags} --create-namespace`)).toContain(
+        "STATUS: deployed",
+      );
       const password = () => kubectl(`get secret ${release}-db -n ${release} -o jsonpath={.data.password}`);
       const first = await password();
       expect(first).not.toBe("");
-      const upgrade = `upgrade --install ${release} ${popular} ${flags} --set serviceType=ClusterIP,minAvailable=50%`;
+      const upgrade = `upgrade --install ${release} ${typicalChart} ${flags} --set serviceType=ClusterIP,minAvailable=50%`;
       expect(await helm(upgrade)).toContain("STATUS: deployed");
       expect(await password()).toBe(first);
       expect(await kubectl(`get service ${release}-controller -n ${release}`)).toContain(" ClusterIP ");
@@ -86,7 +88,7 @@ for (const [major, release] of [
       expect(await kubectl(`get ${kinds} -n ${release} -o name`)).not.toContain(release);
     });
 
-    test("uninstalls, and leaves the definition", async () => {
+    test("uninstalls, and leaves the CRD", async () => {
       expect(await helm(`uninstall ${name} --wait --timeout 90s`)).toBe(`release "${name}" uninstalled\n`);
       expect(await kubectl(`get deployments,services,configmaps -l app.kubernetes.io/managed-by=Helm -o name`)).toBe(
         "",

@@ -10,63 +10,63 @@ import { UserShell } from "./support/user_shell.ts";
 setDefaultTimeout(900_000);
 
 let network: TestNetwork;
-let beside: SshdAndRegistry;
-const machines: DockerInNamespace[] = [];
+let services: SshdAndRegistry;
+const hosts: DockerInNamespace[] = [];
 let first: UserShell;
 let second: UserShell;
 let laptop: UserShell;
 let secondRegistry: { log(): Promise<string> };
-const [open, closed] = ["127.0.0.1:5000", "127.0.0.1:5001"];
+const [publicRegistry, privateRegistry] = ["127.0.0.1:5000", "127.0.0.1:5001"];
 
-async function operatorOf(name: string, address: string, more = {}): Promise<UserShell> {
-  const machine = await DockerInNamespace.create(name, { address, network });
-  machines.push(machine);
-  await machine.startDocker();
-  return UserShell.at(machine, more);
+async function startHost(name: string, address: string, extra = {}): Promise<UserShell> {
+  const host = await DockerInNamespace.create(name, { address, network });
+  hosts.push(host);
+  await host.startDocker();
+  return UserShell.at(host, extra);
 }
 
 beforeAll(async () => {
   network = await TestNetwork.create("wherry-quay");
-  beside = await SshdAndRegistry.create();
+  services = await SshdAndRegistry.create();
   [first, second, laptop] = await Promise.all([
-    operatorOf("wherry-i1", "192.0.2.11"),
-    operatorOf("wherry-i2", "192.0.2.12"),
-    operatorOf("wherry-laptop", "192.0.2.20", { KUBECONFIG: "" }),
+    startHost("wherry-i1", "192.0.2.11"),
+    startHost("wherry-i2", "192.0.2.12"),
+    startHost("wherry-laptop", "192.0.2.20", { KUBECONFIG: "" }),
   ]);
   await Promise.all([laptop.host.importImage("busybox:1.36"), first.startNode()]);
   const token = (await first.run("wherry token create")).trim();
   await second.startNode(["--server", "https://192.0.2.11:6443", "--token", token]);
-  await beside.ssh(laptop, [first, second]);
-  for (const at of [laptop, first, second]) {
-    secondRegistry = await beside.registry(at, 5000);
-    await beside.registry(at, 5001, true);
+  await services.ssh(laptop, [first, second]);
+  for (const shell of [laptop, first, second]) {
+    secondRegistry = await services.registry(shell, 5000);
+    await services.registry(shell, 5001, true);
   }
 }, 900_000);
 
 afterAll(async () => {
-  await beside?.destroy();
-  await Promise.all(machines.map((machine) => machine.destroy()));
+  await services?.destroy();
+  await Promise.all(hosts.map((host) => host.destroy()));
   await network?.destroy();
 }, 400_000);
 
 /** Builds an image on the laptop. It adds one layer to `base`, with `text` in /edition. */
-const build = (image: string, words: string, base = "busybox:1.36") =>
+const build = (image: string, text: string, base = "busybox:1.36") =>
   laptop.run(
-    `mkdir -p build; cd build; echo ${words} > edition; printf 'FROM ${base}\\nCOPY edition /\\n' > Dockerfile; docker build -q -t ${image} .`,
+    `mkdir -p build; cd build; echo ${text} > edition; printf 'FROM ${base}\\nCOPY edition /\\n' > Dockerfile; docker build -q -t ${image} .`,
   );
 
 /** Creates a pod that prints /edition and exits. */
-function start(name: string, on: UserShell, image: string, imagePullPolicy = "IfNotPresent", more = {}) {
+function start(name: string, target: UserShell, image: string, imagePullPolicy = "IfNotPresent", extra = {}) {
   const containers = [{ name: "main", image, imagePullPolicy, command: ["cat", "/edition"] }];
-  const spec = { nodeName: on.host.name, restartPolicy: "Never", containers, ...more };
+  const spec = { nodeName: target.host.name, restartPolicy: "Never", containers, ...extra };
   const input = JSON.stringify({ apiVersion: "v1", kind: "Pod", metadata: { name }, spec });
   return first.run("wherry create -f -", { input });
 }
-const said = (pod: string, words: string) => first.until(`wherry logs ${pod}`, words);
-const told = (pod: string, words: string | RegExp) => first.until(`wherry events --for pod/${pod}`, words);
+const waitForLog = (pod: string, text: string) => first.until(`wherry logs ${pod}`, text);
+const waitForEvent = (pod: string, text: string | RegExp) => first.until(`wherry events --for pod/${pod}`, text);
 
 describe("a laptop", () => {
-  test("connects by SSH, and keeps the contexts that it had", async () => {
+  test("connects over SSH, and keeps its existing kubeconfig contexts", async () => {
     await laptop.run("kubectl config set-context work --cluster=work");
     expect(await laptop.run("wherry connect skipper@192.0.2.11")).toContain("The API server is reachable.");
     expect(await laptop.run("kubectl config get-contexts -o name")).toBe("192.0.2.11\nwork\n");
@@ -74,7 +74,7 @@ describe("a laptop", () => {
     expect(await laptop.run("stat -c %a .kube/config")).toBe("600\n");
   });
 
-  test("pushes to every node, and the next time only the layer that is new", async () => {
+  test("pushes an image to every node, and later sends only the new layer", async () => {
     const sent = async () => Number(await laptop.run("awk '/uplink0/ { print $10 }' /proc/net/dev"));
     await build("shop:1", "one");
     expect((await laptop.run("wherry push shop:1")).match(/is on wherry-i\d: 2 of 2 layers sent/g)).toHaveLength(2);
@@ -84,10 +84,10 @@ describe("a laptop", () => {
     // The base layer alone is larger than a megabyte.
     expect((await sent()) - before).toBeLessThan(500_000);
     await start("pushed", second, "shop:2", "Never");
-    await said("pushed", "two");
+    await waitForLog("pushed", "two");
   });
 
-  test("imports a file, and shows on a terminal how far it is", async () => {
+  test("imports an image archive, and shows progress on a terminal", async () => {
     await build("stick:1", "carried");
     await laptop.run("docker save -o stick.tar stick:1");
     const { stdout } = await laptop.runOnTerminal("wherry images import stick.tar", "");
@@ -98,58 +98,60 @@ describe("a laptop", () => {
 });
 
 describe("a node that lacks an image", () => {
-  test("gets what only another one has", async () => {
+  test("pulls it from another node", async () => {
     await build("only:1", "handed on");
     await laptop.run("wherry push only:1 --to skipper@192.0.2.11");
     await start("handed", second, "only:1");
-    await said("handed", "handed on");
-    await told("handed", 'Successfully pulled image "only:1" from the node 192.0.2.11');
+    await waitForLog("handed", "handed on");
+    await waitForEvent("handed", 'Successfully pulled image "only:1" from the node 192.0.2.11');
   });
 
-  test("does not ask the registry for what another one has pulled; with Always it does, and gets the newer one", async () => {
-    const image = `${open}/public:1`;
+  test("prefers another node to the registry, except with the pull policy Always", async () => {
+    const image = `${publicRegistry}/public:1`;
     await build(image, "older");
     await laptop.run(`docker push ${image}`);
     await start("pulled", first, image);
-    await said("pulled", "older");
+    await waitForLog("pulled", "older");
     await build(image, "newer");
     await laptop.run(`docker push ${image}`);
     await start("taken", second, image);
-    await said("taken", "older");
+    await waitForLog("taken", "older");
     expect(await secondRegistry.log()).not.toContain("/v2/public/");
     await start("always", second, image, "Always");
-    await said("always", "newer");
+    await waitForLog("always", "newer");
     expect(await secondRegistry.log()).toContain("/v2/public/");
   });
 
-  test("gets what needed a pull secret from the registry alone, and only with the secret", async () => {
-    const [image, { user, password }] = [`${closed}/private:1`, registryLogin];
+  test("pulls a private image only from the registry, and only with the pull secret", async () => {
+    const [image, { user, password }] = [`${privateRegistry}/private:1`, registryLogin];
     await build(image, "for members");
-    await laptop.run(`docker login -u ${user} --password-stdin ${closed}; docker push ${image}`, { input: password });
+    await laptop.run(`docker login -u ${user} --password-stdin ${privateRegistry}; docker push ${image}`, {
+      input: password,
+    });
     await first.run(
-      `wherry create secret docker-registry login --docker-server=${closed} --docker-username=${user} --docker-password=${password}`,
+      `wherry create secret docker-registry login --docker-server=${privateRegistry} --docker-username=${user} --docker-password=${password}`,
     );
     const withSecret = { imagePullSecrets: [{ name: "login" }] };
     await start("member", first, image, "IfNotPresent", withSecret);
-    await said("member", "for members");
+    await waitForLog("member", "for members");
     await start("stranger", second, image);
-    await told("stranger", /Failed to pull image .*(no basic auth credentials|unauthorized)/);
-    expect(await second.run(`docker image ls -q ${closed}/private`)).toBe("");
+    await waitForEvent("stranger", /Failed to pull image .*(no basic auth credentials|unauthorized)/);
+    expect(await second.run(`docker image ls -q ${privateRegistry}/private`)).toBe("");
     await first.run("wherry delete pod stranger");
     await start("second-member", second, image, "IfNotPresent", withSecret);
-    await said("second-member", "for members");
+    await waitForLog("second-member", "for members");
   });
 
-  test("gets nothing by the first digits of an id", async () => {
+  test("cannot pull it from another node by an ID prefix", async () => {
     await build("hidden:1", "by name only");
     await laptop.run("wherry push hidden:1 --to skipper@192.0.2.11");
-    const digits = (await first.run("docker image ls -q hidden:1")).trim();
-    await start("by-id", second, `sha256:${digits}`);
-    await told("by-id", "Failed to pull image");
-    expect(await second.run("docker image ls -q")).not.toContain(digits);
+    const idPrefix = (await first.run("docker image ls -q hidden:1")).trim();
+    await start("by-id", second, `sha256:${idPrefix}`);
+    await waitForEvent("by-id", "Failed to pull image");
+    expect(await second.run("docker image ls -q")).not.toContain(idPrefix);
   });
 
-  test("is the only one who may ask: the administrator may not, neither by the node's proxy", async () => {
+  test("can download it from the image endpoint, but the administrator cannot, even through the node proxy", async () => {
     const path = "wherry/v1/image?name=only:1";
     expect((await laptop.try(`kubectl get --raw '/${path}'`)).stderr).toContain(
       "only the cluster's servers can download images",
@@ -160,16 +162,16 @@ describe("a node that lacks an image", () => {
   });
 });
 
-test("prune removes what a registry gives again and nothing names, and leaves what was pushed", async () => {
+test("prune removes unused images that can be pulled again, and keeps pushed images", async () => {
   await first.run("wherry delete pods --all");
   await first.until("docker ps --all --quiet", /^$/);
-  expect(await laptop.run("wherry images prune --yes")).toContain(`wherry-i1: ${open}/public:1`);
-  const left = await first.run("docker image ls --format '{{.Repository}}:{{.Tag}}'");
-  expect(left).not.toContain("127.0.0.1");
-  for (const image of ["shop:1", "shop:2", "only:1"]) expect(left).toContain(image);
+  expect(await laptop.run("wherry images prune --yes")).toContain(`wherry-i1: ${publicRegistry}/public:1`);
+  const remaining = await first.run("docker image ls --format '{{.Repository}}:{{.Tag}}'");
+  expect(remaining).not.toContain("127.0.0.1");
+  for (const image of ["shop:1", "shop:2", "only:1"]) expect(remaining).toContain(image);
 });
 
-test("uninstall takes the lists of what was pulled along", async () => {
+test("uninstall removes the record of pulled images", async () => {
   expect(await first.run("ls data")).toContain("pulled-images.json\n");
   await first.host.stopNode("SIGTERM");
   await first.run("wherry uninstall --yes --data-dir data; test ! -e data");

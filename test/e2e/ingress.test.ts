@@ -14,43 +14,43 @@ import { root } from "./support/node_under_test.ts";
 
 setDefaultTimeout(400_000);
 
-const host = "shop.example.com";
+const hostname = "shop.example.com";
 const client = "192.0.2.50";
 const addresses = ["192.0.2.11", "192.0.2.12", "192.0.2.13"];
-const pooled = { local: "192.0.2.100", cluster: "192.0.2.101" };
+const poolAddresses = { local: "192.0.2.100", cluster: "192.0.2.101" };
 const flags = ["--load-balancer-pool", "192.0.2.100-192.0.2.103"];
 
 let network: TestNetwork;
-let folder: string;
-const machines: DockerInNamespace[] = [];
+let workDirectory: string;
+const hosts: DockerInNamespace[] = [];
 const children: ChildProcess[] = [];
 
-function machine(at: number): DockerInNamespace {
-  const found = machines[at];
-  if (found === undefined) throw new Error(`machine ${at} is not there`);
+function hostAt(at: number): DockerInNamespace {
+  const found = hosts[at];
+  if (found === undefined) throw new Error(`there is no host ${at}`);
   return found;
 }
 
 async function kubectl(args: readonly string[], input?: object[]): Promise<string> {
   const list = input && JSON.stringify({ apiVersion: "v1", kind: "List", items: input });
-  const { code, stdout, stderr } = await machine(0).kubectl(["--namespace=shop", ...args], list);
+  const { code, stdout, stderr } = await hostAt(0).kubectl(["--namespace=shop", ...args], list);
   if (code !== 0) throw new Error(`kubectl ${args.join(" ")} ended with ${code}: ${stderr}${stdout}`);
   return stdout;
 }
 /** Retries on failure, because on a busy host the servers may be electing a leader. */
 const apply = (...objects: object[]) =>
-  comes("", () => kubectl(["apply", "--server-side", "--validate=false", "-f", "-"], objects));
+  waitForOutput("", () => kubectl(["apply", "--server-side", "--validate=false", "-f", "-"], objects));
 const rolledOut = () => kubectl(["rollout", "status", "daemonset/web", "--watch=false"]);
 
 /** Polls until the output of `read` matches `expected`. On timeout, the error includes the last output. */
-function comes(wanted: string | RegExp, ask: () => Promise<string>): Promise<string> {
+function waitForOutput(expected: string | RegExp, read: () => Promise<string>): Promise<string> {
   const check = async () => {
-    const said = await ask();
-    if (typeof wanted === "string" ? said.includes(wanted) : wanted.test(said)) return said;
+    const output = await read();
+    if (typeof expected === "string" ? output.includes(expected) : expected.test(output)) return output;
     await Bun.sleep(250);
-    throw new Error(`It was: ${said}`);
+    throw new Error(`It was: ${output}`);
   };
-  return eventually(String(wanted), check, 180_000);
+  return eventually(String(expected), check, 180_000);
 }
 
 /** Returns the response body followed by the status code, which is "000" if there is no response. */
@@ -58,8 +58,8 @@ async function curl(...args: string[]): Promise<string> {
   const command = ["curl", "-s", "--noproxy", "*", "--connect-timeout", "2", "-w", " %{http_code}", ...args];
   return (await capture("nsenter", [`--net=/var/run/netns/${network.name}`, ...command])).stdout.trim();
 }
-const byIngress = (address: string) =>
-  curl("--cacert", join(folder, "shop.crt"), "--resolve", `${host}:443:${address}`, `https://${host}/`);
+const viaIngress = (address: string) =>
+  curl("--cacert", join(workDirectory, "shop.crt"), "--resolve", `${hostname}:443:${address}`, `https://${hostname}/`);
 
 /** Starts Bun in a network namespace. */
 function startBun(namespace: string, ...args: string[]) {
@@ -76,19 +76,20 @@ function startBun(namespace: string, ...args: string[]) {
  */
 async function underLoad(change: () => Promise<unknown>): Promise<string[]> {
   const program = join(import.meta.dirname, "programs", "steady_clients.ts");
-  const clients = startBun(network.name, program, join(folder, "shop.crt"), host, ...addresses);
+  const clients = startBun(network.name, program, join(workDirectory, "shop.crt"), hostname, ...addresses);
   const lines: string[] = [];
   createInterface({ input: clients.stdout }).on("line", (line) => lines.push(line));
-  const allHeard = () => {
+  const waitForAllClients = () => {
     const from = lines.length;
-    const heard = () => Map.groupBy(lines.slice(from), (line) => line.split(" ", 2).join());
-    const isEnough = () => [...heard().values()].filter((own) => own.length >= 10).length === 3 * addresses.length;
-    return eventually("answers to every client", isEnough, 120_000);
+    const linesByClient = () => Map.groupBy(lines.slice(from), (line) => line.split(" ", 2).join());
+    const isEnough = () =>
+      [...linesByClient().values()].filter((clientLines) => clientLines.length >= 10).length === 3 * addresses.length;
+    return eventually("responses to every client", isEnough, 120_000);
   };
   try {
-    await allHeard();
+    await waitForAllClients();
     await change();
-    await allHeard();
+    await waitForAllClients();
   } finally {
     clients.kill();
   }
@@ -145,7 +146,7 @@ function ingress(name: string, forHost: string, secretName?: string): object {
 }
 
 async function secret(name: string, certificate: string, key: string): Promise<object> {
-  const read = (file: string) => readFile(join(folder, file), "utf8");
+  const read = (file: string) => readFile(join(workDirectory, file), "utf8");
   const stringData = { "tls.crt": await read(certificate), "tls.key": await read(key) };
   return { apiVersion: "v1", kind: "Secret", metadata: { name }, type: "kubernetes.io/tls", stringData };
 }
@@ -160,8 +161,12 @@ const policy = (...from: object[]) => ({
 const eventsOf = (name: string) => () => kubectl(["get", "events", `--field-selector=involvedObject.name=${name}`]);
 const fromGuest = () => guestGets("http://web.shop:8080/");
 const guestGets = async (url: string) => {
-  const wget = ["sh", "-c", `timeout 3 wget -q -O- --header "Host: ${host}" ${url}; [ $? != 143 ] || echo timed out`];
-  const { stdout, stderr } = await machine(0).kubectl(["exec", "guest", "--", ...wget]);
+  const wget = [
+    "sh",
+    "-c",
+    `timeout 3 wget -q -O- --header "Host: ${hostname}" ${url}; [ $? != 143 ] || echo timed out`,
+  ];
+  const { stdout, stderr } = await hostAt(0).kubectl(["exec", "guest", "--", ...wget]);
   return stdout + stderr;
 };
 const proxyPid = async ({ directory }: DockerInNamespace) =>
@@ -169,117 +174,122 @@ const proxyPid = async ({ directory }: DockerInNamespace) =>
 const isRunning = async (pid: number) =>
   /^State:\s+[^Z\s]/m.test(await readFile(`/proc/${pid}/status`, "utf8").catch(() => ""));
 
-async function start(one: DockerInNamespace, more: readonly string[] = [], program?: readonly string[]) {
-  await one.startNode({ flags: [...flags, ...more], withoutReady: true, ...(program ? { program } : {}) });
-  await comes(/^ok$/, async () => (await one.kubectl(["get", "--raw", "/readyz"])).stdout);
+async function start(host: DockerInNamespace, extra: readonly string[] = [], program?: readonly string[]) {
+  await host.startNode({ flags: [...flags, ...extra], withoutReady: true, ...(program ? { program } : {}) });
+  await waitForOutput(/^ok$/, async () => (await host.kubectl(["get", "--raw", "/readyz"])).stdout);
 }
 
-let squatter: ChildProcess;
+let portOccupant: ChildProcess;
 
 beforeAll(async () => {
-  folder = await mkdtemp(join(tmpdir(), "wherry-way-in-"));
+  workDirectory = await mkdtemp(join(tmpdir(), "wherry-way-in-"));
   for (const name of ["shop", "other"]) {
     const key = ["-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:P-256", "-nodes", "-keyout", `${name}.key`];
     const subject = ["-subj", `/CN=${name}`, "-addext", `subjectAltName=DNS:${name}.example.com`];
-    await must("openssl", ["req", "-x509", ...key, ...subject, "-out", `${name}.crt`], { cwd: folder });
+    await must("openssl", ["req", "-x509", ...key, ...subject, "-out", `${name}.crt`], { cwd: workDirectory });
   }
   network = await TestNetwork.create("wherry-way");
   await network.inside("ip", "address", "add", `${client}/24`, "dev", "wharf0");
   for (const [at, address] of addresses.entries())
-    machines.push(await DockerInNamespace.create(`wherry-way${at + 1}`, { address, network }));
-  await Promise.all(machines.map((one) => one.startDocker()));
-  for (const one of machines) for (const image of ["nginx:1.27", "busybox:1.36"]) await one.importImage(image);
+    hosts.push(await DockerInNamespace.create(`wherry-way${at + 1}`, { address, network }));
+  await Promise.all(hosts.map((host) => host.startDocker()));
+  for (const host of hosts) for (const image of ["nginx:1.27", "busybox:1.36"]) await host.importImage(image);
   const serve = `Bun.serve({ hostname: "0.0.0.0", port: 80, fetch: () => new Response("the machine's own") })`;
-  squatter = startBun(machine(2).name, "-e", serve);
-  await comes("the machine's own", () => curl(`http://${addresses[2]}/`));
+  portOccupant = startBun(hostAt(2).name, "-e", serve);
+  await waitForOutput("the machine's own", () => curl(`http://${addresses[2]}/`));
 
-  await start(machine(0));
-  const token = (await comes("w1.", async () => (await machine(0).wherry("token", "create")).stdout)).trim();
-  for (const at of [1, 2]) await start(machine(at), ["--server", `https://${addresses[0]}:6443`, "--token", token]);
-  await comes("tolerates the loss of 1 more", async () => (await machine(0).wherry("member", "list")).stdout);
+  await start(hostAt(0));
+  const token = (await waitForOutput("w1.", async () => (await hostAt(0).wherry("token", "create")).stdout)).trim();
+  for (const at of [1, 2]) await start(hostAt(at), ["--server", `https://${addresses[0]}:6443`, "--token", token]);
+  await waitForOutput("tolerates the loss of 1 more", async () => (await hostAt(0).wherry("member", "list")).stdout);
   await apply({ apiVersion: "v1", kind: "Namespace", metadata: { name: "shop" } });
   await apply(
     web("one"),
     service("web"),
-    service("local", { type: "LoadBalancer", loadBalancerIP: pooled.local, externalTrafficPolicy: "Local" }),
-    service("cluster", { type: "LoadBalancer", loadBalancerIP: pooled.cluster }),
+    service("local", { type: "LoadBalancer", loadBalancerIP: poolAddresses.local, externalTrafficPolicy: "Local" }),
+    service("cluster", { type: "LoadBalancer", loadBalancerIP: poolAddresses.cluster }),
     await secret("shop", "shop.crt", "shop.key"),
-    ingress("shop", host, "shop"),
+    ingress("shop", hostname, "shop"),
   );
-  const guest = ["--image=busybox:1.36", `--overrides={"spec":{"nodeName":"${machine(0).name}"}}`];
+  const guest = ["--image=busybox:1.36", `--overrides={"spec":{"nodeName":"${hostAt(0).name}"}}`];
   await kubectl(["run", "guest", "--namespace=default", ...guest, "--", "sleep", "3600"]);
-  await comes("3", () => kubectl(["get", "daemonset/web", "-o=jsonpath={.status.numberReady}"]));
-  for (const address of addresses) await comes(/ 200$/, () => byIngress(address));
+  await waitForOutput("3", () => kubectl(["get", "daemonset/web", "-o=jsonpath={.status.numberReady}"]));
+  for (const address of addresses) await waitForOutput(/ 200$/, () => viaIngress(address));
 }, 900_000);
 
 afterAll(async () => {
   for (const child of children) child.kill("SIGKILL");
-  await Promise.all(machines.map((one) => one.destroy()));
+  await Promise.all(hosts.map((host) => host.destroy()));
   await network?.destroy();
-  if (folder) await rm(folder, { recursive: true, force: true });
+  if (workDirectory) await rm(workDirectory, { recursive: true, force: true });
 }, 400_000);
 
-describe("the way in", () => {
-  test("a pod reads its caller's address: of a client at a load balancer and behind an Ingress, of a pod at a Service", async () => {
-    await comes(`one from ${client} for`, () => curl(`http://${pooled.local}:8080/`));
-    for (const address of addresses) expect(await byIngress(address)).toEndWith(`for ${client} 200`);
+describe("ingress and load balancers", () => {
+  test("the source IP is preserved through a load balancer, an Ingress and a ClusterIP", async () => {
+    await waitForOutput(`one from ${client} for`, () => curl(`http://${poolAddresses.local}:8080/`));
+    for (const address of addresses) expect(await viaIngress(address)).toEndWith(`for ${client} 200`);
     const podAddress = () => kubectl(["get", "pod/guest", "--namespace=default", "-o=jsonpath={.status.podIP}"]);
-    const guest = await comes("10.42.", podAddress);
+    const guest = await waitForOutput("10.42.", podAddress);
     for (let times = 0; times < 6; times++)
-      expect(await comes("one from", fromGuest)).toStartWith(`one from ${guest} for`);
+      expect(await waitForOutput("one from", fromGuest)).toStartWith(`one from ${guest} for`);
   });
 
-  test("a Service that asks for user space is carried by the proxy's thread", async () => {
+  test("a Service with retry-refused is forwarded by the userspace proxy's worker thread", async () => {
     const ports = [{ port: 8080, targetPort: 80, nodePort: 30808 }];
     const metadata = { name: "retried", annotations: { "wherry.io/retry-refused": "true" } };
     await apply({ ...service("retried", { type: "NodePort", ports }), metadata });
-    for (const address of addresses) await comes(/^one from .* 200$/, () => curl(`http://${address}:30808/`));
-    const tasks = `/proc/${await proxyPid(machine(0))}/task`;
+    for (const address of addresses) await waitForOutput(/^one from .* 200$/, () => curl(`http://${address}:30808/`));
+    const tasks = `/proc/${await proxyPid(hostAt(0))}/task`;
     const names = await Promise.all(
       (await readdir(tasks)).map((id) => readFile(`${tasks}/${id}/comm`, "utf8").catch(() => "")),
     );
     expect(names).toContain("Worker\n");
-    await comes("deleted", () => kubectl(["delete", "service/retried"]));
+    await waitForOutput("deleted", () => kubectl(["delete", "service/retried"]));
   });
 
-  test("bad input is told with what to do, and disturbs nothing else", async () => {
+  test("invalid input is reported with a fix, and does not affect other traffic", async () => {
     const lines = await underLoad(async () => {
       await apply(
         // Conflicts with the Ingress "shop". The older Ingress wins, and the name breaks a tie.
-        ingress("twin", host),
+        ingress("twin", hostname),
         await secret("misfit", "other.crt", "shop.key"),
         ingress("misfit", "other.example.com", "misfit"),
         ingress("bare", "bare.example.com", "absent"),
         service("far", { type: "LoadBalancer", loadBalancerIP: "198.51.100.1" }),
       );
-      await comes(
-        `${host}, path /: the older Ingress shop/shop has it. Remove it from one of the two`,
+      await waitForOutput(
+        `${hostname}, path /: the older Ingress shop/shop has it. Remove it from one of the two`,
         eventsOf("twin"),
       );
-      await comes(
+      await waitForOutput(
         `Secret "misfit" has a tls.key that does not match the first certificate in tls.crt`,
         eventsOf("misfit"),
       );
-      await comes(`Secret "absent" does not exist: create it with "kubectl create secret tls"`, eventsOf("bare"));
+      await waitForOutput(
+        `Secret "absent" does not exist: create it with "kubectl create secret tls"`,
+        eventsOf("bare"),
+      );
       const outside = "198.51.100.1 is not in the pool 192.0.2.100-192.0.2.103: request an address from the pool";
-      await comes(outside, eventsOf("far"));
-      await comes(outside, () => kubectl(["get", "service/far", "-o=jsonpath={.status.conditions[*].message}"]));
-      const taken = new RegExp(`port 80 .*${squatter.pid}.*: stop that process, or start this node with --disable`);
-      await comes(taken, eventsOf("shop"));
-      await comes(taken, async () => (await machine(0).wherry("status")).stdout);
+      await waitForOutput(outside, eventsOf("far"));
+      await waitForOutput(outside, () =>
+        kubectl(["get", "service/far", "-o=jsonpath={.status.conditions[*].message}"]),
+      );
+      const taken = new RegExp(`port 80 .*${portOccupant.pid}.*: stop that process, or start this node with --disable`);
+      await waitForOutput(taken, eventsOf("shop"));
+      await waitForOutput(taken, async () => (await hostAt(0).wherry("status")).stdout);
     });
     expect(failed(lines)).toEqual([]);
-    const plain = () => curl("-H", `host: ${host}`, `http://${addresses[2]}/`);
+    const plain = () => curl("-H", `host: ${hostname}`, `http://${addresses[2]}/`);
     expect(await plain()).toBe("the machine's own 200");
-    squatter.kill();
-    await comes(`for ${client} 200`, plain);
+    portOccupant.kill();
+    await waitForOutput(`for ${client} 200`, plain);
   });
 
   test("no request fails in a rolling update", async () => {
     const lines = await underLoad(async () => {
       await apply(web("two"));
-      await comes("successfully rolled out", rolledOut);
-      await comes(/^(two ){3}$/, async () => {
+      await waitForOutput("successfully rolled out", rolledOut);
+      await waitForOutput(/^(two ){3}$/, async () => {
         const pods = await kubectl(["get", "pods", "-o=jsonpath={.items[*].metadata.annotations.settings}"]);
         return (pods.match(/(one|two) (?=from)/g) ?? []).join("");
       });
@@ -288,79 +298,81 @@ describe("the way in", () => {
     expect([lines[0], lines.at(-1)]).toEqual([expect.stringContaining(" one "), expect.stringContaining(" two ")]);
   });
 
-  test("nor while each server is started anew, after its end or its death", async () => {
-    const before = await Promise.all(machines.map(proxyPid));
+  test("no request fails while each server restarts after SIGTERM or SIGKILL", async () => {
+    const before = await Promise.all(hosts.map(proxyPid));
     const lines = await underLoad(async () => {
-      for (const one of machines) {
-        await one.stopNode(one === machine(1) ? "SIGKILL" : "SIGTERM");
-        await start(one);
+      for (const host of hosts) {
+        await host.stopNode(host === hostAt(1) ? "SIGKILL" : "SIGTERM");
+        await start(host);
       }
     });
     expect(failed(lines)).toEqual([]);
-    expect(await Promise.all(machines.map(proxyPid))).toEqual(before);
+    expect(await Promise.all(hosts.map(proxyPid))).toEqual(before);
   });
 
-  test("a NetworkPolicy closes a namespace to pods and to clients, also of its Ingress, and lets in whom it names", async () => {
+  test("a NetworkPolicy blocks pods, external clients and Ingress traffic, except from the sources that it allows", async () => {
     await apply(policy());
-    await comes("timed out", fromGuest);
-    for (const address of addresses) await comes(/ 403$/, () => byIngress(address));
-    for (const address of Object.values(pooled)) await comes(/^000$/, () => curl(`http://${address}:8080/`));
+    await waitForOutput("timed out", fromGuest);
+    for (const address of addresses) await waitForOutput(/ 403$/, () => viaIngress(address));
+    for (const address of Object.values(poolAddresses))
+      await waitForOutput(/^000$/, () => curl(`http://${address}:8080/`));
 
     await apply(policy({ ipBlock: { cidr: "192.0.2.32/27" } }));
-    for (const address of addresses) await comes(/ 200$/, () => byIngress(address));
-    for (const address of Object.values(pooled)) await comes(/ 200$/, () => curl(`http://${address}:8080/`));
+    for (const address of addresses) await waitForOutput(/ 200$/, () => viaIngress(address));
+    for (const address of Object.values(poolAddresses))
+      await waitForOutput(/ 200$/, () => curl(`http://${address}:8080/`));
     expect(await fromGuest()).toContain("timed out");
     // The policy never blocked the kubelets' probes.
     expect(await kubectl(["get", "daemonset/web", "-o=jsonpath={.status.numberReady}"])).toBe("3");
 
     await kubectl(["delete", "networkpolicy/closed"]);
-    await comes("two from", fromGuest);
+    await waitForOutput("two from", fromGuest);
   });
 
-  test("the Ingress lists every node, and a pod that may reach only ingress-nginx reaches it on each", async () => {
+  test("the Ingress lists every node, and a pod with egress only to ingress-nginx can reach it on each", async () => {
     const listed = () => kubectl(["get", "ingress/shop", "-o=jsonpath={.status.loadBalancer.ingress[*].ip}"]);
-    await comes(addresses.join(" "), listed);
+    await waitForOutput(addresses.join(" "), listed);
     const to = [{ namespaceSelector: { matchLabels: { "kubernetes.io/metadata.name": "ingress-nginx" } } }];
     const spec = { podSelector: {}, policyTypes: ["Egress"], egress: [{ to }] };
     await kubectl(["create", "--namespace=default", "--validate=false", "-f", "-"], [{ ...policy(), spec }]);
-    await comes("timed out", () => guestGets(`http://${pooled.cluster}:8080/`));
-    for (const address of addresses) await comes("two from", () => guestGets(`http://${address}/`));
+    await waitForOutput("timed out", () => guestGets(`http://${poolAddresses.cluster}:8080/`));
+    for (const address of addresses) await waitForOutput("two from", () => guestGets(`http://${address}/`));
     await kubectl(["delete", "--namespace=default", "networkpolicy/closed"]);
   });
 
-  test("no request fails in an upgrade, in which each proxy gives way to another and ends", async () => {
+  test("no request fails during an upgrade that replaces each proxy process", async () => {
     // Copy the sources, and give the copy a later version.
-    const later = join(folder, "later");
+    const later = join(workDirectory, "later");
     for (const name of ["src", "package.json", "tsconfig.json"])
       await cp(join(root, name), join(later, name), { recursive: true });
     await symlink(join(root, "node_modules"), join(later, "node_modules"));
     await writeFile(join(later, "src/server/version.ts"), 'export const version = "0.999.0";\n');
-    const before = await Promise.all(machines.map(proxyPid));
+    const before = await Promise.all(hosts.map(proxyPid));
     const lines = await underLoad(async () => {
-      for (const one of machines) {
-        await one.stopNode("SIGTERM");
-        await start(one, [], [process.execPath, join(later, "src/main.ts")]);
+      for (const host of hosts) {
+        await host.stopNode("SIGTERM");
+        await start(host, [], [process.execPath, join(later, "src/main.ts")]);
       }
-      for (const pid of before)
-        await eventually(`the end of proxy ${pid}`, async () => !(await isRunning(pid)), 180_000);
+      for (const pid of before) await eventually(`proxy ${pid} to exit`, async () => !(await isRunning(pid)), 180_000);
     });
     expect(failed(lines)).toEqual([]);
   });
 
-  test("when the node is lost that answers for an address, another one does, and leads to the pods that are left", async () => {
-    const hasIt = async (one: DockerInNamespace) => (await one.inside("ip", "address")).includes(`${pooled.cluster}/`);
+  test("if the node that holds a load balancer address fails, another takes over and routes to the remaining pods", async () => {
+    const hasAddress = async (host: DockerInNamespace) =>
+      (await host.inside("ip", "address")).includes(`${poolAddresses.cluster}/`);
     const holder = await eventually("one node with the address", async () => {
-      const have = await Promise.all(machines.map(hasIt));
-      return have.filter(Boolean).length === 1 && machine(have.indexOf(true));
+      const holding = await Promise.all(hosts.map(hasAddress));
+      return holding.filter(Boolean).length === 1 && hostAt(holding.indexOf(true));
     });
     await network.setLink(holder.name, "down");
-    for (const address of Object.values(pooled)) {
-      const inARow = async () => {
+    for (const address of Object.values(poolAddresses)) {
+      const respondsConsistently = async () => {
         for (let times = 0; times < 20; times++)
           if (!(await curl(`http://${address}:8080/`)).endsWith(" 200")) return false;
         return true;
       };
-      await eventually(`twenty answers in a row at ${address}`, inARow, 180_000);
+      await eventually(`twenty consecutive responses from ${address}`, respondsConsistently, 180_000);
     }
     await network.setLink(holder.name, "up");
   });

@@ -12,48 +12,48 @@ import { DockerInNamespace } from "./support/docker_in_namespace.ts";
 
 setDefaultTimeout(120_000);
 
-let machine: DockerInNamespace;
+let host: DockerInNamespace;
 
 beforeAll(async () => {
-  machine = await DockerInNamespace.create("kubectl");
-  await machine.startDocker();
-  for (const image of ["busybox:latest", "nginx:latest"]) await machine.importImage(image);
-  await machine.startNode();
+  host = await DockerInNamespace.create("kubectl");
+  await host.startDocker();
+  for (const image of ["busybox:latest", "nginx:latest"]) await host.importImage(image);
+  await host.startNode();
 }, 400_000);
 
 afterAll(async () => {
-  await machine?.destroy();
+  await host?.destroy();
 }, 120_000);
 
 for (const release of testedReleases())
   describe(`kubectl ${release}`, () => {
     const namespace = `user-${release}`;
     const run = (args: readonly string[], input?: string, env?: Readonly<Record<string, string>>) =>
-      machine.client(stockTool("kubectl", release), ["--namespace", namespace, ...args], {
+      host.client(stockTool("kubectl", release), ["--namespace", namespace, ...args], {
         ...(input === undefined ? {} : { input }),
         ...(env === undefined ? {} : { env }),
       });
     /** Runs a command line that must succeed, and returns its standard output. Single quotes group words. */
     const kubectl = async (line: string, input?: string): Promise<string> => {
-      const { code, stdout, stderr } = await run(words(line), input);
+      const { code, stdout, stderr } = await run(splitArguments(line), input);
       if (code !== 0) throw new Error(`kubectl ${line} ended with ${code}: ${stderr}${stdout}`);
       return stdout;
     };
     /** Runs a command line that must fail, and returns its standard error. */
-    const refused = async (line: string, input?: string): Promise<string> => {
-      const { code, stdout, stderr }: CommandResult = await run(words(line), input);
+    const errorOf = async (line: string, input?: string): Promise<string> => {
+      const { code, stdout, stderr }: CommandResult = await run(splitArguments(line), input);
       expect(code, `kubectl ${line}: ${stdout}`).not.toBe(0);
       return stderr;
     };
-    const yaml = (object: object) => JSON.stringify(object);
+    const manifest = (object: object) => JSON.stringify(object);
     const configMap = (name: string, data: object, metadata: object = {}) =>
-      yaml({ apiVersion: "v1", kind: "ConfigMap", metadata: { name, ...metadata }, data });
+      manifest({ apiVersion: "v1", kind: "ConfigMap", metadata: { name, ...metadata }, data });
 
     beforeAll(async () => {
       expect(await kubectl(`create namespace ${namespace}`)).toBe(`namespace/${namespace} created\n`);
     });
 
-    test("shows what pods, containers and nodes use, without a metrics server", async () => {
+    test("top shows the usage of pods, containers and nodes, without metrics-server", async () => {
       const container = {
         name: "spin",
         image: "busybox:latest",
@@ -63,21 +63,21 @@ for (const release of testedReleases())
       };
       const metadata = { name: "busy", labels: { app: "busy" } };
       const spec = { containers: [container], terminationGracePeriodSeconds: 0 };
-      await kubectl("apply -f -", yaml({ apiVersion: "v1", kind: "Pod", metadata, spec }));
+      await kubectl("apply -f -", manifest({ apiVersion: "v1", kind: "Pod", metadata, spec }));
       await kubectl("wait --for=condition=Ready pod/busy --timeout=60s");
-      const shown = await eventually("the pod's use", async () => {
+      const usage = await eventually("the pod's usage", async () => {
         const line = await kubectl("top pod -l app=busy --containers --no-headers --sort-by=cpu");
         return /^busy +spin +(\d+)m +\d+Mi/.exec(line) ?? undefined;
       });
       // On a busy host the pod may get less CPU than its limit, but never more.
-      expect(Number(shown[1])).toBeGreaterThan(0);
-      expect(Number(shown[1])).toBeLessThan(250);
+      expect(Number(usage[1])).toBeGreaterThan(0);
+      expect(Number(usage[1])).toBeLessThan(250);
       expect(await kubectl("top node")).toMatch(/\S+ +\d+m +\d+% +\d+Mi +\d+%/);
-      expect(await refused("top pod nobody")).toContain('pods "nobody" not found');
+      expect(await errorOf("top pod nobody")).toContain('pods "nobody" not found');
       await kubectl("delete pod busy");
     });
 
-    test("says what is served", async () => {
+    test("shows the version, discovery, schemas and cluster info", async () => {
       expect(await kubectl("version")).toMatch(/Server Version: v1\.37\.\d+\+wherry/);
       expect(await kubectl("api-resources --api-group=apps")).toMatch(
         /deployments +deploy +apps\/v1 +true +Deployment/,
@@ -90,12 +90,12 @@ for (const release of testedReleases())
       expect(await kubectl("explain pod --output=plaintext-openapiv2")).toContain(
         "collection of containers that can run",
       );
-      const dump = join(machine.directory, `dump-${release}`);
+      const dump = join(host.directory, `dump-${release}`);
       expect(await kubectl(`cluster-info dump --output-directory=${dump}`)).toBe(`Cluster info dumped to ${dump}\n`);
       expect(await readFile(join(dump, "nodes.json"), "utf8")).toContain('"name": "kubectl"');
     });
 
-    test("creates by every generator", async () => {
+    test("creates objects with every generator", async () => {
       const lines: [string, string][] = [
         ["configmap settings --from-literal=colour=blue", "configmap/settings created"],
         ["secret generic login --from-literal=password=x", "secret/login created"],
@@ -130,16 +130,16 @@ for (const release of testedReleases())
         ],
         [`priorityclass high-${release} --value=1000`, `priorityclass.scheduling.k8s.io/high-${release} created`],
       ];
-      const pki = join(machine.directory, "data", "pki");
+      const pki = join(host.directory, "data", "pki");
       lines.push([`secret tls page --cert=${pki}/apiserver.crt --key=${pki}/apiserver.key`, "secret/page created"]);
-      for (const [line, said] of lines) expect(await kubectl(`create ${line}`)).toBe(`${said}\n`);
+      for (const [line, expected] of lines) expect(await kubectl(`create ${line}`)).toBe(`${expected}\n`);
       expect((await kubectl("create token robot --duration=10m")).trim()).toMatch(/^[\w-]+\.[\w-]+\.[\w-]+$/);
-      expect(await refused("create configmap settings")).toBe(
+      expect(await errorOf("create configmap settings")).toBe(
         'error: failed to create configmap: configmaps "settings" already exists\n',
       );
     });
 
-    test("gets in every form", async () => {
+    test("gets objects in every output format", async () => {
       await kubectl("rollout status deployment/web --timeout=60s");
       expect(await kubectl("get deployments")).toMatch(/^NAME +READY +UP-TO-DATE +AVAILABLE +AGE\nweb +2\/2 +2 +2 +/);
       expect(await kubectl("get deployment web -o wide")).toMatch(/nginx +nginx +app=web\n$/);
@@ -159,16 +159,16 @@ for (const release of testedReleases())
       expect(await kubectl("get pods -L app")).toMatch(/APP\n/);
       const sorted = await kubectl("get services --sort-by=.metadata.name -o name --chunk-size=1");
       expect(sorted.trim().split("\n")).toEqual(["away", "front", "inner", "outer"].map((name) => `service/${name}`));
-      expect(await refused("get pods nobody")).toBe('Error from server (NotFound): pods "nobody" not found\n');
-      expect(await refused("get nothings")).toBe(`error: the server doesn't have a resource type "nothings"\n`);
+      expect(await errorOf("get pods nobody")).toBe('Error from server (NotFound): pods "nobody" not found\n');
+      expect(await errorOf("get nothings")).toBe(`error: the server doesn't have a resource type "nothings"\n`);
     });
 
     test("watches", async () => {
-      let ended = false;
+      let isFinished = false;
       const watch = kubectl("get configmaps --watch-only --output-watch-events --request-timeout=2s").finally(() => {
-        ended = true;
+        isFinished = true;
       });
-      for (let beat = 0; !ended; beat += 1) await kubectl(`annotate configmap settings beat=${beat} --overwrite`);
+      for (let beat = 0; !isFinished; beat += 1) await kubectl(`annotate configmap settings beat=${beat} --overwrite`);
       expect(await watch).toMatch(/^EVENT +NAME +DATA +AGE\nMODIFIED +settings +1 +/);
     });
 
@@ -182,7 +182,7 @@ for (const release of testedReleases())
       expect(await kubectl(`describe namespace ${namespace}`)).toContain("Status:       Active");
     });
 
-    test("applies, on the client's and on the server's side", async () => {
+    test("applies client-side and server-side", async () => {
       const apply = (value: string, flags = "") => kubectl(`apply ${flags} -f -`, configMap("applied", { value }));
       expect(await apply("one")).toBe("configmap/applied created\n");
       expect(await apply("one")).toBe("configmap/applied unchanged\n");
@@ -193,7 +193,7 @@ for (const release of testedReleases())
       expect((await run(["diff", "--server-side", "-f", "-"], configMap("applied", { value: "two" }))).code).toBe(1);
       expect(await apply("two")).toBe("configmap/applied configured\n");
       const other = configMap("applied", { value: "three" });
-      const conflict = await refused("apply --server-side --field-manager=other -f -", other);
+      const conflict = await errorOf("apply --server-side --field-manager=other -f -", other);
       expect(conflict).toContain('conflict with "kubectl-client-side-apply" using v1: .data.value');
       expect(await kubectl("apply --server-side --field-manager=other --force-conflicts -f -", other)).toBe(
         "configmap/applied serverside-applied\n",
@@ -214,7 +214,7 @@ for (const release of testedReleases())
       );
     });
 
-    test("prunes what an apply set has no more", async () => {
+    test("prunes objects that were removed from an ApplySet", async () => {
       const apply = async (...names: string[]) => {
         const set = ["apply", "--server-side", "--prune", "--applyset=fleet", "-f", "-"];
         const { stdout, stderr } = await run(set, names.map((name) => configMap(name, {})).join(""), {
@@ -250,19 +250,19 @@ for (const release of testedReleases())
       ];
       expect((await run(status)).stdout).toBe("deployment.apps/web patched (no change)\n");
       expect(await kubectl("label cm settings tier=one")).toBe("configmap/settings labeled\n");
-      expect(await refused("label cm settings tier=two")).toContain("--overwrite is false");
+      expect(await errorOf("label cm settings tier=two")).toContain("--overwrite is false");
       expect(await kubectl("annotate cm settings note=x")).toBe("configmap/settings annotated\n");
       const replaced = configMap("settings", { colour: "red" });
       expect(await kubectl("replace -f -", replaced)).toBe("configmap/settings replaced\n");
       const forced = await kubectl("replace --force -f -", replaced);
       expect(forced).toMatch(/^configmap "settings" deleted.*\nconfigmap\/settings replaced\n$/);
-      const unknown = yaml({ apiVersion: "v1", kind: "ConfigMap", metadata: { name: "x" }, dada: {} });
-      expect(await refused("create -f -", unknown)).toContain('unknown field "dada"');
+      const unknown = manifest({ apiVersion: "v1", kind: "ConfigMap", metadata: { name: "x" }, dada: {} });
+      expect(await errorOf("create -f -", unknown)).toContain('unknown field "dada"');
     });
 
     test("changes a Deployment and follows its rollouts", async () => {
       expect(await kubectl("scale deployment web --replicas=3")).toBe("deployment.apps/web scaled\n");
-      expect(await refused("scale deployment web --current-replicas=7 --replicas=1")).toContain(
+      expect(await errorOf("scale deployment web --current-replicas=7 --replicas=1")).toContain(
         "Expected replicas to be 7",
       );
       expect(await kubectl("set env deployment/web MODE=fast")).toBe("deployment.apps/web env updated\n");
@@ -279,7 +279,7 @@ for (const release of testedReleases())
         /^deployment.apps\/web \nREVISION +CHANGE-CAUSE\n/,
       );
       expect(await kubectl("rollout history deployment/web --revision=2")).toContain("MODE:\tfast");
-      expect(await refused("rollout undo deployment/web --to-revision=99")).toContain(
+      expect(await errorOf("rollout undo deployment/web --to-revision=99")).toContain(
         "unable to find specified revision",
       );
       expect(await kubectl("rollout undo deployment/web")).toBe("deployment.apps/web rolled back\n");
@@ -291,14 +291,14 @@ for (const release of testedReleases())
       expect(await kubectl("expose deployment web --port=80 --name=page")).toBe("service/page exposed\n");
     });
 
-    test("runs, attaches, debugs and reads pods", async () => {
+    test("runs, attaches to, debugs and reads the logs of pods", async () => {
       expect(await kubectl("run shell --image=busybox -- sh -c 'echo ahoy; sleep 3600'")).toBe("pod/shell created\n");
       expect(await kubectl("wait --for=condition=Ready pod/shell --timeout=60s")).toBe("pod/shell condition met\n");
       await eventually("the log", async () => (await kubectl("logs shell")) === "ahoy\n");
       expect(await kubectl("logs -l run=shell --all-containers --prefix --tail=1 --since=1h")).toBe(
         "[pod/shell/shell] ahoy\n",
       );
-      expect(await refused("logs shell --previous")).toContain(
+      expect(await errorOf("logs shell --previous")).toContain(
         'previous terminated container "shell" in pod "shell" not found',
       );
       expect(await kubectl("exec -i shell -- cat", "back")).toBe("back");
@@ -315,7 +315,7 @@ for (const release of testedReleases())
       // The command waits for input, because output written before kubectl attaches appears only in the log.
       const debugNode = "debug node/kubectl -i --quiet --image=busybox -- sh -c 'read line; ls /host'";
       expect(await kubectl(debugNode, "\n")).toMatch(/^etc$/m);
-      const file = join(machine.directory, `${release}.txt`);
+      const file = join(host.directory, `${release}.txt`);
       await writeFile(file, "cargo");
       await kubectl(`cp ${file} shell:/tmp/cargo`);
       await kubectl(`cp shell:/tmp/cargo ${file}.back`);
@@ -324,25 +324,25 @@ for (const release of testedReleases())
 
     test("waits for conditions, fields, creation and deletion", async () => {
       expect(await kubectl("wait --for=jsonpath={.status.phase}=Running pod/shell")).toBe("pod/shell condition met\n");
-      expect(await refused("wait --for=condition=Nonsense pod/shell --timeout=1s")).toContain("timed out waiting");
+      expect(await errorOf("wait --for=condition=Nonsense pod/shell --timeout=1s")).toContain("timed out waiting");
       if (release !== "v30") {
-        const made = kubectl("wait --for=create configmap/late --timeout=30s");
+        const created = kubectl("wait --for=create configmap/late --timeout=30s");
         await kubectl("create configmap late");
-        expect(await made).toBe("configmap/late condition met\n");
+        expect(await created).toBe("configmap/late condition met\n");
       }
-      const gone = kubectl("wait --for=delete pod/shell --timeout=60s");
+      const deleted = kubectl("wait --for=delete pod/shell --timeout=60s");
       expect(await kubectl("delete pod shell --now")).toMatch(/^pod "shell" deleted/);
-      await gone;
+      await deleted;
     });
 
-    test("says who may do what", async () => {
+    test("checks permissions with auth can-i and impersonation", async () => {
       expect(await kubectl("auth can-i create deployments")).toBe("yes\n");
       expect(await kubectl("auth can-i --list")).toMatch(/\*\.\* +\[\] +\[\] +\[\*\]/);
       expect(await kubectl("auth whoami")).toContain("system:masters");
       const robot = `--as=system:serviceaccount:${namespace}:robot`;
       expect(await kubectl(`auth can-i list pods ${robot}`)).toBe("yes\n");
       expect((await run(["auth", "can-i", "delete", "pods", robot])).stdout).toBe("no\n");
-      expect(await refused(`get secrets ${robot}`)).toBe(
+      expect(await errorOf(`get secrets ${robot}`)).toBe(
         `Error from server (Forbidden): secrets is forbidden: User "system:serviceaccount:${namespace}:robot" cannot list resource "secrets" in API group "" in the namespace "${namespace}"\n`,
       );
     });
@@ -356,7 +356,7 @@ for (const release of testedReleases())
       ]) {
         const name = `${verb}-${release}`;
         const kind = { apiVersion: "certificates.k8s.io/v1", kind: "CertificateSigningRequest" };
-        await kubectl("create -f -", yaml({ ...kind, metadata: { name }, spec }));
+        await kubectl("create -f -", manifest({ ...kind, metadata: { name }, spec }));
         expect(await kubectl(`certificate ${verb} ${name}`)).toBe(
           `certificatesigningrequest.certificates.k8s.io/${name} ${past}\n`,
         );
@@ -365,7 +365,7 @@ for (const release of testedReleases())
         );
       }
       const rules = [{ apiGroups: [""], resources: ["pods"], verbs: ["get"] }];
-      const role = yaml({
+      const role = manifest({
         apiVersion: "rbac.authorization.k8s.io/v1",
         kind: "Role",
         metadata: { namespace, name: "got" },
@@ -374,7 +374,7 @@ for (const release of testedReleases())
       expect(await kubectl("auth reconcile -f -", role)).toContain("role.rbac.authorization.k8s.io/got reconciled\n");
     });
 
-    test("looks after nodes", async () => {
+    test("cordons, taints and drains nodes", async () => {
       expect(await kubectl("cordon kubectl")).toBe("node/kubectl cordoned\n");
       expect(await kubectl("get nodes")).toContain("Ready,SchedulingDisabled");
       expect(await kubectl("uncordon kubectl")).toBe("node/kubectl uncordoned\n");
@@ -388,15 +388,15 @@ for (const release of testedReleases())
     });
 
     test("applies a kustomization", async () => {
-      const folder = join(machine.directory, `kustomize-${release}`);
-      await mkdir(folder);
-      await writeFile(join(folder, "kustomization.yaml"), "namePrefix: my-\nresources: [one.yaml]\n");
-      await writeFile(join(folder, "one.yaml"), configMap("one", { a: "b" }));
-      expect(await kubectl(`apply -k ${folder}`)).toBe("configmap/my-one created\n");
-      expect(await kubectl(`delete -k ${folder}`)).toMatch(/^configmap "my-one" deleted/);
+      const directory = join(host.directory, `kustomize-${release}`);
+      await mkdir(directory);
+      await writeFile(join(directory, "kustomization.yaml"), "namePrefix: my-\nresources: [one.yaml]\n");
+      await writeFile(join(directory, "one.yaml"), configMap("one", { a: "b" }));
+      expect(await kubectl(`apply -k ${directory}`)).toBe("configmap/my-one created\n");
+      expect(await kubectl(`delete -k ${directory}`)).toMatch(/^configmap "my-one" deleted/);
     });
 
-    test("deletes by name, selector and all, and a namespace with what is in it", async () => {
+    test("deletes by name and with --all, and deletes a namespace with its contents", async () => {
       expect(await kubectl("delete deployment web --cascade=foreground")).toMatch(/^deployment.apps "web" deleted/);
       expect(await kubectl("get pods -l app=web -o name")).toBe("");
       expect(await kubectl("delete cm settings kept")).toMatch(
@@ -404,24 +404,24 @@ for (const release of testedReleases())
       );
       expect(await kubectl("delete services --all")).toContain('service "inner" deleted');
       expect(await kubectl(`delete namespace ${namespace}`)).toBe(`namespace "${namespace}" deleted\n`);
-      expect(await refused(`get namespace ${namespace}`)).toContain("not found");
+      expect(await errorOf(`get namespace ${namespace}`)).toContain("not found");
     });
   });
 
-test("kubectl proxy passes requests on", async () => {
-  const proxy = machine.startKubectl("proxy", "--port=18001");
+test("kubectl proxy forwards requests", async () => {
+  const proxy = host.startKubectl("proxy", "--port=18001");
   try {
-    await eventually("an answer", async () =>
-      (await machine.inside("curl", "-s", "http://127.0.0.1:18001/api/v1/nodes/kubectl")).includes('"kind":"Node"'),
+    await eventually("a response", async () =>
+      (await host.inside("curl", "-s", "http://127.0.0.1:18001/api/v1/nodes/kubectl")).includes('"kind":"Node"'),
     );
   } finally {
     proxy.kill();
   }
 });
 
-test("pods that write more to the disk than their limits allow are evicted, whether into a volume or their own layer", async () => {
+test("pods that exceed an emptyDir or ephemeral-storage limit are evicted", async () => {
   const run = async (...args: readonly string[]) => {
-    const { code, stdout, stderr } = await machine.client(stockTool("kubectl", "v35"), args);
+    const { code, stdout, stderr } = await host.client(stockTool("kubectl", "v35"), args);
     if (code !== 0) throw new Error(`kubectl ${args.join(" ")}: ${stderr}`);
     return stdout;
   };
@@ -448,7 +448,7 @@ test("pods that write more to the disk than their limits allow are evicted, whet
     writer("in-layer", "/x", {}, { resources: { limits: { "ephemeral-storage": "5Mi" } } }),
   ];
   const input = JSON.stringify({ apiVersion: "v1", kind: "List", items });
-  const applied = await machine.client(stockTool("kubectl", "v35"), ["apply", "-f", "-"], { input });
+  const applied = await host.client(stockTool("kubectl", "v35"), ["apply", "-f", "-"], { input });
   expect(applied.code, applied.stderr).toBe(0);
   await run("wait", "--for=jsonpath={.status.reason}=Evicted", "pod/in-volume", "pod/in-layer", "--timeout=100s");
   const messages = await run("get", "pods", "in-volume", "in-layer", "-o", "jsonpath={.items[*].status.message}");
@@ -458,6 +458,6 @@ test("pods that write more to the disk than their limits allow are evicted, whet
 });
 
 /** Splits a command line like a shell, but supports only single quotes. */
-function words(line: string): string[] {
+function splitArguments(line: string): string[] {
   return [...line.matchAll(/(?:'[^']*'|[^\s'])+/g)].map(([word]) => word.replaceAll("'", ""));
 }

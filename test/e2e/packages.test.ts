@@ -13,52 +13,52 @@ import { executable, root } from "./support/node_under_test.ts";
 
 setDefaultTimeout(600_000);
 const timeoutMs = 590_000;
-let folder = "";
+let directory = "";
 
 beforeAll(async () => {
-  folder = await mkdtemp(join(tmpdir(), "wherry-installed-"));
+  directory = await mkdtemp(join(tmpdir(), "wherry-installed-"));
 });
-afterAll(() => rm(folder, { recursive: true, force: true }));
+afterAll(() => rm(directory, { recursive: true, force: true }));
 
 /** Runs an executable outside the repository, with only the system directories on the PATH. */
-const told = (path: string, ...args: string[]) =>
-  must("env", ["-i", "PATH=/usr/bin:/bin", path, ...args], { cwd: folder });
+const runIsolated = (path: string, ...args: string[]) =>
+  must("env", ["-i", "PATH=/usr/bin:/bin", path, ...args], { cwd: directory });
 
-async function installed(source: string): Promise<string> {
-  const place = await mkdtemp(join(folder, "npm-"));
+async function npmInstall(source: string): Promise<string> {
+  const prefix = await mkdtemp(join(directory, "npm-"));
   const quiet = ["--no-audit", "--no-fund", "--loglevel=error"];
   // Disable the compiler, as on a typical server. This also skips building the optional addons of ssh2.
   const env = { CXX: "false", CC: "false" };
-  await must("npm", ["install", "--prefix", place, ...quiet, source], { cwd: place, env, timeoutMs });
-  return join(place, "node_modules", ".bin", "wherry");
+  await must("npm", ["install", "--prefix", prefix, ...quiet, source], { cwd: prefix, env, timeoutMs });
+  return join(prefix, "node_modules", ".bin", "wherry");
 }
 
-test("npm gives a command that runs, from the repository and from the package", async () => {
-  await must("npm", ["pack", "--pack-destination", folder, "--loglevel=error"], { cwd: root, timeoutMs });
-  const sources = [join(folder, `wherry-${version}.tgz`)];
+test("npm installs a working command, from the repository and from the tarball", async () => {
+  await must("npm", ["pack", "--pack-destination", directory, "--loglevel=error"], { cwd: root, timeoutMs });
+  const sources = [join(directory, `wherry-${version}.tgz`)];
   if (existsSync(join(root, ".git"))) sources.push(`git+file://${root}`);
   for (const source of sources) {
-    const wherry = await installed(source);
-    expect(await told(wherry, "version", "--client")).toBe(`Client Version: wherry ${version}\n`);
-    expect(await told(wherry, "up", "--help")).toContain("--data-dir");
+    const wherry = await npmInstall(source);
+    expect(await runIsolated(wherry, "version", "--client")).toBe(`Client Version: wherry ${version}\n`);
+    expect(await runIsolated(wherry, "up", "--help")).toContain("--data-dir");
   }
 });
 
 test("a Debian package and an archive hold the executable with its unit, completion and notices", async () => {
-  const built = (await told(executable, "version", "--client")).trim().replace("Client Version: wherry ", "");
+  const built = (await runIsolated(executable, "version", "--client")).trim().replace("Client Version: wherry ", "");
   expect(built).toMatch(/\+(g|src\.)[0-9a-f]{8}/);
-  const named = built.replace(/\+.*/, "");
-  const [debian = "", archive = ""] = writePackages(executable, folder);
-  expect(await must("sha256sum", ["--check", "SHA256SUMS"], { cwd: folder, timeoutMs })).toBe(
-    `wherry_${named}_amd64.deb: OK\nwherry-${named}-linux-amd64.tar.xz: OK\n`,
+  const releaseVersion = built.replace(/\+.*/, "");
+  const [debian = "", archive = ""] = writePackages(executable, directory);
+  expect(await must("sha256sum", ["--check", "SHA256SUMS"], { cwd: directory, timeoutMs })).toBe(
+    `wherry_${releaseVersion}_amd64.deb: OK\nwherry-${releaseVersion}-linux-amd64.tar.xz: OK\n`,
   );
-  await must("dpkg-deb", ["-x", debian, join(folder, "debian")], { timeoutMs });
-  await must("tar", ["-C", folder, "-xJf", archive], { timeoutMs });
-  const unpacked = join(folder, `wherry-${named}-linux-amd64`);
-  for (const path of [join(folder, "debian/usr/bin/wherry"), join(unpacked, "wherry")])
-    expect(await told(path, "version", "--client")).toBe(`Client Version: wherry ${built}\n`);
+  await must("dpkg-deb", ["-x", debian, join(directory, "debian")], { timeoutMs });
+  await must("tar", ["-C", directory, "-xJf", archive], { timeoutMs });
+  const unpacked = join(directory, `wherry-${releaseVersion}-linux-amd64`);
+  for (const path of [join(directory, "debian/usr/bin/wherry"), join(unpacked, "wherry")])
+    expect(await runIsolated(path, "version", "--client")).toBe(`Client Version: wherry ${built}\n`);
   expect((await must("dpkg-deb", ["--field", debian, "Version"])).trim()).toBe(built.replace("-", "~"));
-  expect(await Bun.file(join(folder, "debian/lib/systemd/system/wherry.service")).text()).toContain(
+  expect(await Bun.file(join(directory, "debian/lib/systemd/system/wherry.service")).text()).toContain(
     "/usr/bin/wherry up",
   );
   expect((await readdir(unpacked)).sort()).toEqual([

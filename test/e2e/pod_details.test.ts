@@ -5,24 +5,24 @@ import { UserShell } from "./support/user_shell.ts";
 
 setDefaultTimeout(400_000);
 
-let machine: DockerInNamespace;
+let host: DockerInNamespace;
 let operator: UserShell;
 
 beforeAll(async () => {
-  machine = await DockerInNamespace.create("wherry-details");
-  await machine.startDocker();
-  await machine.importImage("busybox:1.36");
-  operator = await UserShell.at(machine);
+  host = await DockerInNamespace.create("wherry-details");
+  await host.startDocker();
+  await host.importImage("busybox:1.36");
+  operator = await UserShell.at(host);
   await operator.startNode();
   await operator.until("kubectl get serviceaccount default", "default");
 });
-afterAll(() => machine?.destroy());
+afterAll(() => host?.destroy());
 
 const sleeper = { name: "c", image: "busybox:1.36", command: ["sleep", "3600"] };
 
 async function create(name: string, container: object = {}, spec: object = {}): Promise<void> {
-  const whole = { terminationGracePeriodSeconds: 0, containers: [{ ...sleeper, ...container }], ...spec };
-  const pod = { apiVersion: "v1", kind: "Pod", metadata: { name }, spec: whole };
+  const podSpec = { terminationGracePeriodSeconds: 0, containers: [{ ...sleeper, ...container }], ...spec };
+  const pod = { apiVersion: "v1", kind: "Pod", metadata: { name }, spec: podSpec };
   await operator.run("kubectl create -f -", { input: JSON.stringify(pod) });
 }
 
@@ -36,7 +36,7 @@ const inside = async (name: string, script: string) =>
 const field = (name: string, path: string) => `kubectl get pod ${name} -o jsonpath='{${path}}'`;
 const whyWaiting = (name: string) => field(name, ".status.containerStatuses[0].state.waiting");
 
-test("without links to Services a pod still knows where the API is", async () => {
+test("with enableServiceLinks off, a pod still gets the API server's variables", async () => {
   await operator.run("kubectl create service clusterip shop --tcp=80");
   await start("unlinked", {}, { enableServiceLinks: false });
   expect(await inside("unlinked", "echo $KUBERNETES_SERVICE_HOST:$KUBERNETES_SERVICE_PORT/$SHOP_PORT")).toBe(
@@ -44,7 +44,7 @@ test("without links to Services a pod still knows where the API is", async () =>
   );
 });
 
-test("Secrets and tokens lie in memory, an emptyDir there belongs to fsGroup, and the status names what is mounted", async () => {
+test("Secrets and tokens are on tmpfs, a memory emptyDir belongs to fsGroup, and the status lists the mounts", async () => {
   await operator.run("kubectl create secret generic key --from-literal=word=ahoy");
   const volumes = [
     { name: "key", secret: { secretName: "key" } },
@@ -58,12 +58,12 @@ test("Secrets and tokens lie in memory, an emptyDir there belongs to fsGroup, an
   expect(mounted).toBe("/key /scratch /var/run/secrets/kubernetes.io/serviceaccount");
 });
 
-test("a pod has ::1, and port-forward reaches what listens on its 127.0.0.1 alone", async () => {
+test("a pod has ::1, and port-forward reaches a server that listens only on its 127.0.0.1", async () => {
   await start("local", {
     command: ["sh", "-c", "echo ahoy >/tmp/index.html; exec httpd -f -p 127.0.0.1:8080 -h /tmp"],
   });
   expect(await inside("local", "ip address show lo")).toContain("inet6 ::1/128");
-  const forwarding = machine.startKubectl("port-forward", "pod/local", "18080:8080");
+  const forwarding = host.startKubectl("port-forward", "pod/local", "18080:8080");
   try {
     await operator.until("curl -sS http://127.0.0.1:18080/", "ahoy");
   } finally {
@@ -84,7 +84,7 @@ test("a sidecar that is not ready keeps its pod from being ready", async () => {
   await operator.run("kubectl wait --for=condition=Ready pod/sided --timeout=300s");
 });
 
-test("while a container waits for its next start, logs --previous shows the run that ended last", async () => {
+test("during CrashLoopBackOff, logs --previous shows the most recent run", async () => {
   const count = { command: ["sh", "-c", "echo >>/runs/all; wc -l </runs/all; exit 1"] };
   const volumeMounts = [{ name: "runs", mountPath: "/runs" }];
   await create("crashing", { ...count, volumeMounts }, { volumes: [{ name: "runs", emptyDir: {} }] });
@@ -102,7 +102,7 @@ test("while a container waits for its next start, logs --previous shows the run 
   await operator.run("kubectl delete pod crashing");
 });
 
-test("an unknown variable in subPathExpr, and a confinement that the machine lacks, are errors of the container", async () => {
+test("an unknown variable in subPathExpr, and security features that the host lacks, are reported as errors", async () => {
   const volumeMounts = [{ name: "data", mountPath: "/data", subPathExpr: "$(NOBODY)" }];
   await create("unknown", { volumeMounts }, { volumes: [{ name: "data", emptyDir: {} }] });
   await operator.until(whyWaiting("unknown"), /missing value for NOBODY.*CreateContainerConfigError/);
@@ -116,17 +116,17 @@ test("an unknown variable in subPathExpr, and a confinement that the machine lac
   await operator.until(whyWaiting("labelled"), /cannot be enforced.*CreateContainerError/);
 });
 
-test("seccomp confines only who asks for it, until --seccomp-default", async () => {
+test("seccomp applies only to containers that request it, unless --seccomp-default is set", async () => {
   const filters = async (name: string, container: object = {}) => {
     await start(name, container);
     return Number(await inside(name, "awk '/^Seccomp_filters/ { print $2 }' /proc/1/status"));
   };
   // The host itself may already run under seccomp filters.
-  const ofMachine = Number(await operator.run("awk '/^Seccomp_filters/ { print $2 }' /proc/self/status"));
-  expect(await filters("free")).toBe(ofMachine);
-  const asking = { securityContext: { seccompProfile: { type: "RuntimeDefault" } } };
-  expect(await filters("asking", asking)).toBeGreaterThan(ofMachine);
-  await machine.stopNode("SIGTERM");
+  const hostFilters = Number(await operator.run("awk '/^Seccomp_filters/ { print $2 }' /proc/self/status"));
+  expect(await filters("free")).toBe(hostFilters);
+  const runtimeDefault = { securityContext: { seccompProfile: { type: "RuntimeDefault" } } };
+  expect(await filters("asking", runtimeDefault)).toBeGreaterThan(hostFilters);
+  await host.stopNode("SIGTERM");
   await operator.startNode(["--seccomp-default"]);
-  expect(await filters("confined")).toBeGreaterThan(ofMachine);
+  expect(await filters("confined")).toBeGreaterThan(hostFilters);
 });

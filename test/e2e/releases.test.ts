@@ -8,7 +8,7 @@ import { join } from "node:path";
 import { must } from "./support/command.ts";
 import { NodeUnderTest } from "./support/node_under_test.ts";
 
-const folder = join(import.meta.dirname, "..", "fixtures", "releases");
+const fixtures = join(import.meta.dirname, "..", "fixtures", "releases");
 const resources = [
   "namespaces/rel",
   "secrets",
@@ -41,8 +41,8 @@ async function readAll(node: NodeUnderTest): Promise<Stored[]> {
     const args = ["get", resource, "-n", "rel", "-o", "json", "--show-managed-fields"];
     const { stdout, stderr, code } = await node.wherry(args);
     if (code !== 0) throw new Error(`${resource}: ${stderr}`);
-    const answer = JSON.parse(stdout);
-    objects.push(...(answer.kind === "List" ? answer.items : [answer]));
+    const response = JSON.parse(stdout);
+    objects.push(...(response.kind === "List" ? response.items : [response]));
   }
   return objects.filter(({ metadata }) => metadata.name !== "kube-root-ca.crt");
 }
@@ -54,27 +54,27 @@ describe("a data directory of release", () => {
       flags: ["--node-ip", "192.0.2.10", ...flags],
       prepare: async ({ dataDir }) => {
         await mkdir(dataDir);
-        await must("tar", ["-C", dataDir, "-xzf", join(folder, `${release}.tar.gz`)]);
+        await must("tar", ["-C", dataDir, "-xzf", join(fixtures, `${release}.tar.gz`)]);
       },
     });
 
-  test("356f0a1 opens, and every object in it is as it was", async () => {
-    const packed = await readFile(join(folder, "356f0a1.jsonl.gz"));
+  test("356f0a1 opens, and all its objects are unchanged", async () => {
+    const packed = await readFile(join(fixtures, "356f0a1.jsonl.gz"));
     const lines = new TextDecoder().decode(Bun.gunzipSync(packed)).trim().split("\n");
-    const then: Stored[] = lines.map((line) => JSON.parse(line));
+    const expected: Stored[] = lines.map((line) => JSON.parse(line));
     const node = await open("356f0a1", "--disable", "kubelet,proxy,controllers,scheduler");
     try {
-      const now = await readAll(node);
-      const place = ({ kind, metadata }: Stored) => `${kind}/${metadata.name}`;
-      expect(now.map(place)).toEqual(then.map(place));
-      for (const [at, object] of then.entries()) expect(now[at]).toEqual(object);
-      expect(now.length).toBeGreaterThan(700);
+      const actual = await readAll(node);
+      const keyOf = ({ kind, metadata }: Stored) => `${kind}/${metadata.name}`;
+      expect(actual.map(keyOf)).toEqual(expected.map(keyOf));
+      for (const [at, object] of expected.entries()) expect(actual[at]).toEqual(object);
+      expect(actual.length).toBeGreaterThan(700);
     } finally {
       await node.destroy();
     }
   });
 
-  test("each that is kept here has its test", async () => {
-    expect((await readdir(folder)).sort()).toEqual(["356f0a1.jsonl.gz", "356f0a1.tar.gz"]);
+  test("every fixture has a test", async () => {
+    expect((await readdir(fixtures)).sort()).toEqual(["356f0a1.jsonl.gz", "356f0a1.tar.gz"]);
   });
 });

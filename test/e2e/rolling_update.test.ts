@@ -19,27 +19,27 @@ afterAll(async () => {
 }, 120_000);
 
 interface Traffic {
-  readonly answers: Map<string, number>;
+  readonly responses: Map<string, number>;
   readonly failures: string[];
   stop(): Promise<void>;
 }
 
 /** Runs `clients` loops of sequential requests. Without `keepAlive`, each request opens a new connection. */
 function traffic(url: string, clients: number, keepAlive: boolean): Traffic {
-  const answers = new Map<string, number>();
+  const responses = new Map<string, number>();
   const failures: string[] = [];
   let stopped = false;
-  const once = (agent: Agent) =>
+  const sendRequest = (agent: Agent) =>
     new Promise<void>((resolve) => {
       const request = get(url, { agent, timeout: 10_000 }, (response) => {
         let body = "";
         response.on("data", (chunk: Buffer) => {
           body += chunk.toString();
         });
-        response.on("error", (error) => failures.push(`answer: ${error.message}`));
+        response.on("error", (error) => failures.push(`response: ${error.message}`));
         response.on("close", () => {
           const key = body.trim();
-          answers.set(key, (answers.get(key) ?? 0) + 1);
+          responses.set(key, (responses.get(key) ?? 0) + 1);
           resolve();
         });
       });
@@ -52,13 +52,13 @@ function traffic(url: string, clients: number, keepAlive: boolean): Traffic {
   const loops = Array.from({ length: clients }, async () => {
     const agent = new Agent({ keepAlive, maxSockets: 1 });
     while (!stopped) {
-      await once(agent);
+      await sendRequest(agent);
       await new Promise((resolve) => setTimeout(resolve, 5));
     }
     agent.destroy();
   });
   return {
-    answers,
+    responses,
     failures,
     stop: async () => {
       stopped = true;
@@ -91,7 +91,7 @@ const deployment = (revision: string) => ({
 });
 
 describe("a rolling update under steady requests", () => {
-  test("fails no request, on new and on kept connections", async () => {
+  test("fails no request, on new or keep-alive connections", async () => {
     await node.mustKubectl(["apply", "-f", "-"], { input: JSON.stringify(deployment("one")) });
     await node.mustKubectl(["rollout", "status", "deployment/drain", "--timeout=90s"]);
     await node.mustKubectl(["expose", "deployment", "drain", "--port=80", "--target-port=8000"]);
@@ -99,12 +99,12 @@ describe("a rolling update under steady requests", () => {
     const url = `http://${ip}/`;
     await eventually("the Service", async () => (await must("curl", ["-sS", "--max-time", "3", url])) === "one\n");
     const fresh = traffic(url, 4, false);
-    const kept = traffic(url, 4, true);
+    const keepAlive = traffic(url, 4, true);
     for (const revision of ["two", "three"]) {
       await node.mustKubectl(["apply", "-f", "-"], { input: JSON.stringify(deployment(revision)) });
       await node.mustKubectl(["rollout", "status", "deployment/drain", "--timeout=120s"]);
-      await eventually(`answers of revision ${revision} on both`, () =>
-        [fresh, kept].every(({ answers }) => (answers.get(revision) ?? 0) > 50),
+      await eventually(`responses from revision ${revision} on both kinds of connection`, () =>
+        [fresh, keepAlive].every(({ responses }) => (responses.get(revision) ?? 0) > 50),
       );
     }
     await eventually(
@@ -116,8 +116,8 @@ describe("a rolling update under steady requests", () => {
       60_000,
     );
     await fresh.stop();
-    await kept.stop();
+    await keepAlive.stop();
     expect(fresh.failures).toEqual([]);
-    expect(kept.failures).toEqual([]);
+    expect(keepAlive.failures).toEqual([]);
   });
 });

@@ -82,7 +82,7 @@ describe.skipIf(newer === undefined)("shared shims (needs Debian 13's Docker)", 
     expect(Number(procFile(shared, "oom_score_adj"))).toBeLessThan(Number(procFile(all[first]?.pid, "oom_score_adj")));
   });
 
-  test("a pod that is paused, or logs without pause, does not hold up another pod of its shim", async () => {
+  test("a pod that is paused or floods its log does not block another pod on the same shim", async () => {
     const { id = "" } = (await running(names))[first] ?? {};
     const works = async (text: string) => {
       await kubectl("exec", second, "--", "sh", "-c", `echo ${text} >/proc/1/fd/1`);
@@ -98,7 +98,7 @@ describe.skipIf(newer === undefined)("shared shims (needs Debian 13's Docker)", 
     expect(await kubectl("logs", second)).toBe("beside-noise\nbeside-pause\n");
   });
 
-  test("if a shim dies, only its pods restart, and nothing of them is left running", async () => {
+  test("if a shim dies, only its pods restart, and none of their old processes remain", async () => {
     const before = await running(names);
     const shim = before[first]?.shim ?? Number.NaN;
     expect(readlinkSync(`/proc/${shim}/exe`)).toStartWith(host.directory);
@@ -129,9 +129,9 @@ describe.skipIf(newer === undefined)("shared shims (needs Debian 13's Docker)", 
     await host.stopNode("SIGTERM");
     await host.startNode();
     await create(["late"]);
-    const kept = names.filter((name) => name !== first);
-    const after = await running([...kept, "late"]);
-    expect(kept.map((name) => after[name])).toEqual(kept.map((name) => before[name]));
+    const remaining = names.filter((name) => name !== first);
+    const after = await running([...remaining, "late"]);
+    expect(remaining.map((name) => after[name])).toEqual(remaining.map((name) => before[name]));
     expect(await kubectl("exec", second, "--", "echo", "still")).toBe("still\n");
     expect(readlinkSync(`/proc/${after.late?.shim}/exe`)).toBe(join(host.directory, "bin", "containerd-shim-runc-v2"));
   });

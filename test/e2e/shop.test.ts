@@ -50,7 +50,7 @@ let caPem: string;
 let certificate: string;
 let backedUpAtMs: number;
 /** The commits that earlier failovers were allowed to lose. */
-const writtenOff = new Set<string>();
+const toleratedLosses = new Set<string>();
 
 const pgbench = `until pgbench -n -t 1; do pgbench -i -q; sleep 1; done
 while true; do pgbench -n -R 10 -T 3600; sleep 1; done`;
@@ -165,8 +165,8 @@ async function checkShop(host: DockerInNamespace): Promise<Commit[]> {
     "select (select sum(abalance) from pgbench_accounts) = (select sum(bbalance) from pgbench_branches)";
   expect(await inDatabase(host, "psql", "-Atc", isBalanced)).toBe("t\n");
   expectOneWriterAtATime();
-  const lost = (await ledger.missing(host)).filter(({ id }) => !writtenOff.has(id));
-  for (const { id } of lost) writtenOff.add(id);
+  const lost = (await ledger.missing(host)).filter(({ id }) => !toleratedLosses.has(id));
+  for (const { id } of lost) toleratedLosses.add(id);
   return lost;
 }
 
@@ -177,18 +177,18 @@ function expectOneWriterAtATime(): void {
 
 /** A failover may lose only the last commits of the former holder. */
 function expectOnlyTailLost(lost: readonly Commit[], last: Commit | undefined, limitMs: number): void {
-  const own = ledger.commits().filter(({ podUid }) => podUid === last?.podUid);
-  expect(lost).toEqual(own.slice(own.length - lost.length));
+  const writerCommits = ledger.commits().filter(({ podUid }) => podUid === last?.podUid);
+  expect(lost).toEqual(writerCommits.slice(writerCommits.length - lost.length));
   expect((lost.at(-1)?.atMs ?? 0) - (lost[0]?.atMs ?? 0)).toBeLessThan(limitMs);
 }
 
 /** Cuts the power when a restic command has read (rchar) or written (wchar) its first megabytes. */
 async function cutPowerDuring(host: DockerInNamespace, command: string, counter: "rchar" | "wchar"): Promise<void> {
-  const isAtWork = (pid: number) =>
+  const isTransferring = (pid: number) =>
     procFile(pid, "comm") === "restic\n" &&
     procFile(pid, "cmdline").includes(`\0${command}\0`) &&
     Number(new RegExp(`${counter}: (\\d+)`).exec(procFile(pid, "io"))?.[1]) > 2e6;
-  process.kill(await eventually(`restic ${command}`, () => host.processes().find(isAtWork), slowMs), "SIGSTOP");
+  process.kill(await eventually(`restic ${command}`, () => host.processes().find(isTransferring), slowMs), "SIGSTOP");
   await host.cutPower();
 }
 
@@ -264,7 +264,7 @@ describe.skipIf(weed === null)("a shop on two servers and a witness (needs weed 
     expect(await checkShop(two)).toEqual([]);
   });
 
-  step("comes back by itself if the holder loses power during a backup", async () => {
+  step("fails over automatically if the holder loses power during a backup", async () => {
     await s3.createBucket("backups");
     for (const each of [claim, logClaim]) await untilArmed(one, each);
     const backup = one.client(executable, ["backup", "now", "--to", bucket], {
@@ -314,8 +314,8 @@ describe.skipIf(weed === null)("a shop on two servers and a witness (needs weed 
     await wherry(two, "volume purge namespace shop --yes");
     for (const host of [one, two])
       await until(`an empty pool on ${host.name}`, async () => {
-        const left = await host.inside("btrfs", "subvolume", "list", poolOf(host));
-        if (left !== "") throw new Error(left);
+        const subvolumes = await host.inside("btrfs", "subvolume", "list", poolOf(host));
+        if (subvolumes !== "") throw new Error(subvolumes);
         return readdirSync(join(poolOf(host), "volumes")).length === 0;
       });
   });

@@ -46,13 +46,13 @@ const manifest = (apiVersion: string, kind: string, name: string, rest: object, 
 const configMap = (name: string, value: string, namespace?: string) =>
   manifest("v1", "ConfigMap", name, { data: { value } }, namespace);
 
-function until(name: string, what: string, condition: (source: Source) => boolean): Promise<Source> {
+function until(name: string, description: string, condition: (source: Source) => boolean): Promise<Source> {
   const check = async () => {
     const source = Source.parse(await read(`${sourcesPath}/${name}`));
     if (!condition(source)) throw new Error(JSON.stringify(source));
     return source;
   };
-  return eventually(`${name}: ${what}`, check, 90_000);
+  return eventually(`${name}: ${description}`, check, 90_000);
 }
 
 const applied = (name: string, commit: string) =>
@@ -187,8 +187,8 @@ test("removed objects are kept, and pruning deletes only those that the source c
 });
 
 test("a commit with a hazard waits, and an approval covers that commit only", async () => {
-  const file = (volume: string, more = "") =>
-    `{services: {db: {image: "db:1", scale: 0, volumes: ["${volume}:/data"]${more}}}, volumes: {${volume}: {}}}`;
+  const file = (volume: string, extra = "") =>
+    `{services: {db: {image: "db:1", scale: 0, volumes: ["${volume}:/data"]${extra}}}, volumes: {${volume}: {}}}`;
   const claim = async () =>
     (await read("/apis/apps/v1/namespaces/books/deployments/db")).spec.template.spec.volumes[0].persistentVolumeClaim;
   await git.push("books", { "compose.yaml": file("one") });
@@ -206,7 +206,11 @@ test("a commit with a hazard waits, and an approval covers that commit only", as
     send("POST", `${sourcesPath}/books/approve`, { commit, hazards });
   const newer = await git.push("books", { "compose.yaml": file("two", ", init: true") });
   expect((await approve(waiting)).code).toBe(200);
-  await until("books", "the newer commit", (one) => one.state === "Failed" && one.status.error?.commit?.id === newer);
+  await until(
+    "books",
+    "the newer commit",
+    (source) => source.state === "Failed" && source.status.error?.commit?.id === newer,
+  );
   expect([(await approve(waiting)).code, (await approve(newer, [])).code]).toEqual([409, 409]);
   expect(await claim()).toEqual(first);
   await node.mustWherry(["source", "approve", "books", newer.slice(0, 7)]);
@@ -214,7 +218,7 @@ test("a commit with a hazard waits, and an approval covers that commit only", as
   expect((await applied("books", newer)).status.history?.map(({ isOk }) => isOk)).toEqual([true, true]);
 });
 
-test("a source keeps its type and its generated values, also at a new URL, and its objects are not taken", async () => {
+test("a source keeps its type and generated values, also at a new URL, and another source cannot take its objects", async () => {
   const file = (names: string) => `{services: {db: {image: "db:1", scale: 0, environment: [${names}]}}}`;
   const values = async () => (await read("/api/v1/namespaces/wiki/secrets/wherry-generated-wiki")).data;
   await git.push("wiki", { "compose.yaml": file("A=$SERVICE_PASSWORD_A") });
@@ -241,7 +245,7 @@ test("a source keeps its type and its generated values, also at a new URL, and i
   expect((await send("POST", sourcesPath, staging)).body.details.causes).toMatchObject([{ reason: "owner" }]);
 });
 
-test("a source has only the rights of its user, for as long as the user has them", async () => {
+test("a source has only its user's current permissions", async () => {
   const rbac = "/apis/rbac.authorization.k8s.io/v1/namespaces/team";
   const accounts = "/api/v1/namespaces/team/serviceaccounts";
   await send("POST", "/api/v1/namespaces", { metadata: { name: "team" } });
@@ -263,7 +267,7 @@ test("a source has only the rights of its user, for as long as the user has them
     message: expect.stringContaining('cannot create resource "sources"'),
   });
   await grant("sources", "wherry");
-  await eventually("the missing right", async () => (await add()).body.message.includes("configmaps"));
+  await eventually("the missing permission", async () => (await add()).body.message.includes("configmaps"));
   expect(await sourceNames()).not.toContain("team");
   await grant("configmaps", "");
   await eventually("the source to be added", async () => (await add()).code === 201);

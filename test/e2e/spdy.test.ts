@@ -25,8 +25,8 @@ import { badRequest } from "../../src/kinds/meta/status_error.ts";
 
 setDefaultTimeout(120_000);
 
-const folder = mkdtempSync(join(tmpdir(), "wherry-old-streams-"));
-const kubeconfig = join(folder, "kubeconfig.yaml");
+const directory = mkdtempSync(join(tmpdir(), "wherry-old-streams-"));
+const kubeconfig = join(directory, "kubeconfig.yaml");
 const pagePort = () => {
   const address = page.address();
   return typeof address === "object" && address !== null ? address.port : 0;
@@ -51,29 +51,29 @@ beforeAll(async () => {
   });
   core.respond = () => ({ code: 200, object: pod("web"), warnings: [] });
   const pki = realPki(realClock, realRandom);
-  const authority = await pki.createCa("old-streams", 1);
-  const own = await pki.issue(authority, {
+  const ca = await pki.createCa("old-streams", 1);
+  const serverCertificate = await pki.issue(ca, {
     commonName: "a",
     ipAddresses: ["127.0.0.1"],
     usages: ["server"],
     validDays: 1,
   });
-  const tls = { ...own, clientCaPem: authority.certificatePem };
+  const tls = { ...serverCertificate, clientCaPem: ca.certificatePem };
   listening = await realHttpServer(silentLog).listen({ address: "127.0.0.1", port: 0, tls }, handler);
   const server = `https://127.0.0.1:${listening.port}`;
-  writeFileSync(kubeconfig, kubeconfigYaml({ server, caPem: authority.certificatePem, token }));
+  writeFileSync(kubeconfig, kubeconfigYaml({ server, caPem: ca.certificatePem, token }));
 });
 
 afterAll(async () => {
   await listening.close(0);
   page.close();
-  rmSync(folder, { recursive: true, force: true });
+  rmSync(directory, { recursive: true, force: true });
 });
 
 /** Disables WebSockets. kubectl 1.30 always uses SPDY for port-forward. */
 const environment = {
   ...process.env,
-  HOME: folder,
+  HOME: directory,
   KUBECONFIG: kubeconfig,
   KUBECTL_REMOTE_COMMAND_WEBSOCKETS: "false",
   KUBECTL_PORT_FORWARD_WEBSOCKETS: "false",
@@ -90,7 +90,7 @@ async function kubectl(release: Release, args: readonly string[], input = "") {
 }
 
 for (const release of testedReleases()) {
-  test(`${release}: exec carries input until its end, both outputs and the exit code`, async () => {
+  test(`${release}: exec forwards stdin until EOF, stdout, stderr and the exit code`, async () => {
     expect(await kubectl(release, ["exec", "-i", "web", "--", "cat"], "hello")).toEqual({
       code: 0,
       stdout: "hello",
@@ -104,20 +104,20 @@ for (const release of testedReleases()) {
     expect(missing.stderr).toContain("executable file not found");
   });
 
-  test(`${release}: port-forward carries one connection after another`, async () => {
+  test(`${release}: port-forward forwards consecutive connections`, async () => {
     const child = spawn(stockTool("kubectl", release), ["port-forward", "pod/web", `:${pagePort()}`], {
       env: environment,
     });
     try {
       const local = await new Promise<string>((resolve, reject) => {
         let text = "";
-        const take = (chunk: Buffer) => {
+        const onData = (chunk: Buffer) => {
           text += chunk.toString();
           const [, found] = /Forwarding from 127\.0\.0\.1:(\d+)/.exec(text) ?? [];
           if (found !== undefined) resolve(found);
         };
-        child.stdout.on("data", take);
-        child.stderr.on("data", take);
+        child.stdout.on("data", onData);
+        child.stderr.on("data", onData);
         child.once("close", () => reject(new Error(`port-forward ended: ${text}`)));
       });
       for (let time = 0; time < 3; time++)
@@ -134,15 +134,15 @@ test("@kubernetes/client-node forwards a port and executes a command", async () 
   const [input, output, errors] = [new PassThrough(), new PassThrough(), new PassThrough()];
   await new PortForward(config).portForward("default", "web", [pagePort()], output, errors, input);
   input.write("GET / HTTP/1.1\r\nhost: web\r\nconnection: close\r\n\r\n");
-  let answer = "";
+  let response = "";
   for await (const chunk of output) {
-    answer += String(chunk);
-    if (answer.includes("from the pod")) break;
+    response += String(chunk);
+    if (response.includes("from the pod")) break;
   }
-  expect(answer).toStartWith("HTTP/1.1 200");
+  expect(response).toStartWith("HTTP/1.1 200");
 
   const out = new PassThrough();
-  const said = new Promise<string>((resolve) => out.once("data", (chunk: Buffer) => resolve(String(chunk))));
+  const firstOutput = new Promise<string>((resolve) => out.once("data", (chunk: Buffer) => resolve(String(chunk))));
   const status = await new Promise<string | undefined>((resolve, reject) => {
     const stdin = Readable.from(["ahoy"]);
     const command = ["cat"];
@@ -150,5 +150,5 @@ test("@kubernetes/client-node forwards a port and executes a command", async () 
       .exec("default", "web", "main", command, out, new PassThrough(), stdin, false, (end) => resolve(end.status))
       .catch(reject);
   });
-  expect([await said, status]).toEqual(["ahoy", "Success"]);
+  expect([await firstOutput, status]).toEqual(["ahoy", "Success"]);
 });

@@ -7,7 +7,7 @@ import { runFaults } from "../integration/store_faults/workload.ts";
 setDefaultTimeout(400_000);
 
 /** Tries up to six seeds with an injected bug, and returns the first violation that is detected. */
-async function caught(breaks: InjectedBug, seconds: number, only: readonly string[]): Promise<string> {
+async function firstViolation(breaks: InjectedBug, seconds: number, only: readonly string[]): Promise<string> {
   for (let seed = 1; seed <= 6; seed++)
     try {
       await runFaults({ seed, seconds, breaks, only });
@@ -18,24 +18,24 @@ async function caught(breaks: InjectedBug, seconds: number, only: readonly strin
   return "not caught";
 }
 
-test("three processes that are killed, stopped and cut off keep one history", async () => {
+test("three members keep a consistent history while they are killed, paused and partitioned", async () => {
   const { acknowledged, terms } = await runFaults({ seed: 1, seconds: 20 });
   expect(acknowledged).toBeGreaterThanOrEqual(100);
   expect(terms).toBeGreaterThan(1);
 });
 
-test("two members and a witness keep one history under the same faults", async () => {
+test("two members and a witness keep a consistent history under the same faults", async () => {
   const { acknowledged, terms } = await runFaults({ seed: 2, seconds: 15, members: 2, witness: true });
   expect(acknowledged).toBeGreaterThanOrEqual(100);
   expect(terms).toBeGreaterThan(1);
 });
 
-test("a member that reads without asking the others is caught", async () => {
-  expect(await caught("stale reads", 6, ["one cut off"])).toMatch(
+test("a member that serves stale reads is detected", async () => {
+  expect(await firstViolation("stale reads", 6, ["one cut off"])).toMatch(
     /^correctness: .* when revision \d+ had been answered/,
   );
 });
 
-test("a member that keeps an event from its watchers is caught", async () => {
-  expect(await caught("lost events", 3, [])).toMatch(/^correctness: (the history has revision|the watcher at)/);
+test("a member that drops a watch event is detected", async () => {
+  expect(await firstViolation("lost events", 3, [])).toMatch(/^correctness: (the history has revision|the watcher at)/);
 });

@@ -36,7 +36,7 @@ describe("the walk-through", () => {
     expect(nodes).toMatch(/^NAME +STATUS +ROLES +AGE +VERSION\nboat +Ready /);
   });
 
-  test("kubectl run makes a pod that runs in k8s_ containers", async () => {
+  test("kubectl run creates a pod that runs in k8s_ containers", async () => {
     expect(await node.mustKubectl(["run", "nginx", "--image=nginx", "--port=80"])).toBe("pod/nginx created\n");
     await node.mustKubectl(["wait", "--for=condition=Ready", "pod/nginx", "--timeout=60s"]);
     const pods = await node.mustKubectl(["get", "pods"]);
@@ -46,7 +46,7 @@ describe("the walk-through", () => {
     expect(names.some((name) => name.startsWith("k8s_POD_nginx_default_"))).toBe(true);
   });
 
-  test("a Deployment, exposed, gives nginx's welcome page through its Service, from the host and from a pod", async () => {
+  test("an exposed Deployment serves nginx's welcome page through its Service, to the host and to a pod", async () => {
     await node.mustKubectl(["create", "deployment", "nginx", "--image=nginx", "--port=80"]);
     await node.mustKubectl(["rollout", "status", "deployment/nginx", "--timeout=60s"]);
     const exposed = await node.mustKubectl(["expose", "deployment", "nginx", "--port=8080", "--target-port=80"]);
@@ -70,7 +70,7 @@ describe("the walk-through", () => {
     expect(pod).toMatch(/^pod\/nginx-/);
   });
 
-  test("a NodePort answers on the node's address and on loopback", async () => {
+  test("a NodePort responds on the node's address and on loopback", async () => {
     await node.mustKubectl(["expose", "deployment", "nginx", "--name=outside", "--port=80", "--type=NodePort"]);
     const port = await node.mustKubectl(["get", "svc", "outside", "-o", "jsonpath={.spec.ports[0].nodePort}"]);
     expect(Number(port)).toBeGreaterThanOrEqual(30000);
@@ -133,7 +133,7 @@ describe("the walk-through", () => {
       "name",
     ]);
     await eventually("three pods of the first revision", async () => {
-      const left = await node.mustKubectl([
+      const podImages = await node.mustKubectl([
         "get",
         "pods",
         "-l",
@@ -141,12 +141,12 @@ describe("the walk-through", () => {
         "-o",
         "jsonpath={range .items[*]}{.spec.containers[0].image}{'\\n'}{end}",
       ]);
-      return left === "nginx\nnginx\nnginx\n";
+      return podImages === "nginx\nnginx\nnginx\n";
     });
     expect(replicas).toContain("pod/nginx-");
   });
 
-  test("logs -f follows what the container writes until it ends", async () => {
+  test("logs -f follows the container's output until it exits", async () => {
     await node.mustKubectl([
       "run",
       "teller",
@@ -178,7 +178,7 @@ describe("the walk-through", () => {
     expect(session.stdout).toContain("/dev/pts/");
   });
 
-  test("patch --subresource resize gives a running container other limits", async () => {
+  test("patch --subresource resize changes the limits of a running container", async () => {
     const sized = (cpu: string, memory: string) => {
       const resources = { requests: { cpu, memory }, limits: { cpu, memory } };
       return { spec: { containers: [{ name: "sized", resources }] } };
@@ -194,14 +194,14 @@ describe("the walk-through", () => {
     expect(await limit()).toBe(String(32 * 2 ** 20));
     const patch = ["patch", "pod", "sized", "--subresource=resize", "--patch", JSON.stringify(sized("200m", "64Mi"))];
     await node.mustKubectl(patch);
-    const told = "--for=jsonpath={.status.containerStatuses[0].resources.limits.memory}=64Mi";
-    await node.mustKubectl(["wait", told, "pod/sized", "--timeout=30s"]);
+    const isResized = "--for=jsonpath={.status.containerStatuses[0].resources.limits.memory}=64Mi";
+    await node.mustKubectl(["wait", isResized, "pod/sized", "--timeout=30s"]);
     expect(await limit()).toBe(String(64 * 2 ** 20));
     expect(await node.mustKubectl(["get", "pod", "sized"])).toMatch(/sized +1\/1 +Running +0 /);
     await node.mustKubectl(["delete", "pod", "sized", "--grace-period=1"]);
   });
 
-  test("a pod behind a Service reaches itself through its virtual address", async () => {
+  test("a pod reaches itself through its Service's ClusterIP", async () => {
     const serve = "echo mine > /index.html; exec httpd -f -p 8000 -h /";
     await node.mustKubectl(["run", "self", "--image=busybox", "--port=8000", "--expose", "--", "sh", "-c", serve]);
     await node.mustKubectl(["wait", "--for=condition=Ready", "pod/self", "--timeout=60s"]);
@@ -219,21 +219,21 @@ describe("the walk-through", () => {
     await eventually("the pod to be gone", async () => (await node.kubectl(["get", "pod", "once"])).code === 1);
   });
 
-  test("cp carries a file into a pod and out of it", async () => {
-    const [there, back] = [join(node.directory, "there"), join(node.directory, "back")];
-    await Bun.write(there, "cargo".repeat(100_000));
-    await node.mustKubectl(["cp", there, "shell:/cargo"]);
-    await node.mustKubectl(["cp", "shell:/cargo", back]);
-    expect(await Bun.file(back).text()).toBe(await Bun.file(there).text());
+  test("cp copies a file into a pod and back", async () => {
+    const [source, copy] = [join(node.directory, "there"), join(node.directory, "back")];
+    await Bun.write(source, "cargo".repeat(100_000));
+    await node.mustKubectl(["cp", source, "shell:/cargo"]);
+    await node.mustKubectl(["cp", "shell:/cargo", copy]);
+    expect(await Bun.file(copy).text()).toBe(await Bun.file(source).text());
   });
 
-  test("describe tells the pod's story with its events", async () => {
+  test("describe shows the pod's status and events", async () => {
     const text = await node.mustKubectl(["describe", "pod", "nginx"]);
     for (const reason of ["Scheduled", "Pulled", "Created", "Started"]) expect(text).toContain(reason);
     expect(text).toMatch(/Status: +Running/);
   });
 
-  test("delete ends the containers and frees the names", async () => {
+  test("delete removes the objects and stops their containers", async () => {
     await node.mustKubectl(["delete", "deployment", "nginx"]);
     await node.mustKubectl(["delete", "service", "nginx", "outside", "echo", "self"]);
     await node.mustKubectl(["delete", "pod", "--all", "--now", "--timeout=90s"]);
@@ -245,10 +245,10 @@ describe("the walk-through", () => {
 function udpEcho(address: string, port: number, text: string): Promise<boolean> {
   return new Promise((resolve) => {
     const socket = createSocket("udp4");
-    const finish = (heard: boolean) => {
+    const finish = (isEchoed: boolean) => {
       clearTimeout(timer);
       socket.close();
-      resolve(heard);
+      resolve(isEchoed);
     };
     const timer = setTimeout(() => finish(false), 1000);
     socket.on("message", (message) => finish(message.toString() === text));

@@ -16,8 +16,8 @@ let office: TestNetwork;
 let home: TestNetwork;
 let server: DockerInNamespace;
 const agents: DockerInNamespace[] = [];
-let hidden: DockerInNamespace;
-let plain: DockerInNamespace;
+let natAgent: DockerInNamespace;
+let directAgent: DockerInNamespace;
 
 async function kubectl(args: string, input?: unknown): Promise<string> {
   const text = input === undefined || typeof input === "string" ? input : JSON.stringify(input);
@@ -83,13 +83,13 @@ beforeAll(async () => {
     agents.push(
       await DockerInNamespace.create(`wherry-a${number}`, { address: `192.0.2.2${number}`, network: office }),
     );
-  hidden = await DockerInNamespace.create("wherry-a4", {
+  natAgent = await DockerInNamespace.create("wherry-a4", {
     address: "198.51.100.24",
     gateway: "198.51.100.1",
     network: home,
   });
-  agents.push(hidden);
-  plain = agents[0] ?? hidden;
+  agents.push(natAgent);
+  directAgent = agents[0] ?? natAgent;
   await Promise.all([server, ...agents].map((host) => host.startDocker()));
   // The agents pull this image from the server.
   await server.importImage("busybox:latest");
@@ -105,11 +105,11 @@ afterAll(async () => {
 describe("one server and four agents", () => {
   test("agents join with a token of their role, and receive none of the cluster's keys", async () => {
     const witness = (await wherry("token", "create", "--role", "witness")).trim();
-    const rejected = await plain.wherry(
+    const rejected = await directAgent.wherry(
       "up",
       "--agent",
       "--data-dir",
-      dataDir(plain),
+      dataDir(directAgent),
       "--server",
       serverUrl,
       "--token",
@@ -120,24 +120,26 @@ describe("one server and four agents", () => {
     const token = (await wherry("token", "create", "--role", "agent")).trim();
     const flags = ["--agent", "--server", serverUrl, "--token", token];
     await Promise.all(
-      agents.map((agent) => agent.startNode({ flags: agent === hidden ? [...flags, "--disable", "ingress"] : flags })),
+      agents.map((agent) =>
+        agent.startNode({ flags: agent === natAgent ? [...flags, "--disable", "ingress"] : flags }),
+      ),
     );
     await wherry("token", "revoke", token);
     expect(await wherry("token", "list")).toMatch(/^ID .*\n\w{6} +witness [^\n]*\n$/);
     expect((await wherry("member", "list")).match(/ agent +connected/g)).toHaveLength(4);
     expect(await wherry("status")).toMatch(/Agents: +4 of 4 connected/);
-    expect((await readdir(join(dataDir(hidden), "pki"))).sort()).toEqual(["ca.crt", "node.crt", "node.key"]);
+    expect((await readdir(join(dataDir(natAgent), "pki"))).sort()).toEqual(["ca.crt", "node.crt", "node.key"]);
   });
 
   test("logs, exec, port-forward, metrics and images work for an agent behind NAT", async () => {
-    const items = [...podOn(hidden, "far"), ...podOn(plain, "near")];
+    const items = [...podOn(natAgent, "far"), ...podOn(directAgent, "near")];
     await kubectl("apply -f -", { apiVersion: "v1", kind: "List", items });
     await kubectl("wait --for=condition=Ready pod/far pod/near --timeout=120s");
     expect(await kubectl("logs far")).toBe("started\n");
     const megabytes = "x".repeat(3_000_000);
     expect((await kubectl("exec -i far -- cat", megabytes)) === megabytes).toBe(true);
     expect((await server.kubectl(["exec", "far", "--", "sh", "-c", "exit 7"])).code).toBe(7);
-    expect(await kubectl(`get --raw /api/v1/nodes/${hidden.name}/proxy/metrics/resource`)).toContain(
+    expect(await kubectl(`get --raw /api/v1/nodes/${natAgent.name}/proxy/metrics/resource`)).toContain(
       "node_memory_working_set_bytes",
     );
     const forward = server.startKubectl("port-forward", "pod/far", "18080:8080");
@@ -148,7 +150,7 @@ describe("one server and four agents", () => {
     }
   });
 
-  test("an agent serves Services, DNS and Ingresses, and reads only the Secrets that those need", async () => {
+  test("an agent serves Services, DNS and Ingresses, and can read only the Secrets that they need", async () => {
     const [key, cert] = [join(server.directory, "tls.key"), join(server.directory, "tls.crt")];
     const subject = ["-subj", "/CN=shop.test", "-addext", "subjectAltName=DNS:shop.test"];
     await must("openssl", ["req", "-x509", "-newkey", "rsa:2048", "-nodes", "-keyout", key, "-out", cert, ...subject]);
@@ -170,9 +172,9 @@ describe("one server and four agents", () => {
 
     const secrets = "/api/v1/namespaces/default/secrets";
     const statuses = [
-      statusAs(plain, `${secrets}/shop`),
-      statusAs(plain, `${secrets}/private`),
-      statusAs(hidden, `${secrets}/shop`),
+      statusAs(directAgent, `${secrets}/shop`),
+      statusAs(directAgent, `${secrets}/private`),
+      statusAs(natAgent, `${secrets}/shop`),
     ];
     expect(await Promise.all(statuses)).toEqual(["200", "403", "403"]);
   });
@@ -190,11 +192,11 @@ describe("one server and four agents", () => {
 
     await kubectl("exec -i near -- tee /data/orders", "7 orders\n");
     await kubectl("delete pod near");
-    await wherry("volume", "move", "near", "--to", hidden.name);
+    await wherry("volume", "move", "near", "--to", natAgent.name);
     const path = await kubectl(
       `get pv ${await kubectl("get pvc near -o jsonpath={.spec.volumeName}")} -o jsonpath={.spec.local.path}`,
     );
-    expect([path.startsWith(dataDir(hidden)), await readFile(join(path, "orders"), "utf8")]).toEqual([
+    expect([path.startsWith(dataDir(natAgent)), await readFile(join(path, "orders"), "utf8")]).toEqual([
       true,
       "7 orders\n",
     ]);
@@ -207,38 +209,38 @@ describe("one server and four agents", () => {
   });
 
   test("an agent that restarts while it is cut off keeps its pod, and restarts the container after a crash", async () => {
-    const docker = (...args: string[]) => must("docker", ["-H", `unix://${hidden.socket}`, ...args]);
+    const docker = (...args: string[]) => must("docker", ["-H", `unix://${natAgent.socket}`, ...args]);
     const running = async () => (await docker("ps", "-q", "--filter", "label=io.kubernetes.container.name=web")).trim();
     const before = await running();
     await office.setLink("router", "down");
-    await hidden.stopNode("SIGKILL");
-    await hidden.startNode({ flags: ["--agent", "--disable", "ingress"], withoutReady: true });
+    await natAgent.stopNode("SIGKILL");
+    await natAgent.startNode({ flags: ["--agent", "--disable", "ingress"], withoutReady: true });
     await docker("kill", before);
     await eventually("the restart", async () => ![before, ""].includes(await running()), 60_000).catch((cause) => {
-      throw new Error(`no restart; the agent logged:\n${hidden.nodeLog().slice(-4000)}`, { cause });
+      throw new Error(`no restart; the agent logged:\n${natAgent.nodeLog().slice(-4000)}`, { cause });
     });
     await office.setLink("router", "up");
     await kubectl("wait --for=jsonpath={.status.containerStatuses[0].restartCount}=1 pod/far --timeout=60s");
   });
 
   test("on an agent, status describes the agent, and its data directory cannot start a server", async () => {
-    const { code, stdout } = await plain.wherry("status");
+    const { code, stdout } = await directAgent.wherry("status");
     expect([code, stdout]).toEqual([
       0,
       expect.stringMatching(/agent.*\nNode wherry-a1: +Ready\nServer .* reachable\n/),
     ]);
-    expect((await plain.wherry("get", "pods")).stderr).toContain("this host is an agent");
-    const idle = agents[2] ?? plain;
+    expect((await directAgent.wherry("get", "pods")).stderr).toContain("this host is an agent");
+    const idle = agents[2] ?? directAgent;
     await idle.stopNode("SIGTERM");
     const wrong = await idle.wherry("up", "--data-dir", dataDir(idle));
     expect([wrong.code, wrong.stderr]).toEqual([2, expect.stringContaining("belongs to an agent")]);
   });
 
   test("a removed agent's certificate stops working, and the agent exits", async () => {
-    expect(await statusAs(plain, "/api/v1/services")).toBe("200");
-    await wherry("member", "remove", plain.name);
-    expect(await statusAs(plain, "/api/v1/services")).toBe("401");
-    await eventually("the agent's exit", () => !plain.isRunning);
-    expect(plain.nodeLog()).toContain("This agent was removed from its cluster");
+    expect(await statusAs(directAgent, "/api/v1/services")).toBe("200");
+    await wherry("member", "remove", directAgent.name);
+    expect(await statusAs(directAgent, "/api/v1/services")).toBe("401");
+    await eventually("the agent's exit", () => !directAgent.isRunning);
+    expect(directAgent.nodeLog()).toContain("This agent was removed from its cluster");
   });
 });

@@ -9,29 +9,29 @@ import { DockerInNamespace } from "./support/docker_in_namespace.ts";
 setDefaultTimeout(120_000);
 
 const examples = join(import.meta.dirname, "..", "..", "src", "kinds", "examples");
-let machine: DockerInNamespace;
+let host: DockerInNamespace;
 
 beforeAll(async () => {
-  machine = await DockerInNamespace.create("kinds");
-  await machine.startNode({ withoutReady: true, flags: ["--disable", "kubelet,proxy"] });
-  await eventually("the API", async () => (await machine.kubectl(["get", "ns", "default"])).code === 0, 60_000);
+  host = await DockerInNamespace.create("kinds");
+  await host.startNode({ withoutReady: true, flags: ["--disable", "kubelet,proxy"] });
+  await eventually("the API", async () => (await host.kubectl(["get", "ns", "default"])).code === 0, 60_000);
 }, 200_000);
 
 afterAll(async () => {
-  await machine?.destroy();
+  await host?.destroy();
 }, 120_000);
 
 for (const release of testedReleases())
   describe(`kubectl 1.${release.slice(1)}`, () => {
-    const run = async (...args: string[]) => machine.client(stockTool("kubectl", release), args);
-    const kubectl = async (line: string, ...more: string[]): Promise<string> => {
-      const { code, stdout, stderr } = await run(...line.split(" "), ...more);
+    const run = async (...args: string[]) => host.client(stockTool("kubectl", release), args);
+    const kubectl = async (line: string, ...extra: string[]): Promise<string> => {
+      const { code, stdout, stderr } = await run(...line.split(" "), ...extra);
       if (code !== 0) throw new Error(`kubectl ${line} ended with ${code}: ${stderr}${stdout}`);
       return stdout;
     };
-    const refused = async (...args: string[]) => (await run(...args)).stderr.trim();
+    const errorOf = async (...args: string[]) => (await run(...args)).stderr.trim();
 
-    test("creates by every generator, and prints what came of it", async () => {
+    test("creates objects with every generator, and lists them", async () => {
       await kubectl("create job sum --image=busybox -- expr 1");
       await kubectl("create cronjob backup --image=busybox", "--schedule=0 2 * * *");
       await kubectl("create job now --from=cronjob/backup");
@@ -52,7 +52,7 @@ for (const release of testedReleases())
       expect(await kubectl("get componentstatuses --no-headers")).toMatch(/^scheduler +Healthy +ok/);
     });
 
-    test("applies, describes and explains each of them, and applies it again without a change", async () => {
+    test("applies, describes and explains each kind, and a later diff shows no change", async () => {
       const groups = ["apps", "batch", "policy", "autoscaling"];
       const files = readdirSync(examples, { recursive: true, encoding: "utf8" })
         .filter((path) => path.endsWith(".yaml"))
@@ -76,11 +76,11 @@ for (const release of testedReleases())
       }
     });
 
-    test("says in Kubernetes' words what cannot be changed", async () => {
-      expect(await refused("patch", "sts", "db", "-p", '{"spec":{"serviceName":"x"}}')).toContain(
+    test("rejects invalid changes with the same messages as Kubernetes", async () => {
+      expect(await errorOf("patch", "sts", "db", "-p", '{"spec":{"serviceName":"x"}}')).toContain(
         'spec.serviceName: Invalid value: "x": field is immutable',
       );
-      expect(await refused("patch", "cronjob", "backup", "-p", '{"spec":{"schedule":"61 * * * *"}}')).toBe(
+      expect(await errorOf("patch", "cronjob", "backup", "-p", '{"spec":{"schedule":"61 * * * *"}}')).toBe(
         'The CronJob "backup" is invalid: spec.schedule: Invalid value: "61 * * * *": end of range (61) above maximum (59): 61',
       );
     });
