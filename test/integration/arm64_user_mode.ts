@@ -1,4 +1,6 @@
-/** Runs the store, the API and the proxy for arm64 under QEMU's user-mode emulation: `bun run arm64-user-mode --help`. */
+/**
+ * Runs the store, the API and the proxy for arm64 under QEMU's user-mode emulation: `bun run arm64-user-mode --help`.
+ */
 import assert from "node:assert/strict";
 import { spawn, spawnSync } from "node:child_process";
 import { once } from "node:events";
@@ -54,7 +56,7 @@ async function withServer(
   const [program = "", ...args] = [
     ...(architecture === "arm64" ? qemu : []),
     ...[executables[architecture], "up", "--data-dir", dataDir, "--https-listen-port", String(port)],
-    // The node address is never dialled, because the kubeconfig names 127.0.0.1.
+    // Nothing connects to this node IP, because the kubeconfig uses 127.0.0.1.
     ...["--node-name", "boat", "--bind-address", "127.0.0.1", "--node-ip", "192.0.2.7", "--disable", "kubelet,proxy"],
   ];
   const server = spawn(program, args, { stdio: "inherit" });

@@ -1,7 +1,7 @@
 /**
  * Runs the Gateway API's conformance suite against dist/wherry, on one node in its own network namespace. It needs
  * root, Docker and Go, and is run by hand: `bun run gateway-conformance [FLAGS]`. FLAGS go to the suite, for example
- * `-run-test TCPRouteWeightedRouting`. The suite is built once, and writes its log and report, in $GATEWAY_SUITE_DIR.
+ * `-run-test TCPRouteWeightedRouting`. The suite is built once. Its binary, log and report are in $GATEWAY_SUITE_DIR.
  */
 import { spawn } from "node:child_process";
 import { once } from "node:events";
@@ -17,7 +17,7 @@ const modules = {
   "api/conformance": "sigs.k8s.io/gateway-api/conformance@v1.7.0",
   images: "sigs.k8s.io/gateway-api-conformance-images@v0.2.0",
 };
-/** The manifests name both. The newer program serves the tests of the older one too. */
+/** The suite's manifests use both tags. The newer echo server also works for the tests that use the older tag. */
 const images = ["v0.1.0", "v0.2.0"].map((tag) => `registry.k8s.io/gateway-api/conformance/echo-basic:${tag}`);
 const profiles = ["HTTP", "GRPC", "TLS", "TCP", "UDP"].map((name) => `GATEWAY-${name}`);
 
@@ -30,7 +30,7 @@ async function build(): Promise<void> {
   const cache = (await must("go", ["env", "GOMODCACHE"])).trim();
   rmSync(join(directory, "api"), { recursive: true, force: true });
   for (const [name, module] of Object.entries(modules)) {
-    // An older Go downloads the module and then reports its `go` directive, so the directory decides.
+    // An older Go downloads the module but then fails on its `go` directive, so check the directory, not the exit code.
     const { stderr } = await capture("go", ["-C", directory, "mod", "download", module], slow);
     if (!existsSync(join(cache, module))) throw new Error(`Cannot download ${module}: ${stderr}`);
     const copy = join(directory, name);

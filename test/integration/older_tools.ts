@@ -34,7 +34,7 @@ try {
   const [root, bin] = [join(folder, "root"), join(folder, "bin")];
   for (const path of ["state/lists/partial", "cache/archives/partial", "root", "bin"])
     mkdirSync(join(folder, path), { recursive: true });
-  // Where this machine has its own packages from.
+  // Use the same Debian mirror as this host.
   const servers = execFileSync("apt-get", ["indextargets", "--format", "$(REPO_URI)"], { encoding: "utf8" });
   const server = servers.split("\n").find((line) => /\/debian\/?$/.test(line));
   if (server === undefined) throw new Error("apt has no Debian mirror: check /etc/apt/sources.list");
@@ -62,7 +62,7 @@ try {
     execFileSync("dpkg", ["-x", join(folder, file), root]);
   const libraries = ["usr/lib", "lib"].map((path) => join(root, path, "x86_64-linux-gnu")).join(":");
   for (const [name, path] of Object.entries(programs)) {
-    // Not by LD_LIBRARY_PATH: what `ip netns exec` runs would have it too.
+    // LD_LIBRARY_PATH is not used, because the commands that `ip netns exec` runs would inherit it.
     const loader = `/lib64/ld-linux-x86-64.so.2 --library-path ${libraries}`;
     writeFileSync(join(bin, name), `#!/bin/sh\nexec ${loader} ${join(root, path)} "$@"\n`);
     chmodSync(join(bin, name), 0o755);

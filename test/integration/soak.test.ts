@@ -40,7 +40,7 @@ async function roundTrip(peer: Peer, text: string, reply = text): Promise<void> 
 const request = (path: string, headers = "") => `GET ${path} HTTP/1.1\r\nHost: a\r\n${headers}\r\n`;
 const upgrade = "Connection: upgrade\r\nUpgrade: websocket\r\n";
 
-/** The application: what it does depends on the path of the connection's first request. */
+/** The backend. Its behaviour depends on the path of the connection's first request. */
 function application(peer: Peer): void {
   const { socket } = peer;
   socket.once("data", async () => {
@@ -102,7 +102,7 @@ const http2Uses: Record<string, (session: http2.ClientHttp2Session) => Promise<v
   },
 };
 
-/** By name: work that rejects if its connection does not last. */
+/** The scenarios by name. Each one rejects if its connection breaks. */
 const uses = new Map<string, () => Promise<unknown>>();
 
 async function addIngressListeners(): Promise<void> {

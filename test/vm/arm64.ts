@@ -30,7 +30,7 @@ if (values.help || archivePath === undefined) {
 }
 const archive = readFileSync(archivePath);
 
-/** The test images of the other VMs are made from the host's programs, so this one is built in the VM. */
+/** The other VMs' test images are built from the host's binaries, which cannot run here, so the VM builds this one. */
 const buildImage = `mkdir -p image/bin image/tmp && cp /usr/bin/busybox image/bin/ &&
   chroot image /bin/busybox --install -s /bin && tar -C image -c . | docker import - busybox:1.36`;
 

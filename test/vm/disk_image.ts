@@ -21,7 +21,7 @@ const always = [
   ...["systemd-sysv", "udev", "dbus", "kmod", "procps", "ifupdown", "openssh-server"],
   ...["docker.io", "apparmor", "iproute2", "iptables", "nftables", "conntrack", "ca-certificates", "curl", "xz-utils"],
 ];
-/** What a machine adds to it is in interfaces.d, and goes before it: a lower metric. */
+/** A VM can add interfaces in interfaces.d. Their routes take precedence, because eth0's metric is high. */
 const interfaces = `auto lo
 iface lo inet loopback
 auto eth0
@@ -34,26 +34,26 @@ source /etc/network/interfaces.d/*
 const buildTimeoutMs = 3_600_000;
 
 export interface DiskImageOptions {
-  /** Of Debian: bullseye, bookworm, trixie, forky, sid. */
+  /** The Debian release: bullseye, bookworm, trixie, forky or sid. */
   readonly release: string;
   /** Default: the host's. Another architecture requires trixie or later. */
   readonly architecture?: Architecture;
-  /** Beside what every machine has. */
+  /** Packages to install in addition to the base packages. */
   readonly packages?: readonly string[];
-  /** Units of those packages that do not start with the machine. */
+  /** Units of those packages that must not start at boot. */
   readonly disabled?: readonly string[];
-  /** The kernel's package: the cloud one lacks drivers of real hardware, and is half as large. */
+  /** The kernel package. The default cloud kernel lacks drivers for real hardware, and is half the size. */
   readonly kernel?: string;
-  /** Where systems are kept, 2 GB each, for the next one who asks for the same: TMPDIR/wherry-machine. */
+  /** The cache for disk images, which take 2 GB each (default: $TMPDIR/wherry-machine). */
   readonly directory?: string;
 }
 
-/** Files of a system: all of them are only read. */
+/** The files of a disk image. VMs only read them. */
 export interface DiskImage {
   readonly disk: string;
   readonly kernel: string;
   readonly initrd: string;
-  /** Root's, by SSH. */
+  /** The private SSH key for root. */
   readonly key: string;
 }
 
@@ -65,7 +65,7 @@ function filesOf(folder: string): DiskImage {
 export async function ensureDiskImage(options: DiskImageOptions): Promise<DiskImage> {
   const { release, architecture = processArchitecture(), packages = [], disabled = [] } = options;
   const { kernel = `linux-image-cloud-${architecture}` } = options;
-  // From Debian 13 on docker.io only recommends the command.
+  // Since Debian 13, docker.io only recommends the CLI package.
   const command = ["bullseye", "bookworm"].includes(release) ? [] : ["docker-cli"];
   const included = [...new Set([...always, ...command, kernel, ...packages])].sort();
   const contents = createHash("sha256")
@@ -79,7 +79,7 @@ export async function ensureDiskImage(options: DiskImageOptions): Promise<DiskIm
   const scratch = mkdtempSync(join(parent, `${release}-new-`));
   try {
     await install(scratch, release, architecture, included, disabled);
-    // Somebody else may have been faster: theirs is as good.
+    // A concurrent process may have built the same image first. If so, use that one.
     if (!existsSync(folder)) renameSync(scratch, folder);
   } finally {
     rmSync(scratch, { recursive: true, force: true });
@@ -100,10 +100,10 @@ async function install(
     mkdirSync(join(root, path, ".."), { recursive: true });
     writeFileSync(join(root, path), text);
   };
-  // Nothing is lost here when the power fails: no package waits for the disk.
+  // Skip dpkg's fsync calls, because an interrupted build is discarded anyway.
   write("etc/dpkg/dpkg.cfg.d/unsafe-io", "force-unsafe-io\n");
   const bootstrap = ["--variant=minbase", `--include=${packages.join(",")}`, release, root, mirror];
-  // How a release is installed changes slowly: this debootstrap may be older than it.
+  // If debootstrap is older than the release, use its script for sid, which rarely changes.
   if (!existsSync(`/usr/share/debootstrap/scripts/${release}`)) bootstrap.push("sid");
   if (architecture === processArchitecture()) {
     await must("debootstrap", bootstrap, { timeoutMs: buildTimeoutMs });

@@ -66,7 +66,7 @@ try {
   console.log("the pod was killed, and a release stopped the watchdog without a reset");
 
   await startWriter();
-  // Hardware watchdogs usually have a longer timeout, which the next order must correct.
+  // Hardware watchdogs usually have a longer timeout, which the guard must shorten at its next lease.
   await vm.run("wdctl --settimeout 60");
   await order("600");
   await vm.run("kill -KILL $(cat /run/wherry-fence-*/pid)");

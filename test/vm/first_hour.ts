@@ -57,7 +57,7 @@ volumes:
   data:
 `;
 
-/** What the operator brings along, as on a USB stick; resolves to the archive's name. */
+/** Copies the release archive, the images and the Compose file to the VM. Resolves to the archive's name. */
 async function bringAlong(machine: VirtualMachine): Promise<string> {
   const scratch = mkdtempSync(join(tmpdir(), "wherry-first-hour-"));
   const engine = await ensureDocker(console.error);
@@ -76,7 +76,7 @@ async function bringAlong(machine: VirtualMachine): Promise<string> {
   }
 }
 
-/** Files, links, rules, mounts, containers and processes that bear Wherry's name or are its pods'. */
+/** Lists the files, links, rules, mounts, containers and processes that belong to Wherry or its pods. */
 const traces = [
   "find /etc /usr /var/lib /var/log /run -xdev -iname '*wherry*' -prune",
   "ip -o link | grep -E 'wherry|whr'",
@@ -102,7 +102,7 @@ try {
   const begun = performance.now();
   for (const command of commands) {
     await type(command);
-    // No person types as fast as a script.
+    // A user would not type the next command before the node is ready.
     if (command.startsWith("systemctl")) await untilReady(machine);
   }
   const ask =

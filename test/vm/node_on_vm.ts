@@ -8,7 +8,9 @@ import { eventually } from "../e2e/support/command.ts";
 import { executable } from "../e2e/support/node_under_test.ts";
 import type { VirtualMachine } from "./virtual_machine.ts";
 
-/** Polls an emulated server until the condition holds, with a long timeout and with pauses that let it make progress. */
+/**
+ * Polls an emulated server until the condition holds, with a long timeout and with pauses that let it make progress.
+ */
 export function until<T>(what: string, condition: () => Promise<T | undefined | false>): Promise<T> {
   const unhurried = async () => {
     await delay(2000);
@@ -21,7 +23,10 @@ export function untilReady(machine: VirtualMachine): Promise<string> {
   return until("the node", () => machine.run("wherry get --raw /readyz"));
 }
 
-/** Executable, unit and test images; resolves when the node runs. `settings` are variables of its environment, such as WHERRY_POD_NETWORK. */
+/**
+ * Installs the executable, the systemd unit and the test images, and resolves when the node is ready. `settings` are
+ * environment variables for the service, such as WHERRY_POD_NETWORK.
+ */
 export async function installNode(
   machine: VirtualMachine,
   settings: Readonly<Record<string, string>> = {},

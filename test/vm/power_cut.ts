@@ -45,7 +45,7 @@ try {
   await machine.run("wherry create deployment web --image=nginx:latest --port=80 --replicas=2");
   await machine.run("wherry expose deployment web --port=8080 --target-port=80");
   await until("the page", page);
-  // Installed by its administrator, who waits until it is on the disk.
+  // Flush the installation to disk, so that the power cuts affect only later writes.
   await machine.run("sync");
   const facts = "{.items[0].status.nodeInfo.containerRuntimeVersion} {.items[0].status.nodeInfo.kernelVersion}";
   console.log(`the page is served: ${await machine.run(`wherry get nodes -o jsonpath='${facts}'`)}`);

@@ -82,13 +82,13 @@ async function useConsole(): Promise<void> {
 
 async function useUpMemory(name: string): Promise<void> {
   const before = await daemonPids();
-  // tail keeps a line in memory until it ends.
+  // tail buffers a line until its newline, and /dev/zero has none.
   await apply(vm, pod(name, { restartPolicy: "Never" }, { command: ["tail", "/dev/zero"] }));
   await untilOutputMatches(vm, api(podPath(name)), /"phase":\s*"Failed"/);
   equal(await daemonPids(), before);
   equal((await sql("select count(*) from orders")).trim(), "100000");
   const killed = await vm.run("dmesg | sed -n 's/.*Killed process [0-9]* (\\(.*\\)).*/\\1/p' | sort -u");
-  // Docker 20.10 does not always report an OOM kill, so the kernel's log counts instead of the container's reason.
+  // Docker 20.10 does not always report an OOM kill, so check the kernel's log instead of the container's status.
   const isEvicted = /"reason":\s*"Evicted"/.test(await vm.run(api(podPath(name))));
   ok(isEvicted || killed.includes("tail"), `the pod ${name} failed for another reason than memory`);
   const reason = isEvicted ? "evicted" : "killed by the kernel";

@@ -13,27 +13,29 @@ import { capture, eventually, must } from "../e2e/support/command.ts";
 import { type DiskImage, type DiskImageOptions, ensureDiskImage } from "./disk_image.ts";
 
 export interface VirtualMachineOptions extends DiskImageOptions {
-  /** Its host name ("boat"). */
+  /** The host name (default: "boat"). */
   readonly name?: string;
-  /** 1024, as a small server has. */
+  /** Default: 1024, like a small server. */
   readonly memoryMb?: number;
-  /** Empty disks beside the first, in GB each: /dev/vdb, /dev/vdc and so on. */
+  /** The sizes in GB of additional empty disks: /dev/vdb, /dev/vdc and so on. */
   readonly disks?: readonly number[];
-  /** A second network card, eth1. Machines with the same `port` see each other by it, and nobody else; its route is the default one. */
+  /** Adds a second interface, eth1, which has the default route. It connects only the VMs with the same `port`. */
   readonly lan?: {
-    /** One that no program of this machine uses: freePort(). */
+    /** An unused port on the host, from `freePort()`. */
     readonly port: number;
-    /** With the length of its prefix: 192.168.77.1/24. */
+    /** In CIDR notation, such as 192.168.77.1/24. */
     readonly address: string;
   };
-  /** More for the kernel's command line. */
+  /** Additional parameters for the kernel's command line. */
   readonly kernelParameters?: string;
 }
 
 const bootMs = 1_800_000;
-/** Hosts that are virtual machines themselves may have a KVM for kernels that are made for it alone: any other hangs there. */
+/**
+ * A host that is itself a VM may have PVM, a KVM variant that needs special guest kernels. Other kernels hang on it.
+ */
 const hasKvm = existsSync("/dev/kvm") && !existsSync("/sys/module/kvm_pvm");
-/** Of two emulated processors one may run code that the other has just patched, which ends the kernel now and then. */
+/** Emulate only one CPU. With two, one may run code that the other has just patched, which can crash the kernel. */
 const emulated = ["-accel", "tcg,tb-size=512", "-smp", "1"];
 
 /** The emulated arm64 CPU is the Raspberry Pi 5's. "max" is much slower, because of its pointer authentication. */
@@ -45,7 +47,7 @@ const boards: Readonly<Record<Architecture, { options: readonly string[]; emulat
 export class VirtualMachine {
   readonly #system: DiskImage;
   readonly #options: VirtualMachineOptions;
-  /** Its disks, and what it says on its serial line. */
+  /** Holds the VM's disks and its serial console log. */
   readonly #directory = mkdtempSync(join(tmpdir(), "wherry-machine-"));
   readonly #port: number;
   #process: ChildProcess | undefined;
@@ -56,7 +58,7 @@ export class VirtualMachine {
     this.#port = port;
   }
 
-  /** A new one, as after the installation of Debian, and running. */
+  /** Creates a VM from a fresh Debian image, and boots it. */
   static async start(options: VirtualMachineOptions): Promise<VirtualMachine> {
     const machine = new VirtualMachine(await ensureDiskImage(options), options, await freePort());
     const image = (...args: string[]) => must("qemu-img", ["create", "-q", "-f", "qcow2", ...args]);
@@ -80,7 +82,7 @@ export class VirtualMachine {
     return this.#path(`disk-${index}.qcow2`);
   }
 
-  /** What tells it from the others of its system. */
+  /** Sets the host name and the LAN address, which differ between VMs of the same image. */
   async #introduce(): Promise<void> {
     const { name = "boat", lan } = this.#options;
     await this.put("/etc/hostname", `${name}\n`);
@@ -97,7 +99,7 @@ export class VirtualMachine {
     await this.run("sync");
   }
 
-  /** Resolves when somebody can sign in. Nothing that it sends leaves this machine. */
+  /** Resolves when SSH login works. The VM's traffic cannot leave the host. */
   async boot(): Promise<void> {
     const { memoryMb = 1024, disks = [], lan, kernelParameters = "" } = this.#options;
     const { architecture = processArchitecture() } = this.#options;
@@ -129,7 +131,7 @@ export class VirtualMachine {
       emulator.push("-netdev", `socket,id=lan,mcast=230.0.0.1:${lan.port},localaddr=127.0.0.1`);
       emulator.push("-device", `virtio-net-pci,netdev=lan,romfile=,mac=52:54:00:77:${last}`);
     }
-    // Ended with this program, however that ends.
+    // Kill QEMU when this process exits for any reason.
     const command = ["--pdeathsig", "KILL", program, ...emulator];
     const child = spawn("setpriv", command, { stdio: ["ignore", "inherit", "inherit"] });
     this.#process = child;
@@ -146,7 +148,7 @@ export class VirtualMachine {
     return ["-q", ...named, "-i", this.#system.key, "-p", String(this.#port), "root@127.0.0.1", command];
   }
 
-  /** Rejects when the command fails; resolves with its standard output. */
+  /** Runs a command over SSH, and resolves to its standard output. Rejects if the command fails. */
   run(command: string, input?: string | Uint8Array): Promise<string> {
     return must("ssh", this.#ssh(command), { timeoutMs: 900_000, ...(input === undefined ? {} : { input }) });
   }
@@ -155,7 +157,7 @@ export class VirtualMachine {
     await this.run(`cat > ${path} && chmod ${mode} ${path}`, content);
   }
 
-  /** Each line that the command writes, as it comes, until it ends or the power is cut. */
+  /** Calls `onLine` for each line of the command's output, until the command exits or the power is cut. */
   follow(command: string, line: (text: string) => void): void {
     const child = spawn("ssh", this.#ssh(command), { stdio: ["ignore", "pipe", "ignore"] });
     let rest = "";
@@ -166,7 +168,9 @@ export class VirtualMachine {
     });
   }
 
-  /** Reaches a Unix socket of the machine by one of this directory, until the power is cut. */
+  /**
+   * Forwards a Unix socket of the VM to a local path, which it returns. The forwarding lasts until the power is cut.
+   */
   async forward(socket: string): Promise<string> {
     const local = this.#path("forwarded.sock");
     rmSync(local, { force: true });
@@ -176,7 +180,7 @@ export class VirtualMachine {
     return local;
   }
 
-  /** As its administrator does it: programs are ended in order, and may ask for time. */
+  /** Reboots cleanly with systemctl, so services stop in order and can delay the shutdown. */
   async reboot(): Promise<void> {
     const gone = this.#process && once(this.#process, "exit");
     await capture("ssh", this.#ssh("systemctl reboot"), { timeoutMs: bootMs });
@@ -184,7 +188,7 @@ export class VirtualMachine {
     await this.boot();
   }
 
-  /** What was not on the disk is lost. */
+  /** Kills QEMU, so data that the VM has not written to disk is lost. */
   async cut(): Promise<void> {
     const machine = this.#process;
     if (machine === undefined || machine.exitCode !== null || machine.signalCode !== null) return;
@@ -193,7 +197,7 @@ export class VirtualMachine {
     await gone;
   }
 
-  /** Ends it, and removes its disks. */
+  /** Stops the VM and removes its disks. */
   async remove(): Promise<void> {
     await this.cut();
     rmSync(this.#directory, { recursive: true, force: true });

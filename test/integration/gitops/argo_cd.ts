@@ -33,7 +33,7 @@ spec:
     await cluster.kubectl(["-n", namespace, "apply", "-f", "-"], objects);
   },
 
-  /** Argo CD polls Git every three minutes, so this requests a refresh while it has another commit. */
+  /** Argo CD polls Git only every three minutes, so this requests a refresh until it has seen the commit. */
   async isHealthyAt(cluster, commit) {
     const path = "{.status.sync.revision} {.status.sync.status} {.status.health.status}";
     const status = await cluster.get(namespace, "application/web", path);

@@ -10,7 +10,7 @@ export const flux: GitOpsTool = {
 
   async install(cluster) {
     await cluster.kubectl(["create", "namespace", namespace]);
-    // As kustomize-controller's config/default, which downloads the manifests of source-controller.
+    // Like kustomize-controller's config/default, but with local manifests for source-controller instead of a download.
     const [source, kustomize] = [sourceOf("source-controller"), sourceOf("kustomize-controller")];
     const overlay = join(kustomize, "config/local");
     const resources = [source, kustomize]

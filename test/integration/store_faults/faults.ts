@@ -3,17 +3,19 @@ import type { MemberProcess } from "./member_process.ts";
 
 export interface RealFault {
   readonly name: string;
-  /** How long it lasts, in milliseconds. */
+  /** The range of its duration. */
   readonly lasts: readonly [from: number, to: number];
-  /** Returns what ends it; undefined: it cannot be now. */
+  /**
+   * Injects the fault, and returns a function that clears it. Returns undefined if the fault cannot be injected now.
+   */
   begin(random: SeededRandom, leader: MemberProcess | undefined): Promise<(() => void | Promise<void>) | undefined>;
 }
 
 export const leaderKilled = "leader killed";
 
 /**
- * Two sequences that go on side by side: of processes and of the network. `heldDown`: who is not to be started again; `mayRot`: whether
- * what has been acknowledged is on more disks than one.
+ * Returns two lists of faults that run concurrently: process faults and network faults. Members in `heldDown` must not
+ * be restarted. `mayCorrupt` reports whether every acknowledged write is on more than one disk.
  */
 export function faultsOf(
   members: readonly MemberProcess[],

@@ -13,7 +13,7 @@ import { startWitness } from "../../../src/store/witness/witness.ts";
 import { calls, type FromMember, requestTimeoutMs, type Start, toMember } from "./protocol.ts";
 
 const say = (message: FromMember) => void process.send?.(message);
-// Whoever started this is gone, and with it all who could ask for anything.
+// Exit if the parent process exits, because no more requests can arrive.
 process.on("disconnect", () => process.exit(0));
 
 let store: ClusterStore | undefined;
@@ -99,7 +99,7 @@ async function start({ name, directory, address, identity, place, role }: Start)
   say({ type: "ready" });
 }
 
-/** Bytes are copied out: what is a view of a larger buffer does not come through the channel whole (Bun 1.4.5). */
+/** Copies keys and values, because Bun 1.4.5 does not send a view of a larger buffer over IPC intact. */
 async function answer(call: string, request: unknown): Promise<unknown> {
   if (store === undefined) throw new StoreError("Unavailable", "The store is not open yet");
   switch (call) {

@@ -22,7 +22,7 @@ import {
 
 export interface MemberProcessOptions {
   readonly name: string;
-  /** The namespace's, and that of its end of the cable. */
+  /** The name of the network namespace, and of its port on the network's bridge. */
   readonly machine: string;
   readonly address: string;
   readonly directory: string;
@@ -33,7 +33,7 @@ export interface MemberProcessOptions {
   readonly onLife: () => ProcessListener;
 }
 
-/** What is told of one life of the process. */
+/** Receives the events of one run of the process. */
 export interface ProcessListener {
   events(revision: number, changes: readonly Change[]): void;
   leads(term: number, memberId: bigint): void;
@@ -51,11 +51,11 @@ export class MemberProcess implements Pick<Store, "range" | "txn" | "leaseGrant"
   #child: ChildProcess | undefined;
   #pending = new Map<number, Pending>();
   #nextId = 1;
-  /** The store is open, with a quorum or without. */
+  /** True once the store is open, even without a quorum. */
   isUp = false;
   isReady = false;
   isStopped = false;
-  /** What the process said on its way, newest last. */
+  /** The tail of the process's standard error. */
   said = "";
 
   private constructor(options: MemberProcessOptions) {
@@ -168,7 +168,7 @@ export class MemberProcess implements Pick<Store, "range" | "txn" | "leaseGrant"
   call<Name extends CallName>(name: Name, request: RequestOf<Name>): Promise<ResponseOf<Name>>;
   call(name: CallName, request: unknown): Promise<unknown> {
     const child = this.#child;
-    // The channel may close before the end of the process is known.
+    // The IPC channel may close before the exit event arrives.
     if (child?.connected !== true) return Promise.reject(new StoreError("Unavailable", `${this.name} is not running`));
     const id = this.#nextId++;
     return new Promise<unknown>((resolve, reject) => {
@@ -183,7 +183,7 @@ export class MemberProcess implements Pick<Store, "range" | "txn" | "leaseGrant"
   txn: Store["txn"] = (request) => this.call("txn", request);
   leaseGrant: Store["leaseGrant"] = (ttlSeconds) => this.call("leaseGrant", ttlSeconds);
 
-  /** SIGKILL; resolves when the process is gone. */
+  /** Sends SIGKILL, and resolves when the process has exited. */
   async kill(): Promise<void> {
     const child = this.#child;
     if (child === undefined) return;
@@ -205,12 +205,12 @@ export class MemberProcess implements Pick<Store, "range" | "txn" | "leaseGrant"
     return this.#options.network.setLink(this.#options.machine, state);
   }
 
-  /** Nothing that `other` sends arrives here any more. */
+  /** Drops all incoming packets from `other`. */
   async dropPacketsFrom(other: MemberProcess): Promise<void> {
     await this.#inside("nft", `add rule inet cut in ip saddr ${other.address} drop`);
   }
 
-  /** So many of a hundred packets do not arrive here. */
+  /** Drops the given percentage of incoming packets. */
   async lose(percent: number): Promise<void> {
     await this.#inside("nft", `add rule inet cut in numgen random mod 100 < ${percent} drop`);
   }
@@ -219,7 +219,7 @@ export class MemberProcess implements Pick<Store, "range" | "txn" | "leaseGrant"
     await this.#inside("nft", "flush chain inet cut in");
   }
 
-  /** In its log or its snapshot; the process is down. */
+  /** Flips bits in the member's WAL or snapshot. The process must not be running. */
   flipBits(random: SeededRandom, count: number): void {
     const store = join(this.#options.directory, "store");
     const directory = random.chance(0.7) ? join(store, "wal") : store;

@@ -11,7 +11,7 @@ import type { RangeRequest, RangeResponse, StoreStatus, TxnRequest, TxnResponse 
 /** The store's own request timeout. */
 export const requestTimeoutMs = 5000;
 
-/** What a test spoils on purpose, to see it caught. */
+/** A bug that a test injects deliberately, to verify that the checks detect it. */
 export type InjectedBug = "stale reads" | "lost events";
 
 /** The first message to the process. */
@@ -35,7 +35,7 @@ export interface Report {
   readonly alarms: readonly Alarm[];
 }
 
-/** Requests and answers by the name of the call. */
+/** The request and response schemas, by call name. */
 export const calls = {
   range: { request: z.custom<RangeRequest>(), answer: z.custom<RangeResponse>() },
   txn: { request: z.custom<TxnRequest>(), answer: z.custom<TxnResponse>() },
@@ -59,14 +59,14 @@ export const toMember = z.union([
 ]);
 
 export const fromMember = z.discriminatedUnion("type", [
-  /** The store is open, with a quorum or without. */
+  /** The store is open, even if it has no quorum. */
   z.object({ type: z.literal("open") }),
-  /** It has a quorum: a client may come. */
+  /** The store has a quorum, and can serve clients. */
   z.object({ type: z.literal("ready") }),
   z.object({ type: z.literal("answer"), id: z.number(), answer: z.unknown() }),
-  /** `code` of a StoreError. */
+  /** A failed call. `code` is that of a StoreError. */
   z.object({ type: z.literal("refusal"), id: z.number(), code: z.string(), message: z.string() }),
-  /** The watcher from the first revision on, of this life. */
+  /** Events from the member's watch, which starts at the first revision each time the process starts. */
   z.object({ type: z.literal("events"), revision: z.number(), changes: z.custom<readonly Change[]>() }),
   z.object({ type: z.literal("leads"), term: z.number(), memberId: z.bigint() }),
 ]);

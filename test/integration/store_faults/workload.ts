@@ -24,34 +24,34 @@ import type { InjectedBug, Report } from "./protocol.ts";
 
 export interface FaultRunOptions {
   readonly seed: number;
-  /** Of load and faults, and again until enough was done; the convergence at the end comes on top. */
+  /** The duration of one round of load and faults. Rounds repeat until enough operations are acknowledged. */
   readonly seconds: number;
   readonly members?: number;
-  /** One more, that votes and holds no data. */
+  /** Adds a witness, which votes but stores no data. */
   readonly witness?: boolean;
   readonly breaks?: InjectedBug;
-  /** Faults by their names; default: all. */
+  /** The names of the faults to inject (default: all). */
   readonly only?: readonly string[];
   readonly note?: (line: string) => void;
 }
 
 export interface FaultRunResult extends StoreWorkloadResult {
-  /** By kind of fault: from its beginning to the first acknowledgement of a write that was asked for later; milliseconds. */
+  /** By fault name: the time from each injection to the first acknowledgement of a write that started after it. */
   readonly failoverMs: ReadonlyMap<string, readonly number[]>;
 }
 
-/** A client waits no longer; what it asked for may be done nevertheless. */
+/** After this timeout, a client stops waiting. Its request may still be applied. */
 const clientTimeoutMs = 8000;
 const convergeMs = 60_000;
 const clients = 6;
-/** What was told of fewer would say little. */
+/** A run with fewer acknowledged operations would prove little. */
 const fewestAcknowledged = 100;
 const mostRounds = 6;
 
-/** Throws Violation. Needs root, for network namespaces of its own. */
+/** Throws a Violation if a check fails. Needs root, because it creates network namespaces. */
 export async function runFaults(options: FaultRunOptions): Promise<FaultRunResult> {
   const directory = mkdtempSync(join(tmpdir(), "wherry-faults-"));
-  // Short, for they name interfaces too; several runs at a time do not meet.
+  // The prefix is short because it is also used in interface names. The PID keeps concurrent runs apart.
   const machine = `wf${process.pid}-`;
   const network = await TestNetwork.create(`${machine}w`);
   const run = new FaultRun(options);
@@ -59,7 +59,7 @@ export async function runFaults(options: FaultRunOptions): Promise<FaultRunResul
     await run.found(network, machine, directory);
     return await run.run();
   } catch (error) {
-    // What the processes said is gone with them.
+    // Add the members' logs to the error, because they are lost when the run is destroyed.
     if (error instanceof Violation) throw new Violation(error.kind, `${error.message}\n${run.said}`);
     throw error;
   } finally {
@@ -72,7 +72,7 @@ export async function runFaults(options: FaultRunOptions): Promise<FaultRunResul
 class FaultRun {
   readonly #options: FaultRunOptions;
   readonly #random: SeededRandom;
-  /** Those with data. */
+  /** The members that store data, without the witness. */
   readonly #members: MemberProcess[] = [];
   #witness: MemberProcess | undefined;
   readonly #operations: Operation[] = [];
@@ -81,10 +81,10 @@ class FaultRun {
   readonly #heldDown = new Set<MemberProcess>();
   readonly #begun: { readonly name: string; readonly atMs: number }[] = [];
   readonly #abort = new AbortController();
-  /** Found where nobody waits for it. */
+  /** The first error of a background task. */
   #failure: unknown;
   #nextValue = 1;
-  /** Operations, those included that nobody waits for any more. */
+  /** The number of operations in flight, including those whose client has timed out. */
   #inFlight = 0;
 
   constructor(options: FaultRunOptions) {
@@ -150,7 +150,7 @@ class FaultRun {
       ),
     );
     if (only?.includes(leaderKilled) ?? true) await this.#killLeader();
-    // A busy machine needs longer for as much.
+    // A busy host needs more rounds to acknowledge enough operations.
     for (let round = 1; round === 1 || (this.#acknowledged < fewestAcknowledged && round <= mostRounds); round++)
       await this.#disturb(seconds);
     const from = performance.now();
@@ -203,7 +203,7 @@ class FaultRun {
     this.#options.note?.(`${(performance.now() / 1000).toFixed(3)} ${line}`);
   }
 
-  /** A watcher of each life, and who leads. */
+  /** Records the watch events of one run of a member's process, and checks that each term has at most one leader. */
   #attend(name: string) {
     const watched: Watched = { watcher: `the watcher at ${name}`, from: 2, events: [] };
     this.#watched.push(watched);
@@ -222,7 +222,9 @@ class FaultRun {
     };
   }
 
-  /** What an operator's service manager does: starts what has ended, and asks for a vote that was lost with its data. */
+  /**
+   * Acts as a service manager: restarts the member if it has exited, and promotes it if data loss made it a learner.
+   */
   async #guard(member: MemberProcess): Promise<void> {
     const random = this.#random.fork();
     while (!this.#isOver) {
@@ -274,7 +276,7 @@ class FaultRun {
     return sleep(delayMs, undefined, { signal: this.#abort.signal }).catch(() => undefined);
   }
 
-  /** undefined: nobody waited that long. */
+  /** Resolves to undefined on timeout. */
   async #withTimeout<T>(answer: Promise<T>): Promise<T | undefined> {
     const timer = new AbortController();
     const late = sleep(clientTimeoutMs, undefined, { signal: timer.signal }).catch(() => undefined);
@@ -309,7 +311,7 @@ class FaultRun {
     }
   }
 
-  /** Whatever the seed chooses besides: a cluster whose leader was killed goes on in another term. */
+  /** Every run kills the leader once, whatever its seed, so that it always covers a failover. */
   async #killLeader(): Promise<void> {
     const leader = await eventually("a leader", () => this.#leader());
     this.#begun.push({ name: leaderKilled, atMs: performance.now() });
@@ -317,9 +319,9 @@ class FaultRun {
     await leader.kill();
   }
 
-  /** All vote, and have all that any of them holds for certain: one disk may be lost. */
+  /** True if all members are voters and have applied every committed entry, so that one disk may be lost. */
   async #isEveryWordTwice(): Promise<boolean> {
-    // What a witness has acknowledged nobody can be asked for.
+    // A witness acknowledges entries without storing their data, so a write may be on only one disk.
     if (this.#witness !== undefined) return false;
     const running = this.#members.filter(({ isUp, isStopped }) => isUp && !isStopped);
     const reports = (await Promise.all(running.map((member) => this.#report(member)))).filter(
@@ -341,7 +343,7 @@ class FaultRun {
     return undefined;
   }
 
-  /** All run, all vote, and each takes a write. */
+  /** Waits until all members are running, are voters, and accept a write. */
   async #converge(): Promise<void> {
     this.#heldDown.clear();
     const isWell = async (member: MemberProcess) => {
@@ -380,19 +382,19 @@ class FaultRun {
     return (await Promise.all(each)).join("; ");
   }
 
-  /** By the processes, the last of it. */
+  /** The tail of each process's log. */
   get said(): string {
     return this.#all.map(({ name, said }) => `--- ${name} said\n${said.slice(-3000)}`).join("\n");
   }
 
-  /** When the last lease has ended and all have told all, states and histories are the same. */
+  /** Waits until all leases have expired and all watchers have caught up, then compares states and histories. */
   async #agree(): Promise<number> {
     const [first] = this.#members;
     if (first === undefined) throw new Error("There are no members");
     const told = (name: string) => this.#watched.filter(({ watcher }) => watcher.endsWith(name)).at(-1)?.events ?? [];
     const lasts = () => this.#members.map(({ name }) => told(name).at(-1)?.revision);
     const reports = () => Promise.all(this.#members.map((member) => member.call("report", undefined)));
-    // What a client did not wait for may still come.
+    // An operation whose client timed out may still be applied.
     const agreed = eventually(
       "all members and watchers to reach the same revision, with no leases and no calls in flight",
       async () => {

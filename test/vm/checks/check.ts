@@ -4,29 +4,29 @@ import { until } from "../node_on_vm.ts";
 import type { VirtualMachine, VirtualMachineOptions } from "../virtual_machine.ts";
 
 export interface CheckContext {
-  /** Runs a node, the pod `asker`, and nginx behind the Service `web`. */
+  /** Runs a node, the client pod `asker`, and nginx behind the Service `web`. */
   readonly machine: VirtualMachine;
-  /** What it was made with: for another one on its network. */
+  /** The VM's options, for starting another VM on the same network. */
   readonly options: VirtualMachineOptions & { readonly lan: NonNullable<VirtualMachineOptions["lan"]> };
 }
 
 export interface Check {
-  /** For the command line. */
+  /** Selects the check on the command line. */
   readonly name: string;
-  /** What is true when it passes. */
+  /** The behaviour that the check verifies. */
   readonly description: string;
-  /** Rejects where it is not. Leaves the scene working for the next one. */
+  /** Rejects if the check fails. Must leave the VM usable for the next check. */
   run(scene: CheckContext): Promise<void>;
 }
 
-/** Of the machine on the network that machines share. */
+/** An address on the network that the VMs share. */
 export const lanAddress = (host: number) => `192.0.2.${host}`;
 
 export function apply(machine: VirtualMachine, ...items: readonly object[]): Promise<string> {
   return machine.run("wherry apply -f -", JSON.stringify({ apiVersion: "v1", kind: "List", items }));
 }
 
-/** A pod of one busybox, which sleeps unless `container` says otherwise. */
+/** A pod with one busybox container, which sleeps unless `container` overrides its command. */
 export function pod(name: string, spec: object = {}, container: object = {}): object {
   const containers = [{ name: "c", image: "busybox:1.36", command: ["sleep", "86400"], ...container }];
   return {
@@ -37,7 +37,7 @@ export function pod(name: string, spec: object = {}, container: object = {}): ob
   };
 }
 
-/** Until the output of a command of the machine matches. */
+/** Repeats a command in the VM until its output matches. */
 export async function untilOutputMatches(machine: VirtualMachine, command: string, pattern: RegExp): Promise<void> {
   await until(`${pattern} from "${command}"`, async () => {
     const output = await machine.run(command);
@@ -46,7 +46,7 @@ export async function untilOutputMatches(machine: VirtualMachine, command: strin
   });
 }
 
-/** Until a pod finds the Service `web` by its name and gets its page, and reaches the API. */
+/** Waits until the pod `from` can fetch the page of the Service `web` by name, and can connect to the API server. */
 export async function untilServed(machine: VirtualMachine, from = "asker"): Promise<void> {
   const ask = "wget -qO- http://web && nc -w 20 kubernetes.default 443 </dev/null";
   await untilOutputMatches(machine, `wherry exec ${from} -- timeout 60 sh -c '${ask}'`, /Welcome to nginx/);

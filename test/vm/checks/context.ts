@@ -4,10 +4,10 @@ import { installNode } from "../node_on_vm.ts";
 import { VirtualMachine } from "../virtual_machine.ts";
 import { apply, type CheckContext, lanAddress, pod, untilServed } from "./check.ts";
 
-/** debootstrap does not find libpam-systemd, which firewalld needs, by itself. */
+/** firewalld needs libpam-systemd, but debootstrap does not resolve that dependency. */
 const packages = ["nfs-kernel-server", "e2fsprogs", "quota", "ufw", "firewalld", "libpam-systemd", "wireguard-tools"];
 
-/** A machine with an empty disk to spare. Whoever gets it removes it. */
+/** Starts a VM with an additional empty disk. The caller must remove the VM. */
 export async function createContext(system: DiskImageOptions): Promise<CheckContext> {
   const lan = { port: await freePort(), address: `${lanAddress(11)}/24` };
   const options = { ...system, packages, disabled: ["firewalld"], disks: [1], lan };

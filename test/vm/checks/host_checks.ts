@@ -57,7 +57,7 @@ export const hostChecks: readonly Check[] = [
             `${neighbour} curl -sS -m 30 http://198.51.100.1:${port}`,
             /Welcome to nginx/,
           );
-          // It is closed: what is not Wherry's to open stays so.
+          // The firewall still blocks other ports, such as the API server's.
           await untilOutputMatches(machine, `${neighbour} curl -sk -m 30 https://198.51.100.1:6443; echo $?`, /^7$/m);
           await untilOutputMatches(machine, mustBeWell, /Ready/);
         }

@@ -24,7 +24,7 @@ export const secondServer: Check = {
       await other.run(`ip link set ${link} down && ifdown eth1 && ifup eth1`);
       await untilServed(other, "far");
       const ports = "firewall-cmd --add-port=6443/tcp --add-port=2380/tcp";
-      // What was let through once is remembered by the kernel.
+      // Delete the UDP conntrack entries, because established flows would bypass the new firewall.
       await machine.run(`systemctl start firewalld && ${ports} && conntrack -D -p udp; true`);
       await untilOutputMatches(machine, "firewall-cmd --list-rich-rules", new RegExp(lanAddress(12)));
       await untilServed(other, "far");
