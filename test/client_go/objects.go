@@ -17,8 +17,8 @@ import (
 	"k8s.io/client-go/kubernetes/scheme"
 )
 
-// whole creates the values of types that have their own JSON encoding.
-var whole = map[reflect.Type]func() any{
+// customValues creates the values of types that have a custom JSON encoding.
+var customValues = map[reflect.Type]func() any{
 	reflect.TypeFor[metav1.Time]():          func() any { return metav1.Unix(1767323045, 0) },
 	reflect.TypeFor[metav1.MicroTime]():     func() any { return metav1.NewMicroTime(time.Unix(1767323045, 1000)) },
 	reflect.TypeFor[metav1.Duration]():      func() any { return metav1.Duration{Duration: 90 * time.Second} },
@@ -29,50 +29,50 @@ var whole = map[reflect.Type]func() any{
 	reflect.TypeFor[apiextensions.JSON]():   func() any { return apiextensions.JSON{Raw: []byte(`{"a":[1]}`)} },
 }
 
-// fill gives every field a non-zero value. `around` holds the enclosing types, so that a recursive type stops.
-func fill(v reflect.Value, around []reflect.Type) {
-	if make, ok := whole[v.Type()]; ok {
+// fill gives every field a non-zero value. `enclosing` holds the enclosing types, so that a recursive type stops.
+func fill(v reflect.Value, enclosing []reflect.Type) {
+	if make, ok := customValues[v.Type()]; ok {
 		v.Set(reflect.ValueOf(make()))
 		return
 	}
 	switch v.Kind() {
 	case reflect.Pointer:
-		for _, t := range around {
+		for _, t := range enclosing {
 			if t == v.Type().Elem() {
 				return
 			}
 		}
 		v.Set(reflect.New(v.Type().Elem()))
-		fill(v.Elem(), around)
+		fill(v.Elem(), enclosing)
 	case reflect.Struct:
 		for i := range v.NumField() {
 			field := v.Type().Field(i)
 			if field.Type == reflect.TypeFor[metav1.TypeMeta]() || !field.IsExported() {
 				continue
 			}
-			fill(v.Field(i), append(around, v.Type()))
+			fill(v.Field(i), append(enclosing, v.Type()))
 		}
 	case reflect.Slice:
 		if v.Type().Elem().Kind() == reflect.Uint8 {
 			v.SetBytes([]byte("ab"))
 			return
 		}
-		for _, t := range around {
+		for _, t := range enclosing {
 			if t == v.Type().Elem() {
 				return
 			}
 		}
 		v.Set(reflect.MakeSlice(v.Type(), 1, 1))
-		fill(v.Index(0), around)
+		fill(v.Index(0), enclosing)
 	case reflect.Map:
-		for _, t := range around {
+		for _, t := range enclosing {
 			if t == v.Type().Elem() {
 				return
 			}
 		}
 		v.Set(reflect.MakeMap(v.Type()))
 		value := reflect.New(v.Type().Elem()).Elem()
-		fill(value, around)
+		fill(value, enclosing)
 		v.SetMapIndex(reflect.ValueOf("k").Convert(v.Type().Key()), value)
 	case reflect.String:
 		v.SetString("s")
@@ -89,11 +89,11 @@ func fill(v reflect.Value, around []reflect.Type) {
 }
 
 // zeroes allocates every struct and one item of each list of structs, and leaves all scalars at zero.
-func zeroes(v reflect.Value, around []reflect.Type) {
-	if _, ok := whole[v.Type()]; ok {
+func zeroes(v reflect.Value, enclosing []reflect.Type) {
+	if _, ok := customValues[v.Type()]; ok {
 		return
 	}
-	for _, t := range around {
+	for _, t := range enclosing {
 		if t == v.Type() {
 			return
 		}
@@ -103,30 +103,30 @@ func zeroes(v reflect.Value, around []reflect.Type) {
 		for i := range v.NumField() {
 			field := v.Type().Field(i)
 			if field.IsExported() && field.Type != reflect.TypeFor[metav1.TypeMeta]() {
-				zeroes(v.Field(i), append(around, v.Type()))
+				zeroes(v.Field(i), append(enclosing, v.Type()))
 			}
 		}
 	case reflect.Pointer:
 		elem := v.Type().Elem()
-		_, special := whole[elem]
+		_, special := customValues[elem]
 		if elem.Kind() == reflect.Struct && !special {
-			for _, t := range around {
+			for _, t := range enclosing {
 				if t == elem {
 					return
 				}
 			}
 			v.Set(reflect.New(elem))
-			zeroes(v.Elem(), around)
+			zeroes(v.Elem(), enclosing)
 		}
 	case reflect.Slice:
 		if v.Type().Elem().Kind() == reflect.Struct {
-			for _, t := range around {
+			for _, t := range enclosing {
 				if t == v.Type().Elem() {
 					return
 				}
 			}
 			v.Set(reflect.MakeSlice(v.Type(), 1, 1))
-			zeroes(v.Index(0), around)
+			zeroes(v.Index(0), enclosing)
 		}
 	}
 }

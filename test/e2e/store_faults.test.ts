@@ -7,10 +7,10 @@ import { runFaults } from "../integration/store_faults/workload.ts";
 setDefaultTimeout(400_000);
 
 /** Tries up to six seeds with an injected bug, and returns the first violation that is detected. */
-async function firstViolation(breaks: InjectedBug, seconds: number, only: readonly string[]): Promise<string> {
+async function firstViolation(injectedBug: InjectedBug, seconds: number, only: readonly string[]): Promise<string> {
   for (let seed = 1; seed <= 6; seed++)
     try {
-      await runFaults({ seed, seconds, breaks, only });
+      await runFaults({ seed, seconds, injectedBug, only });
     } catch (error) {
       if (error instanceof Violation) return `${error.kind}: ${error.message}`;
       throw error;

@@ -23,7 +23,7 @@ const profiles = ["HTTP", "GRPC", "TLS", "TCP", "UDP"].map((name) => `GATEWAY-${
 
 const directory = process.env.GATEWAY_SUITE_DIR ?? join(tmpdir(), "wherry-gateway-conformance");
 const [suite, echo] = [join(directory, "conformance.test"), join(directory, "echo-basic")];
-const slow = { timeoutMs: 3_600_000, env: { CGO_ENABLED: "0" } };
+const goOptions = { timeoutMs: 3_600_000, env: { CGO_ENABLED: "0" } };
 
 async function build(): Promise<void> {
   const goVersion = /\d+\.\d+/.exec(await must("go", ["env", "GOVERSION"]))?.[0];
@@ -31,7 +31,7 @@ async function build(): Promise<void> {
   rmSync(join(directory, "api"), { recursive: true, force: true });
   for (const [name, module] of Object.entries(modules)) {
     // An older Go downloads the module but then fails on its `go` directive, so check the directory, not the exit code.
-    const { stderr } = await capture("go", ["-C", directory, "mod", "download", module], slow);
+    const { stderr } = await capture("go", ["-C", directory, "mod", "download", module], goOptions);
     if (!existsSync(join(cache, module))) throw new Error(`Cannot download ${module}: ${stderr}`);
     const copy = join(directory, name);
     cpSync(join(cache, module), copy, { recursive: true });
@@ -43,11 +43,11 @@ async function build(): Promise<void> {
   // `-e` reports all errors of a package.
   const compile = ["-C", source, "test", "-mod=mod", "-gcflags=./tests/...=-e", "-c", "-o", suite, "."];
   for (;;) {
-    const { code, stderr } = await capture("go", compile, slow);
+    const { code, stderr } = await capture("go", compile, goOptions);
     if (code === 0) break;
     if (!spellOutEmbeddedFields(source, stderr)) throw new Error(`Cannot compile the suite: ${stderr}`);
   }
-  await must("go", ["-C", join(directory, "images"), "build", "-o", echo, "./echo-basic"], slow);
+  await must("go", ["-C", join(directory, "images"), "build", "-o", echo, "./echo-basic"], goOptions);
 }
 
 async function loadEchoImage(host: DockerInNamespace): Promise<void> {
@@ -55,7 +55,7 @@ async function loadEchoImage(host: DockerInNamespace): Promise<void> {
   await must("tar", ["-C", directory, "-cf", archive, "echo-basic"]);
   const settings = ["--change", 'ENTRYPOINT ["/echo-basic"]', "--change", "USER 65532"];
   for (const image of images)
-    await must("docker", ["-H", `unix://${host.socket}`, "import", ...settings, archive, image], slow);
+    await must("docker", ["-H", `unix://${host.socket}`, "import", ...settings, archive, image], goOptions);
 }
 
 async function runSuite(host: DockerInNamespace): Promise<number> {

@@ -29,18 +29,18 @@ const tests = [
   "src/proxy/dataplane/network.test.ts",
 ];
 
-const folder = mkdtempSync(join(tmpdir(), "wherry-older-tools-"));
+const directory = mkdtempSync(join(tmpdir(), "wherry-older-tools-"));
 try {
-  const [root, bin] = [join(folder, "root"), join(folder, "bin")];
+  const [root, bin] = [join(directory, "root"), join(directory, "bin")];
   for (const path of ["state/lists/partial", "cache/archives/partial", "root", "bin"])
-    mkdirSync(join(folder, path), { recursive: true });
+    mkdirSync(join(directory, path), { recursive: true });
   // Use the same Debian mirror as this host.
   const servers = execFileSync("apt-get", ["indextargets", "--format", "$(REPO_URI)"], { encoding: "utf8" });
   const server = servers.split("\n").find((line) => /\/debian\/?$/.test(line));
   if (server === undefined) throw new Error("apt has no Debian mirror: check /etc/apt/sources.list");
   const key = "signed-by=/usr/share/keyrings/debian-archive-keyring.gpg";
-  writeFileSync(join(folder, "sources.list"), `deb [${key}] ${server} bullseye main\n`);
-  writeFileSync(join(folder, "state/status"), "");
+  writeFileSync(join(directory, "sources.list"), `deb [${key}] ${server} bullseye main\n`);
+  writeFileSync(join(directory, "state/status"), "");
   const settings = {
     "Dir::Etc::sourcelist": "sources.list",
     "Dir::Etc::sourceparts": "none",
@@ -52,14 +52,14 @@ try {
   const apt = (...args: string[]) => {
     const options = Object.entries(settings).flatMap(([name, value]) => [
       "-o",
-      `${name}=${name.startsWith("Dir") ? join(folder, value) : value}`,
+      `${name}=${name.startsWith("Dir") ? join(directory, value) : value}`,
     ]);
-    execFileSync("apt-get", ["-qq", ...options, ...args], { cwd: folder, stdio: ["ignore", "ignore", "inherit"] });
+    execFileSync("apt-get", ["-qq", ...options, ...args], { cwd: directory, stdio: ["ignore", "ignore", "inherit"] });
   };
   apt("update");
   apt("download", ...Object.values(packages).flat());
-  for (const file of readdirSync(folder).filter((name) => name.endsWith(".deb")))
-    execFileSync("dpkg", ["-x", join(folder, file), root]);
+  for (const file of readdirSync(directory).filter((name) => name.endsWith(".deb")))
+    execFileSync("dpkg", ["-x", join(directory, file), root]);
   const libraries = ["usr/lib", "lib"].map((path) => join(root, path, "x86_64-linux-gnu")).join(":");
   for (const [name, path] of Object.entries(programs)) {
     // LD_LIBRARY_PATH is not used, because the commands that `ip netns exec` runs would inherit it.
@@ -74,5 +74,5 @@ try {
   const { status } = spawnSync(process.execPath, ["test", "--timeout", "120000", ...files], { env, stdio: "inherit" });
   process.exitCode = status ?? 1;
 } finally {
-  rmSync(folder, { recursive: true, force: true });
+  rmSync(directory, { recursive: true, force: true });
 }

@@ -59,7 +59,7 @@ function application(peer: Peer): void {
   });
 }
 
-const http1Uses: Record<string, (peer: Peer) => Promise<void>> = {
+const http1Scenarios: Record<string, (peer: Peer) => Promise<void>> = {
   async "busy WebSocket"(peer) {
     await roundTrip(peer, request("/socket", upgrade), "\r\n\r\n");
     await everyStep((step) => roundTrip(peer, `message ${step}`));
@@ -90,7 +90,7 @@ function http2Session(url: string): http2.ClientHttp2Session {
   return session;
 }
 
-const http2Uses: Record<string, (session: http2.ClientHttp2Session) => Promise<void>> = {
+const http2Scenarios: Record<string, (session: http2.ClientHttp2Session) => Promise<void>> = {
   "HTTP/2 requests": (session) =>
     everyStep(async () => expect((await requestHttp2(session, { ":authority": "a" })).text).toBe("done")),
   async "idle gRPC call"(session) {
@@ -103,7 +103,7 @@ const http2Uses: Record<string, (session: http2.ClientHttp2Session) => Promise<v
 };
 
 /** The scenarios by name. Each one rejects if its connection breaks. */
-const uses = new Map<string, () => Promise<unknown>>();
+const scenarios = new Map<string, () => Promise<unknown>>();
 
 async function addIngressListeners(): Promise<void> {
   const app = await rawBackend(shared, application);
@@ -127,9 +127,10 @@ async function addIngressListeners(): Promise<void> {
         const [host, inUrl] = via === "IPv6" ? ["::1", "[::1]"] : [address, address];
         const url = `${isSecure ? "https" : "http"}://${inUrl}:${port}`;
         const name = `Ingress, ${isSecure ? "TLS" : "plain"}, ${via}, ${runtime}`;
-        for (const [use, work] of Object.entries(http1Uses))
-          uses.set(`${name}: ${use}`, () => work(dial(bench, isSecure, { host, port })));
-        for (const [use, work] of Object.entries(http2Uses)) uses.set(`${name}: ${use}`, () => work(http2Session(url)));
+        for (const [scenario, work] of Object.entries(http1Scenarios))
+          scenarios.set(`${name}: ${scenario}`, () => work(dial(bench, isSecure, { host, port })));
+        for (const [scenario, work] of Object.entries(http2Scenarios))
+          scenarios.set(`${name}: ${scenario}`, () => work(http2Session(url)));
       }
     }
 }
@@ -142,13 +143,13 @@ async function loadBalancer(port: number): Promise<number> {
   return relay.port;
 }
 
-function addEchoUses(name: string, connect: Dial, start: (peer: Peer) => Promise<void> = async () => {}): void {
-  uses.set(`${name}: busy`, async () => {
+function addEchoScenarios(name: string, connect: Dial, start: (peer: Peer) => Promise<void> = async () => {}): void {
+  scenarios.set(`${name}: busy`, async () => {
     const peer = connect();
     await start(peer);
     await everyStep((step) => roundTrip(peer, `message ${step}`));
   });
-  uses.set(`${name}: idle`, async () => {
+  scenarios.set(`${name}: idle`, async () => {
     const peer = connect();
     await start(peer);
     await everyStep(() => {});
@@ -162,7 +163,7 @@ async function addServiceListeners(): Promise<void> {
   for (const [runtime, sockets] of Object.entries({ Bun: bunTcp, node: nodeTcp })) {
     const listener = await listenTcp({ sockets, clock: realClock, address, port: 0, balancer, budget: shared.budget });
     shared.cleanUp(() => listener.stop());
-    addEchoUses(`Service in user space, ${runtime}`, () => dial(shared, false, { port: listener.port }));
+    addEchoScenarios(`Service in user space, ${runtime}`, () => dial(shared, false, { port: listener.port }));
   }
 }
 
@@ -193,10 +194,12 @@ async function addApiListener(): Promise<void> {
   ] as const) {
     const connect = () => dial(shared, true, { host, port });
     const session = () => http2Session(`https://${inUrl}:${port}`);
-    uses.set(`API at ${host}: quiet watch`, () => awaitResponse(connect().send(request("/watch"))));
-    uses.set(`API at ${host}: keep-alive requests`, async () => http1Uses["keep-alive requests"]?.(connect()));
-    uses.set(`API at ${host}: HTTP/2 requests`, async () => http2Uses["HTTP/2 requests"]?.(session()));
-    uses.set(`API at ${host}: quiet HTTP/2 watch`, async () =>
+    scenarios.set(`API at ${host}: quiet watch`, () => awaitResponse(connect().send(request("/watch"))));
+    scenarios.set(`API at ${host}: keep-alive requests`, async () =>
+      http1Scenarios["keep-alive requests"]?.(connect()),
+    );
+    scenarios.set(`API at ${host}: HTTP/2 requests`, async () => http2Scenarios["HTTP/2 requests"]?.(session()));
+    scenarios.set(`API at ${host}: quiet HTTP/2 watch`, async () =>
       expect((await requestHttp2(session(), { ":path": "/watch" })).text).toEndWith("done"),
     );
   }
@@ -210,11 +213,11 @@ test(
     const failures: string[] = [];
     const elapsed = () => Math.round((performance.now() - startMs) / 1000);
     await Promise.all(
-      [...uses].map(([name, work]) =>
+      [...scenarios].map(([name, work]) =>
         work().catch((error) => failures.push(`${name}, after ${elapsed()} s: ${error}`)),
       ),
     );
-    console.log(`${uses.size - failures.length} of ${uses.size} connections lasted ${elapsed()} s`);
+    console.log(`${scenarios.size - failures.length} of ${scenarios.size} connections lasted ${elapsed()} s`);
     expect(failures).toEqual([]);
   },
   seconds * 2000 + 60_000,

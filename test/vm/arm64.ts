@@ -41,7 +41,7 @@ const object = (apiVersion: string, kind: string, name: string, spec: object) =>
   spec,
 });
 
-function deploy(machine: VirtualMachine): Promise<string> {
+function deploy(vm: VirtualMachine): Promise<string> {
   // The subshell leaves an orphan, which the pause container must reap.
   const script = "(true &); uname -m > /data/index.html; ln -sfn /etc /data/link; exec httpd -f -p 80 -h /data";
   const volumes = [{ name: "data", persistentVolumeClaim: { claimName: "data" } }];
@@ -54,7 +54,7 @@ function deploy(machine: VirtualMachine): Promise<string> {
   const backend = { service: { name: "web", port: { number: 80 } } };
   const rules = [{ host: "web.test", http: { paths: [{ path: "/", pathType: "Prefix", backend }] } }];
   return apply(
-    machine,
+    vm,
     object("v1", "PersistentVolumeClaim", "data", claim),
     { ...web, metadata: { name: "web", labels: { app: "web" } } },
     object("v1", "Service", "web", { selector: { app: "web" }, ports: [{ port: 80 }] }),
@@ -64,54 +64,54 @@ function deploy(machine: VirtualMachine): Promise<string> {
 
 const throughIngress = "curl -sS --max-time 60 -H 'Host: web.test' http://127.0.0.1/";
 
-const checks: Readonly<Record<string, (machine: VirtualMachine) => Promise<void>>> = {
-  "a pod with a volume serves requests through an Ingress": (machine) =>
-    untilOutputMatches(machine, throughIngress, /^aarch64$/m),
+const checks: Readonly<Record<string, (vm: VirtualMachine) => Promise<void>>> = {
+  "a pod with a volume serves requests through an Ingress": (vm) =>
+    untilOutputMatches(vm, throughIngress, /^aarch64$/m),
 
-  "the pod reaches its Service by name": (machine) =>
-    untilOutputMatches(machine, "wherry exec web -- timeout 60 wget -qO- http://web", /^aarch64$/m),
+  "the pod reaches its Service by name": (vm) =>
+    untilOutputMatches(vm, "wherry exec web -- timeout 60 wget -qO- http://web", /^aarch64$/m),
 
-  async "the node, both versions and the pause image report arm64"(machine) {
-    const { metadata, status } = JSON.parse(await machine.run("wherry get node boat -o json"));
+  async "the node, both versions and the pause image report arm64"(vm) {
+    const { metadata, status } = JSON.parse(await vm.run("wherry get node boat -o json"));
     assert.equal(metadata.labels["kubernetes.io/arch"], "arm64");
     assert.equal(status.nodeInfo.architecture, "arm64");
-    const { clientVersion, serverVersion } = JSON.parse(await machine.run("wherry version -o json"));
+    const { clientVersion, serverVersion } = JSON.parse(await vm.run("wherry version -o json"));
     assert.deepEqual([clientVersion.platform, serverVersion.platform], ["linux/arm64", "linux/arm64"]);
-    assert.equal(await machine.run("docker image inspect -f '{{.Architecture}}' wherry/pause:1"), "arm64\n");
+    assert.equal(await vm.run("docker image inspect -f '{{.Architecture}}' wherry/pause:1"), "arm64\n");
   },
 
-  async "the pause container reaps orphans"(machine) {
-    const processes = await machine.run("wherry exec web -- ps -o pid,stat,comm");
+  async "the pause container reaps orphans"(vm) {
+    const processes = await vm.run("wherry exec web -- ps -o pid,stat,comm");
     assert.match(processes, /^ +1 S +pause$/m);
     assert.doesNotMatch(processes, / Z/);
   },
 
-  async "the kubelet's resident memory is the one that ps reports"(machine) {
-    const metrics = await machine.run("wherry get --raw /api/v1/nodes/boat/proxy/metrics");
+  async "the kubelet's resident memory is the one that ps reports"(vm) {
+    const metrics = await vm.run("wherry get --raw /api/v1/nodes/boat/proxy/metrics");
     const reported = Number(/^process_resident_memory_bytes (\S+)$/m.exec(metrics)?.[1]);
-    const actual = 1024 * Number(await machine.run("ps -o rss= -p $(systemctl show -P MainPID wherry)"));
+    const actual = 1024 * Number(await vm.run("ps -o rss= -p $(systemctl show -P MainPID wherry)"));
     assert(reported > actual / 2 && reported < actual * 2, `${reported} bytes, but ps reports ${actual}`);
   },
 
-  async "a subPath does not follow a symbolic link out of its volume"(machine) {
+  async "a subPath does not follow a symbolic link out of its volume"(vm) {
     const volumes = [{ name: "data", persistentVolumeClaim: { claimName: "data" } }];
     const volumeMounts = [{ name: "data", mountPath: "/link", subPath: "link" }];
-    await apply(machine, pod("link", { volumes }, { volumeMounts }));
-    await untilOutputMatches(machine, "wherry describe pod link", /leaves the volume/);
+    await apply(vm, pod("link", { volumes }, { volumeMounts }));
+    await untilOutputMatches(vm, "wherry describe pod link", /leaves the volume/);
   },
 
-  async "the pod keeps running across a restart of Wherry"(machine) {
-    const containers = () => machine.run("docker ps --quiet --filter name=web");
+  async "the pod keeps running across a restart of Wherry"(vm) {
+    const containers = () => vm.run("docker ps --quiet --filter name=web");
     const before = await containers();
     assert.notEqual(before, "");
-    await machine.run("systemctl restart wherry");
-    await untilReady(machine);
-    await untilOutputMatches(machine, throughIngress, /^aarch64$/m);
+    await vm.run("systemctl restart wherry");
+    await untilReady(vm);
+    await untilOutputMatches(vm, throughIngress, /^aarch64$/m);
     assert.equal(await containers(), before);
   },
 };
 
-const machine = await VirtualMachine.start({
+const vm = await VirtualMachine.start({
   release: "trixie",
   architecture: "arm64",
   kernel: values.kernel,
@@ -122,24 +122,24 @@ const machine = await VirtualMachine.start({
 });
 let failed = 0;
 try {
-  await machine.put("wherry.tar.xz", archive);
-  await machine.run("tar -xf wherry.tar.xz");
-  await machine.run(`systemctl start docker && ${buildImage}`);
-  console.log(await machine.run('uname -rm; echo "pages of $(getconf PAGESIZE) bytes"; docker --version'));
-  console.log(await machine.run("./wherry-*-linux-arm64/install.sh --yes 2>&1"));
-  await machine.run("systemctl enable --now wherry");
-  await untilReady(machine);
-  await deploy(machine);
+  await vm.put("wherry.tar.xz", archive);
+  await vm.run("tar -xf wherry.tar.xz");
+  await vm.run(`systemctl start docker && ${buildImage}`);
+  console.log(await vm.run('uname -rm; echo "pages of $(getconf PAGESIZE) bytes"; docker --version'));
+  console.log(await vm.run("./wherry-*-linux-arm64/install.sh --yes 2>&1"));
+  await vm.run("systemctl enable --now wherry");
+  await untilReady(vm);
+  await deploy(vm);
   for (const [name, check] of Object.entries(checks))
     try {
-      await check(machine);
+      await check(vm);
       console.log(`ok    ${name}`);
     } catch (error) {
       failed++;
       console.log(`FAIL  ${name}: ${describeError(error)}`);
     }
 } finally {
-  await machine.remove();
+  await vm.remove();
 }
 console.log(`${Object.keys(checks).length - failed} passed, ${failed} failed`);
 process.exit(failed === 0 ? 0 : 1);

@@ -17,7 +17,7 @@ import { must } from "../e2e/support/command.ts";
 import { installForeignRoot } from "./foreign_root.ts";
 
 const mirror = "http://deb.debian.org/debian";
-const always = [
+const basePackages = [
   ...["systemd-sysv", "udev", "dbus", "kmod", "procps", "ifupdown", "openssh-server"],
   ...["docker.io", "apparmor", "iproute2", "iptables", "nftables", "conntrack", "ca-certificates", "curl", "xz-utils"],
 ];
@@ -57,8 +57,8 @@ export interface DiskImage {
   readonly key: string;
 }
 
-function filesOf(folder: string): DiskImage {
-  const at = (name: string) => join(folder, name);
+function filesOf(directory: string): DiskImage {
+  const at = (name: string) => join(directory, name);
   return { disk: at("disk.img"), kernel: at("vmlinuz"), initrd: at("initrd.img"), key: at("key") };
 }
 
@@ -66,36 +66,36 @@ export async function ensureDiskImage(options: DiskImageOptions): Promise<DiskIm
   const { release, architecture = processArchitecture(), packages = [], disabled = [] } = options;
   const { kernel = `linux-image-cloud-${architecture}` } = options;
   // Since Debian 13, docker.io only recommends the CLI package.
-  const command = ["bullseye", "bookworm"].includes(release) ? [] : ["docker-cli"];
-  const included = [...new Set([...always, ...command, kernel, ...packages])].sort();
-  const contents = createHash("sha256")
+  const dockerCli = ["bullseye", "bookworm"].includes(release) ? [] : ["docker-cli"];
+  const included = [...new Set([...basePackages, ...dockerCli, kernel, ...packages])].sort();
+  const hash = createHash("sha256")
     .update([release, interfaces, ...included, ...disabled].join("\n"))
     .digest("hex")
     .slice(0, 12);
   const parent = resolve(options.directory ?? join(tmpdir(), "wherry-machine"));
-  const folder = join(parent, `${release}-${contents}`);
-  if (existsSync(folder)) return filesOf(folder);
+  const directory = join(parent, `${release}-${hash}`);
+  if (existsSync(directory)) return filesOf(directory);
   mkdirSync(parent, { recursive: true, mode: 0o700 });
   const scratch = mkdtempSync(join(parent, `${release}-new-`));
   try {
     await install(scratch, release, architecture, included, disabled);
     // A concurrent process may have built the same image first. If so, use that one.
-    if (!existsSync(folder)) renameSync(scratch, folder);
+    if (!existsSync(directory)) renameSync(scratch, directory);
   } finally {
     rmSync(scratch, { recursive: true, force: true });
   }
-  return filesOf(folder);
+  return filesOf(directory);
 }
 
 async function install(
-  folder: string,
+  directory: string,
   release: string,
   architecture: Architecture,
   packages: readonly string[],
   disabled: readonly string[],
 ): Promise<void> {
   console.error(`installing Debian ${release} into a disk image; this takes several minutes the first time`);
-  const root = join(folder, "root");
+  const root = join(directory, "root");
   const write = (path: string, text: string) => {
     mkdirSync(join(root, path, ".."), { recursive: true });
     writeFileSync(join(root, path), text);
@@ -109,7 +109,7 @@ async function install(
     await must("debootstrap", bootstrap, { timeoutMs: buildTimeoutMs });
     for (const unit of disabled) await must("chroot", [root, "systemctl", "disable", unit]);
   } else await installForeignRoot(root, { release, architecture, mirror, packages });
-  const files = filesOf(folder);
+  const files = filesOf(directory);
   await must("ssh-keygen", ["-q", "-t", "ed25519", "-N", "", "-f", files.key]);
   write("root/.ssh/authorized_keys", readFileSync(`${files.key}.pub`, "utf8"));
   write("etc/fstab", "/dev/vda / ext4 defaults 0 1\n");

@@ -27,13 +27,13 @@ const { directory } = values;
 const scratch = mkdtempSync(join(tmpdir(), "wherry-fencing-"));
 const vm = await VirtualMachine.start({ release: "bookworm", ...(directory === undefined ? {} : { directory }) });
 const podUid = "0000-1111";
-const order = (what: string) => vm.run(`/root/guard-driver ${podUid} ${what}`);
+const instructGuard = (instruction: string) => vm.run(`/root/guard-driver ${podUid} ${instruction}`);
 const startWriter = () =>
   vm.run(
     `docker run -d --network none --cgroup-parent ${podCgroup("systemd", podUid)} -v /root/data:/data busybox ` +
       "sh -c 'while true; do echo >>/data/log; sleep 0.2; done'",
   );
-const written = (afterSeconds: number) => vm.run(`sleep ${afterSeconds}; wc -l </root/data/log`);
+const linesWrittenAfter = (afterSeconds: number) => vm.run(`sleep ${afterSeconds}; wc -l </root/data/log`);
 try {
   const [driver, image] = [join(scratch, "guard-driver"), join(scratch, "busybox.tar")];
   await must(process.execPath, [
@@ -49,26 +49,26 @@ try {
   equal(await vm.run("docker info -f '{{.CgroupDriver}} {{.CgroupVersion}}'"), "systemd 2\n");
   await startWriter();
 
-  await order("5");
+  await instructGuard("5");
   match(await vm.run("cat /proc/$(cat /run/wherry-fence-*/pid)/cgroup"), /wherry-fence-.*\.scope/);
   equal(await vm.run("cd /sys/class/watchdog/watchdog0 && cat state timeout"), "active\n10\n");
-  const frozenAt = await written(7);
+  const frozenAt = await linesWrittenAfter(7);
   await vm.run("systemctl daemon-reload");
-  equal(await written(15), frozenAt);
-  await order("600");
-  notEqual(await written(2), frozenAt);
+  equal(await linesWrittenAfter(15), frozenAt);
+  await instructGuard("600");
+  notEqual(await linesWrittenAfter(2), frozenAt);
   console.log("an expired lease froze the pod without a reset, and a new lease thawed it");
 
-  await order("kill");
+  await instructGuard("kill");
   await eventually("the pod to exit", async () => (await vm.run("docker ps -q")) === "", 60_000);
-  await order("release");
+  await instructGuard("release");
   equal(await vm.run("sleep 15; cat /sys/class/watchdog/watchdog0/state"), "inactive\n");
   console.log("the pod was killed, and a release stopped the watchdog without a reset");
 
   await startWriter();
   // Hardware watchdogs usually have a longer timeout, which the guard must shorten at its next lease.
   await vm.run("wdctl --settimeout 60");
-  await order("600");
+  await instructGuard("600");
   await vm.run("kill -KILL $(cat /run/wherry-fence-*/pid)");
   const killedMs = performance.now();
   await eventually("the watchdog to reset the VM", () => !vm.isRunning, 15_000);

@@ -58,26 +58,26 @@ volumes:
 `;
 
 /** Copies the release archive, the images and the Compose file to the VM. Resolves to the archive's name. */
-async function bringAlong(machine: VirtualMachine): Promise<string> {
+async function copyInstallFiles(vm: VirtualMachine): Promise<string> {
   const scratch = mkdtempSync(join(tmpdir(), "wherry-first-hour-"));
-  const engine = await ensureDocker(console.error);
+  const dockerd = await ensureDocker(console.error);
   try {
     await loadTestImages();
     await loadDatabaseImages();
     const images = join(scratch, "images.tar");
     await must("docker", ["save", "--output", images, "postgres:test"], { timeoutMs: 600_000 });
     const archive = writePackages(executable, scratch).find((path) => path.endsWith(".tar.xz")) ?? "";
-    for (const path of [archive, images]) await machine.put(basename(path), readFileSync(path));
-    await machine.put("compose.yaml", compose);
+    for (const path of [archive, images]) await vm.put(basename(path), readFileSync(path));
+    await vm.put("compose.yaml", compose);
     return basename(archive);
   } finally {
-    await engine.stop();
+    await dockerd.stop();
     rmSync(scratch, { recursive: true, force: true });
   }
 }
 
 /** Lists the files, links, rules, mounts, containers and processes that belong to Wherry or its pods. */
-const traces = [
+const listLeftovers = [
   "find /etc /usr /var/lib /var/log /run -xdev -iname '*wherry*' -prune",
   "ip -o link | grep -E 'wherry|whr'",
   "nft list ruleset | grep wherry",
@@ -86,10 +86,10 @@ const traces = [
   "pgrep -a -x wherry",
 ].join("; ");
 
-const machine = await VirtualMachine.start({ release: values.release });
+const vm = await VirtualMachine.start({ release: values.release });
 try {
-  const archive = await bringAlong(machine);
-  const type = async (command: string) => console.log(`$ ${command}\n${await machine.run(`(${command}) 2>&1`)}`);
+  const archive = await copyInstallFiles(vm);
+  const runAndPrint = async (command: string) => console.log(`$ ${command}\n${await vm.run(`(${command}) 2>&1`)}`);
   const commands = [
     `tar -xJf ${archive}`,
     `${archive.replace(/\.tar\.xz$/, "")}/install.sh --yes`,
@@ -99,25 +99,25 @@ try {
     "wherry expose web --port 8080 --host shop.test --tls internal",
     "wherry get configmap wherry-internal-authority -n kube-public -o jsonpath='{.data.ca\\.crt}' > wherry-ca.crt",
   ];
-  const begun = performance.now();
+  const startedMs = performance.now();
   for (const command of commands) {
-    await type(command);
+    await runAndPrint(command);
     // A user would not type the next command before the node is ready.
-    if (command.startsWith("systemctl")) await untilReady(machine);
+    if (command.startsWith("systemctl")) await untilReady(vm);
   }
-  const ask =
+  const requestShop =
     "curl -sS --fail --max-time 60 --cacert wherry-ca.crt --resolve shop.test:443:127.0.0.1 https://shop.test/";
-  await until("the shop", async () => (await machine.run(ask)) === "the shop has 42 oars\n");
-  const minutes = (performance.now() - begun) / 60_000;
-  await type(ask);
+  await until("the shop", async () => (await vm.run(requestShop)) === "the shop has 42 oars\n");
+  const minutes = (performance.now() - startedMs) / 60_000;
+  await runAndPrint(requestShop);
   console.log(`== the application is serving after ${commands.length} commands and ${minutes.toFixed(1)} minutes\n`);
 
-  await type("wherry doctor; true");
-  await type("wherry delete -f compose.yaml --volumes && wherry uninstall --yes");
-  const left = await machine.run(`${traces}; true`);
-  if (left !== "") throw new Error(`wherry uninstall left these behind:\n${left}`);
+  await runAndPrint("wherry doctor; true");
+  await runAndPrint("wherry delete -f compose.yaml --volumes && wherry uninstall --yes");
+  const leftovers = await vm.run(`${listLeftovers}; true`);
+  if (leftovers !== "") throw new Error(`wherry uninstall left these behind:\n${leftovers}`);
   console.log("== the uninstall left nothing behind");
 } finally {
-  await machine.remove();
+  await vm.remove();
 }
 process.exit(0);

@@ -3,14 +3,14 @@ import { realEnv } from "../../src/env/real/env.ts";
 import { GuardProcess, guardDirectory } from "../../src/volumes/fencing/real/guard_process.ts";
 import { prepareWatchdog } from "../../src/volumes/fencing/real/watchdog.ts";
 
-const [podUid = "", order] = process.argv.slice(2);
+const [podUid = "", instruction] = process.argv.slice(2);
 const { clock, log } = realEnv({ logLevel: "debug", logFormat: "text" });
 const watchdog = () => prepareWatchdog("/dev/watchdog");
 const guard = new GuardProcess({ directory: guardDirectory("/var/lib/wherry"), watchdog, systemd: true, clock, log });
-if (order === "release") await guard.release();
+if (instruction === "release") await guard.release();
 else if (!(await guard.canFreeze(podUid))) throw new Error(`the pod ${podUid} has no freezer`);
 else {
-  const until = order === "kill" ? order : guard.nowMs() + Number(order) * 1000;
+  const until = instruction === "kill" ? instruction : guard.nowMs() + Number(instruction) * 1000;
   await guard.enforce([{ podUid, epochs: "data=1", until }]);
 }
 process.exit(0);

@@ -11,16 +11,16 @@ import type { VirtualMachine } from "./virtual_machine.ts";
 /**
  * Polls an emulated server until the condition holds, with a long timeout and with pauses that let it make progress.
  */
-export function until<T>(what: string, condition: () => Promise<T | undefined | false>): Promise<T> {
-  const unhurried = async () => {
+export function until<T>(description: string, condition: () => Promise<T | undefined | false>): Promise<T> {
+  const paced = async () => {
     await delay(2000);
     return condition();
   };
-  return eventually(what, unhurried, 2_700_000);
+  return eventually(description, paced, 2_700_000);
 }
 
-export function untilReady(machine: VirtualMachine): Promise<string> {
-  return until("the node", () => machine.run("wherry get --raw /readyz"));
+export function untilReady(vm: VirtualMachine): Promise<string> {
+  return until("the node", () => vm.run("wherry get --raw /readyz"));
 }
 
 /**
@@ -28,17 +28,17 @@ export function untilReady(machine: VirtualMachine): Promise<string> {
  * environment variables for the service, such as WHERRY_POD_NETWORK.
  */
 export async function installNode(
-  machine: VirtualMachine,
+  vm: VirtualMachine,
   settings: Readonly<Record<string, string>> = {},
   { appliesFixes = false } = {},
 ): Promise<void> {
-  await machine.put("/usr/local/bin/wherry", readFileSync(executable), "755");
-  if (appliesFixes) await machine.run("wherry doctor --before-install --fix --yes");
-  await machine.put("/etc/systemd/system/wherry.service", systemdUnit());
+  await vm.put("/usr/local/bin/wherry", readFileSync(executable), "755");
+  if (appliesFixes) await vm.run("wherry doctor --before-install --fix --yes");
+  await vm.put("/etc/systemd/system/wherry.service", systemdUnit());
   const lines = Object.entries(settings).map(([name, value]) => `Environment=${name}=${value}\n`);
-  await machine.run("mkdir -p /etc/systemd/system/wherry.service.d");
-  await machine.put("/etc/systemd/system/wherry.service.d/settings.conf", `[Service]\n${lines.join("")}`);
-  await loadTestImages(new Docker({ socketPath: await machine.forward("/var/run/docker.sock") }));
-  await machine.run("systemctl daemon-reload && systemctl enable --now wherry");
-  await untilReady(machine);
+  await vm.run("mkdir -p /etc/systemd/system/wherry.service.d");
+  await vm.put("/etc/systemd/system/wherry.service.d/settings.conf", `[Service]\n${lines.join("")}`);
+  await loadTestImages(new Docker({ socketPath: await vm.forward("/var/run/docker.sock") }));
+  await vm.run("systemctl daemon-reload && systemctl enable --now wherry");
+  await untilReady(vm);
 }

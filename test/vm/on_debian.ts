@@ -31,23 +31,26 @@ if (values.help || unknown !== undefined) {
   process.exit(values.help ? 0 : 2);
 }
 
-const wanted = checks.filter(({ name }) => names.length === 0 || names.includes(name));
-const scene = await createContext({ release: values.release });
+const selected = checks.filter(({ name }) => names.length === 0 || names.includes(name));
+const context = await createContext({ release: values.release });
 let failed = 0;
 try {
-  await installAndDeploy(scene);
-  const facts = "{.osImage}, Linux {.kernelVersion}, {.containerRuntimeVersion}".replaceAll("{", "{.status.nodeInfo");
-  console.log(await scene.machine.run(`wherry get node boat -o jsonpath='${facts}, '; nft --version`));
-  for (const { name, description: says, run } of wanted)
+  await installAndDeploy(context);
+  const nodeInfo = "{.osImage}, Linux {.kernelVersion}, {.containerRuntimeVersion}".replaceAll(
+    "{",
+    "{.status.nodeInfo",
+  );
+  console.log(await context.vm.run(`wherry get node boat -o jsonpath='${nodeInfo}, '; nft --version`));
+  for (const { name, description, run } of selected)
     try {
-      await run(scene);
-      console.log(`ok    ${name}: ${says}`);
+      await run(context);
+      console.log(`ok    ${name}: ${description}`);
     } catch (error) {
       failed++;
       console.log(`FAIL  ${name}: ${describeError(error)}`);
     }
 } finally {
-  await scene.machine.remove();
+  await context.vm.remove();
 }
-console.log(`${wanted.length - failed} passed, ${failed} failed`);
+console.log(`${selected.length - failed} passed, ${failed} failed`);
 process.exit(failed === 0 ? 0 : 1);

@@ -32,45 +32,45 @@ if (values.help || !(cuts > 0)) {
 
 const writesTimeoutMs = 600_000;
 const { release, directory } = values;
-const machine = await VirtualMachine.start({ release, ...(directory === undefined ? {} : { directory }) });
-const page = async () => {
-  const address = await machine.run("wherry get service web --template={{.spec.clusterIP}}");
-  return (await machine.run(`curl -sS --max-time 5 http://${address.trim()}:8080/`)).includes("nginx");
+const vm = await VirtualMachine.start({ release, ...(directory === undefined ? {} : { directory }) });
+const servesPage = async () => {
+  const address = await vm.run("wherry get service web --template={{.spec.clusterIP}}");
+  return (await vm.run(`curl -sS --max-time 5 http://${address.trim()}:8080/`)).includes("nginx");
 };
 /** Names of ConfigMaps whose creation was acknowledged. */
 const acknowledged: string[] = [];
-const seconds = (from: number) => Math.round((performance.now() - from) / 1000);
+const secondsSince = (from: number) => Math.round((performance.now() - from) / 1000);
 try {
-  await installNode(machine);
-  await machine.run("wherry create deployment web --image=nginx:latest --port=80 --replicas=2");
-  await machine.run("wherry expose deployment web --port=8080 --target-port=80");
-  await until("the page", page);
+  await installNode(vm);
+  await vm.run("wherry create deployment web --image=nginx:latest --port=80 --replicas=2");
+  await vm.run("wherry expose deployment web --port=8080 --target-port=80");
+  await until("the page", servesPage);
   // Flush the installation to disk, so that the power cuts affect only later writes.
-  await machine.run("sync");
-  const facts = "{.items[0].status.nodeInfo.containerRuntimeVersion} {.items[0].status.nodeInfo.kernelVersion}";
-  console.log(`the page is served: ${await machine.run(`wherry get nodes -o jsonpath='${facts}'`)}`);
+  await vm.run("sync");
+  const versions = "{.items[0].status.nodeInfo.containerRuntimeVersion} {.items[0].status.nodeInfo.kernelVersion}";
+  console.log(`the page is served: ${await vm.run(`wherry get nodes -o jsonpath='${versions}'`)}`);
 
   for (let cut = 1; cut <= cuts; cut++) {
     const before = acknowledged.length;
-    const wanted = before + 5 + Math.floor(Math.random() * 20);
+    const target = before + 5 + Math.floor(Math.random() * 20);
     const create = `wherry create configmap "cut-${cut}-$i" --from-literal=n=$i >/dev/null && echo "cut-${cut}-$i"`;
-    machine.follow(`i=0; while true; do i=$((i + 1)); ${create}; done`, (name) => acknowledged.push(name));
-    await eventually("writes", () => acknowledged.length >= wanted, writesTimeoutMs);
-    await machine.cut();
-    const dark = performance.now();
-    await machine.boot();
-    const booted = seconds(dark);
-    await untilReady(machine);
-    const ready = seconds(dark);
-    const present = new Set((await machine.run("wherry get configmaps -o name")).split("\n"));
+    vm.follow(`i=0; while true; do i=$((i + 1)); ${create}; done`, (name) => acknowledged.push(name));
+    await eventually("writes", () => acknowledged.length >= target, writesTimeoutMs);
+    await vm.cutPower();
+    const cutAtMs = performance.now();
+    await vm.boot();
+    const booted = secondsSince(cutAtMs);
+    await untilReady(vm);
+    const ready = secondsSince(cutAtMs);
+    const present = new Set((await vm.run("wherry get configmaps -o name")).split("\n"));
     const lost = acknowledged.filter((name) => !present.has(`configmap/${name}`));
     if (lost.length > 0) throw new Error(`acknowledged writes were lost: ${lost.join(", ")}`);
-    await until("the page", page);
+    await until("the page", servesPage);
     console.log(
-      `cut ${cut}: ${acknowledged.length - before} writes acknowledged before it, none lost; booted after ${booted} s, the API after ${ready} s, the page after ${seconds(dark)} s`,
+      `cut ${cut}: ${acknowledged.length - before} writes acknowledged before it, none lost; booted after ${booted} s, the API after ${ready} s, the page after ${secondsSince(cutAtMs)} s`,
     );
   }
 } finally {
-  await machine.remove();
+  await vm.remove();
 }
 process.exit(0);

@@ -30,7 +30,7 @@ export interface VirtualMachineOptions extends DiskImageOptions {
   readonly kernelParameters?: string;
 }
 
-const bootMs = 1_800_000;
+const bootTimeoutMs = 1_800_000;
 /**
  * A host that is itself a VM may have PVM, a KVM variant that needs special guest kernels. Other kernels hang on it.
  */
@@ -45,28 +45,28 @@ const boards: Readonly<Record<Architecture, { options: readonly string[]; emulat
 };
 
 export class VirtualMachine {
-  readonly #system: DiskImage;
+  readonly #image: DiskImage;
   readonly #options: VirtualMachineOptions;
   /** Holds the VM's disks and its serial console log. */
   readonly #directory = mkdtempSync(join(tmpdir(), "wherry-machine-"));
   readonly #port: number;
   #process: ChildProcess | undefined;
 
-  private constructor(system: DiskImage, options: VirtualMachineOptions, port: number) {
-    this.#system = system;
+  private constructor(diskImage: DiskImage, options: VirtualMachineOptions, port: number) {
+    this.#image = diskImage;
     this.#options = options;
     this.#port = port;
   }
 
   /** Creates a VM from a fresh Debian image, and boots it. */
   static async start(options: VirtualMachineOptions): Promise<VirtualMachine> {
-    const machine = new VirtualMachine(await ensureDiskImage(options), options, await freePort());
+    const vm = new VirtualMachine(await ensureDiskImage(options), options, await freePort());
     const image = (...args: string[]) => must("qemu-img", ["create", "-q", "-f", "qcow2", ...args]);
-    await image("-b", machine.#system.disk, "-F", "raw", machine.#disk(0));
-    for (const [index, size] of (options.disks ?? []).entries()) await image(machine.#disk(index + 1), `${size}G`);
-    await machine.boot();
-    await machine.#introduce();
-    return machine;
+    await image("-b", vm.#image.disk, "-F", "raw", vm.#disk(0));
+    for (const [index, size] of (options.disks ?? []).entries()) await image(vm.#disk(index + 1), `${size}G`);
+    await vm.boot();
+    await vm.#configureIdentity();
+    return vm;
   }
 
   /** False after a reset, because QEMU exits instead of rebooting. */
@@ -83,7 +83,7 @@ export class VirtualMachine {
   }
 
   /** Sets the host name and the LAN address, which differ between VMs of the same image. */
-  async #introduce(): Promise<void> {
+  async #configureIdentity(): Promise<void> {
     const { name = "boat", lan } = this.#options;
     await this.put("/etc/hostname", `${name}\n`);
     await this.put("/etc/hosts", `127.0.0.1 localhost\n127.0.1.1 ${name}\n`);
@@ -110,14 +110,7 @@ export class VirtualMachine {
       ...(isNative ? ["-accel", "kvm", "-smp", "2", "-cpu", "max"] : [...emulated, "-cpu", board.emulatedCpu]),
       ...[...board.options, "-m", String(memoryMb)],
       ...["-nodefaults", "-vga", "none", "-display", "none", "-no-reboot"],
-      ...[
-        "-kernel",
-        this.#system.kernel,
-        "-initrd",
-        this.#system.initrd,
-        "-serial",
-        `file:${this.#path("serial.log")}`,
-      ],
+      ...["-kernel", this.#image.kernel, "-initrd", this.#image.initrd, "-serial", `file:${this.#path("serial.log")}`],
       ...[
         "-append",
         `root=/dev/vda rw console=${board.console} panic=1 net.ifnames=0 mitigations=off systemd.getty_auto=no ${kernelParameters}`,
@@ -127,25 +120,26 @@ export class VirtualMachine {
       ...["-device", "virtio-net-pci,netdev=net,romfile="],
     ];
     if (lan !== undefined) {
-      const last = [this.#port >> 8, this.#port & 255].map((byte) => byte.toString(16).padStart(2, "0")).join(":");
+      const macSuffix = [this.#port >> 8, this.#port & 255].map((byte) => byte.toString(16).padStart(2, "0")).join(":");
       emulator.push("-netdev", `socket,id=lan,mcast=230.0.0.1:${lan.port},localaddr=127.0.0.1`);
-      emulator.push("-device", `virtio-net-pci,netdev=lan,romfile=,mac=52:54:00:77:${last}`);
+      emulator.push("-device", `virtio-net-pci,netdev=lan,romfile=,mac=52:54:00:77:${macSuffix}`);
     }
     // Kill QEMU when this process exits for any reason.
     const command = ["--pdeathsig", "KILL", program, ...emulator];
     const child = spawn("setpriv", command, { stdio: ["ignore", "inherit", "inherit"] });
     this.#process = child;
-    const signedIn = async () => {
-      if (child.exitCode !== null) return "ended";
+    const bootState = async () => {
+      if (child.exitCode !== null) return "exited";
       return (await capture("ssh", this.#ssh("true"))).code === 0 && "booted";
     };
-    if ((await eventually("the machine to boot", signedIn, bootMs)) === "ended") throw new Error(`${program} exited`);
+    if ((await eventually("the machine to boot", bootState, bootTimeoutMs)) === "exited")
+      throw new Error(`${program} exited`);
   }
 
   #ssh(command: string): string[] {
     const options = ["ConnectTimeout=60", "StrictHostKeyChecking=no", "UserKnownHostsFile=/dev/null"];
-    const named = options.flatMap((option) => ["-o", option]);
-    return ["-q", ...named, "-i", this.#system.key, "-p", String(this.#port), "root@127.0.0.1", command];
+    const flags = options.flatMap((option) => ["-o", option]);
+    return ["-q", ...flags, "-i", this.#image.key, "-p", String(this.#port), "root@127.0.0.1", command];
   }
 
   /** Runs a command over SSH, and resolves to its standard output. Rejects if the command fails. */
@@ -158,13 +152,13 @@ export class VirtualMachine {
   }
 
   /** Calls `onLine` for each line of the command's output, until the command exits or the power is cut. */
-  follow(command: string, line: (text: string) => void): void {
+  follow(command: string, onLine: (text: string) => void): void {
     const child = spawn("ssh", this.#ssh(command), { stdio: ["ignore", "pipe", "ignore"] });
     let rest = "";
     child.stdout.on("data", (chunk: Buffer) => {
       const lines = (rest + chunk.toString()).split("\n");
       rest = lines.pop() ?? "";
-      for (const one of lines) line(one);
+      for (const line of lines) onLine(line);
     });
   }
 
@@ -182,24 +176,24 @@ export class VirtualMachine {
 
   /** Reboots cleanly with systemctl, so services stop in order and can delay the shutdown. */
   async reboot(): Promise<void> {
-    const gone = this.#process && once(this.#process, "exit");
-    await capture("ssh", this.#ssh("systemctl reboot"), { timeoutMs: bootMs });
-    await gone;
+    const exited = this.#process && once(this.#process, "exit");
+    await capture("ssh", this.#ssh("systemctl reboot"), { timeoutMs: bootTimeoutMs });
+    await exited;
     await this.boot();
   }
 
   /** Kills QEMU, so data that the VM has not written to disk is lost. */
-  async cut(): Promise<void> {
-    const machine = this.#process;
-    if (machine === undefined || machine.exitCode !== null || machine.signalCode !== null) return;
-    const gone = once(machine, "exit");
-    machine.kill("SIGKILL");
-    await gone;
+  async cutPower(): Promise<void> {
+    const qemu = this.#process;
+    if (qemu === undefined || qemu.exitCode !== null || qemu.signalCode !== null) return;
+    const exited = once(qemu, "exit");
+    qemu.kill("SIGKILL");
+    await exited;
   }
 
   /** Stops the VM and removes its disks. */
   async remove(): Promise<void> {
-    await this.cut();
+    await this.cutPower();
     rmSync(this.#directory, { recursive: true, force: true });
   }
 }

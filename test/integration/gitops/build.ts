@@ -11,7 +11,7 @@ export const versions = { "source-controller": "v1.9.0", "kustomize-controller":
 type Program = keyof typeof versions;
 
 const directory = join(cacheDirectory, "gitops");
-const slow = { timeoutMs: 3_600_000, env: { CGO_ENABLED: "0" } };
+const goOptions = { timeoutMs: 3_600_000, env: { CGO_ENABLED: "0" } };
 
 /** A copy of the program's module, which also has its manifests. */
 export const sourceOf = (name: Program): string => join(directory, `${name}@${versions[name]}`);
@@ -23,14 +23,14 @@ export async function build(name: Program): Promise<string> {
   const module = isFlux ? `github.com/fluxcd/${name}` : "github.com/argoproj/argo-cd/v3";
   console.log(`Building ${module} ${versions[name]}`);
   mkdirSync(directory, { recursive: true });
-  await must("go", ["-C", directory, "mod", "download", `${module}@${versions[name]}`], slow);
+  await must("go", ["-C", directory, "mod", "download", `${module}@${versions[name]}`], goOptions);
   const modules = (await must("go", ["env", "GOMODCACHE"])).trim();
   cpSync(join(modules, `${module}@${versions[name]}`), source, { recursive: true });
   // A module's archive omits the nested `api` module that go.mod points to, so the published one is used.
   if (isFlux) await must("go", ["-C", source, "mod", "edit", "-dropreplace", `${module}/api`]);
   // Without optimisation, the build takes about half as long.
   const flags = ["-mod=mod", "-gcflags=all=-N -l", "-ldflags=-s -w", "-o", executable];
-  await must("go", ["-C", source, "build", ...flags, isFlux ? "." : "./cmd"], slow);
+  await must("go", ["-C", source, "build", ...flags, isFlux ? "." : "./cmd"], goOptions);
   return executable;
 }
 

@@ -4,11 +4,11 @@ import type { MemberProcess } from "./member_process.ts";
 export interface RealFault {
   readonly name: string;
   /** The range of its duration. */
-  readonly lasts: readonly [from: number, to: number];
+  readonly durationMs: readonly [from: number, to: number];
   /**
    * Injects the fault, and returns a function that clears it. Returns undefined if the fault cannot be injected now.
    */
-  begin(random: SeededRandom, leader: MemberProcess | undefined): Promise<(() => void | Promise<void>) | undefined>;
+  inject(random: SeededRandom, leader: MemberProcess | undefined): Promise<(() => void | Promise<void>) | undefined>;
 }
 
 export const leaderKilled = "leader killed";
@@ -20,9 +20,9 @@ export const leaderKilled = "leader killed";
 export function faultsOf(
   members: readonly MemberProcess[],
   heldDown: Set<MemberProcess>,
-  mayRot: () => Promise<boolean>,
+  mayCorrupt: () => Promise<boolean>,
 ): readonly (readonly RealFault[])[] {
-  const one = (random: SeededRandom): MemberProcess => {
+  const pickMember = (random: SeededRandom): MemberProcess => {
     const [first, ...rest] = members;
     if (first === undefined) throw new Error("There are no members");
     return random.pick([first, ...rest]);
@@ -34,9 +34,9 @@ export function faultsOf(
       for (const member of killed) heldDown.delete(member);
     };
   };
-  const stop = (member: MemberProcess) => {
-    member.stop();
-    return () => member.goOn();
+  const pause = (member: MemberProcess) => {
+    member.pause();
+    return () => member.resume();
   };
   const unplug = async (member: MemberProcess) => {
     await member.setLink("down");
@@ -45,71 +45,71 @@ export function faultsOf(
   const block = async (...pairs: (readonly [MemberProcess, MemberProcess])[]) => {
     for (const [to, from] of pairs) await to.dropPacketsFrom(from);
     return async () => {
-      for (const [to] of pairs) await to.hearAll();
+      for (const [to] of pairs) await to.clearPacketFilters();
     };
   };
   return [
     [
-      { name: leaderKilled, lasts: [0, 3000], begin: async (_, leader) => leader && kill(leader) },
-      { name: "one killed", lasts: [0, 3000], begin: (random) => kill(one(random)) },
-      { name: "all killed", lasts: [0, 500], begin: () => kill(...members) },
+      { name: leaderKilled, durationMs: [0, 3000], inject: async (_, leader) => leader && kill(leader) },
+      { name: "one killed", durationMs: [0, 3000], inject: (random) => kill(pickMember(random)) },
+      { name: "all killed", durationMs: [0, 500], inject: () => kill(...members) },
       {
         name: "one killed on every start",
-        lasts: [1000, 3000],
-        begin: async (random) => {
-          const killed = one(random);
+        durationMs: [1000, 3000],
+        inject: async (random) => {
+          const killed = pickMember(random);
           await killed.kill();
-          const again = setInterval(() => void killed.kill(), random.between(100, 1200));
-          return () => clearInterval(again);
+          const timer = setInterval(() => void killed.kill(), random.between(100, 1200));
+          return () => clearInterval(timer);
         },
       },
       {
         name: "bit flips in one member's files",
-        lasts: [0, 500],
-        begin: async (random) => {
-          const damaged = one(random);
-          if (!(await mayRot())) return undefined;
-          const end = await kill(damaged);
+        durationMs: [0, 500],
+        inject: async (random) => {
+          const damaged = pickMember(random);
+          if (!(await mayCorrupt())) return undefined;
+          const clear = await kill(damaged);
           damaged.flipBits(random, 3);
-          return end;
+          return clear;
         },
       },
-      { name: "leader stopped", lasts: [100, 5000], begin: async (_, leader) => leader && stop(leader) },
-      { name: "one stopped", lasts: [100, 5000], begin: async (random) => stop(one(random)) },
+      { name: "leader stopped", durationMs: [100, 5000], inject: async (_, leader) => leader && pause(leader) },
+      { name: "one stopped", durationMs: [100, 5000], inject: async (random) => pause(pickMember(random)) },
     ],
     [
-      { name: "leader cut off", lasts: [500, 6000], begin: async (_, leader) => leader && unplug(leader) },
-      { name: "one cut off", lasts: [500, 6000], begin: (random) => unplug(one(random)) },
+      { name: "leader cut off", durationMs: [500, 6000], inject: async (_, leader) => leader && unplug(leader) },
+      { name: "one cut off", durationMs: [500, 6000], inject: (random) => unplug(pickMember(random)) },
       {
         name: "two partitioned from each other",
-        lasts: [500, 6000],
-        begin: async (random) => {
-          const [a, b] = [one(random), one(random)];
+        durationMs: [500, 6000],
+        inject: async (random) => {
+          const [a, b] = [pickMember(random), pickMember(random)];
           return a === b ? undefined : block([a, b], [b, a]);
         },
       },
       {
         name: "one-way partition",
-        lasts: [500, 6000],
-        begin: async (random) => {
-          const [a, b] = [one(random), one(random)];
+        durationMs: [500, 6000],
+        inject: async (random) => {
+          const [a, b] = [pickMember(random), pickMember(random)];
           return a === b ? undefined : block([a, b]);
         },
       },
       {
         name: "packet loss",
-        lasts: [500, 6000],
-        begin: async (random) => {
-          const chosen = one(random);
-          await chosen.lose(random.between(5, 40));
-          return () => chosen.hearAll();
+        durationMs: [500, 6000],
+        inject: async (random) => {
+          const chosen = pickMember(random);
+          await chosen.dropPacketsRandomly(random.between(5, 40));
+          return () => chosen.clearPacketFilters();
         },
       },
       {
         name: "leadership transfer",
-        lasts: [0, 0],
-        begin: async (random, leader) => {
-          const to = one(random);
+        durationMs: [0, 0],
+        inject: async (random, leader) => {
+          const to = pickMember(random);
           const report = await to.call("report", undefined).catch(() => undefined);
           if (leader === undefined || report === undefined) return undefined;
           void leader.call("moveLeader", report.status.memberId).catch(() => undefined);

@@ -52,12 +52,12 @@ const times = new Map<string, number[]>();
 const counts = new Map<string, number>();
 let operations = 0;
 let acknowledged = 0;
-const at = (sorted: readonly number[], quantile: number) =>
+const quantileOf = (sorted: readonly number[], quantile: number) =>
   (sorted[Math.min(sorted.length - 1, Math.floor(sorted.length * quantile))] ?? Number.NaN).toFixed(0).padStart(6);
-let left = minutes * 60;
-for (let seed = firstSeed; left > 0; seed++) {
-  const seconds = Math.min(30, left);
-  left -= seconds;
+let remainingSeconds = minutes * 60;
+for (let seed = firstSeed; remainingSeconds > 0; seed++) {
+  const seconds = Math.min(30, remainingSeconds);
+  remainingSeconds -= seconds;
   try {
     const note = trace ? (line: string) => console.log(line) : undefined;
     const result = await runFaults({ seed, seconds, members, witness, ...(note === undefined ? {} : { note }) });
@@ -66,7 +66,7 @@ for (let seed = firstSeed; left > 0; seed++) {
     operations += result.operations;
     acknowledged += result.acknowledged;
     for (const [name, number] of Object.entries(faults)) counts.set(name, (counts.get(name) ?? 0) + number);
-    for (const [name, each] of failoverMs) times.set(name, [...(times.get(name) ?? []), ...each]);
+    for (const [name, samples] of failoverMs) times.set(name, [...(times.get(name) ?? []), ...samples]);
   } catch (error) {
     console.error(`seed ${seed}: ${error instanceof Violation ? error.kind : "crash"}:`, error);
     process.exit(error instanceof Violation ? (error.kind === "liveness" ? 128 : 129) : 127);
@@ -76,9 +76,9 @@ console.log(
   `${operations} operations, ${acknowledged} acknowledged, no violation. Faults: ${[...counts].map(([name, number]) => `${name} ${number}`).join(", ")}`,
 );
 console.log("From a fault to the next acknowledged write, ms:        count median    p90    p99    max");
-for (const [name, each] of [...times].sort()) {
-  const sorted = each.sort((a, b) => a - b);
+for (const [name, samples] of [...times].sort()) {
+  const sorted = samples.sort((a, b) => a - b);
   console.log(
-    `  ${name.padEnd(50)} ${String(sorted.length).padStart(8)} ${at(sorted, 0.5)} ${at(sorted, 0.9)} ${at(sorted, 0.99)} ${at(sorted, 1)}`,
+    `  ${name.padEnd(50)} ${String(sorted.length).padStart(8)} ${quantileOf(sorted, 0.5)} ${quantileOf(sorted, 0.9)} ${quantileOf(sorted, 0.99)} ${quantileOf(sorted, 1)}`,
   );
 }

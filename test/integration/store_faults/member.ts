@@ -12,35 +12,35 @@ import { StoreError } from "../../../src/store/store.ts";
 import { startWitness } from "../../../src/store/witness/witness.ts";
 import { calls, type FromMember, requestTimeoutMs, type Start, toMember } from "./protocol.ts";
 
-const say = (message: FromMember) => void process.send?.(message);
+const sendToParent = (message: FromMember) => void process.send?.(message);
 // Exit if the parent process exits, because no more requests can arrive.
 process.on("disconnect", () => process.exit(0));
 
 let store: ClusterStore | undefined;
-let breaks: Start["breaks"];
+let injectedBug: Start["breaks"];
 
 process.on("message", (message) => {
-  const said = toMember.parse(message);
-  if ("start" in said) {
-    breaks = said.start.breaks;
-    start(said.start).catch((error: unknown) => {
+  const parsed = toMember.parse(message);
+  if ("start" in parsed) {
+    injectedBug = parsed.start.breaks;
+    start(parsed.start).catch((error: unknown) => {
       console.error(error);
       process.exit(1);
     });
     return;
   }
-  const { id } = said;
-  answer(said.call, said.request).then(
-    (answer) => say({ type: "answer", id, answer }),
+  const { id } = parsed;
+  handleCall(parsed.call, parsed.request).then(
+    (response) => sendToParent({ type: "answer", id, answer: response }),
     (error: unknown) => {
       const { code, message } =
         error instanceof StoreError ? error : { code: "InvalidArgument", message: String(error) };
-      say({ type: "refusal", id, code, message });
+      sendToParent({ type: "refusal", id, code, message });
     },
   );
 });
 
-async function start({ name, directory, address, identity, place, role }: Start): Promise<void> {
+async function start({ name, directory, address, identity, place: slot, role }: Start): Promise<void> {
   const log = createLog({
     level: "warn",
     format: "text",
@@ -60,7 +60,7 @@ async function start({ name, directory, address, identity, place, role }: Start)
     disk: realDisk,
     directory,
     cluster,
-    ...(place === undefined ? {} : { slot: place }),
+    ...(slot === undefined ? {} : { slot }),
     onFailure: (error: Error) => {
       console.error(error);
       process.exit(1);
@@ -68,8 +68,8 @@ async function start({ name, directory, address, identity, place, role }: Start)
   };
   if (role === "witness") {
     await startWitness(common);
-    say({ type: "open" });
-    say({ type: "ready" });
+    sendToParent({ type: "open" });
+    sendToParent({ type: "ready" });
     return;
   }
   const opened = await startEmbeddedStore({
@@ -80,32 +80,34 @@ async function start({ name, directory, address, identity, place, role }: Start)
     requestTimeoutMs,
   });
   store = opened;
-  let told = 0;
+  let eventCount = 0;
   opened.watch(
     { ...everything, startRevision: 2 },
     {
       events: (revision, events) => {
-        if (breaks === "lost events" && ++told === 20) return;
-        say({ type: "events", revision, changes: changesOf(events) });
+        if (injectedBug === "lost events" && ++eventCount === 20) return;
+        sendToParent({ type: "events", revision, changes: changesOf(events) });
       },
       ended: () => undefined,
     },
   );
   opened.onLeadership((term) => {
-    if (term !== undefined) say({ type: "leads", term, memberId: opened.status().memberId });
+    if (term !== undefined) sendToParent({ type: "leads", term, memberId: opened.status().memberId });
   });
-  say({ type: "open" });
+  sendToParent({ type: "open" });
   await opened.ready;
-  say({ type: "ready" });
+  sendToParent({ type: "ready" });
 }
 
 /** Copies keys and values, because Bun 1.4.5 does not send a view of a larger buffer over IPC intact. */
-async function answer(call: string, request: unknown): Promise<unknown> {
+async function handleCall(call: string, request: unknown): Promise<unknown> {
   if (store === undefined) throw new StoreError("Unavailable", "The store is not open yet");
   switch (call) {
     case "range": {
-      const asked = calls.range.request.parse(request);
-      const { kvs, ...rest } = await store.range(breaks === "stale reads" ? { ...asked, serializable: true } : asked);
+      const range = calls.range.request.parse(request);
+      const { kvs, ...rest } = await store.range(
+        injectedBug === "stale reads" ? { ...range, serializable: true } : range,
+      );
       return {
         ...rest,
         kvs: kvs.map((kv) => ({ ...kv, key: Uint8Array.from(kv.key), value: Uint8Array.from(kv.value) })),

@@ -23,24 +23,24 @@ import {
 export interface MemberProcessOptions {
   readonly name: string;
   /** The name of the network namespace, and of its port on the network's bridge. */
-  readonly machine: string;
+  readonly namespace: string;
   readonly address: string;
   readonly directory: string;
   readonly identity: PeerIdentity;
   readonly role: "data" | "witness";
   readonly network: TestNetwork;
-  readonly breaks: InjectedBug | undefined;
-  readonly onLife: () => ProcessListener;
+  readonly injectedBug: InjectedBug | undefined;
+  readonly createListener: () => ProcessListener;
 }
 
 /** Receives the events of one run of the process. */
 export interface ProcessListener {
   events(revision: number, changes: readonly Change[]): void;
-  leads(term: number, memberId: bigint): void;
+  elected(term: number, memberId: bigint): void;
 }
 
-interface Pending {
-  resolve(answer: unknown): void;
+interface PendingCall {
+  resolve(response: unknown): void;
   reject(error: Error): void;
 }
 
@@ -49,14 +49,14 @@ export class MemberProcess implements Pick<Store, "range" | "txn" | "leaseGrant"
   readonly address: string;
   readonly #options: MemberProcessOptions;
   #child: ChildProcess | undefined;
-  #pending = new Map<number, Pending>();
+  #pending = new Map<number, PendingCall>();
   #nextId = 1;
   /** True once the store is open, even without a quorum. */
   isUp = false;
   isReady = false;
-  isStopped = false;
+  isPaused = false;
   /** The tail of the process's standard error. */
-  said = "";
+  stderr = "";
 
   private constructor(options: MemberProcessOptions) {
     this.name = options.name;
@@ -65,11 +65,11 @@ export class MemberProcess implements Pick<Store, "range" | "txn" | "leaseGrant"
   }
 
   static async create(options: MemberProcessOptions): Promise<MemberProcess> {
-    const { machine, address, network, directory } = options;
+    const { namespace, address, network, directory } = options;
     const member = new MemberProcess(options);
     mkdirSync(directory, { recursive: true });
-    await capture("ip", ["netns", "del", machine]);
-    await must("ip", ["netns", "add", machine]);
+    await capture("ip", ["netns", "del", namespace]);
+    await must("ip", ["netns", "add", namespace]);
     await member.#inside("ip", "link", "set", "lo", "up");
     await member.#inside(
       "ip",
@@ -80,11 +80,11 @@ export class MemberProcess implements Pick<Store, "range" | "txn" | "leaseGrant"
       "veth",
       "peer",
       "name",
-      machine,
+      namespace,
       "netns",
       network.name,
     );
-    await network.inside("ip", "link", "set", machine, "master", "wharf0", "up");
+    await network.inside("ip", "link", "set", namespace, "master", "wharf0", "up");
     await member.#inside("ip", "address", "add", `${address}/24`, "dev", "uplink0");
     await member.#inside("ip", "link", "set", "uplink0", "up");
     await member.#inside("nft", "add table inet cut; add chain inet cut in { type filter hook input priority 0; }");
@@ -92,46 +92,46 @@ export class MemberProcess implements Pick<Store, "range" | "txn" | "leaseGrant"
   }
 
   #inside(...command: string[]): Promise<string> {
-    return must("nsenter", [`--net=/var/run/netns/${this.#options.machine}`, ...command]);
+    return must("nsenter", [`--net=/var/run/netns/${this.#options.namespace}`, ...command]);
   }
 
   get isRunning(): boolean {
     return this.#child !== undefined;
   }
 
-  start(place?: MemberSlot): void {
-    const { name, machine, address, directory, identity, role, breaks } = this.#options;
+  start(slot?: MemberSlot): void {
+    const { name, namespace, address, directory, identity, role, injectedBug } = this.#options;
     const program = join(import.meta.dirname, "member.ts");
-    const child = spawn("nsenter", [`--net=/var/run/netns/${machine}`, process.execPath, program], {
+    const child = spawn("nsenter", [`--net=/var/run/netns/${namespace}`, process.execPath, program], {
       stdio: ["ignore", "ignore", "pipe", "ipc"],
       serialization: "advanced",
     });
     this.#child = child;
-    const life = this.#options.onLife();
+    const listener = this.#options.createListener();
     child.stderr?.on("data", (chunk: Buffer) => {
-      this.said = (this.said + chunk.toString()).slice(-20_000);
+      this.stderr = (this.stderr + chunk.toString()).slice(-20_000);
     });
     child.on("message", (message) => {
-      if (this.#child === child) this.#received(life, message);
+      if (this.#child === child) this.#onMessage(listener, message);
     });
     child.on("exit", () => {
-      if (this.#child === child) this.#ended();
+      if (this.#child === child) this.#onExit();
     });
     const start: Start = {
       name,
       directory: join(directory, "store"),
       address,
       identity: { ...identity },
-      place,
+      place: slot,
       role,
-      breaks,
+      breaks: injectedBug,
     };
     child.send({ start });
   }
 
-  #received(life: ProcessListener, message: unknown): void {
-    const said = fromMember.parse(message);
-    switch (said.type) {
+  #onMessage(listener: ProcessListener, message: unknown): void {
+    const parsed = fromMember.parse(message);
+    switch (parsed.type) {
       case "open":
         this.isUp = true;
         return;
@@ -139,27 +139,27 @@ export class MemberProcess implements Pick<Store, "range" | "txn" | "leaseGrant"
         this.isReady = true;
         return;
       case "events":
-        life.events(said.revision, said.changes);
+        listener.events(parsed.revision, parsed.changes);
         return;
       case "leads":
-        life.leads(said.term, said.memberId);
+        listener.elected(parsed.term, parsed.memberId);
         return;
     }
-    const pending = this.#pending.get(said.id);
-    this.#pending.delete(said.id);
-    if (said.type === "answer") {
-      pending?.resolve(said.answer);
+    const pending = this.#pending.get(parsed.id);
+    this.#pending.delete(parsed.id);
+    if (parsed.type === "answer") {
+      pending?.resolve(parsed.answer);
       return;
     }
-    const code = storeErrorCodes.find((known) => known === said.code) ?? "Unavailable";
-    pending?.reject(new StoreError(code, said.message));
+    const code = storeErrorCodes.find((known) => known === parsed.code) ?? "Unavailable";
+    pending?.reject(new StoreError(code, parsed.message));
   }
 
-  #ended(): void {
+  #onExit(): void {
     this.#child = undefined;
     this.isUp = false;
     this.isReady = false;
-    this.isStopped = false;
+    this.isPaused = false;
     const pending = [...this.#pending.values()];
     this.#pending.clear();
     for (const { reject } of pending) reject(new StoreError("Unavailable", `${this.name} has exited`));
@@ -176,7 +176,7 @@ export class MemberProcess implements Pick<Store, "range" | "txn" | "leaseGrant"
       child.send({ id, call: name, request }, (error) => {
         if (error !== null && this.#pending.delete(id)) reject(new StoreError("Unavailable", error.message));
       });
-    }).then((answer) => calls[name].answer.parse(answer));
+    }).then((response) => calls[name].response.parse(response));
   }
 
   range: Store["range"] = (request) => this.call("range", request);
@@ -187,22 +187,22 @@ export class MemberProcess implements Pick<Store, "range" | "txn" | "leaseGrant"
   async kill(): Promise<void> {
     const child = this.#child;
     if (child === undefined) return;
-    const gone = once(child, "exit");
+    const exited = once(child, "exit");
     child.kill("SIGKILL");
-    await gone;
+    await exited;
   }
 
-  stop(): void {
-    this.isStopped = this.#child?.kill("SIGSTOP") ?? false;
+  pause(): void {
+    this.isPaused = this.#child?.kill("SIGSTOP") ?? false;
   }
 
-  goOn(): void {
+  resume(): void {
     this.#child?.kill("SIGCONT");
-    this.isStopped = false;
+    this.isPaused = false;
   }
 
   setLink(state: "up" | "down"): Promise<void> {
-    return this.#options.network.setLink(this.#options.machine, state);
+    return this.#options.network.setLink(this.#options.namespace, state);
   }
 
   /** Drops all incoming packets from `other`. */
@@ -211,11 +211,11 @@ export class MemberProcess implements Pick<Store, "range" | "txn" | "leaseGrant"
   }
 
   /** Drops the given percentage of incoming packets. */
-  async lose(percent: number): Promise<void> {
+  async dropPacketsRandomly(percent: number): Promise<void> {
     await this.#inside("nft", `add rule inet cut in numgen random mod 100 < ${percent} drop`);
   }
 
-  async hearAll(): Promise<void> {
+  async clearPacketFilters(): Promise<void> {
     await this.#inside("nft", "flush chain inet cut in");
   }
 
@@ -237,6 +237,6 @@ export class MemberProcess implements Pick<Store, "range" | "txn" | "leaseGrant"
 
   async destroy(): Promise<void> {
     await this.kill();
-    await capture("ip", ["netns", "del", this.#options.machine]);
+    await capture("ip", ["netns", "del", this.#options.namespace]);
   }
 }

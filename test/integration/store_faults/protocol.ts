@@ -24,8 +24,10 @@ export interface Start {
     readonly privateKeyPem: string;
     readonly publicKeySha256: string;
   };
+  /** The slot that the cluster assigned to a joining member. Set only for its first start. */
   readonly place: MemberSlot | undefined;
   readonly role: "data" | "witness";
+  /** The bug to inject, if any. */
   readonly breaks: InjectedBug | undefined;
 }
 
@@ -37,21 +39,21 @@ export interface Report {
 
 /** The request and response schemas, by call name. */
 export const calls = {
-  range: { request: z.custom<RangeRequest>(), answer: z.custom<RangeResponse>() },
-  txn: { request: z.custom<TxnRequest>(), answer: z.custom<TxnResponse>() },
-  leaseGrant: { request: z.number(), answer: z.object({ id: z.bigint(), ttlSeconds: z.number() }) },
-  leaseList: { request: z.undefined(), answer: z.array(z.bigint()) },
-  memberAdd: { request: z.custom<NewMember>(), answer: z.custom<Member>() },
-  memberPromote: { request: z.bigint(), answer: z.undefined() },
-  moveLeader: { request: z.bigint(), answer: z.undefined() },
-  hashKv: { request: z.number(), answer: z.custom<StateHash>() },
-  report: { request: z.undefined(), answer: z.custom<Report>() },
+  range: { request: z.custom<RangeRequest>(), response: z.custom<RangeResponse>() },
+  txn: { request: z.custom<TxnRequest>(), response: z.custom<TxnResponse>() },
+  leaseGrant: { request: z.number(), response: z.object({ id: z.bigint(), ttlSeconds: z.number() }) },
+  leaseList: { request: z.undefined(), response: z.array(z.bigint()) },
+  memberAdd: { request: z.custom<NewMember>(), response: z.custom<Member>() },
+  memberPromote: { request: z.bigint(), response: z.undefined() },
+  moveLeader: { request: z.bigint(), response: z.undefined() },
+  hashKv: { request: z.number(), response: z.custom<StateHash>() },
+  report: { request: z.undefined(), response: z.custom<Report>() },
 } as const;
 
 export type Calls = typeof calls;
 export type CallName = keyof Calls;
 export type RequestOf<Name extends CallName> = z.infer<Calls[Name]["request"]>;
-export type ResponseOf<Name extends CallName> = z.infer<Calls[Name]["answer"]>;
+export type ResponseOf<Name extends CallName> = z.infer<Calls[Name]["response"]>;
 
 export const toMember = z.union([
   z.object({ start: z.custom<Start>() }),
@@ -63,11 +65,13 @@ export const fromMember = z.discriminatedUnion("type", [
   z.object({ type: z.literal("open") }),
   /** The store has a quorum, and can serve clients. */
   z.object({ type: z.literal("ready") }),
+  /** The response to a successful call. */
   z.object({ type: z.literal("answer"), id: z.number(), answer: z.unknown() }),
   /** A failed call. `code` is that of a StoreError. */
   z.object({ type: z.literal("refusal"), id: z.number(), code: z.string(), message: z.string() }),
   /** Events from the member's watch, which starts at the first revision each time the process starts. */
   z.object({ type: z.literal("events"), revision: z.number(), changes: z.custom<readonly Change[]>() }),
+  /** The member has been elected leader. */
   z.object({ type: z.literal("leads"), term: z.number(), memberId: z.bigint() }),
 ]);
 

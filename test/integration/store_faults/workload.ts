@@ -29,7 +29,7 @@ export interface FaultRunOptions {
   readonly members?: number;
   /** Adds a witness, which votes but stores no data. */
   readonly witness?: boolean;
-  readonly breaks?: InjectedBug;
+  readonly injectedBug?: InjectedBug;
   /** The names of the faults to inject (default: all). */
   readonly only?: readonly string[];
   readonly note?: (line: string) => void;
@@ -45,22 +45,22 @@ const clientTimeoutMs = 8000;
 const convergeMs = 60_000;
 const clients = 6;
 /** A run with fewer acknowledged operations would prove little. */
-const fewestAcknowledged = 100;
-const mostRounds = 6;
+const minAcknowledged = 100;
+const maxRounds = 6;
 
 /** Throws a Violation if a check fails. Needs root, because it creates network namespaces. */
 export async function runFaults(options: FaultRunOptions): Promise<FaultRunResult> {
   const directory = mkdtempSync(join(tmpdir(), "wherry-faults-"));
   // The prefix is short because it is also used in interface names. The PID keeps concurrent runs apart.
-  const machine = `wf${process.pid}-`;
-  const network = await TestNetwork.create(`${machine}w`);
+  const namespacePrefix = `wf${process.pid}-`;
+  const network = await TestNetwork.create(`${namespacePrefix}w`);
   const run = new FaultRun(options);
   try {
-    await run.found(network, machine, directory);
+    await run.bootstrap(network, namespacePrefix, directory);
     return await run.run();
   } catch (error) {
     // Add the members' logs to the error, because they are lost when the run is destroyed.
-    if (error instanceof Violation) throw new Violation(error.kind, `${error.message}\n${run.said}`);
+    if (error instanceof Violation) throw new Violation(error.kind, `${error.message}\n${run.logs}`);
     throw error;
   } finally {
     await run.destroy();
@@ -79,7 +79,7 @@ class FaultRun {
   readonly #watched: Watched[] = [];
   readonly #leaders = new Map<number, string>();
   readonly #heldDown = new Set<MemberProcess>();
-  readonly #begun: { readonly name: string; readonly atMs: number }[] = [];
+  readonly #injected: { readonly name: string; readonly atMs: number }[] = [];
   readonly #abort = new AbortController();
   /** The first error of a background task. */
   #failure: unknown;
@@ -92,7 +92,7 @@ class FaultRun {
     this.#random = new SeededRandom(options.seed);
   }
 
-  async found(network: TestNetwork, machine: string, directory: string): Promise<void> {
+  async bootstrap(network: TestNetwork, namespacePrefix: string, directory: string): Promise<void> {
     const count = this.#options.members ?? 3;
     for (let at = 1; at <= count + (this.#options.witness === true ? 1 : 0); at++) {
       const role = at > count ? "witness" : "data";
@@ -100,14 +100,14 @@ class FaultRun {
       const identity = await realPki(realClock, realRandom).createPeerIdentity(name);
       const member = await MemberProcess.create({
         name,
-        machine: `${machine}${at}`,
+        namespace: `${namespacePrefix}${at}`,
         address: `192.0.2.3${at}`,
         directory: join(directory, name),
         identity,
         role,
         network,
-        breaks: this.#options.breaks,
-        onLife: () => this.#attend(name),
+        injectedBug: this.#options.injectedBug,
+        createListener: () => this.#createListener(name),
       });
       const [first] = this.#members;
       if (role === "data") this.#members.push(member);
@@ -118,13 +118,16 @@ class FaultRun {
         continue;
       }
       const { status } = await first.call("report", undefined);
-      const place = {
+      const newMember = {
         name,
         publicKey: identity.publicKeySha256,
         peerAddresses: [`${member.address}:2380`],
         clientUrls: [],
       };
-      const { id: memberId } = await first.call("memberAdd", { ...place, role: role === "data" ? "learner" : role });
+      const { id: memberId } = await first.call("memberAdd", {
+        ...newMember,
+        role: role === "data" ? "learner" : role,
+      });
       const { members } = await first.call("report", undefined);
       member.start({ clusterId: status.clusterId, memberId, members });
       await eventually(`${name} to run`, () => member.isReady);
@@ -139,10 +142,10 @@ class FaultRun {
   async run(): Promise<FaultRunResult> {
     const { seconds, only } = this.#options;
     const background = [
-      ...this.#all.map((member) => this.#guard(member)),
+      ...this.#all.map((member) => this.#supervise(member)),
       ...Array.from({ length: clients }, (_, at) => this.#client(`client ${at + 1}`)),
     ];
-    const watchedFor = Promise.all(
+    const backgroundDone = Promise.all(
       background.map((part) =>
         part.catch((error: unknown) => {
           this.#failure ??= error;
@@ -151,15 +154,15 @@ class FaultRun {
     );
     if (only?.includes(leaderKilled) ?? true) await this.#killLeader();
     // A busy host needs more rounds to acknowledge enough operations.
-    for (let round = 1; round === 1 || (this.#acknowledged < fewestAcknowledged && round <= mostRounds); round++)
-      await this.#disturb(seconds);
+    for (let round = 1; round === 1 || (this.#acknowledged < minAcknowledged && round <= maxRounds); round++)
+      await this.#runRound(seconds);
     const from = performance.now();
     await this.#converge();
     const convergedMs = performance.now() - from;
     this.#abort.abort();
-    await watchedFor;
+    await backgroundDone;
     if (this.#failure !== undefined) throw this.#failure;
-    const revision = await this.#agree();
+    const revision = await this.#checkAgreement();
     return {
       operations: this.#operations.length,
       acknowledged: this.#acknowledged,
@@ -168,16 +171,16 @@ class FaultRun {
       watched: this.#watched.reduce((sum, { events }) => sum + events.length, 0),
       convergedMs,
       faults: this.#counts(),
-      failoverMs: this.#failover(),
+      failoverMs: this.#failoverTimes(),
     };
   }
 
-  async #disturb(seconds: number): Promise<void> {
+  async #runRound(seconds: number): Promise<void> {
     const { only } = this.#options;
     const untilMs = performance.now() + seconds * 1000;
-    const sequences = faultsOf(this.#all, this.#heldDown, () => this.#isEveryWordTwice())
+    const sequences = faultsOf(this.#all, this.#heldDown, () => this.#isFullyReplicated())
       .map((faults) => faults.filter(({ name }) => only?.includes(name) ?? true))
-      .map((faults) => this.#faults(faults, untilMs));
+      .map((faults) => this.#injectFaults(faults, untilMs));
     await Promise.all([...sequences, this.#pause(seconds * 1000)]);
     if (this.#failure !== undefined) throw this.#failure;
   }
@@ -195,7 +198,7 @@ class FaultRun {
     return [...this.#members, ...(this.#witness === undefined ? [] : [this.#witness])];
   }
 
-  get #isOver(): boolean {
+  get #isFinished(): boolean {
     return this.#abort.signal.aborted || this.#failure !== undefined;
   }
 
@@ -204,14 +207,14 @@ class FaultRun {
   }
 
   /** Records the watch events of one run of a member's process, and checks that each term has at most one leader. */
-  #attend(name: string) {
+  #createListener(name: string) {
     const watched: Watched = { watcher: `the watcher at ${name}`, from: 2, events: [] };
     this.#watched.push(watched);
     return {
       events: (revision: number, changes: Watched["events"][number]["changes"]) => {
         watched.events.push({ revision, changes });
       },
-      leads: (term: number, memberId: bigint) => {
+      elected: (term: number, memberId: bigint) => {
         const id = `${name} as ${memberId}`;
         this.#note(`${id} leads in term ${term}`);
         const before = this.#leaders.get(term);
@@ -225,27 +228,28 @@ class FaultRun {
   /**
    * Acts as a service manager: restarts the member if it has exited, and promotes it if data loss made it a learner.
    */
-  async #guard(member: MemberProcess): Promise<void> {
+  async #supervise(member: MemberProcess): Promise<void> {
     const random = this.#random.fork();
-    while (!this.#isOver) {
+    while (!this.#isFinished) {
       await this.#pause(random.between(50, 500));
-      if (this.#heldDown.has(member) || this.#isOver) continue;
+      if (this.#heldDown.has(member) || this.#isFinished) continue;
       if (!member.isRunning) {
         this.#note(`${member.name} starts`);
         member.start();
         continue;
       }
-      if (!member.isUp || member.isStopped) continue;
+      if (!member.isUp || member.isPaused) continue;
       const report = await this.#report(member);
-      const own = report?.members.find(({ id }) => id === report.status.memberId);
-      if (own?.role === "learner") await this.#withTimeout(member.call("memberPromote", own.id).catch(() => undefined));
+      const self = report?.members.find(({ id }) => id === report.status.memberId);
+      if (self?.role === "learner")
+        await this.#withTimeout(member.call("memberPromote", self.id).catch(() => undefined));
     }
   }
 
   async #client(name: string): Promise<void> {
     const random = this.#random.fork();
     const known = new Map<string, number>();
-    while (!this.#isOver) {
+    while (!this.#isFinished) {
       await this.#pause(random.between(0, 40));
       const up = this.#members.filter(({ isUp }) => isUp);
       const member = up[random.below(Math.max(1, up.length))];
@@ -254,7 +258,7 @@ class FaultRun {
         name,
         chooseAction(random, known, () => `v${this.#nextValue++}`),
       );
-      await this.#carryOut(member, operation, random);
+      await this.#execute(member, operation, random);
       learn(known, operation);
     }
   }
@@ -265,11 +269,11 @@ class FaultRun {
     return operation;
   }
 
-  async #carryOut(member: MemberProcess, operation: Operation, random: SeededRandom): Promise<void> {
-    const how = { nowMs: () => performance.now(), leaseSeconds: () => random.between(2, 4) };
+  async #execute(member: MemberProcess, operation: Operation, random: SeededRandom): Promise<void> {
+    const context = { nowMs: () => performance.now(), leaseSeconds: () => random.between(2, 4) };
     this.#inFlight++;
-    const carriedOut = executeAction(member, operation.action, how).finally(() => this.#inFlight--);
-    operation.outcome = await this.#withTimeout(carriedOut);
+    const execution = executeAction(member, operation.action, context).finally(() => this.#inFlight--);
+    operation.outcome = await this.#withTimeout(execution);
   }
 
   #pause(delayMs: number): Promise<void> {
@@ -277,11 +281,11 @@ class FaultRun {
   }
 
   /** Resolves to undefined on timeout. */
-  async #withTimeout<T>(answer: Promise<T>): Promise<T | undefined> {
+  async #withTimeout<T>(promise: Promise<T>): Promise<T | undefined> {
     const timer = new AbortController();
-    const late = sleep(clientTimeoutMs, undefined, { signal: timer.signal }).catch(() => undefined);
+    const timeout = sleep(clientTimeoutMs, undefined, { signal: timer.signal }).catch(() => undefined);
     try {
-      return await Promise.race([answer, late]);
+      return await Promise.race([promise, timeout]);
     } finally {
       timer.abort();
     }
@@ -291,22 +295,22 @@ class FaultRun {
     return this.#withTimeout(member.call("report", undefined).catch(() => undefined));
   }
 
-  async #faults([first, ...others]: readonly RealFault[], untilMs: number): Promise<void> {
+  async #injectFaults([first, ...others]: readonly RealFault[], untilMs: number): Promise<void> {
     const random = this.#random.fork();
     if (first === undefined) return;
-    const left = () => Math.max(0, untilMs - performance.now());
-    while (left() > 0 && this.#failure === undefined) {
-      await sleep(Math.min(random.between(200, 3000), left()));
-      if (left() === 0) return;
+    const remainingMs = () => Math.max(0, untilMs - performance.now());
+    while (remainingMs() > 0 && this.#failure === undefined) {
+      await sleep(Math.min(random.between(200, 3000), remainingMs()));
+      if (remainingMs() === 0) return;
       const fault = random.pick([first, ...others]);
       const leader = await this.#leader();
       const atMs = performance.now();
-      const end = await fault.begin(random, leader);
-      if (end === undefined) continue;
-      this.#begun.push({ name: fault.name, atMs });
+      const clear = await fault.inject(random, leader);
+      if (clear === undefined) continue;
+      this.#injected.push({ name: fault.name, atMs });
       this.#note(`fault: ${fault.name}`);
-      await sleep(Math.min(random.between(...fault.lasts), left()));
-      await end();
+      await sleep(Math.min(random.between(...fault.durationMs), remainingMs()));
+      await clear();
       this.#note(`fault is over: ${fault.name}`);
     }
   }
@@ -314,31 +318,31 @@ class FaultRun {
   /** Every run kills the leader once, whatever its seed, so that it always covers a failover. */
   async #killLeader(): Promise<void> {
     const leader = await eventually("a leader", () => this.#leader());
-    this.#begun.push({ name: leaderKilled, atMs: performance.now() });
+    this.#injected.push({ name: leaderKilled, atMs: performance.now() });
     this.#note(`fault: ${leaderKilled}, ${leader.name}`);
     await leader.kill();
   }
 
   /** True if all members are voters and have applied every committed entry, so that one disk may be lost. */
-  async #isEveryWordTwice(): Promise<boolean> {
+  async #isFullyReplicated(): Promise<boolean> {
     // A witness acknowledges entries without storing their data, so a write may be on only one disk.
     if (this.#witness !== undefined) return false;
-    const running = this.#members.filter(({ isUp, isStopped }) => isUp && !isStopped);
+    const running = this.#members.filter(({ isUp, isPaused }) => isUp && !isPaused);
     const reports = (await Promise.all(running.map((member) => this.#report(member)))).filter(
       (report) => report !== undefined,
     );
-    const told = Math.max(0, ...reports.map(({ status }) => status.commitIndex));
+    const commitIndex = Math.max(0, ...reports.map(({ status }) => status.commitIndex));
     return (
       reports.length === this.#members.length &&
       reports.every(({ status, members }) => {
         const voters = members.filter(({ role }) => role === "voter");
-        return voters.length === this.#members.length && status.appliedIndex >= told;
+        return voters.length === this.#members.length && status.appliedIndex >= commitIndex;
       })
     );
   }
 
   async #leader(): Promise<MemberProcess | undefined> {
-    for (const member of this.#members.filter(({ isUp, isStopped }) => isUp && !isStopped))
+    for (const member of this.#members.filter(({ isUp, isPaused }) => isUp && !isPaused))
       if ((await this.#report(member))?.status.isLeader === true) return member;
     return undefined;
   }
@@ -346,14 +350,14 @@ class FaultRun {
   /** Waits until all members are running, are voters, and accept a write. */
   async #converge(): Promise<void> {
     this.#heldDown.clear();
-    const isWell = async (member: MemberProcess) => {
+    const hasAllVoters = async (member: MemberProcess) => {
       const members = (await this.#report(member))?.members ?? [];
       return members.length === this.#all.length && members.every(({ role }) => role !== "learner");
     };
     try {
       await eventually(
         "all members to run and to vote",
-        async () => (await Promise.all(this.#members.map(isWell))).every((well) => well),
+        async () => (await Promise.all(this.#members.map(hasAllVoters))).every((isHealthy) => isHealthy),
         convergeMs,
       );
       for (const member of this.#members)
@@ -362,7 +366,7 @@ class FaultRun {
           async () => {
             const change = { key: "last", value: `v${this.#nextValue++}` };
             const operation = this.#begin("the last one", { type: "write", changes: [change] });
-            await this.#carryOut(member, operation, this.#random);
+            await this.#execute(member, operation, this.#random);
             return operation.outcome?.type === "done";
           },
           convergeMs,
@@ -383,16 +387,17 @@ class FaultRun {
   }
 
   /** The tail of each process's log. */
-  get said(): string {
-    return this.#all.map(({ name, said }) => `--- ${name} said\n${said.slice(-3000)}`).join("\n");
+  get logs(): string {
+    return this.#all.map(({ name, stderr }) => `--- log of ${name}\n${stderr.slice(-3000)}`).join("\n");
   }
 
   /** Waits until all leases have expired and all watchers have caught up, then compares states and histories. */
-  async #agree(): Promise<number> {
+  async #checkAgreement(): Promise<number> {
     const [first] = this.#members;
     if (first === undefined) throw new Error("There are no members");
-    const told = (name: string) => this.#watched.filter(({ watcher }) => watcher.endsWith(name)).at(-1)?.events ?? [];
-    const lasts = () => this.#members.map(({ name }) => told(name).at(-1)?.revision);
+    const eventsOf = (name: string) =>
+      this.#watched.filter(({ watcher }) => watcher.endsWith(name)).at(-1)?.events ?? [];
+    const lastRevisions = () => this.#members.map(({ name }) => eventsOf(name).at(-1)?.revision);
     const reports = () => Promise.all(this.#members.map((member) => member.call("report", undefined)));
     // An operation whose client timed out may still be applied.
     const agreed = eventually(
@@ -401,7 +406,7 @@ class FaultRun {
         const [only = 0, ...others] = new Set((await reports()).map(({ status }) => status.revision));
         const leases = await first.call("leaseList", undefined);
         const isQuiet = this.#inFlight === 0 && leases.length === 0;
-        return isQuiet && others.length === 0 && lasts().every((last) => last === only) ? only : undefined;
+        return isQuiet && others.length === 0 && lastRevisions().every((last) => last === only) ? only : undefined;
       },
       convergeMs,
     );
@@ -409,7 +414,7 @@ class FaultRun {
       const revisions = (await reports()).map(({ status }) => status.revision);
       throw new Violation(
         "liveness",
-        `${String(error)}: revisions ${revisions.join(", ")}, watchers at ${lasts().join(", ")}, calls ${this.#inFlight}`,
+        `${String(error)}: revisions ${revisions.join(", ")}, watchers at ${lastRevisions().join(", ")}, calls ${this.#inFlight}`,
       );
     });
     for (const { alarm, member } of (await reports()).flatMap(({ alarms }) => alarms))
@@ -417,23 +422,23 @@ class FaultRun {
     const hashes = await Promise.all(this.#members.map((member) => member.call("hashKv", revision)));
     if (new Set(hashes.map(({ hash }) => hash)).size > 1)
       broken(`members disagree on the state at revision ${revision}: ${hashes.map(({ hash }) => hash).join(", ")}`);
-    const histories = this.#members.map(({ name }) => told(name)).sort((a, b) => b.length - a.length);
+    const histories = this.#members.map(({ name }) => eventsOf(name)).sort((a, b) => b.length - a.length);
     checkHistory(histories[0] ?? [], this.#operations, this.#watched, new Set(leasedKeys));
     return revision;
   }
 
   #counts(): Record<string, number> {
     const counts: Record<string, number> = {};
-    for (const { name } of this.#begun) counts[name] = (counts[name] ?? 0) + 1;
+    for (const { name } of this.#injected) counts[name] = (counts[name] ?? 0) + 1;
     return counts;
   }
 
-  #failover(): Map<string, number[]> {
+  #failoverTimes(): Map<string, number[]> {
     const writes = this.#operations.filter(
       ({ action, outcome }) => action.type !== "read" && outcome?.type === "done" && outcome.succeeded !== false,
     );
     const times = new Map<string, number[]>();
-    for (const { name, atMs } of this.#begun) {
+    for (const { name, atMs } of this.#injected) {
       const after = writes.flatMap(({ invokedMs, outcome }) =>
         invokedMs >= atMs && outcome?.type === "done" ? [outcome.returnedMs - atMs] : [],
       );

@@ -5,7 +5,7 @@ import type { VirtualMachine, VirtualMachineOptions } from "../virtual_machine.t
 
 export interface CheckContext {
   /** Runs a node, the client pod `asker`, and nginx behind the Service `web`. */
-  readonly machine: VirtualMachine;
+  readonly vm: VirtualMachine;
   /** The VM's options, for starting another VM on the same network. */
   readonly options: VirtualMachineOptions & { readonly lan: NonNullable<VirtualMachineOptions["lan"]> };
 }
@@ -16,14 +16,14 @@ export interface Check {
   /** The behaviour that the check verifies. */
   readonly description: string;
   /** Rejects if the check fails. Must leave the VM usable for the next check. */
-  run(scene: CheckContext): Promise<void>;
+  run(context: CheckContext): Promise<void>;
 }
 
 /** An address on the network that the VMs share. */
 export const lanAddress = (host: number) => `192.0.2.${host}`;
 
-export function apply(machine: VirtualMachine, ...items: readonly object[]): Promise<string> {
-  return machine.run("wherry apply -f -", JSON.stringify({ apiVersion: "v1", kind: "List", items }));
+export function apply(vm: VirtualMachine, ...items: readonly object[]): Promise<string> {
+  return vm.run("wherry apply -f -", JSON.stringify({ apiVersion: "v1", kind: "List", items }));
 }
 
 /** A pod with one busybox container, which sleeps unless `container` overrides its command. */
@@ -38,16 +38,16 @@ export function pod(name: string, spec: object = {}, container: object = {}): ob
 }
 
 /** Repeats a command in the VM until its output matches. */
-export async function untilOutputMatches(machine: VirtualMachine, command: string, pattern: RegExp): Promise<void> {
+export async function untilOutputMatches(vm: VirtualMachine, command: string, pattern: RegExp): Promise<void> {
   await until(`${pattern} from "${command}"`, async () => {
-    const output = await machine.run(command);
+    const output = await vm.run(command);
     if (!pattern.test(output)) throw new Error(`unexpected output: ${output}`);
     return true;
   });
 }
 
 /** Waits until the pod `from` can fetch the page of the Service `web` by name, and can connect to the API server. */
-export async function untilServed(machine: VirtualMachine, from = "asker"): Promise<void> {
-  const ask = "wget -qO- http://web && nc -w 20 kubernetes.default 443 </dev/null";
-  await untilOutputMatches(machine, `wherry exec ${from} -- timeout 60 sh -c '${ask}'`, /Welcome to nginx/);
+export async function untilServed(vm: VirtualMachine, from = "asker"): Promise<void> {
+  const script = "wget -qO- http://web && nc -w 20 kubernetes.default 443 </dev/null";
+  await untilOutputMatches(vm, `wherry exec ${from} -- timeout 60 sh -c '${script}'`, /Welcome to nginx/);
 }

@@ -11,12 +11,12 @@ const packages = ["nfs-kernel-server", "e2fsprogs", "quota", "ufw", "firewalld",
 export async function createContext(system: DiskImageOptions): Promise<CheckContext> {
   const lan = { port: await freePort(), address: `${lanAddress(11)}/24` };
   const options = { ...system, packages, disabled: ["firewalld"], disks: [1], lan };
-  return { machine: await VirtualMachine.start(options), options };
+  return { vm: await VirtualMachine.start(options), options };
 }
 
-export async function installAndDeploy({ machine }: CheckContext): Promise<void> {
-  await installNode(machine, { WHERRY_SHUTDOWN_GRACE_PERIOD: "120s" });
-  await machine.run("wherry create deployment web --image=nginx:1.27 --port=80 && wherry expose deployment web");
-  await apply(machine, pod("asker"));
-  await untilServed(machine);
+export async function installAndDeploy({ vm }: CheckContext): Promise<void> {
+  await installNode(vm, { WHERRY_SHUTDOWN_GRACE_PERIOD: "120s" });
+  await vm.run("wherry create deployment web --image=nginx:1.27 --port=80 && wherry expose deployment web");
+  await apply(vm, pod("asker"));
+  await untilServed(vm);
 }

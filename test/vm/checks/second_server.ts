@@ -7,16 +7,16 @@ import { apply, type Check, lanAddress, pod, untilOutputMatches, untilServed } f
 export const secondServer: Check = {
   name: "wireguard",
   description: "a second server joins, and pod traffic crosses WireGuard, also after a link outage and with firewalld",
-  async run({ machine, options }) {
+  async run({ vm, options }) {
     const lan = { ...options.lan, address: `${lanAddress(12)}/24` };
     const other = await VirtualMachine.start({ ...options, name: "skiff", disks: [], lan });
     try {
       await installNode(other, {
         WHERRY_SERVER: `https://${lanAddress(11)}:6443`,
-        WHERRY_TOKEN: (await machine.run("wherry token create")).trim(),
+        WHERRY_TOKEN: (await vm.run("wherry token create")).trim(),
         WHERRY_POD_NETWORK: "wireguard",
       });
-      await apply(machine, pod("far", { nodeName: "skiff" }));
+      await apply(vm, pod("far", { nodeName: "skiff" }));
       await untilServed(other, "far");
       await untilOutputMatches(other, "wg show all transfer", /\t[1-9]\d*\t[1-9]\d*\n/);
       const link = /\bdev (\S+)/.exec(await other.run("ip route get 10.42.0.2"))?.[1];
@@ -25,10 +25,10 @@ export const secondServer: Check = {
       await untilServed(other, "far");
       const ports = "firewall-cmd --add-port=6443/tcp --add-port=2380/tcp";
       // Delete the UDP conntrack entries, because established flows would bypass the new firewall.
-      await machine.run(`systemctl start firewalld && ${ports} && conntrack -D -p udp; true`);
-      await untilOutputMatches(machine, "firewall-cmd --list-rich-rules", new RegExp(lanAddress(12)));
+      await vm.run(`systemctl start firewalld && ${ports} && conntrack -D -p udp; true`);
+      await untilOutputMatches(vm, "firewall-cmd --list-rich-rules", new RegExp(lanAddress(12)));
       await untilServed(other, "far");
-      await machine.run("systemctl stop firewalld && wherry member remove skiff");
+      await vm.run("systemctl stop firewalld && wherry member remove skiff");
     } finally {
       await other.remove();
     }
