@@ -31,7 +31,7 @@ export class Child {
     return this.#process.pid ?? 0;
   }
 
-  /** The answer is of the shape that the child's script says. */
+  /** Sends a command. `parse` validates the child's response. */
   request<Answer>(question: unknown, read: (answer: unknown) => Answer): Promise<Answer> {
     const answered = new Promise<unknown>((resolve, reject) => {
       this.#answers.push({ resolve, reject });
@@ -56,7 +56,7 @@ function isFailure(answer: unknown): answer is { readonly error: string } {
   return typeof answer === "object" && answer !== null && "error" in answer;
 }
 
-/** In the child: answers questions until there are no more. */
+/** Runs in the child: responds to each command until standard input is closed. */
 export async function serveCommands(answer: (question: unknown) => Promise<unknown>): Promise<void> {
   for await (const line of createInterface({ input: process.stdin })) {
     let answered: unknown;

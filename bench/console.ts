@@ -44,7 +44,10 @@ async function sizes(): Promise<void> {
   );
 }
 
-/** With a four times slower CPU, an empty cache and an existing session. The second network is Lighthouse's default. */
+/**
+ * Loads the overview with a four times slower CPU, an empty cache and an existing session. The second network profile
+ * is Lighthouse's default.
+ */
 async function firstContent(browser: Browser, signedIn: BrowserContext, cluster: string): Promise<void> {
   const networks = { "4G (9 Mbit/s, 60 ms)": [9e6, 60], "slow 4G (1.6 Mbit/s, 150 ms)": [1.6e6, 150] } as const;
   for (const [name, [bits, latency]] of Object.entries(networks)) {

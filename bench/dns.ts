@@ -23,7 +23,10 @@ const coreDnsPort = 10_053;
 const serviceCount = 500;
 const clients = 32;
 
-/** What pods ask: Services by their names, found or not on the way of the search path, both address families; a headless one now and then. */
+/**
+ * Typical queries of pods, for both address families: Service names, names that the search path makes nonexistent, and
+ * occasionally a headless Service.
+ */
 function questions(): Uint8Array[] {
   const asked: Packet[] = [];
   for (let n = 0; n < serviceCount; n++)
@@ -37,7 +40,10 @@ function questions(): Uint8Array[] {
   return asked.map((packet) => encode({ type: "query", flags: RECURSION_DESIRED, ...packet }));
 }
 
-/** `clients` sockets with one question under way each, as resolvers ask. Prints answers a second and the 99th percentile of their times in µs. */
+/**
+ * Opens `clients` sockets, each with one query in flight, like a resolver. Prints the responses per second and the p99
+ * latency in µs.
+ */
 async function load(address: string, port: number, seconds: number): Promise<void> {
   const asked = questions();
   let next = 0;

@@ -156,7 +156,7 @@ try {
       await write(other);
       const from = performance.now();
       leader.signal(signal);
-      // As a client that tries again: what is refused meanwhile costs time, not more.
+      // The client retries rejected writes, so they only add to the measured time.
       await until("a write", async () => {
         await write(other);
         return true;

@@ -1,6 +1,6 @@
 /** A latency histogram with buckets about 3% wide, so that a million samples fit in one line of JSON. */
 export class Histogram {
-  /** Milliseconds go in, microseconds are counted. */
+  /** The number of samples in each bucket. Samples are added in milliseconds and bucketed in microseconds. */
   readonly counts: Float64Array;
 
   constructor(counts?: readonly number[]) {
@@ -25,7 +25,7 @@ export class Histogram {
     return this.counts.reduce((sum, count) => sum + count, 0);
   }
 
-  /** Milliseconds; NaN when nothing was counted. */
+  /** Returns milliseconds, or NaN if there are no samples. */
   quantile(q: number): number {
     let left = Math.ceil(this.total * q);
     if (left === 0) return Number.NaN;
@@ -41,7 +41,7 @@ export class Histogram {
   }
 }
 
-/** Buckets to each doubling. */
+/** The number of buckets per power of two. */
 const steps = 32;
 const bucketCount = 32 * steps;
 

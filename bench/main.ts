@@ -43,7 +43,7 @@ function wrong(text: string): never {
 }
 
 const args = process.argv.slice(2);
-// Watchers are one of the loads of the API's bench.
+// "watch" is an alias for one load of the API benchmark.
 if (args[0] === "watch") args.splice(0, 1, "api", "--no-in-process", "--operations", "event to 1000 watchers");
 if (args[0] === "store" || args[0] === "api" || args[0] === "scale" || args[0] === "volumes") {
   const script = scripts[args[0]] ?? "";

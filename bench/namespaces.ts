@@ -13,7 +13,7 @@ interface Started {
 }
 
 export class BenchNamespaces {
-  /** For files of this bench. */
+  /** A temporary directory for the benchmark's files. */
   readonly directory = mkdtempSync(join(tmpdir(), "wherry-bench-"));
   readonly #prefix: string;
   readonly #names = new Set<string>();
@@ -23,7 +23,7 @@ export class BenchNamespaces {
     this.#prefix = `wbench${prefix}${process.pid.toString(36)}`;
   }
 
-  /** Made when it is asked for first, with its loopback up. */
+  /** Returns the name of a namespace. The first call creates the namespace and brings its loopback interface up. */
   name(which = ""): string {
     const name = this.#prefix + which;
     if (!this.#names.has(name)) {
@@ -39,7 +39,7 @@ export class BenchNamespaces {
     if (status !== 0) throw new Error(`ip ${args.join(" ")}: ${stderr}`);
   }
 
-  /** Starts a program; resolves with what it has said when that is `ready`. */
+  /** Starts a process, and resolves once its output matches `ready`. */
   started(command: readonly string[], ready: RegExp, which = ""): Promise<Started> {
     const child = spawn("ip", ["netns", "exec", this.name(which), ...command], { stdio: ["ignore", "pipe", "pipe"] });
     this.#children.push(child);
@@ -55,7 +55,7 @@ export class BenchNamespaces {
     });
   }
 
-  /** Runs a program to its end; returns what it printed. */
+  /** Runs a process to completion and returns its standard output. */
   ran(command: readonly string[], which = ""): string {
     const options = { encoding: "utf8", maxBuffer: 2 ** 26 } as const;
     const { status, stdout, stderr } = spawnSync("ip", ["netns", "exec", this.name(which), ...command], options);
@@ -66,7 +66,7 @@ export class BenchNamespaces {
 
   close(): void {
     for (const child of this.#children) child.kill("SIGKILL");
-    // Proxies outlive whoever starts them.
+    // A proxy process outlives its parent, so it has to be killed separately.
     for (const program of [realpathSync(process.execPath), builtExecutable])
       for (const pid of processesOf(program, this.directory)) process.kill(pid, "SIGKILL");
     for (const name of this.#names) spawnSync("ip", ["netns", "del", name]);
@@ -74,7 +74,7 @@ export class BenchNamespaces {
   }
 }
 
-/** The number behind `name` on the command line. */
+/** The number that follows the flag `name` on the command line. */
 export function numberOption(name: string, fallback: number): number {
   const at = process.argv.indexOf(name);
   return at >= 0 ? Number(process.argv[at + 1]) : fallback;

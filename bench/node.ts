@@ -27,7 +27,7 @@ async function sleepingPods(node: NodeUnderTest, count: number): Promise<void> {
   await node.mustKubectl(["rollout", "status", "deployment/sleepers", "--timeout=900s"], { timeoutMs: 900_000 });
 }
 
-/** From spawn to the ready line, with an initialised data directory and ten pods that run. */
+/** Measures the time from spawn to the ready line, with an initialised data directory and ten running pods. */
 export async function benchStart(runs: number, json: boolean): Promise<void> {
   await withNode(async (node) => {
     await sleepingPods(node, 10);
@@ -49,10 +49,10 @@ export async function benchStart(runs: number, json: boolean): Promise<void> {
   });
 }
 
-/** Memory is given back after a minute of rest. */
+/** A server releases unused memory after a minute of idleness. */
 const settlingMs = 90_000;
 
-/** Memory, processor and bytes written while pods run and nobody asks for anything. */
+/** Measures memory, CPU use and bytes written while pods run and the API receives no requests. */
 export async function benchIdle(minutes: number, pods: number, json: boolean): Promise<void> {
   await withNode(async (node) => {
     await sleepingPods(node, pods);

@@ -3,7 +3,7 @@ import { createLog } from "../src/env/real/log.ts";
 import { realRandom } from "../src/env/real/random.ts";
 import { type ProxyProcessOptions, runProxyProcess } from "../src/proxy/dataplane/process.ts";
 
-/** The proxy process as benches start it: it says on standard error when it serves. */
+/** Runs the proxy process for a benchmark. It logs to standard error when it is ready. */
 export const runBenchProxy = (directory = "", more: Partial<ProxyProcessOptions> = {}): Promise<void> =>
   runProxyProcess({
     directory,

@@ -41,7 +41,7 @@ interface Counts {
   applied: number;
 }
 
-/** Carries out everything until nobody asks for anything more. */
+/** Processes each Ready and delivers its messages until no member has work left. */
 function settle(members: readonly Raft[], counts: Counts): void {
   const mail: Message[] = [];
   let busy = true;

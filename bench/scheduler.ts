@@ -24,7 +24,7 @@ interface Load {
   readonly what: string;
   readonly nodes: number;
   readonly pods: number;
-  /** Of the pod with this number; there are `apps` kinds of pods. */
+  /** The affinity of an app's pods. The pods are divided among `apps` apps. */
   readonly affinity?: (app: string) => Affinity;
   readonly apps: number;
   readonly aimMs?: number;
@@ -82,7 +82,7 @@ async function measure({ nodes, pods, apps, affinity }: Load): Promise<number> {
       metadata: { name: `n${at}`, labels: { host: `n${at}`, zone: `z${at % 3}` } },
       status: { allocatable: { cpu: "400", memory: "800Gi", pods: "1000" } },
     });
-  // A new node is tainted until somebody says that it is ready.
+  // A new node has the not-ready taint, and no controller runs here to remove it.
   for (let at = 0; at < nodes; at++)
     await client.patch(nodeKind, { name: `n${at}` }, "application/merge-patch+json", { spec: { taints: null } });
   for (let at = 0; at < pods; at++) {

@@ -8,7 +8,7 @@ export function median(values: readonly number[]): number {
   return sorted.length % 2 === 1 ? upper : ((sorted[middle - 1] ?? Number.NaN) + upper) / 2;
 }
 
-/** Processes of one executable that name `argument` on their command line: a node's control plane and its proxy. */
+/** The processes of `executable` whose command line contains `argument`, such as a node's server and proxy. */
 export function processesOf(executable: string, argument: string): number[] {
   return readdirSync("/proc")
     .filter((name) => /^\d+$/.test(name))
@@ -20,23 +20,26 @@ export function processesOf(executable: string, argument: string): number[] {
           readFileSync(`/proc/${pid}/cmdline`, "utf8").includes(argument)
         );
       } catch {
-        // It ended while we looked.
+        // The process exited during the scan.
         return false;
       }
     });
 }
 
-/** Proportional set size: shared pages are divided among those who share them. Bytes. */
+/** The PSS in bytes: each shared page is divided among the processes that map it. */
 export function proportionalSetSize(pid: number): number {
   return bytesIn(`/proc/${pid}/smaps_rollup`, "Pss");
 }
 
-/** What a process has written to, without the pages of its program, which the kernel can read again. Bytes. */
+/**
+ * The anonymous part of the PSS, in bytes. It excludes file-backed pages, which the kernel can reclaim. Unlike the
+ * total PSS, it does not depend on other processes that run the same executable.
+ */
 export function anonymousSize(pid: number): number {
   return bytesIn(`/proc/${pid}/smaps_rollup`, "Pss_Anon");
 }
 
-/** Everything of a process that is in memory, shared or not: as if nobody else ran the same executable. Bytes. */
+/** The RSS in bytes: shared pages count in full. */
 export function residentSetSize(pid: number): number {
   return bytesIn(`/proc/${pid}/status`, "VmRSS");
 }
@@ -51,18 +54,18 @@ export function anonymousMemory(pid: number): number {
   return Number(kilobytes ?? 0) * 1024;
 }
 
-/** Processor seconds used so far (Linux counts in hundredths of a second). */
+/** The CPU time used so far, in seconds. Linux counts it in ticks of 10 ms. */
 export function cpuSeconds(pid: number): number {
   const stat = readFileSync(`/proc/${pid}/stat`, "utf8");
   const fields = stat.slice(stat.lastIndexOf(")") + 2).split(" ");
   return (Number(fields[11]) + Number(fields[12])) / 100;
 }
 
-/** Seconds of all cores together that were spent on anything, since the machine started. */
+/** The busy time of all cores since boot, in seconds. */
 export function hostCpuSeconds(): number {
   const [, ...fields] = (readFileSync("/proc/stat", "utf8").split("\n")[0] ?? "").trim().split(/\s+/);
   const spent = fields.slice(0, 8).reduce((sum, field) => sum + Number(field), 0);
-  // Of which idle, and waiting for a device.
+  // Subtract idle and iowait.
   return (spent - Number(fields[3]) - Number(fields[4])) / 100;
 }
 
@@ -75,7 +78,7 @@ export interface Measurement {
   readonly name: string;
   readonly value: number;
   readonly unit: string;
-  /** How it compares: a peer's figure, or the aim. */
+  /** A comparison with other software or with the target. */
   readonly against?: string;
 }
 

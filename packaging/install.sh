@@ -1,7 +1,8 @@
 #!/bin/sh
-# Installs Wherry on a server with Docker: the executable, man page, shell completion and systemd unit. Lists the changes
-# and asks before making them. Run it from an unpacked archive, or pass one: install.sh wherry-VERSION-linux-ARCH.tar.xz.
-# It needs no internet access. `wherry uninstall` removes everything that it installs.
+# Installs Wherry on a server with Docker: the executable, man page, shell completion and systemd unit. Lists the
+# changes and asks before making them. It needs no internet access.
+# Run it from an unpacked archive, or pass one: install.sh wherry-VERSION-linux-ARCH.tar.xz.
+# `wherry uninstall` removes everything that it installs.
 set -eu
 
 usage() {
@@ -94,7 +95,7 @@ bin=/usr/local/bin/wherry
 units=/etc/systemd/system
 share=/usr/local/share
 record=$share/wherry/installed
-# The source and destination of each file. The second copy of a unit shows later whether the first was edited.
+# The source and destination of each file. Each unit also has a pristine copy, which a later run uses to detect edits.
 files="wherry $bin
 wherry.service $units/wherry.service
 wherry.service $share/wherry/wherry.service
@@ -105,7 +106,7 @@ completion/bash $share/bash-completion/completions/wherry
 completion/zsh $share/zsh/site-functions/_wherry
 completion/fish $share/fish/vendor_completions.d/wherry.fish"
 
-# Prints what happens to the file $2, whose source is $1.
+# Prints the planned action for the destination $2, whose source is $1.
 action() {
   if [ ! -e "$root$2" ]; then echo new
   elif cmp -s "$source/$1" "$root$2"; then echo unchanged
@@ -135,7 +136,7 @@ fi
 mkdir -p "$root$share/wherry"
 echo "$files" | sed 's/.* //' >"$root$record"
 echo "$plan" | while read -r what from to; do
-  # An identical executable stays, so that a running node still recognises it as its own.
+  # An identical executable is not replaced, so that a running node still recognises the file as its own.
   case $what in unchanged | kept) continue ;; esac
   mkdir -p "$root$(dirname "$to")"
   # Copy, then rename atomically, because the old executable may be running.
@@ -145,7 +146,7 @@ echo "$plan" | while read -r what from to; do
   mv -f "$root$to.new" "$root$to"
 done
 
-# These checks ran before, so only a fix that fails is new, and doctor reports it.
+# Ignore the exit code: the checks already ran above, and doctor itself reports a fix that fails.
 if [ -n "$tune" ]; then "$bin" doctor --before-install --fix --yes || true
 elif [ -z "$root" ] && [ -z "$yes" ]; then "$bin" doctor --before-install --fix || true
 elif [ -z "$root" ]; then printf '\nTo apply the recommended kernel and Docker settings, run:\n  wherry doctor --before-install --fix\n'

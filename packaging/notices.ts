@@ -14,7 +14,7 @@ const licenceFile = /^(licen[cs]e|copying|notice|unlicense)/i;
 const titled = (title: string, text: string) =>
   `${rule}\n${title}\n${rule}\n\n${text.replaceAll("\r\n", "\n").trim()}\n`;
 
-/** The licence of a package as it brings it; one that only names it is taken at its word. */
+/** The licence files of a package. If it has none, the licence and the author from its package.json. */
 function noticeOf(directory: string): string {
   const manifest: Manifest = JSON.parse(readFileSync(join(directory, "package.json"), "utf8"));
   const files = readdirSync(directory)
@@ -27,7 +27,7 @@ function noticeOf(directory: string): string {
   return titled(`${manifest.name} ${manifest.version} (${license})`, texts.join("\n\n"));
 }
 
-/** Files that were made of what others have published; each says of what. */
+/** Files generated from third-party sources. Each has a `notice` field that names its source. */
 const published = [
   "src/api/http/openapi/descriptions.json",
   "src/api/http/openapi/values.json",
@@ -39,7 +39,7 @@ function publishedNotice(root: string, path: string): string {
   return notice;
 }
 
-/** `packages`: directorys below `root`, as "node_modules/zod". Throws where Bun's own notices are missing. */
+/** `packages` are directories relative to `root`, such as "node_modules/zod". Throws if Bun's notices are missing. */
 export function collectNotices(root: string, packages: readonly string[]): string {
   const runtime = join(root, "node_modules/bun-types/docs/project/license.mdx");
   if (!existsSync(runtime)) throw new Error(`Cannot find ${runtime}: run npm ci first`);

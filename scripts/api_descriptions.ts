@@ -16,7 +16,7 @@ const notice = (subject: string) =>
   `${subject} of the Kubernetes ${release.replace("v0", "1")} API, unchanged, from its OpenAPI definitions. ` +
   "Copyright The Kubernetes Authors. Licensed under the Apache License, Version 2.0 (see LICENSE).";
 
-/** By definition: its own text under "", those of its fields under their names. */
+/** The descriptions by definition and field name. The key "" holds the description of the definition itself. */
 const texts: Record<string, Record<string, string>> = {};
 for (const [name, { description, properties = {} }] of Object.entries(definitions)) {
   const entries = [

@@ -15,7 +15,7 @@ function print(title: string, lines: readonly string[]): void {
   for (const line of lines) console.log(`  ${line.replaceAll("io.k8s.api.", "")}`);
 }
 
-/** Gates are how changes of behaviour and validation show up, because those leave no trace in the types. */
+/** Changes to behaviour and validation do not appear in the types, so only the feature gates reveal them. */
 function changedGates(published: Published): string[] {
   return [...published.gates]
     .filter(([, state]) => Number(state.version.split(".")[1]) > kubernetesMinor && state.preRelease !== "Alpha")

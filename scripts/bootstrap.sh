@@ -1,4 +1,4 @@
-# Installs the npm packages and puts Bun on the PATH. test.sh, build.sh and demo.sh source it from the repository's root.
+# Installs the npm packages and puts Bun on the PATH. test.sh, build.sh and demo.sh source it from the repository root.
 for program in node npm; do
   command -v "$program" >/dev/null 2>&1 || {
     echo "error: $program is not installed; install Node 20 and npm, for example with: apt-get install nodejs npm" >&2

@@ -60,8 +60,8 @@ if (values.packages && target !== host) {
 if (values.baseline && !outfiles.has("amd64")) usageError("--baseline applies only to amd64");
 
 /**
- * Parts of dockerode that Wherry never calls (Docker over SSH, BuildKit's sessions) bring half of the memory and of the
- * start-up time of a node. They throw when they are called after all.
+ * Dependencies of dockerode that Wherry never calls (Docker over SSH, BuildKit sessions). They would account for half
+ * of a node's memory and startup time, so they are replaced with stubs that throw.
  */
 const unused = /^(ssh2|cpu-features|@grpc\/grpc-js|@grpc\/proto-loader|protobufjs)$/;
 const withoutUnused: BunPlugin = {
@@ -76,10 +76,10 @@ const withoutUnused: BunPlugin = {
   },
 };
 
-/** What the sources run on; the executable has it already. */
+/** The packages of Bun itself. The executable already contains the runtime. */
 const runtime = /^(bun|@oven\/.+)$/;
 
-/** Folders of the packages that are no development tools and that are installed. */
+/** The directories of the installed production dependencies. */
 function neededPackages(): string[] {
   const lock: { packages: Record<string, { dev?: boolean }> } = JSON.parse(
     readFileSync(join(root, "package-lock.json"), "utf8"),
@@ -117,23 +117,24 @@ async function compile(directory: string, architecture: Architecture, outfile: s
     format: "esm",
     minify: true,
     bytecode: true,
-    // A command, the node and the proxy each load their own part only: half of the start-up time, a tenth less memory.
+    // The CLI, the node and the proxy each load only their own code, which saves half of the startup time and a tenth
+    // of the memory.
     splitting: true,
-    // dockerode keeps the folder that it was built in, for parts that are left out.
+    // Otherwise, dockerode would embed the build directory's path. Only the stubbed features use that path.
     define: { __dirname: JSON.stringify("/wherry") },
     plugins: [withoutUnused],
   });
   for (const log of result.logs) console.error(String(log));
   if (!result.success || !existsSync(built)) throw new Error("the build failed");
   mkdirSync(dirname(outfile), { recursive: true });
-  // A running node keeps its file: it is replaced, not written to.
+  // Replace the file by renaming, because a node may be running the old one.
   cpSync(built, `${outfile}.new`);
   renameSync(`${outfile}.new`, outfile);
   const megabytes = (statSync(outfile).size / 1e6).toFixed(1);
   console.log(`${outfile}: ${megabytes} MB, built in ${Math.round(performance.now() - startedAt)} ms`);
 }
 
-// Paths of the sources end up in the executable: they must not be this machine's.
+// Build from a copy, because source paths are embedded in the executable and must not reveal the checkout's path.
 const directory = mkdtempSync(join(tmpdir(), "wherry-build-"));
 try {
   cpSync(join(root, "src"), join(directory, "src"), { recursive: true });

@@ -10,7 +10,7 @@ import { installMissing, nodeDependencies } from "./docker.ts";
 
 const root = join(import.meta.dirname, "..");
 const target = join(root, "dist", "root");
-/** The program, and where it goes: on Debian these are all in /usr/sbin or /usr/bin. */
+/** The programs to copy. On Debian, they are all in /usr/sbin or /usr/bin. */
 const programs = [
   "ip",
   "nft",
@@ -36,7 +36,7 @@ function pathOf(program: string): string {
   return found;
 }
 
-/** At the same path as here, links followed. */
+/** Copies a file or directory to the same path in the image, following symbolic links. */
 function take(path: string): void {
   mkdirSync(join(target, dirname(path)), { recursive: true });
   cpSync(realpathSync(path), join(target, path), { recursive: true });
@@ -53,7 +53,7 @@ if (!existsSync(executable)) throw new Error(`Cannot find ${executable}: run ./s
 rmSync(target, { recursive: true, force: true });
 for (const folder of ["etc", "run", "tmp", "usr/local/bin", "var/lib", "var/run", "var/tmp"])
   mkdirSync(join(target, folder), { recursive: true });
-// As on Debian: one folder under both names, whichever a program or a library is looked for by.
+// Use Debian's merged /usr layout, so that programs and libraries are found under both paths.
 for (const folder of ["bin", "sbin", "lib", "lib64"]) {
   mkdirSync(join(target, "usr", folder), { recursive: true });
   symlinkSync(join("usr", folder), join(target, folder));
@@ -61,7 +61,7 @@ for (const folder of ["bin", "sbin", "lib", "lib64"]) {
 
 const paths = [...programs.map(pathOf), ...gitHelpers];
 for (const path of paths) take(path);
-// Matches and targets of iptables are libraries that it opens by itself.
+// iptables loads its match and target extensions with dlopen, so ldd does not list them.
 const modules = [...new Set(paths.flatMap(libraries))].map((path) => join(dirname(path), "xtables")).find(existsSync);
 const extensions =
   modules ?? ["/usr/lib/x86_64-linux-gnu/xtables", "/usr/lib/aarch64-linux-gnu/xtables"].find(existsSync);

@@ -23,7 +23,7 @@ const logPath = join(directory, "wherry.log");
 const readyPath = join(directory, "ready");
 const startSeconds = 60;
 
-/** What a later `--down` must end; a start time tells a process from a later one with its number. */
+/** A process that `--down` must stop. The start time guards against PID reuse. */
 interface Started {
   readonly pid: number;
   readonly startedAt: string;
@@ -66,7 +66,7 @@ function environment(): NodeJS.ProcessEnv {
   return { ...process.env, KUBECONFIG: kubeconfig, PATH: `${join(root, "dist")}:${process.env.PATH}` };
 }
 
-/** Shows a command as a person would type it, and what it prints; ends the demonstration when it fails. */
+/** Prints a command, runs it and prints its output. Throws if the command fails. */
 function step(command: string): string {
   console.log(`\n$ ${command.replaceAll("\n", "\n$ ")}`);
   const { status, stdout, stderr } = spawnSync("sh", ["-c", command], {
@@ -79,7 +79,7 @@ function step(command: string): string {
   return stdout;
 }
 
-/** Tries a command, unseen, until it succeeds, for 20 s at most; `step` then shows it, and what is wrong with it. */
+/** Silently retries a command until it succeeds, at most 40 times. The following `step` reports any failure. */
 async function eventually(command: string): Promise<void> {
   for (let tries = 0; tries < 40; tries++) {
     if (spawnSync("sh", ["-c", command], { env: environment(), timeout: 30_000 }).status === 0) return;
@@ -87,7 +87,7 @@ async function eventually(command: string): Promise<void> {
   }
 }
 
-/** As `step`, unseen. */
+/** Runs wherry without printing anything, and ignores a failure. */
 function quietly(...args: string[]): void {
   spawnSync(executable, args, { env: { ...process.env, KUBECONFIG: kubeconfig }, timeout: 120_000 });
 }
@@ -132,7 +132,7 @@ async function prepareMachine(state: State): Promise<State> {
   return next;
 }
 
-/** nginx from a registry; where none answers, from the distribution's package. Resolves to whether images were made. */
+/** Pulls nginx, or builds it from the distribution's package if the pull fails. Returns whether images were built. */
 async function prepareImages(): Promise<boolean> {
   const docker = new Docker();
   const present = await docker
@@ -197,7 +197,7 @@ async function up(): Promise<void> {
     writeState(state);
   }
   await startNode(state);
-  // What an earlier run left, so that this one works as well.
+  // Delete the objects of an earlier run, so that the demo can be repeated.
   quietly("delete", "pod/nginx", "deployment/nginx", "service/nginx", "--ignore-not-found");
 
   step("wherry get nodes");
@@ -208,7 +208,7 @@ async function up(): Promise<void> {
   step("docker ps --format '{{.Names}}' | grep ^k8s_");
   step("wherry expose deployment nginx --port=8080 --target-port=80");
   step("wherry get svc nginx");
-  // The endpoint reaches the proxy a moment later: a person types slower than this does.
+  // The endpoint takes a moment to reach the proxy, and this script is faster than a person typing.
   const fetched = "curl -sS http://$(wherry get svc nginx --template={{.spec.clusterIP}}):8080/";
   await eventually(`${fetched} --max-time 1`);
   const page = step(`ip=$(wherry get svc nginx --template={{.spec.clusterIP}})\ncurl -sS http://$ip:8080/`);

@@ -8,13 +8,13 @@ import { request } from "node:http";
 import { setTimeout as delay } from "node:timers/promises";
 
 export interface DockerDaemon {
-  /** True when this call started it; then `stop` ends it, else `stop` does nothing. */
+  /** Whether `ensureDocker` started the daemon. If not, `stop` does nothing. */
   readonly startedHere: boolean;
   readonly pid: number | undefined;
   stop(): Promise<void>;
 }
 
-/** Where `wherry up` and Docker's own tools look too. */
+/** The same address that `wherry up` and the Docker CLI use. */
 export const dockerHost = process.env.DOCKER_HOST || "unix:///var/run/docker.sock";
 
 export function isDockerRunning(): Promise<boolean> {
@@ -42,7 +42,7 @@ function installed(program: string): boolean {
   );
 }
 
-/** Installs the distribution's packages for those programs that are missing. Rejects with what apt-get said. */
+/** Installs the distribution's packages for any missing programs. Throws with apt-get's output if that fails. */
 export function installMissing(programs: Readonly<Record<string, string>>, say: (line: string) => void): void {
   const missing = Object.entries(programs).filter(([program]) => !installed(program));
   if (missing.length === 0) return;
@@ -58,7 +58,7 @@ export function installMissing(programs: Readonly<Record<string, string>>, say: 
   if (result.status !== 0) throw new Error(`Cannot install ${packages.join(" ")}: ${result.stderr || result.stdout}`);
 }
 
-/** What a node needs beside Docker: addresses, rules, namespaces. */
+/** The programs that a node needs besides Docker, each with its Debian package. */
 export const nodeDependencies: Readonly<Record<string, string>> = {
   ip: "iproute2",
   nft: "nftables",

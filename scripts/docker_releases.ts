@@ -33,7 +33,7 @@ export function selectedRelease(): DockerRelease {
   return DockerRelease.parse(process.env.WHERRY_TEST_DOCKER ?? (isDebian ? "newest" : "installed"));
 }
 
-/** The command that starts dockerd, which starts its own containerd. WHERRY_TEST_DOCKERD replaces the newest dockerd. */
+/** The command that starts dockerd, and with it containerd. WHERRY_TEST_DOCKERD replaces the newest dockerd. */
 export function dockerdCommand(release: DockerRelease = selectedRelease(), { classicStore = false } = {}): string[] {
   if (release === "installed") return ["dockerd"];
   const directory = debianDocker(newestSuite);

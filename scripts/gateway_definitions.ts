@@ -1,7 +1,7 @@
 /**
- * Generates the built-in Gateway API CRDs, which Wherry serves until a user installs others. `bun
- * scripts/gateway_definitions.ts DIR` reads config/crd/standard of sigs.k8s.io/gateway-api, and writes the CRDs without
- * their descriptions to src/kinds/gateway/.
+ * Generates the built-in Gateway API CRDs, which Wherry serves until a user installs others.
+ * `bun scripts/gateway_definitions.ts DIR` reads config/crd/standard of sigs.k8s.io/gateway-api, and writes the CRDs
+ * without their descriptions to src/kinds/gateway/.
  */
 import { readdirSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
@@ -10,7 +10,7 @@ import { parse } from "yaml";
 
 const target = join(import.meta.dirname, "../src/kinds/gateway/definitions.json");
 
-/** Below `properties` a name is a field's, also where it is "description". */
+/** The keys under `properties` are field names, so a "description" key there is kept. */
 function withoutDescriptions(value: unknown, isNames = false): unknown {
   if (Array.isArray(value)) return value.map((one) => withoutDescriptions(one));
   if (typeof value !== "object" || value === null) return value;
@@ -38,7 +38,7 @@ const definitions = published.map(({ metadata, spec }) => {
     metadata: { name: metadata.name },
     spec: {
       ...rest,
-      // Versions differ in nothing but their names: one schema is kept.
+      // All versions have the same schema, so only the first stores it.
       versions: versions.map(({ schema, ...version }: { schema: unknown }, index: number) => ({
         ...version,
         ...(index === 0 ? { schema: withoutDescriptions(schema) } : {}),

@@ -1,6 +1,6 @@
 /**
- * Generates field descriptors from Kubernetes' definitions, as the starting point for a new kind: `bun
- * scripts/kinds_from_definitions.ts OUT=DEFINITION[,DEFINITION...] ...`. Existing files are never overwritten. If
+ * Generates field descriptors from Kubernetes' definitions, as the starting point for a new kind:
+ * `bun scripts/kinds_from_definitions.ts OUT=DEFINITION[,DEFINITION...] ...`. Existing files are never overwritten. If
  * several outputs need a definition, assign it to one of them.
  */
 import { existsSync, mkdirSync, writeFileSync } from "node:fs";
@@ -27,7 +27,7 @@ function refsOf(property: Property): string[] {
   return [];
 }
 
-/** Which file holds which definition: first the named ones, then what only one file reaches. */
+/** The output file of each definition: the one that the arguments assign, or else the only file that needs it. */
 const homes = new Map<string, string>();
 const outputs = args.map((arg) => {
   const [file = "", names = ""] = arg.split("=");

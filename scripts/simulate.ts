@@ -94,7 +94,7 @@ const small = number("small", parsed.small, 0);
 if (small >= workloads) wrong(`--small ${small} must be less than --workloads ${workloads}`);
 const members = number("members", parsed.members, 1);
 
-/** "1..100", or "3,8,20..25". */
+/** Parses a list of seeds and ranges, such as "1..100" or "3,8,20..25". */
 function parseSeeds(text: string): number[] {
   return text.split(",").flatMap((part) => {
     const [, from, to = from] = /^(\d+)(?:\.\.(\d+))?$/.exec(part) ?? [];
@@ -151,7 +151,7 @@ function failed(seed: number, error: unknown): number {
   return code;
 }
 
-/** What all workloads count. */
+/** The fields that the reports of all workloads share. */
 type Report = { readonly convergedMs: number; readonly faults: Readonly<Record<string, number>> };
 
 let code = 0;

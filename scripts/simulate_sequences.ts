@@ -1,4 +1,6 @@
-/** The `--volumes`, `--deploys` and `--tenants` modes of scripts/simulate.ts: generated sequences of a user's operations. */
+/**
+ * The `--volumes`, `--deploys` and `--tenants` modes of scripts/simulate.ts: generated sequences of user operations.
+ */
 import { loadLazyModules } from "../src/sim/lazy_modules.test_support.ts";
 import { SimulationFailure, type SimulationResult } from "../src/sim/simulation.ts";
 import {

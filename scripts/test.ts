@@ -122,7 +122,7 @@ const checkTasks = [
   () => step("import and style rules", [bun, "scripts/tidy.ts"]),
 ];
 
-/** Without these, a simulation spends a tenth of its time in the kernel, on pages that it frees and allocates again. */
+/** Without these settings, a simulation spends a tenth of its time in the kernel, freeing and reallocating pages. */
 const retainPages = ["env", "MIMALLOC_PURGE_DELAY=-1", "MIMALLOC_ALLOW_THP=1", "MIMALLOC_ALLOW_LARGE_OS_PAGES=1"];
 /** A light seed starts 90 of its 100 workloads with one pod. A heavy seed takes about four times as long. */
 const fleetLoads = { light: ["--small", "90", "--minutes", "0.5"], heavy: ["--small", "0", "--minutes", "2"] };
@@ -162,7 +162,7 @@ async function quick(): Promise<void> {
   await Promise.all([runTasks(tasks, isSerial ? 1 : cores + 1), soak()]);
 }
 
-/** Simulations run in virtual time, so they can use the CPU time that all other tests leave. */
+/** Simulations use virtual time, so they can run at idle priority alongside the other tests. */
 function simulate(): Promise<void> {
   if (filesOf("sim").length === 0) return Promise.resolve();
   const idle = { idle: true };

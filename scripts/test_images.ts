@@ -21,7 +21,7 @@ function run(command: string, ...args: string[]): string {
   return execFileSync(command, args, { encoding: "utf8", stdio: ["ignore", "pipe", "pipe"], maxBuffer: 1 << 26 });
 }
 
-/** Every folder above the paths is added once, before them; paths are sorted, so that the same files give the same bytes. */
+/** Adds the parent directories of all entries. The result is sorted by path, so that the archive is reproducible. */
 export function withParentDirectories(entries: readonly TarEntry[]): TarEntry[] {
   const all = new Map<string, TarEntry>();
   for (const entry of entries) {
@@ -43,7 +43,7 @@ export const text = (path: string, content: string): TarEntry => ({
 });
 export const directory = (path: string, mode = 0o755): TarEntry => ({ path, type: "directory", mode });
 
-/** Users and folders that programs take for granted. */
+/** The users and directories that programs expect in any image. */
 export const base: readonly TarEntry[] = [
   directory("tmp", 0o1777),
   directory("var/tmp", 0o1777),
@@ -53,7 +53,7 @@ export const base: readonly TarEntry[] = [
   text("etc/group", "root:x:0:\nnogroup:x:65534:\n"),
 ];
 
-/** Unpacks a package and what it needs into `root`, without installing anything. */
+/** Unpacks a package and its dependencies into `root`, without installing anything. */
 export function unpack(packageName: string, root: string): void {
   const archives = join(root, "..", "archives");
   mkdirSync(join(archives, "partial"), { recursive: true });
@@ -76,7 +76,7 @@ export function unpack(packageName: string, root: string): void {
     run("dpkg-deb", "-x", join(archives, file), root);
 }
 
-/** A program of the host, or of its package where it is not installed: the path, and where its libraries may lie. */
+/** Finds a program on the host, or else unpacks its package. Returns its path and the root of its libraries. */
 export function program(path: string, packageName: string, scratch: string): { path: string; root: string } {
   if (existsSync(path)) return { path, root: "/" };
   const root = join(scratch, packageName);
@@ -89,7 +89,7 @@ export function program(path: string, packageName: string, scratch: string): { p
 
 export function busyboxLayer(scratch: string): TarEntry[] {
   let { path } = program("/bin/busybox", "busybox-static", scratch);
-  // A dynamically linked busybox of the host is of no use in an empty image.
+  // The image has no libraries, so it needs a statically linked busybox.
   if (!/not a dynamic executable|statically linked/.test(lddOutput(path, "/"))) {
     const root = join(scratch, "busybox-static");
     mkdirSync(root, { recursive: true });
@@ -127,11 +127,11 @@ function libraryDirectories(root: string): string[] {
     .filter((folder) => folder.endsWith("-linux-gnu"));
 }
 
-/** The libraries that the dynamic loader would open, at the paths where it looks for them. */
+/** The shared libraries of a program, at the paths where the dynamic loader searches for them. */
 export function libraries(path: string, root: string): TarEntry[] {
   return [...lddOutput(path, root).matchAll(/(?:=> )?(\/\S+) \(0x/g)].map((match): TarEntry => {
     const file = match[1] ?? "";
-    // A library out of an unpacked package goes where the loader looks without LD_LIBRARY_PATH.
+    // A library from an unpacked package goes to its standard path, so that LD_LIBRARY_PATH is not needed.
     const inside = file.startsWith(`${root}/`) ? file.slice(root.length + 1) : file.slice(1);
     return { path: inside, type: "file", mode: 0o755, content: readFileSync(realpathSync(file)) };
   });
@@ -205,7 +205,7 @@ function testImages(architecture: string, scratch: string): TestImage[] {
   return [busybox, nginx("nginx:latest"), nginx("nginx:1.27")];
 }
 
-/** What must be done for `tag`: nothing when this very image is there, or one that a registry gave. */
+/** Whether `tag` already names this exact image, or an image that was pulled from a registry. */
 async function isThere(docker: Docker, tag: string, id: string): Promise<boolean> {
   try {
     const found = await docker.getImage(tag).inspect();
@@ -220,7 +220,7 @@ export async function load(docker: Docker, config: ImageConfig, layer: readonly 
   const { id, bytes } = imageArchive({ ...config, labels: { [testLabel]: "1" } }, layer);
   const there = await Promise.all(config.tags.map((tag) => isThere(docker, tag, id)));
   if (there.every(Boolean)) return;
-  // In pieces: the HTTP client copies what it is given in one.
+  // Send the archive in chunks, because the HTTP client copies each buffer that it is given.
   const pieces = function* () {
     for (let at = 0; at < bytes.length; at += 1 << 20) yield Buffer.from(bytes.subarray(at, at + (1 << 20)));
   };
@@ -230,7 +230,7 @@ export async function load(docker: Docker, config: ImageConfig, layer: readonly 
   if (/"error"/.test(said)) throw new Error(`Cannot load ${config.tags.join(", ")}: ${said.trim()}`);
 }
 
-/** Puts the images that are missing into the Engine; resolves to their names. */
+/** Loads any missing test images into Docker. Returns the names of all test images. */
 export async function loadTestImages(docker: Docker = new Docker()): Promise<string[]> {
   const { Arch: architecture } = await docker.version();
   const scratch = mkdtempSync(join(tmpdir(), "wherry-images-"));
@@ -246,7 +246,7 @@ export async function loadTestImages(docker: Docker = new Docker()): Promise<str
   }
 }
 
-/** An image `tag` that runs the program at `path` of this machine, with the libraries that it is linked to. */
+/** Builds the image `tag`, which runs the host's program at `path` and contains its shared libraries. */
 export async function buildProgramImage(tag: string, path: string, docker: Docker = new Docker()): Promise<void> {
   const { Arch: architecture } = await docker.version();
   const program: TarEntry = { path: "bin/program", type: "file", mode: 0o755, content: readFileSync(path) };

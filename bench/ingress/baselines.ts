@@ -1,6 +1,6 @@
 /** HAProxy and nginx configured like Wherry: TLS, HTTP/1.1 and HTTP/2, one thread, and backend keep-alive. */
 export interface BaselineSetup {
-  /** A folder of its own, with tls.crt, tls.key and, for HAProxy, both in tls.pem. */
+  /** A dedicated directory with tls.crt and tls.key. For HAProxy, tls.pem contains both. */
   readonly folder: string;
   readonly port: number;
   readonly backendPort: number;

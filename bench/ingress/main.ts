@@ -24,7 +24,7 @@ const host = "shop.example";
 const page = "x".repeat(1024);
 const answer = `HTTP/1.1 200 OK\r\nDate: Thu, 01 Jan 2026 00:00:00 GMT\r\nContent-Type: text/html; charset=utf-8\r\nContent-Length: ${page.length}\r\nETag: "5f3"\r\n\r\n${page}`;
 
-/** Answers each request with the same kilobyte, and does as little else as it can. */
+/** A minimal backend that responds to every request with the same kilobyte. */
 function backend(port: number): void {
   const reply = Buffer.from(answer);
   Bun.listen({
@@ -41,7 +41,7 @@ function backend(port: number): void {
 interface Load {
   readonly name: string;
   readonly options: readonly string[];
-  /** Requests in all; absent: as many as fit into the time. */
+  /** The total number of requests. If unset, the load runs for a fixed duration. */
   readonly requests?: number;
 }
 
@@ -169,7 +169,7 @@ async function main(): Promise<void> {
     const figures: Measurement[] = [];
     for (const load of loads.filter(({ name }) => name.includes(values.only))) {
       const outcomes = new Map<string, Outcome[]>(targets.map(({ name }) => [name, []]));
-      // Not counted: a runtime compiles what it does often.
+      // A warm-up run, so that the JIT has compiled the hot code.
       for (const { port, pid } of targets) measure(load, port, pid, 2, folder);
       for (let run = 0; run < Number(values.runs); run++)
         for (const { name, port, pid } of targets)
@@ -200,7 +200,7 @@ async function main(): Promise<void> {
   } finally {
     for (const child of children) child.kill("SIGTERM");
     if (proxyPid > 0) process.kill(proxyPid, "SIGKILL");
-    // With its keys, which are elsewhere.
+    // This also removes the proxy's keys, which are stored outside the directory.
     new ProxyDirectory(join(folder, "wherry")).remove();
     rmSync(folder, { recursive: true, force: true });
   }

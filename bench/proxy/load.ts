@@ -5,7 +5,10 @@ export const backend = { address: "10.42.0.5", ports: { reply: 18080, bulk: 1808
 const requestBytes = 128;
 const replyBytes = 256;
 
-/** Answers every 128 bytes with 256; on the other port sends without end; echoes datagrams. */
+/**
+ * Serves three ports: one returns 256 bytes for every 128 received, one sends an endless stream, and one echoes UDP
+ * datagrams.
+ */
 export async function serveBackend(): Promise<void> {
   const reply = new Uint8Array(replyBytes).fill(114);
   const block = new Uint8Array(256 * 1024).fill(98);
@@ -37,7 +40,7 @@ export async function serveBackend(): Promise<void> {
 
 export type LoadKind = "bulk" | "requests" | "connections" | "udp";
 
-/** One measurement; prints how many of its units passed in a second, and the 99th percentile of their times in ms. */
+/** Runs one measurement. Prints the rate (operations or MiB per second) and the p99 latency in ms. */
 export async function load(kind: string, address: string, port: number, streams: number, seconds: number) {
   const request = new Uint8Array(requestBytes).fill(113);
   let count = 0;

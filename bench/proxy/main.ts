@@ -26,7 +26,7 @@ interface Target {
   readonly node: BenchNamespaces;
   readonly address: string;
   readonly ports: Readonly<Record<"reply" | "bulk" | "udp", number | undefined>>;
-  /** Of the process that carries the bytes; 0: the kernel does. */
+  /** The process that forwards the traffic, or 0 if the kernel does. */
   readonly pid: number;
 }
 
@@ -44,11 +44,11 @@ const loads: readonly {
   { kind: "udp", name: "UDP echo, 16 clients", port: "udp", streams: 16, unit: "/s" },
 ];
 
-/** A node with a client and a back end, which reach each other through it. */
+/** Creates a node that routes between a client and a backend. */
 async function makeNode(which: string): Promise<BenchNamespaces> {
   const node = new BenchNamespaces(which);
   const host = node.name();
-  // A client port is free again soon: the bench opens more connections than there are ports.
+  // Limit TIME_WAIT sockets, because the benchmark opens more connections than there are client ports.
   const settings = ["net.ipv4.ip_forward=1", "net.ipv4.tcp_max_tw_buckets=1000"];
   node.ran(["sysctl", "-qw", ...settings]);
   for (const [pod, address] of [
@@ -66,7 +66,7 @@ async function makeNode(which: string): Promise<BenchNamespaces> {
     node.ip("-n", name, "route", "add", "10.42.0.1", "dev", "eth0");
     node.ip("-n", name, "route", "add", "default", "via", "10.42.0.1");
   }
-  // So that the node itself can call Services.
+  // The node itself needs a default route to connect to Services.
   node.ip("-n", host, "route", "add", "default", "dev", "to-c");
   await node.started([...self, "backend"], /listening/, "b");
   return node;
@@ -199,7 +199,7 @@ ${section("reply")}${section("bulk")}`,
   const started = await node.started(["haproxy", "-f", path, "-db", "-V"], /Available polling/).catch(() => undefined);
   if (started === undefined)
     console.log("bench proxy: skipping HAProxy, which is not installed (apt-get install haproxy)");
-  // It says nothing when it listens.
+  // HAProxy prints nothing once it is listening, so wait for a fixed time.
   else await new Promise<void>((resolve) => realClock.schedule(500, resolve));
   return started?.pid;
 }

@@ -24,13 +24,13 @@ const sleep = (ms: number) => new Promise<void>((resolve) => realClock.schedule(
 
 interface Rival {
   replace(slice: EndpointSlice): Promise<unknown>;
-  /** What carries its changes out; this process too, where it is a part of that. */
+  /** The processes that apply endpoint changes. They include this process if it runs the controller. */
   readonly pids: readonly number[];
-  /** Of the process that stays without a control plane. */
+  /** The process whose memory is reported: the proxy, without the control plane. */
   readonly memoryOf: number;
 }
 
-/** The control plane's part runs in this process, over an API in memory, as it does in a server. */
+/** The proxy controller runs in this process against an in-memory API, as it does in a server. */
 async function startWherry(directory: string, others: number, command: readonly string[]): Promise<Rival> {
   const api = new FakeApi(realClock, realRandom);
   const client = new Client(api);
@@ -102,7 +102,7 @@ async function startKubeProxy(directory: string, others: number, executable: str
   return { replace: async (slice) => api.replace(slice), pids: [child.pid ?? 0], memoryOf: child.pid ?? 0 };
 }
 
-/** Whether a connection comes about within 50 ms. */
+/** Whether a TCP connection is established within 50 ms. */
 function answers(address: string): Promise<boolean> {
   return new Promise((resolve) => {
     const socket = connect({ host: address, port: 80 });
@@ -116,7 +116,10 @@ function answers(address: string): Promise<boolean> {
   });
 }
 
-/** Milliseconds of processor time, its threads' to the nanosecond, its ended children's in hundredths of a second. */
+/**
+ * The CPU time of a process in milliseconds, including its exited children. The resolution is 1 ns for its threads, and
+ * 10 ms for the children.
+ */
 function processorMs(pid: number): number {
   const threads = readdirSync(`/proc/${pid}/task`).map((thread) => {
     try {
@@ -130,13 +133,16 @@ function processorMs(pid: number): number {
   return threads.reduce((sum, one) => sum + one, 0) + (Number(fields[13]) + Number(fields[14])) * 10;
 }
 
-/** How long an endpoint takes from the API to its first connection, and what a change costs. As JSON, on one line. */
+/**
+ * Measures the time from adding an endpoint to the first connection, and the CPU time per change. Prints one line of
+ * JSON.
+ */
 async function measure({ replace, pids, memoryOf }: Rival, rounds: number): Promise<void> {
   const times: number[] = [];
   for (let n = 0; n < rounds; n++) {
     await replace(slice("changing", []));
     while (await answers(targetServices.changing)) await sleep(10);
-    // kube-proxy does nothing for a second after a change.
+    // kube-proxy syncs at most once per second.
     await sleep(1500);
     const fromMs = realClock.monotonicMs();
     await replace(slice("changing", [backend.address]));
@@ -153,7 +159,7 @@ async function measure({ replace, pids, memoryOf }: Rival, rounds: number): Prom
   console.log(JSON.stringify({ firstMs: median(times), changeMs, memoryBytes: proportionalSetSize(memoryOf) }));
 }
 
-/** `which`: "wherry" or "kube-proxy". `command` starts the proxy. Without rounds it only serves. */
+/** `which` is "wherry" or "kube-proxy", and `command` starts that proxy. If `rounds` is 0, nothing is measured. */
 export async function runProxy(
   which: string,
   directory: string,
@@ -166,6 +172,6 @@ export async function runProxy(
     : startKubeProxy(directory, others, command[0] ?? ""));
   if (rounds > 0) await measure(rival, rounds);
   console.log(`ready ${rival.memoryOf}`);
-  // Until it is ended.
+  // Keep the process alive until it is killed.
   realClock.schedule(2 ** 31 - 1, () => {});
 }

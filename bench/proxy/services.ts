@@ -44,7 +44,7 @@ function service(name: string, clusterIP: string, annotations?: Record<string, s
       sessionAffinity: "None",
       internalTrafficPolicy: "Cluster",
       ports: Object.entries(servicePorts)
-        // The others have one port, so that endpoints are as many as is said.
+        // The filler Services have only one port, so that the reported number of endpoints is exact.
         .filter(([port]) => !name.startsWith("other") || port === "reply")
         .map(([port, number]) => ({ name: port, port: number, protocol: port === "udp" ? "UDP" : "TCP" })),
     },

@@ -12,7 +12,7 @@ import { Histogram } from "../histogram.ts";
 export const image = "app:1";
 const namespace = "default";
 const replicas = 10;
-/** The run fails if the last pods are not Ready so long after their creation. */
+/** The run fails if the last pods are not Ready within this time after their creation. */
 const lastPodMs = 120_000;
 
 /** Each pod mounts its Deployment's ConfigMap and a service account token. Every second Deployment has a Service. */

@@ -14,12 +14,12 @@ export interface BenchCluster extends EndpointOptions {
   readonly name: "wherry" | "etcd";
   readonly pids: readonly number[];
   readonly directory: string;
-  /** Wherry's members, which can make loads of their own. */
+  /** Wherry's members, which can also generate load in process. */
   readonly members: readonly Child[];
   end(): Promise<void>;
 }
 
-/** Certificates for servers and clients on the loopback address, of one authority, as PEM and as files. */
+/** A CA and a certificate for servers and clients on the loopback address, as PEM text and as files. */
 export interface Credentials {
   readonly authority: string;
   readonly certificate: string;
@@ -56,7 +56,7 @@ export async function makeCredentials(directory: string): Promise<Credentials> {
   };
 }
 
-/** A member's program in one file, as `wherry` is built: what translates sources would be weighed with it. */
+/** Bundles the member like `wherry` itself. Otherwise, the memory results would include the transpiler. */
 async function buildMember(outdir: string): Promise<string> {
   const entry = join(import.meta.dirname, "member.ts");
   const { outputs } = await Bun.build({ entrypoints: [entry], outdir, target: "bun", minify: true });
@@ -65,7 +65,7 @@ async function buildMember(outdir: string): Promise<string> {
   return built.path;
 }
 
-/** The first founds the cluster, the others join as learners and get their votes. */
+/** The first member creates the cluster. The others join as learners and are promoted to voters. */
 export async function startWherry(count: number, directory: string, credentials: Credentials): Promise<BenchCluster> {
   const { authority, certificate, key } = credentials;
   const program = await buildMember(directory);
@@ -106,8 +106,8 @@ export async function startWherry(count: number, directory: string, credentials:
 }
 
 /**
- * etcd with its defaults, but for TLS, and for a quota that a bench does not reach: what is superseded is compacted between the
- * loads, as a Kubernetes API server does it every five minutes, and etcd gives no room back for that.
+ * Starts etcd with its defaults, except for TLS and a larger quota. The benchmark compacts old revisions between loads,
+ * as a Kubernetes API server does every five minutes, but compaction does not shrink etcd's database.
  */
 export async function startEtcd(count: number, directory: string, credentials: Credentials): Promise<BenchCluster> {
   const { authority, certificate, key, caFile, certificateFile, keyFile } = credentials;

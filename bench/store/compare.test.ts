@@ -31,12 +31,12 @@ describe("the comparison with etcd", () => {
         ...rows.flatMap(({ wherry, etcd }) => [wherry, etcd]),
         ...inProcess.map((row) => row.inProcess),
       ]) {
-        // A hundred times slower or faster than it was ever seen would be an error of the bench.
+        // A result that is 100 times slower or faster than any observed one would be a bug in the benchmark.
         expect(measured.perSecond).toBeGreaterThan(10);
         expect(measured.perSecond).toBeLessThan(10_000_000);
         expect(measured.p50Ms).toBeGreaterThan(0);
         expect(measured.p99Ms).toBeGreaterThanOrEqual(measured.p50Ms);
-        // They are in a closed loop: so many at a time, each for so long.
+        // In a closed loop, latency times throughput is about the number of clients (Little's law).
         expect(measured.p50Ms * measured.perSecond).toBeLessThan(16 * 1000 * 2);
       }
       for (const { wherry, etcd } of memory)

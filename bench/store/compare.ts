@@ -22,33 +22,33 @@ export interface CompareOptions {
   readonly operations: readonly OperationName[];
   readonly rounds: number;
   readonly seconds: number;
-  /** How many keys there are; each load is of these. */
+  /** The number of keys that every load operates on. */
   readonly keys: number;
-  /** What is not counted, before the first round of each load. */
+  /** The duration of the unmeasured run before the first round of each load. */
   readonly warmUpSeconds: number;
   /** The wait before each memory sample, so that both runtimes can release what the previous load used. */
   readonly settleSeconds: number;
-  /** Of clients; fewer for fewer clients. */
+  /** The maximum number of client processes. Loads with few clients use fewer. */
   readonly processes: number;
-  /** Which members the clients talk to. */
+  /** The members that the clients connect to. */
   readonly through: "all" | "leader";
-  /** Also without gRPC. */
+  /** Whether to also measure Wherry's store without gRPC. */
   readonly inProcess: boolean;
 }
 
-/** What one side did in one round, or the median of it. */
+/** One store's results for one round, or the medians of all rounds. */
 export interface Measured {
   readonly perSecond: number;
   readonly p50Ms: number;
   readonly p99Ms: number;
-  /** Of the members' processes, user and system together, by operation. */
+  /** User and system CPU time of the member processes, per operation. */
   readonly serverMicros: number;
-  /** That the device was told to write meanwhile, by operation. */
+  /** Bytes written to the block device, per operation. */
   readonly writtenBytes: number;
   /** Cores in use. */
   readonly serverCores: number;
   readonly clientCores: number;
-  /** By whoever else is on the machine: with much of it, figures are noise. */
+  /** Cores used by unrelated processes. If this is high, the results are unreliable. */
   readonly otherCores: number;
 }
 
@@ -58,14 +58,14 @@ export interface Row {
   readonly clients: number;
   readonly wherry: Measured;
   readonly etcd: Measured;
-  /** wherry/etcd, of operations a second: the median of the rounds' ratios. */
+  /** Wherry's throughput divided by etcd's: the median of the rounds' ratios. */
   readonly ratio: number;
   readonly p99Ratio: number;
-  /** What had no more to give: "clients", "machine", "server" or nothing; "others" when they took much of the machine. */
+  /** The bottleneck: "clients", "machine", "server", "others" or "". The legend in table.ts explains each. */
   readonly limit: { readonly wherry: string; readonly etcd: string };
 }
 
-/** Wherry's store without gRPC: loops in the process of one of its members. */
+/** Results of Wherry's store without gRPC. The load runs in the process of one member. */
 export interface InProcessRow {
   readonly members: number;
   readonly operation: OperationName;
@@ -89,9 +89,9 @@ export interface Comparison {
 export type Entry = Row | Memory | InProcessRow;
 
 const nothing = () => ({});
-/** Ten clients share a connection, as in etcd's own published figures (1000 clients, 100 connections). */
+/** Ten clients share a connection, as in etcd's published benchmarks (1000 clients, 100 connections). */
 const clientsAConnection = 10;
-/** As Kubernetes' API server and as Wherry itself: some history stays. */
+/** Compaction retains some history, as it does in Kubernetes and in Wherry. */
 const keptRevisions = 10_000;
 const cores = cpus().length;
 
@@ -148,7 +148,7 @@ export async function compareWithEtcd(options: CompareOptions, report: (entry: E
   }
 }
 
-/** One of the two, with the processes that load it. */
+/** One of the two stores, with its client processes. */
 interface Side {
   readonly cluster: BenchCluster;
   readonly loaders: readonly Child[];
@@ -217,11 +217,11 @@ class Bench {
 
   async #prepare({ cluster, loaders }: Side, operation: OperationName, clients: number): Promise<void> {
     const processes = this.#processesFor(clients);
-    // A few clients cannot be spread evenly: it would be chance whether the leader gets them.
+    // With fewer clients than members, use the leader. Otherwise, the result would depend on which member leads.
     const toAll = this.#options.through === "all" && clients >= cluster.endpoints.length;
     const endpoints = toAll ? cluster.endpoints : [await leaderOf(cluster)];
     const each = Math.ceil(clients / processes);
-    // Every member gets some of the clients, where there are enough of them.
+    // Open a connection to every member, if there are enough clients.
     const connections = Math.min(each, Math.max(Math.ceil(each / clientsAConnection), endpoints.length));
     await Promise.all(
       loaders.slice(0, processes).map((loader, process) =>
@@ -321,7 +321,7 @@ async function* runInProcess(
   }
 }
 
-/** Each key is there once. */
+/** Writes each key once. */
 async function fill(cluster: BenchCluster, keys: number): Promise<void> {
   const target = await grpcTarget(cluster, 4);
   await fillKeys(target, keys);
@@ -342,7 +342,7 @@ function medianOf(rounds: readonly Measured[]): Measured {
   };
 }
 
-/** What was superseded long ago is forgotten by both, outside of what is measured. */
+/** Compacts old revisions. It runs between measurements, for both stores. */
 async function compact({ endpoints, tls }: BenchCluster): Promise<void> {
   const channel = openBenchChannel(endpoints, tls);
   try {
@@ -352,7 +352,7 @@ async function compact({ endpoints, tls }: BenchCluster): Promise<void> {
     const revision = (header?.revision ?? 0) - keptRevisions;
     if (revision > 1) await channel.unary(methods.compact.path, methods.compact.request.encode({ revision }));
   } catch (error) {
-    // It is compacted further already: Wherry does that by itself.
+    // Wherry compacts automatically, so it may already be past this revision.
     if (!String(error).includes("compacted")) throw error;
   } finally {
     channel.close();

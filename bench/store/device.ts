@@ -1,8 +1,9 @@
 import { readFileSync, statSync } from "node:fs";
 
 /**
- * Bytes that the device under `path` was told to write, by whomever: file data, the file systems' journal, and everything that others
- * write meanwhile. A process's own count (/proc/PID/io) has a whole page-cache folio, of up to 256 KiB, for every small write into it.
+ * Returns a counter of all bytes written to the block device under `path`, including the journal and the writes of
+ * other processes. /proc/PID/io is unsuitable, because it counts a complete page-cache folio, of up to 256 KiB, for
+ * every small write.
  */
 export function deviceCounter(path: string): () => number {
   const { dev } = statSync(path);
@@ -13,7 +14,7 @@ export function deviceCounter(path: string): () => number {
     read();
     return read;
   } catch {
-    // No device of its own (tmpfs, overlay): nothing to say.
+    // The file system has no block device (tmpfs, overlay).
     return () => Number.NaN;
   }
 }

@@ -6,12 +6,12 @@ import { silentLog } from "../../src/store/log.test_support.ts";
 import type { Target } from "./load.ts";
 
 export interface EndpointOptions {
-  /** The clients are spread over them. */
+  /** The clients are spread over these endpoints. */
   readonly endpoints: readonly string[];
   readonly tls: { readonly authority: string; readonly certificate: string; readonly key: string };
 }
 
-/** How long an operation may take before the bench is given up. */
+/** The benchmark fails if an operation takes longer than this. */
 const timeoutMs = 20_000;
 const options = { timeoutMs };
 
@@ -19,13 +19,13 @@ export function openBenchChannel(endpoints: readonly string[], tls: EndpointOpti
   return openChannel({ endpoints, tls, log: silentLog, clock: realClock });
 }
 
-/** Through gRPC, by the client that Wherry itself uses for an external etcd. */
+/** A target that uses gRPC, through the client that Wherry uses for an external etcd. */
 export async function grpcTarget({ endpoints, tls }: EndpointOptions, connections: number): Promise<Target> {
   const channels = Array.from({ length: connections }, (_, at) =>
     openBenchChannel([endpoints[at % endpoints.length] ?? ""], tls),
   );
   const target = new ChannelTarget(channels);
-  // Connections are made when they are needed: that is no part of what is measured.
+  // Channels connect lazily, so send one request on each before the measurement starts.
   const hello = methods.range.request.encode({ key: new Uint8Array([1]) });
   try {
     await Promise.all(channels.map((channel) => channel.unary(methods.range.path, hello, { timeoutMs })));

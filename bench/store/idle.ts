@@ -9,7 +9,7 @@ import { grpcTarget } from "./grpc_target.ts";
 import { fillKeys } from "./load.ts";
 import { memoryOf } from "./member_memory.ts";
 
-/** How long members rest, after keys were written, before they count as idle. */
+/** The wait between writing the keys and starting the measurement. */
 const settleMs = 15_000;
 const keys = 1000;
 
@@ -63,7 +63,10 @@ async function watchIdle({ name, pids }: BenchCluster, minutes: number): Promise
   ];
 }
 
-/** By the kernel's own count, which costs the processes nothing. NaN where perf is not there or not allowed. */
+/**
+ * Counts sync calls with kernel tracepoints, which do not slow the processes down. Returns NaN if perf is missing or
+ * not permitted.
+ */
 function countSyncs(pids: readonly number[], seconds: number): Promise<number> {
   const events = ["fdatasync", "fsync", "sync_file_range"].map((call) => `syscalls:sys_enter_${call}`);
   const args = ["stat", "-x", ",", "-e", events.join(","), "-p", pids.join(","), "sleep", String(seconds)];

@@ -7,48 +7,51 @@ export type OperationName = (typeof operationNames)[number];
 export const valueBytes = 512;
 /** How many keys one range reads. */
 export const rangeKeys = 100;
-/** What a watcher looks at, and what is written for it. */
+/** The key prefix of the watch load. */
 export const watchPrefix = "/registry/events/";
 
 export interface LoadRequest {
   readonly operation: OperationName;
-  /** Of this process: closed loops, or watchers. */
+  /** The number of clients or watchers in this process. */
   readonly clients: number;
-  /** Of this process, over which the clients are spread. */
+  /** The number of connections that this process spreads its clients over. */
   readonly connections: number;
-  /** Names this process apart from others: who updates, updates keys of its own. */
+  /** The index of this process. In the txn load, each process updates a separate range of keys. */
   readonly process: number;
   readonly processes: number;
-  /** How many keys there are. */
+  /** The total number of keys. */
   readonly keys: number;
 }
 
 export interface LoadResult {
-  /** Operations; of watch: events that arrived. */
+  /** The number of completed operations, or of delivered events in the watch load. */
   readonly done: number;
   readonly seconds: number;
   readonly times: readonly number[];
-  /** Of the process that made the load. */
+  /** The CPU time of the process that generated the load. */
   readonly cpuSeconds: number;
 }
 
-/** What a client of a store does. `client` counts from 0, `turn` from 0 for each client. Rejects when it goes wrong. */
+/** The store operations under test. `client` is a zero-based index. Each method rejects on failure. */
 export interface Target {
   put(client: number, key: Uint8Array, value: Uint8Array): Promise<void>;
   get(client: number, key: Uint8Array): Promise<void>;
-  /** `rangeKeys` keys from `key` on. */
+  /** Reads `rangeKeys` keys, starting at `key`. */
   range(client: number, key: Uint8Array, end: Uint8Array): Promise<void>;
-  /** Writes when the key was last changed at `revision`, 0: when it is not there; the new revision, or the present one negated. */
+  /**
+   * Writes the key if its mod revision is `revision` (0 if the key must not exist). Returns the new revision, or the
+   * negated current revision if the comparison fails.
+   */
   update(client: number, key: Uint8Array, value: Uint8Array, revision: number): Promise<number>;
-  /** Resolves when the watch stands. */
+  /** Resolves once the watch is established. */
   watch(client: number, prefix: Uint8Array, end: Uint8Array, event: (value: Uint8Array) => void): Promise<void>;
-  /** Ends watches and connections. */
+  /** Closes all watches and connections. */
   close(): void;
 }
 
 const encoder = new TextEncoder();
 
-/** As Kubernetes names them. */
+/** A key in the format that Kubernetes uses. */
 export function keyOf(at: number): Uint8Array {
   return encoder.encode(`/registry/pods/default/pod-${String(at).padStart(8, "0")}`);
 }
@@ -60,14 +63,14 @@ export async function fillKeys(target: Target, count: number, keyAt = keyOf): Pr
     await Promise.all(Array.from({ length: 100 }, (_, at) => target.put(at, keyAt(from + at), value)));
 }
 
-/** Where a range that begins with `prefix` ends. */
+/** The exclusive end of the range of keys that start with `prefix`. */
 export function endOfPrefix(prefix: Uint8Array): Uint8Array {
   const end = prefix.slice();
   end[end.length - 1] = (end[end.length - 1] ?? 0) + 1;
   return end;
 }
 
-/** Runs for `seconds`; rejects with the first thing that went wrong. */
+/** Runs for `seconds`, and rejects with the first error. */
 export type Load = (seconds: number) => Promise<Omit<LoadResult, "cpuSeconds">>;
 
 /** Connects, and opens what the load needs. */
@@ -95,7 +98,7 @@ function closedLoops(target: Target, request: LoadRequest): Load {
         return target.range(client, key(from), key(from + rangeKeys));
       }
       default: {
-        // Keys of its own, so that each compare holds but the first.
+        // Each client has separate keys, so only its first comparison on a key fails.
         const at = (self * clients + client) * own + Math.floor(Math.random() * own);
         const known = revisions.get(at) ?? 0;
         const revision = await target.update(client, key(at), value, known);
@@ -129,7 +132,7 @@ function closedLoops(target: Target, request: LoadRequest): Load {
   };
 }
 
-/** One writer, and watchers who all see what it writes: the next write comes when the last of them has seen the one before. */
+/** One writer and many watchers of the same key. Each write starts once all watchers have received the previous one. */
 async function prepareFanOut(target: Target, request: LoadRequest): Promise<Load> {
   const { clients: watchers } = request;
   const prefix = encoder.encode(`${watchPrefix}${request.process}/`);

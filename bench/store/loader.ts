@@ -23,7 +23,7 @@ export const LoadReport = z.object({
   cpuSeconds: z.number(),
 });
 
-/** Answers `LoadCommand`s. */
+/** Executes `LoadCommand`s. */
 export class Loader {
   readonly #open: (connections: number) => Promise<Target>;
   #target: Target | undefined;

@@ -1,10 +1,10 @@
 import { anonymousMemory, residentSetSize } from "../stats.ts";
 
-/** Bytes a member. */
+/** The mean memory use per member, in bytes. */
 export interface MemberMemory {
-  /** As if nobody else ran the same executable: etcd's database, which it maps, is in it as far as it was read. */
+  /** The RSS. For etcd, it includes the pages of the memory-mapped database that have been read. */
   readonly resident: number;
-  /** What is no file's: the kernel cannot take it back. */
+  /** Memory that is not file-backed, so the kernel cannot reclaim it. */
   readonly anonymous: number;
 }
 

@@ -2,7 +2,7 @@
 import { z } from "zod";
 import { IdText, MemberText } from "../../src/store/membership/members_file.ts";
 
-/** A `Place` in JSON. */
+/** A `MemberSlot` as JSON. */
 export const MemberSlotJson = z.object({ clusterId: IdText, memberId: IdText, members: z.array(MemberText) });
 
 export const MemberSetup = z.object({
@@ -11,7 +11,7 @@ export const MemberSetup = z.object({
   identity: z.object({ certificatePem: z.string(), privateKeyPem: z.string(), publicKeySha256: z.string() }),
   peerPort: z.int(),
   place: MemberSlotJson.optional(),
-  /** Where and how it serves gRPC. */
+  /** The port and TLS settings of the etcd API. */
   face: z
     .object({ port: z.int(), tls: z.object({ certificate: z.string(), key: z.string(), clientCa: z.string() }) })
     .optional(),

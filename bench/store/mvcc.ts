@@ -26,7 +26,7 @@ function put(index: number, at: number) {
   return { index, term: 1, type: "normal" as const, data };
 }
 
-/** Applies `count` puts to the keys that `keyOf` says; what makes the entries is not counted. */
+/** Applies `count` puts to the keys that `keyOf` selects. The time to encode the entries is not counted. */
 function apply(state: StateMachine, what: string, count: number, keyOf: (at: number) => number): void {
   let tookMs = 0;
   let worstMs = 0;
@@ -41,7 +41,7 @@ function apply(state: StateMachine, what: string, count: number, keyOf: (at: num
   console.log(`${what}: ${Math.round((count / tookMs) * 1000)}/s, longest 1000 ${worstMs.toFixed(1)} ms`);
 }
 
-/** The longest event-loop stall of the event loop while `work` is under way. */
+/** Prints the duration of `work`, and the longest event-loop stall during it. */
 async function stalls(what: string, work: () => Promise<unknown>): Promise<void> {
   let over = false;
   let worstMs = 0;

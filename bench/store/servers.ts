@@ -14,7 +14,7 @@ import { fillKeys } from "./load.ts";
 import { type MemberMemory, memoryOf } from "./member_memory.ts";
 
 const keys = 10_000;
-/** A server gives back what it holds without need after a minute without work. */
+/** A server releases unused memory after a minute of idleness. */
 const restMs = 75_000;
 const encoder = new TextEncoder();
 const withoutPods = ["--disable", "scheduler,controllers,kubelet,proxy", "--log-level", "error"];
@@ -71,7 +71,7 @@ async function weighExternal(count: number): Promise<{ readonly servers: MemberM
   }
 }
 
-/** The first server founds the cluster, with `flags`; others join it, or share its etcd. */
+/** The first server creates the cluster, with `flags`. The others join it, or share its etcd. */
 async function withServers<Result>(
   count: number,
   flags: readonly string[],
@@ -99,11 +99,11 @@ async function withServers<Result>(
   }
 }
 
-/** Keys written once, then rest. */
+/** Writes each key once, then waits until the servers are idle. */
 async function fill(endpoints: EndpointOptions): Promise<void> {
   const target = await grpcTarget(endpoints, 1);
   try {
-    // Not below /registry: the servers would read them as objects.
+    // The keys are outside /registry, because the servers would decode them as objects there.
     await fillKeys(target, keys, (at) => encoder.encode(`/bench/key-${String(at).padStart(8, "0")}`));
   } finally {
     target.close();

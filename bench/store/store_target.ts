@@ -1,7 +1,7 @@
 import type { Store } from "../../src/store/store.ts";
 import type { Target } from "./load.ts";
 
-/** The store in its own process: what is left when the network and gRPC cost nothing. */
+/** A target that calls the store in process, without the cost of the network and gRPC. */
 export function storeTarget(store: Store): Target {
   const watches: { cancel(): void }[] = [];
   return {

@@ -5,7 +5,7 @@ import type { MemberMemory } from "./member_memory.ts";
 
 const cores = cpus().length;
 
-/** What puts a second should be, in times of etcd's, by clients. */
+/** The target ratio of Wherry's put throughput to etcd's, by number of clients. */
 const putAims: Readonly<Record<number, number>> = { 1: 1.0, 16: 1.5, 128: 2, 1000: 2 };
 const readAim = 2;
 

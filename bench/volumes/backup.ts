@@ -1,4 +1,4 @@
-/** `wherry backup now` of a replicated volume, in turn with plain restic on the same files and the same image. */
+/** Compares `wherry backup now` of a replicated volume with plain restic on the same files and image. */
 import { randomBytes } from "node:crypto";
 import { mkdirSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";

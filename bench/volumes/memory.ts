@@ -1,4 +1,4 @@
-/** Memory at rest with one replicated volume that is armed for failover, against the same pod on a local volume. */
+/** Compares the idle memory of a replicated volume that is armed for failover with that of a local volume. */
 import type { DockerInNamespace } from "../../test/e2e/support/docker_in_namespace.ts";
 import { procFile } from "../../test/e2e/support/host_processes.ts";
 import { failoverClass } from "../../test/e2e/support/ledger.ts";

@@ -1,4 +1,4 @@
-/** pgbench on a replicated volume, in turn with a local-path volume on the file system that holds the pool's image. */
+/** Compares pgbench on a replicated volume and on a local-path volume of the same underlying file system. */
 import { clientContainer, database } from "../../test/e2e/support/ledger.ts";
 import { apply, until, untilProtected, wherry } from "../../test/e2e/support/volume_cluster.ts";
 import { median } from "../stats.ts";

@@ -1,4 +1,4 @@
-/** What the parts of the volume benchmark share. */
+/** Shared helpers of the volume benchmark. */
 import { randomUUID } from "node:crypto";
 import { existsSync, readdirSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
@@ -47,7 +47,7 @@ export async function startIdlePod(setup: Setup, name: string, storageClass: str
   });
 }
 
-/** Cordons the second server meanwhile, so that new pods run on the first one, and new volumes have no standby. */
+/** Cordons the second server during `work`, so that new pods run on the first and new volumes have no standby. */
 export async function onFirstServer<T>({ one, two }: Setup, work: () => Promise<T>): Promise<T> {
   await wherry(one, `cordon ${two.name}`);
   const result = await work();

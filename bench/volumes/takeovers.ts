@@ -1,4 +1,4 @@
-/** The time without a commit when a database's volume changes its holder, and the commits that are lost. */
+/** Measures the downtime and the lost commits when a database's volume moves to another node. */
 import { failoverClass, Ledger } from "../../test/e2e/support/ledger.ts";
 import { apply, untilArmed, untilProtected, wherry } from "../../test/e2e/support/volume_cluster.ts";
 import { median } from "../stats.ts";

@@ -49,7 +49,7 @@ export function findGoGaps(kinds: readonly AnyKind[], { stableKinds, goStruct }:
   return gaps;
 }
 
-/** "apps/v1 deployments/scale", for any path of that resource. */
+/** The resource that a route belongs to, such as "apps/v1 deployments/scale". */
 export function resourceOf({ path }: Route): string {
   const [, apiVersion, rest = ""] = /^\/(?:api|apis(?=\/[^/]+\/v))\/((?:[^/]+\/)??v\d\w*)\/(.*)$/.exec(path) ?? [];
   const steps = rest.replace(/^watch\//, "").replace(/^namespaces\/\{namespace\}\//, "");

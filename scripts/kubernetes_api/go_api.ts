@@ -4,7 +4,7 @@ import { openModule } from "./go.ts";
 import { type GoStruct, parseStructs } from "./go_structs.ts";
 
 export interface GoApi {
-  /** "v0.37.3" */
+  /** For example, "v0.37.3". */
   readonly release: string;
   goStruct(definition: string): GoStruct | undefined;
   /** The types in the stable versions of k8s.io/api for which client-go has a client. */

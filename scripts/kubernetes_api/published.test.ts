@@ -23,20 +23,20 @@ function inVersion2(schema: unknown): unknown {
   for (const [keyword, value] of Object.entries(schema)) {
     // The published file has no enums.
     if (keyword === "enum" && Array.isArray(value)) continue;
-    // A schema of schemas has properties of these names, which are no arrays.
+    // JSONSchemaProps has properties named allOf and oneOf. Unlike the keywords, they are not arrays.
     if (keyword === "allOf" && Array.isArray(value)) Object.assign(result, inVersion2(value[0]));
     else if (keyword === "oneOf" && Array.isArray(value)) result.type = "string";
     else if (keyword === "$ref" && typeof value === "string")
       result.$ref = value
         .replace("#/components/schemas/", "#/definitions/")
-        // Any JSON, for which Go has three types more.
+        // Go has three JSONSchemaPropsOr* types, which Wherry treats as arbitrary JSON.
         .replace(/JSONSchemaPropsOr\w+$/, "JSON");
     else result[keyword] = inVersion2(value);
   }
   return result;
 }
 
-/** Without the keywords that Wherry does not generate from the definitions. */
+/** Removes the keywords that Wherry does not generate from the definitions. */
 function comparable(schema: unknown): unknown {
   const {
     "x-kubernetes-group-version-kind": identity,

@@ -10,7 +10,7 @@ export interface Repository {
 
 /** These files configure every test process. */
 const globalFiles = /^(package(-lock)?\.json|bunfig\.toml|tsconfig\.json|scripts\/test_runner\/seed_preload\.ts)$/;
-/** What the executable and its packages are built from, apart from tests and their support files. */
+/** Whether a file is an input of the executable or its packages. Tests and their support files are not. */
 const isShipped = (path: string) =>
   /^(src|bin|packaging|scripts)\/|^deno\.json$/.test(path) && !/\.test(_support)?\.|\.md$|^src\/sim\//.test(path);
 const isModule = (path: string) => /\.tsx?$/.test(path);
@@ -32,11 +32,11 @@ function importsOf(path: string, text: string): string[] {
 function namesOf(path: string): string[] {
   if (isModule(path)) return [basename(path)];
   if (path.endsWith(".md")) return [basename(path), ".md"];
-  // The names of modules, such as "api", are too common to mean a directory of data.
+  // Skip module names such as "api", because they are too common to identify a data directory.
   return path.split("/").slice(path.startsWith("src/") ? 2 : path.includes("/") ? 1 : 0);
 }
 
-/** For each file, the modules that import it. If none does, the test code that names it in a string. */
+/** Maps each file to the modules that import it or, if there are none, to the test code that names it in a string. */
 function usersByFile({ paths, read }: Repository, changed: readonly string[]): Map<string, string[]> {
   const modules = paths.filter(isModule).map((path) => ({ path, text: read(path) }));
   const users = new Map<string, string[]>();

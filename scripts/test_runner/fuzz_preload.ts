@@ -1,4 +1,4 @@
-/** For scripts/fuzz.ts: multiplies the runs of every property by FUZZ_FACTOR, and replaces fixed seeds by random ones. */
+/** Preloaded by scripts/fuzz.ts. Multiplies each property's runs by FUZZ_FACTOR, and randomizes fixed seeds. */
 import { mock } from "bun:test";
 import * as fastCheck from "fast-check";
 

@@ -61,7 +61,7 @@ function skipLines(skipped: readonly string[]): string[] {
     .sort();
 }
 
-/** The last lines of a run. `retried`: the first failures of the files that were run again. */
+/** The last lines of a run. `retried` lists the first failures of the files that were retried. */
 export function summary(outcome: Outcome, retried: readonly string[]): string {
   return [
     ...skipLines(outcome.skipped),

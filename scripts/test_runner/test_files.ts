@@ -20,7 +20,7 @@ export interface TestFile {
   readonly isIsolated: boolean;
 }
 
-/** A pattern for `bun test -t` that leaves out tests whose name contains "(needs root", "(needs Docker" or "(needs Go". */
+/** A pattern for `bun test -t` that excludes names containing "(needs root", "(needs Docker" or "(needs Go". */
 export const unprivilegedTests = String.raw`^(?![\s\S]*\(needs (root|Docker|Go))`;
 
 export function classify(path: string, source: string): TestFile {

@@ -1,4 +1,7 @@
-/** Only designated files may do I/O or read the clock. All others get effects injected, so that they run in the simulator. */
+/**
+ * Only designated files may do I/O or read the clock. The others have effects injected, so that they can run in the
+ * simulator.
+ */
 import { isTest, lineAt, type SourceFile, type Violation } from "./source.ts";
 
 /** Real implementations of effects. Code that runs in the simulator must not import them. */
@@ -31,7 +34,7 @@ const effects: readonly [RegExp, string][] = [
   [/(?<![.\w])setInterval\b/, "setInterval"],
   [/(?<![.\w])setImmediate\b/, "setImmediate"],
   [/(?:\bawait|\breturn|\bvoid|=>|=|\(|,|\?|:)\s*fetch\(/, "global fetch"],
-  // A call that is a statement; a method's declaration ends in its type or its body.
+  // A call as a statement. This does not match a method declaration, which ends with its type or body.
   [/^[ \t]*fetch\([^\n]*\);?[ \t]*$/m, "global fetch"],
   // Through an alias, or through the global object.
   [/=\s*fetch\b(?!\s*[(:=])/, "global fetch"],

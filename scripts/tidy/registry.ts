@@ -72,13 +72,15 @@ function checkSelectors(file: SourceFile, resolve: Resolve): Violation[] {
     .flatMap(({ groups = {}, index }) => {
       const [, method = groups.method?.toUpperCase(), path] =
         /^(?:([A-Z]+) )?(\/.*)$/.exec(resolve(groups.route ?? "") ?? "") ?? [];
-      // The test of the running router checks the paths that are computed.
+      // Computed paths are checked by the test of the running router instead.
       if (path === undefined || path.startsWith("/:value") || isListedRoute(path, method)) return [];
       return [at(file, index, `${method ?? "the route"} ${path} is not in the registry: ${advice("routes.ts")}`)];
     });
 }
 
-/** Also finds a route that a new kind of router serves, because its client has to name it. */
+/**
+ * Checks every mention of a route. This also covers routers that `selectors` misses, because clients name the route.
+ */
 function checkMentions(file: SourceFile, resolve: Resolve): Violation[] {
   const fits = (listed: string, path: string) => {
     const segments = listed.split("/");
@@ -121,7 +123,7 @@ function checkOperations(file: SourceFile): Violation[] {
   });
 }
 
-/** Finds what the source defines and the registry lacks. */
+/** Finds the keys, routes and operations that are missing from the registry. */
 export function checkRegistered(sources: readonly SourceFile[]): Violation[] {
   const files = sources.filter(isProduct);
   const resolverOf = resolver(files);
@@ -137,7 +139,7 @@ export function checkRegistered(sources: readonly SourceFile[]): Violation[] {
   });
 }
 
-/** Finds what the registry lists and the source no longer has. `sources` is the complete source. */
+/** Finds registry entries that no longer appear in the source. `sources` must be the complete source. */
 export function checkStale(sources: readonly SourceFile[]): Violation[] {
   const files = sources.filter(isProduct);
   const text = files.map(({ code }) => code).join("\n");
