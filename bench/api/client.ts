@@ -20,7 +20,7 @@ const configMap = (name: string) =>
     data: { k: "v" },
   });
 
-/** One for each client; eight share a connection, as the parts of a program do that uses client-go. */
+/** Returns the connection of each client. Eight clients share one, like the goroutines of a client-go program. */
 async function connect(clients: number): Promise<readonly ApiConnection[]> {
   connections = connections.filter(({ isOpen }) => isOpen);
   while (connections.length < clients / 8) connections.push(await ApiConnection.open(server));
@@ -29,7 +29,10 @@ async function connect(clients: number): Promise<readonly ApiConnection[]> {
   );
 }
 
-/** What one client does again and again. `churn`: as a busy cluster does, and in the end as much is there as before. */
+/**
+ * The operation that each client repeats. `churn` creates, patches, reads and deletes an object, so the number of
+ * objects stays constant.
+ */
 function operationOf(name: OperationName, namespace: string) {
   const path = pathOf(namespace);
   const patch = (connection: ApiConnection, object: string) =>
@@ -91,7 +94,7 @@ class WatcherGroup {
     return audience;
   }
 
-  /** Resolves when every watcher has been told of a change. */
+  /** Makes a change, and resolves once every watcher has received its event. */
   async #hears(change: () => Promise<unknown> | undefined): Promise<void> {
     const everybody = new Promise<void>((resolve) => {
       this.#all = resolve;

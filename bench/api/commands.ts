@@ -5,7 +5,7 @@ const operationNames = ["get", "create", "patch", "list", "churn"] as const;
 export type OperationName = (typeof operationNames)[number];
 
 export const ClientCommand = z.discriminatedUnion("ask", [
-  /** So many clients do one thing after the other each. */
+  /** Runs `clients` closed loops, which each repeat the operation. */
   z.object({
     ask: z.literal("load"),
     operation: z.enum(operationNames),
@@ -13,9 +13,9 @@ export const ClientCommand = z.discriminatedUnion("ask", [
     seconds: z.number().positive(),
     namespace: z.string(),
   }),
-  /** Fills a namespace with so many ConfigMaps. */
+  /** Creates `size` ConfigMaps in a namespace. */
   z.object({ ask: z.literal("fill"), namespace: z.string(), size: z.int() }),
-  /** One change after the other, each when so many watchers have heard of the one before. */
+  /** Updates one object repeatedly. Each update starts once all watchers have received the previous one. */
   z.object({ ask: z.literal("watch"), watchers: z.int().positive(), seconds: z.number().positive() }),
   z.object({ ask: z.literal("fetch"), path: z.string() }),
 ]);
@@ -25,7 +25,7 @@ export const ClientResult = z.object({
   done: z.number(),
   seconds: z.number(),
   times: z.array(z.number()),
-  /** Of this process. */
+  /** The CPU time of the client process. */
   cpuSeconds: z.number(),
 });
 export type ClientResult = z.infer<typeof ClientResult>;

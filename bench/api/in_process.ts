@@ -20,10 +20,10 @@ const watchers = 1000;
 const kept = 5000;
 const configMaps = "/api/v1/namespaces/default/configmaps";
 
-/** By name: a rate, processor time in µs, p50 and p99 in ms. */
+/** The results by name: rates per second, CPU time in µs, and p50 and p99 in ms. */
 const figures: Record<string, number> = {};
 
-/** A span of time, and what this process computed in it. */
+/** Measures the elapsed time and this process's CPU time since its construction. */
 class Span {
   readonly #from = performance.now();
   readonly #before = process.cpuUsage();
@@ -31,7 +31,7 @@ class Span {
   get ms(): number {
     return performance.now() - this.#from;
   }
-  /** Rate and times depend on who else is busy; the processor time hardly does. */
+  /** Rates and latencies depend on other load on the host. CPU time is much less sensitive to it. */
   note(name: string, done: number, times: number[]): void {
     const { user, system } = process.cpuUsage(this.#before);
     figures[`${name} rate`] = (done / this.ms) * 1000;
@@ -120,7 +120,7 @@ async function main(): Promise<void> {
       await Promise.all(
         Array.from({ length: Math.min(clients, size - at) }, (_, more) => create(`c-${at + more}`, namespace)),
       );
-    // A few clients that list all at once are many.
+    // Lists are expensive, so four concurrent clients are enough.
     await measure(`list of ${size}`, () => ask(200, `/api/v1/namespaces/${namespace}/configmaps`), 4);
   }
 
@@ -131,7 +131,7 @@ async function main(): Promise<void> {
   rmSync(directory, { recursive: true, force: true });
 }
 
-/** Changes of one object, one after the other, until each of many watchers has been given all of them. */
+/** Updates one object repeatedly. Each update starts once all watchers have received the previous one. */
 async function watch(
   open: (expected: number, path: string, init?: RequestInit) => Promise<Response>,
   send: (method: string, path: string, type: string, body: unknown) => Promise<unknown>,

@@ -57,7 +57,7 @@ const loads: Readonly<Record<string, Load>> = {
   get: load("get", "hundred"),
   create: load("create", "default"),
   patch: load("patch", "hundred"),
-  // A few clients that list all at once are many.
+  // Lists are expensive, so four concurrent clients are enough.
   "list of 100": load("list", "hundred", { clients: 4 }),
   "list of 5000": load("list", "many", { clients: 4 }),
   "event to 1000 watchers": { ask: "watch", watchers: 1000, seconds: roundSeconds },
@@ -92,7 +92,7 @@ async function startWherry(checkout: string): Promise<ServerUnderLoad> {
   };
 }
 
-/** `what`: a checkout, or "kubernetes". */
+/** `target` is the path of a checkout, or "kubernetes". */
 async function startNode(what: string) {
   const server = what === kubernetes ? await startKubernetes() : await startWherry(what);
   if (server === undefined) {
@@ -107,7 +107,7 @@ async function startNode(what: string) {
   return {
     startClient,
     memory: () => total(anonymousMemory) / 1e6,
-    /** By name: a rate, processor time in µs, p50 and p99 in ms. */
+    /** Returns the rate per second, the CPU time in µs, and p50 and p99 in ms. */
     async measure(client: Child, question: Load): Promise<Record<string, number>> {
       const before = used();
       const { done, seconds, times, cpuSeconds } = await client.request(question, (text) => ClientResult.parse(text));
@@ -167,7 +167,7 @@ async function compare(checkouts: readonly string[], rounds: number): Promise<vo
     for (const path of ["/openapi/v3", "/openapi/v3/api/v1", "/openapi/v3/apis/apps/v1", "/openapi/v2"])
       await client.request({ ask: "fetch", path } satisfies ClientCommand, () => undefined);
     note(index, "memory after adding 1,000 objects and serving OpenAPI", node.memory());
-    // Bun gives pages back when it has had nothing to do for some seconds.
+    // Bun returns memory to the kernel after a few idle seconds.
     await new Promise((resolve) => setTimeout(resolve, quietMs));
     note(index, `memory ${quietMs / 1000} s later`, node.memory());
     await fill(client, "hundred", 100);

@@ -1,4 +1,4 @@
-/** A soak that shows whether Wherry's memory grows with the work that it has done. */
+/** A soak test that shows whether Wherry's memory grows with the amount of work done. */
 import { setTimeout as delay } from "node:timers/promises";
 import { z } from "zod";
 import { anonymousSize, type Measurement, print, processesOf, proportionalSetSize } from "../stats.ts";
@@ -6,7 +6,7 @@ import { image, runClient, wherryPath, withWherryNode } from "./nodes.ts";
 
 export interface ChurnOptions {
   readonly rounds: number;
-  /** How long the node rests after the last round. */
+  /** The idle time after the last round. */
   readonly minutes: number;
   readonly installedDocker: boolean;
   readonly json: boolean;

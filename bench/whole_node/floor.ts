@@ -1,4 +1,4 @@
-/** The least that Docker needs for the containers of pods: two for each, without a network, mounts or a kubelet. */
+/** The lower bound for starting pods on Docker: two containers per pod, without a network, mounts or a kubelet. */
 import Docker from "dockerode";
 import { sharedShims, withShimGroup } from "../../src/node/docker/shim_groups.ts";
 import type { DockerInNamespace } from "../../test/e2e/support/docker_in_namespace.ts";
@@ -12,7 +12,7 @@ export class DockerFloor {
     this.#docker = new Docker({ socketPath: host.socket });
   }
 
-  /** Starts all pairs at once, and resolves with the milliseconds until each pair ran. */
+  /** Starts all pairs at once, and resolves with the milliseconds until each pair was running. */
   start(pairs: number): Promise<number[]> {
     const fromMs = performance.now();
     return Promise.all(

@@ -58,7 +58,7 @@ export class KubernetesNode {
     return must("ctr", ["-a", this.#containerd?.socket ?? "", "-n", "k8s.io", ...args], { timeoutMs: startMs });
   }
 
-  /** Afterwards `host.kubectl` reaches it. `image` is copied from the host's Docker. */
+  /** Starts the node, which `host.kubectl` can then reach. `image` is copied from the host's Docker. */
   async start(image: string): Promise<void> {
     const { name } = this.#host;
     const kubeconfig = await this.#startApi();

@@ -1,4 +1,4 @@
-/** The memory of a whole node with idle pods, beside Kubernetes in the same run. */
+/** Compares the total memory of a node with idle pods with that of a Kubernetes node in the same run. */
 import { setTimeout as delay } from "node:timers/promises";
 import { eventually } from "../../test/e2e/support/command.ts";
 import type { DockerInNamespace } from "../../test/e2e/support/docker_in_namespace.ts";
@@ -8,7 +8,7 @@ import { processesIn, roles } from "./processes.ts";
 
 export interface WholeNodeOptions {
   readonly pods: number;
-  /** How long the nodes rest before they are measured. */
+  /** The idle time before the nodes are measured. */
   readonly minutes: number;
   /** Use the installed Docker, even if it cannot share shims. */
   readonly installedDocker: boolean;

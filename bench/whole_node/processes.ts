@@ -22,7 +22,7 @@ function eachProcess<T>(read: (pid: number) => T[]): T[] {
   });
 }
 
-/** The processes in the host's network namespace, which those of pods are not. */
+/** The processes in the host's network namespace. This excludes the processes of pods. */
 export function processesIn(host: DockerInNamespace): { pid: number; role: Role }[] {
   const namespace = `net:[${statSync(`/var/run/netns/${host.name}`).ino}]`;
   return eachProcess((pid) =>
@@ -33,8 +33,8 @@ export function processesIn(host: DockerInNamespace): { pid: number; role: Role 
 }
 
 /**
- * The CPU time so far of each role, with that of child processes that have exited. A container's process begins as
- * runc, so it counts for its shim.
+ * The CPU time of each role so far, including exited child processes. A container's process starts as runc, so it is
+ * attributed to its shim.
  */
 export function cpuMsByRole(host: DockerInNamespace): Map<Role, number> {
   const known = new Map(processesIn(host).map(({ pid, role }) => [pid, role]));

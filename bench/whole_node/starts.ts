@@ -1,4 +1,4 @@
-/** Pods that are created all at once, in turn with Docker's floor and, on request, with Kubernetes. */
+/** Measures how long pods take to start if created all at once, compared with bare Docker and optionally Kubernetes. */
 import { setTimeout as delay } from "node:timers/promises";
 import { z } from "zod";
 import { eventually } from "../../test/e2e/support/command.ts";
@@ -17,10 +17,10 @@ export interface PodStartsOptions {
 }
 
 interface Contender extends BenchNode {
-  /** Resolves with the milliseconds until each pod ran. */
+  /** Resolves with the milliseconds until each pod was running. */
   start(pods: number): Promise<number[]>;
   remove(): Promise<void>;
-  /** The highest ratio of Wherry's time to this one's that meets the aim. */
+  /** The target: the maximum ratio of Wherry's time to this contender's. */
   readonly aim?: number;
 }
 
@@ -87,7 +87,7 @@ export function benchPodStarts({ pods, runs, withKubernetes, installedDocker, js
   async function compare(wherry: BenchNode, kubernetes?: BenchNode): Promise<void> {
     const contenders = [await podsOn(wherry), floorOn(wherry)];
     if (kubernetes !== undefined) contenders.push({ ...(await podsOn(kubernetes)), aim: 0.7 });
-    // The first pod also loads what a node needs only once.
+    // A warm-up round, because the first pod triggers one-time initialisation.
     for (const contender of contenders) await runRound(contender, 1);
     const rounds = contenders.map((): Round[] => []);
     for (let run = 0; run < runs; run++)
