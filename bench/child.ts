@@ -5,7 +5,7 @@ import { createInterface } from "node:readline";
 export class Child {
   readonly #process: ChildProcess;
   readonly #name: string;
-  readonly #answers: { resolve: (answer: unknown) => void; reject: (error: Error) => void }[] = [];
+  readonly #pending: { resolve: (response: unknown) => void; reject: (error: Error) => void }[] = [];
   #log = "";
 
   constructor(name: string, script: string, setup: unknown) {
@@ -16,13 +16,13 @@ export class Child {
       this.#log = (this.#log + chunk.toString()).slice(-4000);
     });
     createInterface({ input: child.stdout }).on("line", (line) => {
-      const answer: unknown = JSON.parse(line);
-      const waiting = this.#answers.shift();
-      if (isFailure(answer)) waiting?.reject(new Error(`${this.#name}: ${answer.error}`));
-      else waiting?.resolve(answer);
+      const response: unknown = JSON.parse(line);
+      const waiting = this.#pending.shift();
+      if (isFailure(response)) waiting?.reject(new Error(`${this.#name}: ${response.error}`));
+      else waiting?.resolve(response);
     });
     child.on("exit", (code, signal) => {
-      for (const { reject } of this.#answers.splice(0))
+      for (const { reject } of this.#pending.splice(0))
         reject(new Error(`${this.#name} exited with ${code ?? signal}: ${this.#log}`));
     });
   }
@@ -32,39 +32,39 @@ export class Child {
   }
 
   /** Sends a command. `parse` validates the child's response. */
-  request<Answer>(question: unknown, read: (answer: unknown) => Answer): Promise<Answer> {
-    const answered = new Promise<unknown>((resolve, reject) => {
-      this.#answers.push({ resolve, reject });
+  request<Result>(command: unknown, parse: (response: unknown) => Result): Promise<Result> {
+    const result = new Promise<unknown>((resolve, reject) => {
+      this.#pending.push({ resolve, reject });
     });
     if (this.#process.exitCode !== null) throw new Error(`${this.#name} has exited: ${this.#log}`);
-    this.#process.stdin?.write(`${JSON.stringify(question)}\n`);
-    return answered.then(read);
+    this.#process.stdin?.write(`${JSON.stringify(command)}\n`);
+    return result.then(parse);
   }
 
   async end(): Promise<void> {
     const child = this.#process;
     if (child.exitCode !== null || child.signalCode !== null) return;
-    const gone = new Promise<void>((resolve) => child.once("exit", () => resolve()));
+    const exited = new Promise<void>((resolve) => child.once("exit", () => resolve()));
     child.stdin?.end();
     const killTimer = setTimeout(() => child.kill("SIGKILL"), 5000);
-    await gone;
+    await exited;
     clearTimeout(killTimer);
   }
 }
 
-function isFailure(answer: unknown): answer is { readonly error: string } {
-  return typeof answer === "object" && answer !== null && "error" in answer;
+function isFailure(response: unknown): response is { readonly error: string } {
+  return typeof response === "object" && response !== null && "error" in response;
 }
 
 /** Runs in the child: responds to each command until standard input is closed. */
-export async function serveCommands(answer: (question: unknown) => Promise<unknown>): Promise<void> {
+export async function serveCommands(execute: (command: unknown) => Promise<unknown>): Promise<void> {
   for await (const line of createInterface({ input: process.stdin })) {
-    let answered: unknown;
+    let result: unknown;
     try {
-      answered = (await answer(JSON.parse(line))) ?? {};
+      result = (await execute(JSON.parse(line))) ?? {};
     } catch (error) {
-      answered = { error: error instanceof Error ? (error.stack ?? error.message) : String(error) };
+      result = { error: error instanceof Error ? (error.stack ?? error.message) : String(error) };
     }
-    process.stdout.write(`${JSON.stringify(answered)}\n`);
+    process.stdout.write(`${JSON.stringify(result)}\n`);
   }
 }

@@ -30,7 +30,7 @@ if (!Number.isInteger(runCount) || runCount < 1) throw new Error(`--runs ${value
 const home = "https://192.0.2.11:6443/console/";
 const pods = "/api/v1/namespaces/default/pods";
 /** Only a few pods run. The others exist only as objects, whose status this script changes. */
-const [allPods, realPods, changesASecond] = [500, 5, 5];
+const [allPods, realPods, changesPerSecond] = [500, 5, 5];
 const median = (all: readonly number[]) => all.toSorted((a, b) => a - b)[Math.floor(all.length / 2)] ?? Number.NaN;
 const load = () => `load ${loadavg()[0]?.toFixed(1)}`;
 
@@ -51,29 +51,29 @@ async function sizes(): Promise<void> {
 async function firstContent(browser: Browser, signedIn: BrowserContext, cluster: string): Promise<void> {
   const networks = { "4G (9 Mbit/s, 60 ms)": [9e6, 60], "slow 4G (1.6 Mbit/s, 150 ms)": [1.6e6, 150] } as const;
   for (const [name, [bits, latency]] of Object.entries(networks)) {
-    const runs: { paint: number; facts: number; bytes: number; roundTrips: number }[] = [];
+    const runs: { paintMs: number; dataMs: number; bytes: number; roundTrips: number }[] = [];
     for (let run = 0; run < runCount; run++) {
       const phone = { viewport: { width: 390, height: 800 }, isMobile: true, ignoreHTTPSErrors: true };
       const context = await browser.newContext({ ...phone, storageState: await signedIn.storageState() });
       const page = await context.newPage();
-      const tools = await context.newCDPSession(page);
-      await tools.send("Network.enable");
+      const devtools = await context.newCDPSession(page);
+      await devtools.send("Network.enable");
       const throughput = { downloadThroughput: bits / 8, uploadThroughput: bits / 16 };
-      await tools.send("Network.emulateNetworkConditions", { offline: false, latency, ...throughput });
-      await tools.send("Emulation.setCPUThrottlingRate", { rate: 4 });
+      await devtools.send("Network.emulateNetworkConditions", { offline: false, latency, ...throughput });
+      await devtools.send("Emulation.setCPUThrottlingRate", { rate: 4 });
       await page.addInitScript(() => {
         const seen = new MutationObserver(() => document.querySelector(".facts") && performance.mark("facts"));
         seen.observe(document, { childList: true, subtree: true });
       });
       await page.goto(home, { timeout: 120_000 });
       const read = () => {
-        const [paint, facts] = ["first-contentful-paint", "facts"].map(
+        const [paintMs, dataMs] = ["first-contentful-paint", "facts"].map(
           (mark) => performance.getEntriesByName(mark)[0]?.startTime,
         );
-        if (paint === undefined || facts === undefined) return false;
+        if (paintMs === undefined || dataMs === undefined) return false;
         const loaded = (["navigation", "resource"] as const)
           .flatMap((type) => performance.getEntriesByType(type) as PerformanceResourceTiming[])
-          .filter(({ responseEnd }) => responseEnd <= facts)
+          .filter(({ responseEnd }) => responseEnd <= dataMs)
           .sort((a, b) => a.responseEnd - b.responseEnd);
         const bytes = loaded.reduce((sum, one) => sum + one.encodedBodySize, 0);
         // The longest chain of requests in which each started after the previous one had finished. The overview does
@@ -82,7 +82,7 @@ async function firstContent(browser: Browser, signedIn: BrowserContext, cluster:
         for (const { name, startTime, responseEnd } of loaded)
           if (startTime >= endMs && !/selfsubjectreviews|namespaces\?|\/health$/.test(name))
             [roundTrips, endMs] = [roundTrips + 1, responseEnd];
-        return { paint, facts, bytes, roundTrips };
+        return { paintMs, dataMs, bytes, roundTrips };
       };
       const found = await (await page.waitForFunction(read, undefined, { polling: 500, timeout: 120_000 })).jsonValue();
       if (found) runs.push(found);
@@ -90,7 +90,7 @@ async function firstContent(browser: Browser, signedIn: BrowserContext, cluster:
     }
     const of = (key: keyof (typeof runs)[number]) => Math.round(median(runs.map((one) => one[key])));
     console.log(
-      `${cluster}, ${name}: first paint ${of("paint")} ms, cluster data ${of("facts")} ms after ${of("roundTrips")} round trips and ${of("bytes")} bytes; ${load()}`,
+      `${cluster}, ${name}: first paint ${of("paintMs")} ms, cluster data ${of("dataMs")} ms after ${of("roundTrips")} round trips and ${of("bytes")} bytes; ${load()}`,
     );
   }
 }
@@ -98,10 +98,10 @@ async function firstContent(browser: Browser, signedIn: BrowserContext, cluster:
 type Api = (method: string, path: string, body?: object) => Promise<Response>;
 
 /** Returns the names of the pods that do not run. */
-async function makeCrowd(api: Api, node: string): Promise<string[]> {
-  const talk =
+async function createPods(api: Api, node: string): Promise<string[]> {
+  const logScript =
     'while :; do for n in 1 2 3 4 5 6 7 8 9 10; do echo "GET /basket/$RANDOM 200 in $n ms"; done; sleep 0.5; done';
-  const containers = [{ name: "crowd", image: "busybox:1.36", command: ["sh", "-c", talk] }];
+  const containers = [{ name: "crowd", image: "busybox:1.36", command: ["sh", "-c", logScript] }];
   const labels = { app: "crowd" };
   const template = {
     metadata: { labels },
@@ -126,28 +126,28 @@ function change(api: Api, name: string, round: number): Promise<Response> {
   return api("PATCH", `${pods}/${name}/status`, { status });
 }
 
-async function watchCrowd(context: BrowserContext): Promise<void> {
+async function measureLiveViews(context: BrowserContext): Promise<void> {
   const page = await context.newPage();
   page.setDefaultTimeout(300_000);
-  const tools = await context.newCDPSession(page);
-  await tools.send("Performance.enable", { timeDomain: "threadTicks" });
+  const devtools = await context.newCDPSession(page);
+  await devtools.send("Performance.enable", { timeDomain: "threadTicks" });
   const metrics = async () =>
-    new Map((await tools.send("Performance.getMetrics")).metrics.map(({ name, value }) => [name, value]));
+    new Map((await devtools.send("Performance.getMetrics")).metrics.map(({ name, value }) => [name, value]));
   const frames = () =>
     page.evaluate(async () => {
-      const began = performance.now();
+      const startMs = performance.now();
       let count = 0;
-      for (; performance.now() - began < 5000; count++) await new Promise(requestAnimationFrame);
-      return (count * 1000) / (performance.now() - began);
+      for (; performance.now() - startMs < 5000; count++) await new Promise(requestAnimationFrame);
+      return (count * 1000) / (performance.now() - startMs);
     });
   const sample = async (name: string, forMs: number) => {
-    const [before, began] = [await metrics(), performance.now()];
+    const [before, startMs] = [await metrics(), performance.now()];
     const rate = await frames();
-    await Bun.sleep(Math.max(0, began + forMs - performance.now()));
+    await Bun.sleep(Math.max(0, startMs + forMs - performance.now()));
     const busy =
       (((await metrics()).get("TaskDuration") ?? 0) - (before.get("TaskDuration") ?? 0)) /
-      ((performance.now() - began) / 1000);
-    await tools.send("HeapProfiler.collectGarbage");
+      ((performance.now() - startMs) / 1000);
+    await devtools.send("HeapProfiler.collectGarbage");
     const after = await metrics();
     const heap = `heap ${((after.get("JSHeapUsedSize") ?? 0) / 1e6).toFixed(1)} MB, ${after.get("Nodes")} nodes`;
     console.log(
@@ -172,25 +172,26 @@ async function watchCrowd(context: BrowserContext): Promise<void> {
 installMissing({ chromium: "chromium" }, console.log);
 await sizes();
 const cleanup = new AsyncDisposableStack();
-let ending: Promise<void> | undefined;
+let cleanupDone: Promise<void> | undefined;
 /** A signal also makes the measurement fail, and both paths wait for the same cleanup. */
-const end = () => (ending ??= cleanup.disposeAsync());
+const end = () => (cleanupDone ??= cleanup.disposeAsync());
 await using _ = { [Symbol.asyncDispose]: end };
 for (const signal of ["SIGINT", "SIGTERM"]) process.once(signal, () => void end().finally(() => process.exit(130)));
-const network = cleanup.adopt(await TestNetwork.create("wherry-b-wharf"), (made) => made.destroy());
-const server = cleanup.adopt(await DockerInNamespace.create("wherry-b1", { address: "192.0.2.11", network }), (made) =>
-  made.destroy(),
+const network = cleanup.adopt(await TestNetwork.create("wherry-b-net"), (resource) => resource.destroy());
+const server = cleanup.adopt(
+  await DockerInNamespace.create("wherry-b1", { address: "192.0.2.11", network }),
+  (resource) => resource.destroy(),
 );
 await server.startDocker();
 await server.importImage("busybox:1.36");
 await server.startNode();
-const machine = cleanup.adopt(await browserHost("wherry-b-browser", network), (made) => made.destroy());
-const browser = cleanup.adopt(await browserOn(machine.name), (made) => made.close());
+const host = cleanup.adopt(await browserHost("wherry-b-browser", network), (resource) => resource.destroy());
+const browser = cleanup.adopt(await browserOn(host.name), (resource) => resource.close());
 const context = await browser.newContext({ ignoreHTTPSErrors: true, viewport: { width: 1280, height: 900 } });
-const entrance = await context.newPage();
-await entrance.goto((await server.wherry("console")).stdout.trim(), { timeout: 120_000 });
-await entrance.waitForSelector(".facts", { timeout: 120_000 });
-await entrance.close();
+const signInPage = await context.newPage();
+await signInPage.goto((await server.wherry("console")).stdout.trim(), { timeout: 120_000 });
+await signInPage.waitForSelector(".facts", { timeout: 120_000 });
+await signInPage.close();
 if (!values["no-phone"]) {
   await firstContent(browser, context, "no apps");
   await server.wherry("create", "namespace", "shop");
@@ -216,22 +217,22 @@ if (minutes > 0) {
   await eventually("kubectl proxy", () => existsSync(unix));
   const api: Api = async (method, path, body) => {
     const headers = { "content-type": method === "PATCH" ? "application/merge-patch+json" : "application/json" };
-    const answer = await fetch(`http://localhost${path}`, {
+    const response = await fetch(`http://localhost${path}`, {
       unix,
       method,
       headers,
       ...(body && { body: JSON.stringify(body) }),
     });
-    const text = await answer.text();
-    if (!answer.ok) throw new Error(`${method} ${path}: ${text}`);
+    const text = await response.text();
+    if (!response.ok) throw new Error(`${method} ${path}: ${text}`);
     return new Response(text);
   };
-  const names = await makeCrowd(api, server.name);
+  const names = await createPods(api, server.name);
   let round = 0;
   const changing = setInterval(
     () => change(api, names[++round % names.length] ?? "", round).catch(console.error),
-    1000 / changesASecond,
+    1000 / changesPerSecond,
   );
   cleanup.defer(() => clearInterval(changing));
-  await watchCrowd(context);
+  await measureLiveViews(context);
 }

@@ -16,7 +16,7 @@ import { BenchNamespaces, numberOption } from "./namespaces.ts";
 import { runBenchProxy } from "./proxy_process.ts";
 import { cpuSeconds, type Measurement, median, print, proportionalSetSize } from "./stats.ts";
 
-const [role, ...words] = process.argv.slice(2);
+const [role, ...roleArgs] = process.argv.slice(2);
 const domain = "cluster.local";
 const serverAddress = "10.43.0.10";
 const coreDnsPort = 10_053;
@@ -27,8 +27,8 @@ const clients = 32;
  * Typical queries of pods, for both address families: Service names, names that the search path makes nonexistent, and
  * occasionally a headless Service.
  */
-function questions(): Uint8Array[] {
-  const asked: Packet[] = [];
+function buildQueries(): Uint8Array[] {
+  const queries: Packet[] = [];
   for (let n = 0; n < serviceCount; n++)
     for (const type of ["A", "AAAA"] as const)
       for (const name of [
@@ -36,8 +36,8 @@ function questions(): Uint8Array[] {
         `s${n}.other.svc.default.svc`,
         ...(n % 10 === 0 ? ["all.default.svc"] : []),
       ])
-        asked.push({ questions: [{ type, name: `${name}.${domain}` }] });
-  return asked.map((packet) => encode({ type: "query", flags: RECURSION_DESIRED, ...packet }));
+        queries.push({ questions: [{ type, name: `${name}.${domain}` }] });
+  return queries.map((packet) => encode({ type: "query", flags: RECURSION_DESIRED, ...packet }));
 }
 
 /**
@@ -45,17 +45,17 @@ function questions(): Uint8Array[] {
  * latency in µs.
  */
 async function load(address: string, port: number, seconds: number): Promise<void> {
-  const asked = questions();
+  const queries = buildQueries();
   let next = 0;
   let isCounting = false;
   const times: number[] = [];
-  const ask = async () => {
+  const startClient = async () => {
     let sentMs = 0;
     const send = () => {
-      next = (next + 7) % asked.length;
-      const question = asked[next];
+      next = (next + 7) % queries.length;
+      const query = queries[next];
       sentMs = realClock.monotonicMs();
-      if (question !== undefined) socket.send(question);
+      if (query !== undefined) socket.send(query);
     };
     const socket = await Bun.udpSocket({
       connect: { hostname: address, port },
@@ -69,7 +69,7 @@ async function load(address: string, port: number, seconds: number): Promise<voi
     });
     send();
   };
-  for (let n = 0; n < clients; n++) await ask();
+  for (let n = 0; n < clients; n++) await startClient();
   const sleep = (ms: number) => new Promise<void>((resolve) => realClock.schedule(ms, resolve));
   await sleep(300);
   isCounting = true;
@@ -131,48 +131,48 @@ async function main(): Promise<void> {
   try {
     const self = [process.execPath, import.meta.filename];
     writeFileSync(join(directory, "state.json"), JSON.stringify(wherryState()));
-    const wherry = await namespaces.started([...self, "server", directory], /proxy started/);
+    const wherry = await namespaces.start([...self, "server", directory], /proxy started/);
     const targets = [{ name: "Wherry", address: serverAddress, port: 53, pid: wherry.pid }];
     if (hasCoreDns) {
-      const peer = await namespaces.started([coreDns, "-conf", coreDnsFiles(directory)], /CoreDNS-/);
+      const peer = await namespaces.start([coreDns, "-conf", coreDnsFiles(directory)], /CoreDNS-/);
       targets.unshift({ name: "CoreDNS", address: "127.0.0.1", port: coreDnsPort, pid: peer.pid });
     }
-    const results = new Map(targets.map(({ name }) => [name, { rate: [], late: [], cost: [] } as Results]));
+    const results = new Map(targets.map(({ name }) => [name, { rate: [], p99s: [], cost: [] } as Results]));
     for (let round = 0; round < runs; round++)
       for (const { name, address, port, pid } of targets) {
         const before = cpuSeconds(pid);
         const args = ["load", address, String(port), String(seconds)];
-        const said = namespaces.ran([...self, ...args]);
-        const [rate = Number.NaN, late = Number.NaN] = said.split(" ").map(Number);
-        if (!(rate > 0)) throw new Error(`load on ${name}: ${said}`);
+        const output = namespaces.run([...self, ...args]);
+        const [rate = Number.NaN, p99 = Number.NaN] = output.split(" ").map(Number);
+        if (!(rate > 0)) throw new Error(`load on ${name}: ${output}`);
         const result = results.get(name);
         result?.rate.push(rate);
-        result?.late.push(late);
+        result?.p99s.push(p99);
         result?.cost.push(((cpuSeconds(pid) - before) / (rate * (seconds + 0.3))) * 1e6);
       }
-    const figures: Measurement[] = [];
+    const measurements: Measurement[] = [];
     const peer = results.get("CoreDNS");
-    const beside = (ours: number, theirs: number | undefined) =>
+    const ratioToCoreDns = (ours: number, theirs: number | undefined) =>
       theirs === undefined ? {} : { against: `${(ours / theirs).toFixed(2)} × CoreDNS` };
     for (const { name, pid } of targets) {
-      const { rate = [], late = [], cost = [] } = results.get(name) ?? {};
+      const { rate = [], p99s = [], cost = [] } = results.get(name) ?? {};
       const add = (what: string, key: keyof Results, value: number, unit: string) =>
-        figures.push({
+        measurements.push({
           name: `${what}: ${name}`,
           value,
           unit,
-          ...(name === "CoreDNS" ? {} : beside(value, peer && median(peer[key]))),
+          ...(name === "CoreDNS" ? {} : ratioToCoreDns(value, peer && median(peer[key]))),
         });
-      add("answers", "rate", median(rate), "/s");
-      add("99th percentile", "late", median(late), "µs");
+      add("responses", "rate", median(rate), "/s");
+      add("99th percentile", "p99s", median(p99s), "µs");
       add("CPU time per query", "cost", median(cost), "µs");
-      figures.push({
+      measurements.push({
         name: `memory after the load (PSS): ${name}`,
         value: proportionalSetSize(pid) / 2 ** 20,
         unit: "MiB",
       });
     }
-    print(`dns (${clients} clients, medians of ${runs} runs of ${seconds} s)`, figures, json);
+    print(`dns (${clients} clients, medians of ${runs} runs of ${seconds} s)`, measurements, json);
   } finally {
     namespaces.close();
   }
@@ -180,10 +180,10 @@ async function main(): Promise<void> {
 
 interface Results {
   readonly rate: number[];
-  readonly late: number[];
+  readonly p99s: number[];
   readonly cost: number[];
 }
 
-if (role === "load") await load(words[0] ?? "", Number(words[1]), Number(words[2]));
-else if (role === "server") await runBenchProxy(words[0]);
+if (role === "load") await load(roleArgs[0] ?? "", Number(roleArgs[1]), Number(roleArgs[2]));
+else if (role === "server") await runBenchProxy(roleArgs[0]);
 else await main();

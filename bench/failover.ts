@@ -49,7 +49,7 @@ class Server {
   }
 
   async start(...more: string[]): Promise<void> {
-    const where = [
+    const nodeFlags = [
       "--node-ip",
       this.address,
       "--bind-address",
@@ -57,7 +57,7 @@ class Server {
       "--node-name",
       `n${this.address.slice(-2)}`,
     ];
-    const flags = ["--data-dir", this.dataDir, ...where, "--disable", disabled, "--log-level", "error", ...more];
+    const flags = ["--data-dir", this.dataDir, ...nodeFlags, "--disable", disabled, "--log-level", "error", ...more];
     const child = spawn(executable, ["up", ...flags], { stdio: ["ignore", "pipe", "inherit"] });
     this.#process = child;
     await Promise.race([
@@ -75,9 +75,9 @@ class Server {
   async end(): Promise<void> {
     const child = this.#process;
     if (child === undefined || child.exitCode !== null || child.signalCode !== null) return;
-    const gone = once(child, "exit");
+    const exited = once(child, "exit");
     child.kill("SIGKILL");
-    await gone;
+    await exited;
   }
 
   async request(method: string, path: string, body?: unknown): Promise<Response> {
@@ -109,8 +109,8 @@ if (first === undefined) throw new Error("no servers were started");
 
 async function members(via: Server): Promise<Members["members"]> {
   const response = await via.request("GET", "/wherry/v1/members");
-  const answer: Members = await response.json();
-  return answer.members;
+  const body: Members = await response.json();
+  return body.members;
 }
 
 async function until(what: string, condition: () => Promise<boolean>): Promise<void> {
@@ -121,7 +121,7 @@ async function until(what: string, condition: () => Promise<boolean>): Promise<v
   }
 }
 
-const allWell = (via: Server) => async () => {
+const allHealthy = (via: Server) => async () => {
   const found = await members(via);
   return found.length === 3 && found.every(({ role, connected }) => role === "voter" && connected);
 };
@@ -142,7 +142,7 @@ try {
   const granted = await (await first.request("POST", "/wherry/v1/tokens", {})).json();
   for (const server of servers.slice(1))
     await server.start("--server", `https://${first.address}:6443`, "--token", String(granted.token));
-  await until("three voters", allWell(first));
+  await until("three voters", allHealthy(first));
   for (const [signal, count] of [
     ["SIGKILL", runs],
     ["SIGSTOP", Math.min(runs, 5)],
@@ -164,8 +164,8 @@ try {
       times.push(performance.now() - from);
       await leader.end();
       await leader.start();
-      await until("the server to be back", allWell(other));
-      await until("the first server to see it", allWell(first));
+      await until("the server to be back", allHealthy(other));
+      await until("the first server to see it", allHealthy(first));
     }
     const sorted = [...times].sort((a, b) => a - b);
     console.log(

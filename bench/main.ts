@@ -37,7 +37,7 @@ Options:
 
 The store, api, scale and volumes benchmarks have other options: see "bun run bench NAME --help".`;
 
-function wrong(text: string): never {
+function usageError(text: string): never {
   console.error(`error: ${text}\n\n${usage}`);
   process.exit(2);
 }
@@ -69,7 +69,7 @@ let parsed: ReturnType<typeof parse>;
 try {
   parsed = parse();
 } catch (error) {
-  wrong(error instanceof Error ? error.message : String(error));
+  usageError(error instanceof Error ? error.message : String(error));
 }
 const { values, positionals: names } = parsed;
 if (values.help) {
@@ -79,12 +79,12 @@ if (values.help) {
 const { against, json } = values;
 const numberOf = (name: "runs" | "minutes" | "pods"): number => {
   const value = Number(values[name]);
-  return value > 0 ? value : wrong(`--${name} "${values[name]}" must be a number above 0`);
+  return value > 0 ? value : usageError(`--${name} "${values[name]}" must be a number above 0`);
 };
 const runs = values.runs === undefined ? undefined : numberOf("runs");
 const minutes = values.minutes === undefined ? undefined : numberOf("minutes");
 const pods = values.pods === undefined ? undefined : numberOf("pods");
-for (const name of names) if (!known.includes(name)) wrong(`unknown benchmark "${name}"`);
+for (const name of names) if (!known.includes(name)) usageError(`unknown benchmark "${name}"`);
 
 for (const name of names.length > 0 ? names : known) {
   if (name === "start") await benchStart(runs ?? 20, json);

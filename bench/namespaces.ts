@@ -9,7 +9,7 @@ export const builtExecutable = join(import.meta.dirname, "..", "dist", "wherry")
 
 interface Started {
   readonly pid: number;
-  readonly said: string;
+  readonly output: string;
 }
 
 export class BenchNamespaces {
@@ -24,8 +24,8 @@ export class BenchNamespaces {
   }
 
   /** Returns the name of a namespace. The first call creates the namespace and brings its loopback interface up. */
-  name(which = ""): string {
-    const name = this.#prefix + which;
+  name(suffix = ""): string {
+    const name = this.#prefix + suffix;
     if (!this.#names.has(name)) {
       this.#names.add(name);
       this.ip("netns", "add", name);
@@ -40,14 +40,14 @@ export class BenchNamespaces {
   }
 
   /** Starts a process, and resolves once its output matches `ready`. */
-  started(command: readonly string[], ready: RegExp, which = ""): Promise<Started> {
-    const child = spawn("ip", ["netns", "exec", this.name(which), ...command], { stdio: ["ignore", "pipe", "pipe"] });
+  start(command: readonly string[], ready: RegExp, suffix = ""): Promise<Started> {
+    const child = spawn("ip", ["netns", "exec", this.name(suffix), ...command], { stdio: ["ignore", "pipe", "pipe"] });
     this.#children.push(child);
     return new Promise((resolve, reject) => {
       let text = "";
       const read = (chunk: unknown) => {
         text = (text + chunk).slice(-100_000);
-        if (ready.test(text)) resolve({ pid: child.pid ?? 0, said: text });
+        if (ready.test(text)) resolve({ pid: child.pid ?? 0, output: text });
       };
       child.stdout.on("data", read);
       child.stderr.on("data", read);
@@ -56,9 +56,9 @@ export class BenchNamespaces {
   }
 
   /** Runs a process to completion and returns its standard output. */
-  ran(command: readonly string[], which = ""): string {
+  run(command: readonly string[], suffix = ""): string {
     const options = { encoding: "utf8", maxBuffer: 2 ** 26 } as const;
-    const { status, stdout, stderr } = spawnSync("ip", ["netns", "exec", this.name(which), ...command], options);
+    const { status, stdout, stderr } = spawnSync("ip", ["netns", "exec", this.name(suffix), ...command], options);
     if (status !== 0) throw new Error(`${command.join(" ")} exited with code ${status}: ${stdout}${stderr}`);
     if (stderr !== "") process.stderr.write(stderr);
     return stdout;

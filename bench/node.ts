@@ -62,7 +62,7 @@ export async function benchIdle(minutes: number, pods: number, json: boolean): P
     const written = () => pids.reduce((sum, pid) => sum + bytesWritten(pid), 0);
     const [usedBefore, writtenBefore] = [used(), written()];
     await delay(minutes * 60_000);
-    const figures: Measurement[] = [
+    const measurements: Measurement[] = [
       {
         name: `memory with ${pods} pods (PSS, without Docker)`,
         value: pids.reduce((sum, pid) => sum + proportionalSetSize(pid), 0) / 1e6,
@@ -78,6 +78,6 @@ export async function benchIdle(minutes: number, pods: number, json: boolean): P
       },
       { name: `bytes written to the device in ${minutes} min`, value: (written() - writtenBefore) / 1024, unit: "KiB" },
     ];
-    print("idle", figures, json);
+    print("idle", measurements, json);
   });
 }

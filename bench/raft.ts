@@ -43,7 +43,7 @@ interface Counts {
 
 /** Processes each Ready and delivers its messages until no member has work left. */
 function settle(members: readonly Raft[], counts: Counts): void {
-  const mail: Message[] = [];
+  const inFlight: Message[] = [];
   let busy = true;
   while (busy) {
     busy = false;
@@ -51,16 +51,16 @@ function settle(members: readonly Raft[], counts: Counts): void {
       while (raft.hasReady()) {
         busy = true;
         const ready = raft.ready();
-        mail.push(...ready.messages);
+        inFlight.push(...ready.messages);
         counts.applied += ready.committedEntries.length;
         const last = ready.committedEntries[ready.committedEntries.length - 1];
         if (last !== undefined) raft.log.compactTo(Math.max(0, last.index - 1000));
         if (ready.hardState === undefined) continue;
-        mail.push(...ready.messagesAfterAppend);
+        inFlight.push(...ready.messagesAfterAppend);
         raft.advance();
       }
     }
-    for (const message of mail.splice(0)) {
+    for (const message of inFlight.splice(0)) {
       counts.messages++;
       members[Number(message.to) - 1]?.step(message);
     }
@@ -90,7 +90,7 @@ for (const count of [1, 3])
   for (const batch of [1, 16, 1000]) {
     run(count, batch);
     const runs = Array.from({ length: 5 }, () => run(count, batch));
-    const micros = median(runs.map((figures) => figures.micros));
+    const micros = median(runs.map((measurements) => measurements.micros));
     console.log(
       `${count} members, ${String(batch).padStart(4)} proposals per batch: ${micros.toFixed(2).padStart(6)} µs per proposal, ` +
         `${median(runs.map(({ messages }) => messages)).toFixed(1)} messages per batch`,

@@ -111,14 +111,14 @@ async function measure({ nodes, pods, apps, affinity }: Load): Promise<number> {
   return (user + system) / 1000;
 }
 
-const figures: { what: string; pods: number; nodes: number; processorMs: number; aimMs?: number }[] = [];
+const measurements: { what: string; pods: number; nodes: number; processorMs: number; aimMs?: number }[] = [];
 for (const [at, load] of loads.entries()) {
   const { what, pods, nodes, aimMs } = load;
   if (at === 0) await measure(load);
-  figures.push({ what, pods, nodes, processorMs: Math.round(await measure(load)), ...(aimMs ? { aimMs } : {}) });
+  measurements.push({ what, pods, nodes, processorMs: Math.round(await measure(load)), ...(aimMs ? { aimMs } : {}) });
 }
-if (process.argv.includes("--json")) console.log(JSON.stringify(figures));
+if (process.argv.includes("--json")) console.log(JSON.stringify(measurements));
 else
-  for (const { what, pods, nodes, processorMs, aimMs } of figures)
+  for (const { what, pods, nodes, processorMs, aimMs } of measurements)
     console.log(`${pods} ${what}, ${nodes} nodes: ${processorMs} ms of CPU time${aimMs ? ` (target ${aimMs})` : ""}`);
 process.exit(0);

@@ -48,12 +48,6 @@ function bytesIn(path: string, field: string): number {
   return Number(new RegExp(`^${field}:\\s+(\\d+) kB`, "m").exec(readFileSync(path, "utf8"))?.[1] ?? 0) * 1024;
 }
 
-/** What a process holds that is no file's: unlike the whole PSS it does not depend on who else runs the same executable. */
-export function anonymousMemory(pid: number): number {
-  const kilobytes = /^Pss_Anon:\s+(\d+) kB/m.exec(readFileSync(`/proc/${pid}/smaps_rollup`, "utf8"))?.[1];
-  return Number(kilobytes ?? 0) * 1024;
-}
-
 /** The CPU time used so far, in seconds. Linux counts it in ticks of 10 ms. */
 export function cpuSeconds(pid: number): number {
   const stat = readFileSync(`/proc/${pid}/stat`, "utf8");
@@ -82,13 +76,13 @@ export interface Measurement {
   readonly against?: string;
 }
 
-export function print(title: string, figures: readonly Measurement[], json: boolean): void {
+export function print(title: string, measurements: readonly Measurement[], json: boolean): void {
   if (json) {
-    console.log(JSON.stringify({ bench: title, figures }));
+    console.log(JSON.stringify({ bench: title, figures: measurements }));
     return;
   }
   console.log(`${title}:`);
-  for (const { name, value, unit, against } of figures)
+  for (const { name, value, unit, against } of measurements)
     console.log(
       `  ${name.padEnd(58)} ${value.toFixed(value < 10 ? 2 : 0).padStart(10)} ${unit}${against ? `   ${against}` : ""}`,
     );

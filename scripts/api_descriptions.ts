@@ -23,8 +23,8 @@ for (const [name, { description, properties = {} }] of Object.entries(definition
     ["", description] as const,
     ...Object.entries(properties).map(([field, of]) => [field, of.description] as const),
   ];
-  const said = entries.flatMap(([field, text]) => (text ? [[field, text] as const] : []));
-  if (said.length > 0) texts[name] = Object.fromEntries(said);
+  const described = entries.flatMap(([field, text]) => (text ? [[field, text] as const] : []));
+  if (described.length > 0) texts[name] = Object.fromEntries(described);
 }
 const plain = Buffer.from(JSON.stringify(texts));
 const packed = brotliCompressSync(plain, {

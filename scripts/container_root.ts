@@ -31,13 +31,15 @@ const programs = [
 const gitHelpers = ["/usr/lib/git-core/git", "/usr/lib/git-core/git-remote-http", "/usr/lib/git-core/git-remote-https"];
 
 function pathOf(program: string): string {
-  const found = ["/usr/sbin", "/usr/bin", "/sbin", "/bin"].map((folder) => `${folder}/${program}`).find(existsSync);
+  const found = ["/usr/sbin", "/usr/bin", "/sbin", "/bin"]
+    .map((directory) => `${directory}/${program}`)
+    .find(existsSync);
   if (found === undefined) throw new Error(`Cannot find ${program}: is its package installed?`);
   return found;
 }
 
 /** Copies a file or directory to the same path in the image, following symbolic links. */
-function take(path: string): void {
+function copy(path: string): void {
   mkdirSync(join(target, dirname(path)), { recursive: true });
   cpSync(realpathSync(path), join(target, path), { recursive: true });
 }
@@ -51,24 +53,24 @@ installMissing({ ...nodeDependencies, conntrack: "conntrack", git: "git", ssh: "
 const executable = join(root, "dist", "wherry");
 if (!existsSync(executable)) throw new Error(`Cannot find ${executable}: run ./scripts/build.sh first`);
 rmSync(target, { recursive: true, force: true });
-for (const folder of ["etc", "run", "tmp", "usr/local/bin", "var/lib", "var/run", "var/tmp"])
-  mkdirSync(join(target, folder), { recursive: true });
+for (const directory of ["etc", "run", "tmp", "usr/local/bin", "var/lib", "var/run", "var/tmp"])
+  mkdirSync(join(target, directory), { recursive: true });
 // Use Debian's merged /usr layout, so that programs and libraries are found under both paths.
-for (const folder of ["bin", "sbin", "lib", "lib64"]) {
-  mkdirSync(join(target, "usr", folder), { recursive: true });
-  symlinkSync(join("usr", folder), join(target, folder));
+for (const directory of ["bin", "sbin", "lib", "lib64"]) {
+  mkdirSync(join(target, "usr", directory), { recursive: true });
+  symlinkSync(join("usr", directory), join(target, directory));
 }
 
 const paths = [...programs.map(pathOf), ...gitHelpers];
-for (const path of paths) take(path);
+for (const path of paths) copy(path);
 // iptables loads its match and target extensions with dlopen, so ldd does not list them.
 const modules = [...new Set(paths.flatMap(libraries))].map((path) => join(dirname(path), "xtables")).find(existsSync);
 const extensions =
   modules ?? ["/usr/lib/x86_64-linux-gnu/xtables", "/usr/lib/aarch64-linux-gnu/xtables"].find(existsSync);
-if (extensions !== undefined) take(extensions);
-for (const library of new Set([...paths, executable].flatMap(libraries))) take(library);
+if (extensions !== undefined) copy(extensions);
+for (const library of new Set([...paths, executable].flatMap(libraries))) copy(library);
 for (const file of ["/etc/iproute2", "/usr/share/iproute2", "/etc/ssl/certs/ca-certificates.crt"].filter(existsSync))
-  take(file);
+  copy(file);
 const users = ["root:x:0:0:root:/root:/bin/sh", "nobody:x:65534:65534:nobody:/nonexistent:/bin/sh"];
 writeFileSync(join(target, "etc", "passwd"), `${users.join("\n")}\n`);
 writeFileSync(join(target, "etc", "os-release"), 'ID=wherry\nPRETTY_NAME="Wherry"\n');

@@ -30,7 +30,9 @@ interface Started {
 }
 interface State {
   readonly node?: Started;
+  /** The Docker daemon, if the demo started it. */
   readonly engine?: Started;
+  /** Whether the demo built the test images. */
   readonly madeImages?: boolean;
 }
 
@@ -38,7 +40,7 @@ const { values: flags } = parseArgs({
   options: { down: { type: "boolean", default: false }, yes: { type: "boolean", short: "y", default: false } },
 });
 
-const say = (line: string) => console.log(`# ${line}`);
+const log = (line: string) => console.log(`# ${line}`);
 
 function startedAt(pid: number): string | undefined {
   try {
@@ -50,7 +52,7 @@ function startedAt(pid: number): string | undefined {
   }
 }
 
-const lives = (started: Started | undefined): started is Started =>
+const isRunning = (started: Started | undefined): started is Started =>
   started !== undefined && startedAt(started.pid) === started.startedAt;
 
 function readState(): State {
@@ -92,7 +94,7 @@ function quietly(...args: string[]): void {
   spawnSync(executable, args, { env: { ...process.env, KUBECONFIG: kubeconfig }, timeout: 120_000 });
 }
 
-async function agreed(question: string): Promise<boolean> {
+async function confirm(question: string): Promise<boolean> {
   if (flags.yes || !process.stdin.isTTY) return true;
   const terminal = createInterface({ input: process.stdin, output: process.stdout });
   const answer = await terminal.question(`${question} [Y/n] `);
@@ -117,15 +119,15 @@ async function terminate({ pid, startedAt: start }: Started, seconds: number): P
   if (startedAt(pid) === start) process.kill(pid, "SIGKILL");
 }
 
-async function prepareMachine(state: State): Promise<State> {
+async function prepareHost(state: State): Promise<State> {
   if (process.getuid?.() !== 0)
     throw new Error("the demo must run as root, because it creates network bridges and firewall rules");
   if (!(await isDockerRunning()) && !process.env.DOCKER_HOST) {
-    say("Docker is not running at /var/run/docker.sock. The demo can use your distribution's docker.io package.");
-    if (!(await agreed("Install and start it?"))) throw new Error("cancelled: Wherry needs Docker to run containers");
+    log("Docker is not running at /var/run/docker.sock. The demo can use your distribution's docker.io package.");
+    if (!(await confirm("Install and start it?"))) throw new Error("cancelled: Wherry needs Docker to run containers");
   }
-  installMissing({ ...nodeDependencies, curl: "curl" }, say);
-  const engine = await ensureDocker(say);
+  installMissing({ ...nodeDependencies, curl: "curl" }, log);
+  const engine = await ensureDocker(log);
   if (!engine.startedHere || engine.pid === undefined) return state;
   const next = { ...state, engine: { pid: engine.pid, startedAt: startedAt(engine.pid) ?? "" } };
   writeState(next);
@@ -140,16 +142,16 @@ async function prepareImages(): Promise<boolean> {
     .inspect()
     .catch(() => undefined);
   if (present !== undefined) return false;
-  say("Pulling the nginx image.");
+  log("Pulling the nginx image.");
   const pulled = spawnSync("timeout", ["120", "docker", "pull", "-q", "nginx:latest"], { encoding: "utf8" });
   if (pulled.status === 0) return false;
-  say("The registry is unreachable. Building a test image from your distribution's nginx package instead.");
+  log("The registry is unreachable. Building a test image from your distribution's nginx package instead.");
   await loadTestImages(docker);
   return true;
 }
 
 function build(): void {
-  say("Building dist/wherry.");
+  log("Building dist/wherry.");
   const { status, stdout, stderr } = spawnSync(process.execPath, [join(root, "scripts", "build.ts")], {
     encoding: "utf8",
   });
@@ -158,8 +160,8 @@ function build(): void {
 }
 
 async function startNode(state: State): Promise<State> {
-  if (lives(state.node)) {
-    say("Reusing the node from an earlier run.");
+  if (isRunning(state.node)) {
+    log("Reusing the node from an earlier run.");
     return state;
   }
   const port = await freePort(6443);
@@ -182,15 +184,15 @@ async function startNode(state: State): Promise<State> {
       process.stdout.write(line);
       return next;
     }
-    if (!lives(node)) break;
+    if (!isRunning(node)) break;
     await delay(50);
   }
-  const log = readFileSync(logPath, "utf8").split("\n").slice(-15).join("\n");
-  throw new Error(`the node did not become ready; last lines of ${logPath}:\n${log}`);
+  const lastLines = readFileSync(logPath, "utf8").split("\n").slice(-15).join("\n");
+  throw new Error(`the node did not become ready; last lines of ${logPath}:\n${lastLines}`);
 }
 
 async function up(): Promise<void> {
-  let state = await prepareMachine(readState());
+  let state = await prepareHost(readState());
   build();
   if (await prepareImages()) {
     state = { ...state, madeImages: true };
@@ -215,20 +217,20 @@ async function up(): Promise<void> {
   if (!page.includes("Welcome to nginx")) throw new Error("the page is not nginx's welcome page");
 
   console.log("");
-  say("The page was served through the Service's cluster IP. The node is still running.");
-  say(
+  log("The page was served through the Service's cluster IP. The node is still running.");
+  log(
     `To use it: export KUBECONFIG=${kubeconfig} PATH=${join(root, "dist")}:$PATH; wherry get all   To stop it: ./scripts/demo.sh --down`,
   );
 }
 
 async function down(): Promise<void> {
   const state = readState();
-  if (lives(state.node)) {
-    say("Stopping the node.");
+  if (isRunning(state.node)) {
+    log("Stopping the node.");
     await terminate(state.node, 20);
   }
   if (existsSync(dataDir) && existsSync(executable)) {
-    say("Removing its containers, networks, rules and data.");
+    log("Removing its containers, networks, rules and data.");
     const { status, stdout, stderr } = spawnSync(executable, ["uninstall", "--yes", "--data-dir", dataDir], {
       encoding: "utf8",
       timeout: 180_000,
@@ -241,14 +243,14 @@ async function down(): Promise<void> {
     const docker = new Docker();
     for (const { Id } of await docker.listImages({ filters: { label: ["wherry.test-image"] } }))
       await docker.getImage(Id).remove({ force: true });
-    say("Removed the test images.");
+    log("Removed the test images.");
   }
-  if (lives(state.engine)) {
-    say("Stopping the Docker daemon that the demo started; its packages stay installed.");
+  if (isRunning(state.engine)) {
+    log("Stopping the Docker daemon that the demo started; its packages stay installed.");
     await terminate(state.engine, 30);
   }
   rmSync(directory, { recursive: true, force: true });
-  say("Done. Nothing from the demo is still running.");
+  log("Done. Nothing from the demo is still running.");
 }
 
 try {

@@ -37,17 +37,17 @@ export function isDockerRunning(): Promise<boolean> {
 /** `program` is a name, or the absolute path of any file. */
 function installed(program: string): boolean {
   if (program.startsWith("/")) return existsSync(program);
-  return ["/usr/bin", "/usr/sbin", "/bin", "/sbin", "/usr/local/bin", "/usr/local/sbin"].some((folder) =>
-    existsSync(`${folder}/${program}`),
+  return ["/usr/bin", "/usr/sbin", "/bin", "/sbin", "/usr/local/bin", "/usr/local/sbin"].some((directory) =>
+    existsSync(`${directory}/${program}`),
   );
 }
 
 /** Installs the distribution's packages for any missing programs. Throws with apt-get's output if that fails. */
-export function installMissing(programs: Readonly<Record<string, string>>, say: (line: string) => void): void {
+export function installMissing(programs: Readonly<Record<string, string>>, report: (line: string) => void): void {
   const missing = Object.entries(programs).filter(([program]) => !installed(program));
   if (missing.length === 0) return;
   const packages = [...new Set(missing.map(([, name]) => name))];
-  say(`installing ${packages.join(" ")} (missing: ${missing.map(([program]) => program).join(", ")})`);
+  report(`installing ${packages.join(" ")} (missing: ${missing.map(([program]) => program).join(", ")})`);
   const env = { ...process.env, DEBIAN_FRONTEND: "noninteractive" };
   const apt = (...args: string[]) => spawnSync("apt-get", args, { env, encoding: "utf8", maxBuffer: 64 << 20 });
   let result = apt("install", "-y", "--no-install-recommends", ...packages);
@@ -68,7 +68,7 @@ export const nodeDependencies: Readonly<Record<string, string>> = {
 
 /** `dockerd` returns the command that starts the daemon, if none is running and the host has no systemd. */
 export async function ensureDocker(
-  say: (line: string) => void,
+  report: (line: string) => void,
   dockerd: () => readonly string[] = () => ["dockerd"],
 ): Promise<DockerDaemon> {
   if (await isDockerRunning()) return { startedHere: false, pid: undefined, stop: async () => undefined };
@@ -76,20 +76,20 @@ export async function ensureDocker(
     throw new Error(
       `Docker is not responding at DOCKER_HOST (${dockerHost}): start it, or unset DOCKER_HOST to use the local daemon`,
     );
-  installMissing({ dockerd: "docker.io", containerd: "containerd", ...nodeDependencies }, say);
+  installMissing({ dockerd: "docker.io", containerd: "containerd", ...nodeDependencies }, report);
   if (existsSync("/run/systemd/system")) spawnSync("systemctl", ["start", "docker"]);
   for (let tries = 0; tries < 20; tries++) {
     if (await isDockerRunning()) return { startedHere: false, pid: undefined, stop: async () => undefined };
     if (!existsSync("/run/systemd/system")) break;
     await delay(250);
   }
-  say("starting dockerd (log: /var/log/wherry-dockerd.log)");
+  report("starting dockerd (log: /var/log/wherry-dockerd.log)");
   mkdirSync("/var/log", { recursive: true });
   const log = openSync("/var/log/wherry-dockerd.log", "a");
   const [program = "dockerd", ...args] = dockerd();
   const child = spawn(program, args, { detached: true, stdio: ["ignore", log, log] });
   child.unref();
-  const gone = new Promise<void>((resolve) => child.once("exit", () => resolve()));
+  const exited = new Promise<void>((resolve) => child.once("exit", () => resolve()));
   for (let tries = 0; tries < 240; tries++) {
     if (child.exitCode !== null) break;
     if (await isDockerRunning())
@@ -98,7 +98,7 @@ export async function ensureDocker(
         pid: child.pid,
         stop: async () => {
           child.kill("SIGTERM");
-          await gone;
+          await exited;
         },
       };
     await delay(250);

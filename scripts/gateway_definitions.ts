@@ -20,12 +20,12 @@ function withoutDescriptions(value: unknown, isNames = false): unknown {
   );
 }
 
-const [folder] = process.argv.slice(2);
-if (folder === undefined) throw new Error("Pass the path of the Gateway API's config/crd/standard directory");
-const published = readdirSync(folder)
+const [directory] = process.argv.slice(2);
+if (directory === undefined) throw new Error("Pass the path of the Gateway API's config/crd/standard directory");
+const published = readdirSync(directory)
   .sort()
   .filter((file) => !file.includes("_vap_"))
-  .map((file) => parse(readFileSync(join(folder, file), "utf8")));
+  .map((file) => parse(readFileSync(join(directory, file), "utf8")));
 const bundleVersion = published[0].metadata.annotations["gateway.networking.k8s.io/bundle-version"];
 const definitions = published.map(({ metadata, spec }) => {
   const { versions: all, ...rest } = spec;

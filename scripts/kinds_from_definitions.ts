@@ -28,12 +28,12 @@ function refsOf(property: Property): string[] {
 }
 
 /** The output file of each definition: the one that the arguments assign, or else the only file that needs it. */
-const homes = new Map<string, string>();
+const fileByDefinition = new Map<string, string>();
 const outputs = args.map((arg) => {
   const [file = "", names = ""] = arg.split("=");
   return { file, roots: names.split(",").filter((name) => name !== "") };
 });
-for (const { file, roots } of outputs) for (const root of roots) homes.set(root, file);
+for (const { file, roots } of outputs) for (const root of roots) fileByDefinition.set(root, file);
 const reachedBy = new Map<string, Set<string>>();
 function reach(definition: string, file: string) {
   const files = reachedBy.get(definition) ?? new Set();
@@ -42,21 +42,22 @@ function reach(definition: string, file: string) {
   const found = definitions[definition];
   if (!found) throw new Error(`Cannot find definition ${definition} in ${release}: check its spelling`);
   for (const property of Object.values(found.properties ?? {}))
-    for (const name of refsOf(property)) if (!homes.has(name) || homes.get(name) === file) reach(name, file);
+    for (const name of refsOf(property))
+      if (!fileByDefinition.has(name) || fileByDefinition.get(name) === file) reach(name, file);
 }
 for (const { file, roots } of outputs) for (const root of roots) reach(root, file);
 for (const [definition, files] of reachedBy) {
-  if (homes.has(definition)) continue;
+  if (fileByDefinition.has(definition)) continue;
   const [only, ...more] = files;
   if (only === undefined || more.length > 0)
     throw new Error(
       `Cannot choose a file for ${definition}: ${[...files].join(" and ")} need it; assign it to one of them`,
     );
-  homes.set(definition, only);
+  fileByDefinition.set(definition, only);
 }
 
 function emitFile(file: string): string {
-  const mine = [...homes].filter(([, home]) => home === file).map(([definition]) => definition);
+  const mine = [...fileByDefinition].filter(([, outputFile]) => outputFile === file).map(([definition]) => definition);
   const used = new Set<string>(["message", "type Infer"]);
   const imports = new Map<string, Set<string>>();
   const done = new Set<string>();
@@ -71,10 +72,10 @@ function emitFile(file: string): string {
         used.add(scalar);
         return scalar;
       }
-      const home = homes.get(name);
-      if (home === undefined) throw new Error(`Cannot find a file for ${name}`);
-      if (home !== file) {
-        const from = relative(dirname(file), home);
+      const outputFile = fileByDefinition.get(name);
+      if (outputFile === undefined) throw new Error(`Cannot find a file for ${name}`);
+      if (outputFile !== file) {
+        const from = relative(dirname(file), outputFile);
         const path = from.startsWith(".") ? from : `./${from}`;
         imports.set(path, (imports.get(path) ?? new Set()).add(shortName(name)));
       }
@@ -113,7 +114,7 @@ function emitFile(file: string): string {
     const properties = found?.properties ?? {};
     const order = Object.entries(properties);
     for (const [, property] of order)
-      for (const name of refsOf(property)) if (homes.get(name) === file && !open.has(name)) emit(name);
+      for (const name of refsOf(property)) if (fileByDefinition.get(name) === file && !open.has(name)) emit(name);
     const lines = order.map(([name, property]) => {
       const path = goStruct(definition)?.get(name)?.number ?? [];
       const options: string[] = [];

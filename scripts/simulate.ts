@@ -40,15 +40,15 @@ With --store:
 
 Exit codes: 0 passed, 2 usage error, 127 crash, 128 liveness violation, 129 correctness violation`;
 
-function wrong(text: string): never {
+function usageError(text: string): never {
   console.error(`error: ${text}\n\n${usage}`);
   process.exit(2);
 }
 
-function number(name: string, text: string, least: number): number {
+function number(name: string, text: string, min: number): number {
   const value = Number(text);
-  if (text === "" || !Number.isFinite(value) || value < least)
-    wrong(`--${name} "${text}" must be a number of at least ${least}`);
+  if (text === "" || !Number.isFinite(value) || value < min)
+    usageError(`--${name} "${text}" must be a number of at least ${min}`);
   return value;
 }
 
@@ -82,7 +82,7 @@ function parse() {
 try {
   parsed = parse();
 } catch (error) {
-  wrong(error instanceof Error ? error.message : String(error));
+  usageError(error instanceof Error ? error.message : String(error));
 }
 if (parsed.help) {
   console.log(usage);
@@ -91,7 +91,7 @@ if (parsed.help) {
 const minutes = number("minutes", parsed.minutes ?? (parsed.store ? "0.5" : parsed.fleet ? "2" : "10"), 0);
 const workloads = number("workloads", parsed.workloads, 1);
 const small = number("small", parsed.small, 0);
-if (small >= workloads) wrong(`--small ${small} must be less than --workloads ${workloads}`);
+if (small >= workloads) usageError(`--small ${small} must be less than --workloads ${workloads}`);
 const members = number("members", parsed.members, 1);
 
 /** Parses a list of seeds and ranges, such as "1..100" or "3,8,20..25". */
@@ -99,21 +99,21 @@ function parseSeeds(text: string): number[] {
   return text.split(",").flatMap((part) => {
     const [, from, to = from] = /^(\d+)(?:\.\.(\d+))?$/.exec(part) ?? [];
     if (from === undefined || Number(to) < Number(from))
-      wrong(`--seeds "${text}" must be a range such as 1..100, or a list such as 3,8,20..25`);
+      usageError(`--seeds "${text}" must be a range such as 1..100, or a list such as 3,8,20..25`);
     return Array.from({ length: Number(to) - Number(from) + 1 }, (_, index) => Number(from) + index);
   });
 }
 
-if (parsed.seeds === undefined && parsed.seed === undefined) wrong("--seed or --seeds is required");
+if (parsed.seeds === undefined && parsed.seed === undefined) usageError("--seed or --seeds is required");
 const seeds = parsed.seeds === undefined ? [number("seed", parsed.seed ?? "", 0)] : parseSeeds(parsed.seeds);
 
 const [flag, secondFlag] = (["volumes", "deploys", "tenants"] as const)
   .filter((name) => parsed[name])
   .map((name) => `--${name}`);
 if (flag !== undefined) {
-  if (secondFlag !== undefined) wrong(`${flag} cannot be combined with ${secondFlag}`);
+  if (secondFlag !== undefined) usageError(`${flag} cannot be combined with ${secondFlag}`);
   if (parsed.fleet || parsed.store || parsed.minutes !== undefined)
-    wrong(`${flag} cannot be combined with --fleet, --store or --minutes`);
+    usageError(`${flag} cannot be combined with --fleet, --store or --minutes`);
   const { simulateSequences } = await import("./simulate_sequences.ts");
   if (parsed.volumes) {
     const { drawPlan } = await import("../src/sim/workloads/volumes/plan.ts");
@@ -129,25 +129,27 @@ if (flag !== undefined) {
   const { simulatePlan } = await import("../src/sim/workloads/deploys/simulate_plan.ts");
   process.exit(await simulateSequences({ flag, drawPlan, simulatePlan }, seeds, parsed));
 }
-if (parsed.shrink || parsed.brief) wrong("--shrink and --brief need --volumes, --deploys or --tenants");
+if (parsed.shrink || parsed.brief) usageError("--shrink and --brief need --volumes, --deploys or --tenants");
 
-function verdictOf(error: unknown): { readonly word: string; readonly code: number } {
+function verdictOf(error: unknown): { readonly verdict: string; readonly code: number } {
   const cause = error instanceof Error && error.cause instanceof Violation ? error.cause : error;
-  if (!(cause instanceof Violation)) return { word: "crash", code: 127 };
-  return { word: cause.kind, code: cause.kind === "liveness" ? 128 : 129 };
+  if (!(cause instanceof Violation)) return { verdict: "crash", code: 127 };
+  return { verdict: cause.kind, code: cause.kind === "liveness" ? 128 : 129 };
 }
 
 function failed(seed: number, error: unknown): number {
-  const { word, code } = verdictOf(error);
+  const { verdict, code } = verdictOf(error);
   if (parsed.trace && error instanceof SimulationFailure) console.log(error.lines.join("\n"));
-  console.error(error instanceof Error ? (word === "crash" ? (error.stack ?? error.message) : error.message) : error);
-  if (word === "crash" && error instanceof Error && error.cause instanceof Error) console.error(error.cause.stack);
+  console.error(
+    error instanceof Error ? (verdict === "crash" ? (error.stack ?? error.message) : error.message) : error,
+  );
+  if (verdict === "crash" && error instanceof Error && error.cause instanceof Error) console.error(error.cause.stack);
   const more = parsed.store
     ? ` --store --members ${members}${parsed.witness ? " --witness" : ""}${parsed.register ? " --register" : ""}${parsed.lease ? " --lease" : ""}${parsed.changes ? " --changes" : ""}${parsed.compact ? " --compact" : ""}`
     : parsed.fleet
       ? ` --fleet --workloads ${workloads} --small ${small}`
       : "";
-  console.error(`seed ${seed}: ${word}\nreplay: bun run simulate --seed ${seed} --minutes ${minutes}${more}`);
+  console.error(`seed ${seed}: ${verdict}\nreplay: bun run simulate --seed ${seed} --minutes ${minutes}${more}`);
   return code;
 }
 
@@ -176,10 +178,10 @@ for (running of seeds) {
     );
     if (parsed.trace) console.log(lines.join("\n"));
     const { faults, ...counts } = value;
-    const words = Object.entries({ ...counts, convergedMs: Math.round(counts.convergedMs) }).map(
+    const fields = Object.entries({ ...counts, convergedMs: Math.round(counts.convergedMs) }).map(
       ([key, count]) => `${key}=${count}`,
     );
-    console.log(`seed ${running}: ok trace=${hash.slice(0, 16)} ${words.join(" ")}`);
+    console.log(`seed ${running}: ok trace=${hash.slice(0, 16)} ${fields.join(" ")}`);
     if (seeds.length === 1)
       console.log(
         `faults: ${Object.entries(faults)

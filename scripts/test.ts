@@ -257,17 +257,17 @@ const testPrograms = {
 async function privilegedTests(): Promise<void> {
   // A separate data root keeps the newest release from migrating the installed Docker's data.
   const newest = () => [...dockerdCommand("newest"), "--data-root=/var/lib/wherry-test-docker"];
-  const engine = await ensureDocker(log, selectedRelease() === "newest" ? newest : undefined);
-  if (!engine.startedHere) log("tests on the host's network use the Docker daemon that is already running");
+  const dockerDaemon = await ensureDocker(log, selectedRelease() === "newest" ? newest : undefined);
+  if (!dockerDaemon.startedHere) log("tests on the host's network use the Docker daemon that is already running");
   try {
     installMissing(testPrograms, log);
     if (parts.has("unit") && !ensureGo())
       log("the comparisons with Kubernetes' Go modules will be skipped: Go is missing");
     await step("test images", [bun, "scripts/test_images.ts"]);
     if (parts.has("unit")) await runTasks(batchTasks("unit", filesPerBatch), isSerial ? 1 : cores);
-    if (parts.has("e2e")) await endToEnd(engine.startedHere);
+    if (parts.has("e2e")) await endToEnd(dockerDaemon.startedHere);
   } finally {
-    await engine.stop();
+    await dockerDaemon.stop();
   }
 }
 

@@ -107,11 +107,11 @@ export function busyboxLayer(scratch: string): TarEntry[] {
 }
 
 function lddOutput(path: string, root: string): string {
-  const folders = root === "/" ? [] : libraryDirectories(root);
+  const searchPath = root === "/" ? [] : libraryDirectories(root);
   try {
     return execFileSync("ldd", [path], {
       encoding: "utf8",
-      env: { ...process.env, ...(folders.length > 0 ? { LD_LIBRARY_PATH: folders.join(":") } : {}) },
+      env: { ...process.env, ...(searchPath.length > 0 ? { LD_LIBRARY_PATH: searchPath.join(":") } : {}) },
       stdio: ["ignore", "pipe", "pipe"],
     });
   } catch (error) {
@@ -121,10 +121,10 @@ function lddOutput(path: string, root: string): string {
 
 function libraryDirectories(root: string): string[] {
   return ["lib", "usr/lib"]
-    .map((folder) => join(root, folder))
+    .map((parent) => join(root, parent))
     .filter(existsSync)
-    .flatMap((folder) => [folder, ...readdirSync(folder).map((name) => join(folder, name))])
-    .filter((folder) => folder.endsWith("-linux-gnu"));
+    .flatMap((parent) => [parent, ...readdirSync(parent).map((name) => join(parent, name))])
+    .filter((parent) => parent.endsWith("-linux-gnu"));
 }
 
 /** The shared libraries of a program, at the paths where the dynamic loader searches for them. */
@@ -206,7 +206,7 @@ function testImages(architecture: string, scratch: string): TestImage[] {
 }
 
 /** Whether `tag` already names this exact image, or an image that was pulled from a registry. */
-async function isThere(docker: Docker, tag: string, id: string): Promise<boolean> {
+async function isLoaded(docker: Docker, tag: string, id: string): Promise<boolean> {
   try {
     const found = await docker.getImage(tag).inspect();
     if (found.Id === `sha256:${id}`) return true;
@@ -218,16 +218,16 @@ async function isThere(docker: Docker, tag: string, id: string): Promise<boolean
 
 export async function load(docker: Docker, config: ImageConfig, layer: readonly TarEntry[]): Promise<void> {
   const { id, bytes } = imageArchive({ ...config, labels: { [testLabel]: "1" } }, layer);
-  const there = await Promise.all(config.tags.map((tag) => isThere(docker, tag, id)));
-  if (there.every(Boolean)) return;
+  const loaded = await Promise.all(config.tags.map((tag) => isLoaded(docker, tag, id)));
+  if (loaded.every(Boolean)) return;
   // Send the archive in chunks, because the HTTP client copies each buffer that it is given.
-  const pieces = function* () {
+  const chunks = function* () {
     for (let at = 0; at < bytes.length; at += 1 << 20) yield Buffer.from(bytes.subarray(at, at + (1 << 20)));
   };
-  const answer = await docker.loadImage(Readable.from(pieces()), { quiet: true });
-  let said = "";
-  for await (const chunk of answer) said += String(chunk);
-  if (/"error"/.test(said)) throw new Error(`Cannot load ${config.tags.join(", ")}: ${said.trim()}`);
+  const response = await docker.loadImage(Readable.from(chunks()), { quiet: true });
+  let output = "";
+  for await (const chunk of response) output += String(chunk);
+  if (/"error"/.test(output)) throw new Error(`Cannot load ${config.tags.join(", ")}: ${output.trim()}`);
 }
 
 /** Loads any missing test images into Docker. Returns the names of all test images. */

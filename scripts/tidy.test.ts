@@ -8,7 +8,7 @@ const rulesOf = (...files: [string, string][]) =>
   check(files.map(([path, text]) => parse(path, text))).map(({ file, rule }) => `${file}: ${rule}`);
 
 describe("tidy", () => {
-  test("finds an import against the table", () => {
+  test("finds an import that the rules do not allow", () => {
     const rules = rulesOf(
       ["src/main.ts", `import "./kinds/pod.ts";`],
       ["src/kinds/pod.ts", `import { x } from "../store/store.ts";`],
@@ -38,7 +38,7 @@ describe("tidy", () => {
     expect(rules).toEqual(["src/store/a.ts: Date.now is an effect: inject it through env"]);
   });
 
-  test("finds an effect under another name, through the global object, and as a statement of its own", () => {
+  test("finds an effect under another name, through the global object, and as a bare statement", () => {
     const effects = [
       'fetch("x");',
       'void fetch("x");',
@@ -55,9 +55,9 @@ describe("tidy", () => {
     ];
     for (const effect of effects) {
       const rules = rulesOf(["src/main.ts", `import "./store/a.ts";`], ["src/store/a.ts", effect]);
-      expect({ effect, breaches: rules.length }).toEqual({ effect, breaches: 1 });
+      expect({ effect, violations: rules.length }).toEqual({ effect, violations: 1 });
     }
-    const innocent = [
+    const harmless = [
       "interface Client {",
       "  fetch(url: string): Promise<Response>;",
       "  readonly fetch: (url: string) => Promise<Response>;",
@@ -65,7 +65,7 @@ describe("tidy", () => {
       "const answer = await client.fetch(url);",
       "const at = new Date(Date.parse(text));",
     ];
-    expect(rulesOf(["src/main.ts", `import "./store/a.ts";`], ["src/store/a.ts", innocent.join("\n")])).toEqual([]);
+    expect(rulesOf(["src/main.ts", `import "./store/a.ts";`], ["src/store/a.ts", harmless.join("\n")])).toEqual([]);
   });
 
   test("finds a kind that is not listed", () => {
@@ -77,7 +77,7 @@ describe("tidy", () => {
     expect(rules).toEqual(["src/kinds/core/pod.ts: podKind is not in src/kinds/all.ts"]);
   });
 
-  test("the simulator and real effects stay out of what must run simulated", () => {
+  test("rejects imports of the simulator and of real I/O in code that must run in the simulator", () => {
     const rules = rulesOf(
       ["src/main.ts", `import "./server/server.ts";`],
       ["src/server/server.ts", `import "../node/docker/real/runtime.ts"; import "../node/a.ts";`],
@@ -125,7 +125,7 @@ describe("tidy", () => {
     expect(rules).toEqual([expect.stringContaining("import cycle")]);
   });
 
-  test("blanking keeps lines and leaves code alone", () => {
+  test("blanking preserves line numbers and code", () => {
     const text = `const a = /[/]x/.test(b); // gone\nconst c = \`x\${a ? \`y\${1}\` : 2}z\`;\n`;
     const { bare } = blank(text);
     expect(bare.split("\n").length).toBe(3);

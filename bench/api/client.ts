@@ -9,7 +9,7 @@ const Server = z.object({ port: z.int(), ca: z.string(), token: z.string() });
 const json = "application/json";
 const server = Server.parse(JSON.parse(process.argv[2] ?? ""));
 let connections: ApiConnection[] = [];
-let made = 0;
+let counter = 0;
 
 const pathOf = (namespace: string) => `/api/v1/namespaces/${namespace}/configmaps`;
 const configMap = (name: string) =>
@@ -36,14 +36,14 @@ async function connect(clients: number): Promise<readonly ApiConnection[]> {
 function operationOf(name: OperationName, namespace: string) {
   const path = pathOf(namespace);
   const patch = (connection: ApiConnection, object: string) =>
-    connection.request("PATCH", `${path}/${object}`, "application/merge-patch+json", `{"data":{"k":"${made++}"}}`);
+    connection.request("PATCH", `${path}/${object}`, "application/merge-patch+json", `{"data":{"k":"${counter++}"}}`);
   return async (connection: ApiConnection, client: number): Promise<void> => {
     if (name === "get") await connection.request("GET", `${path}/c-0`);
     else if (name === "list") await connection.request("GET", path);
-    else if (name === "create") await connection.request("POST", path, json, configMap(`made-${made++}`));
+    else if (name === "create") await connection.request("POST", path, json, configMap(`made-${counter++}`));
     else if (name === "patch") await patch(connection, `c-${client}`);
     else {
-      const object = `churned-${made++}`;
+      const object = `churned-${counter++}`;
       await connection.request("POST", path, json, configMap(object));
       await patch(connection, object);
       await connection.request("GET", `${path}/${object}`);
@@ -76,31 +76,31 @@ class WatcherGroup {
     this.#watchers = watchers;
   }
 
-  static async gather(watchers: number): Promise<WatcherGroup> {
-    const audience = new WatcherGroup(watchers);
+  static async open(watchers: number): Promise<WatcherGroup> {
+    const watcherGroup = new WatcherGroup(watchers);
     const path = `${pathOf("default")}?watch=true&fieldSelector=metadata.name%3Dwatched`;
     const count = () => {
-      if (++audience.#seen % watchers === 0) audience.#all();
+      if (++watcherGroup.#seen % watchers === 0) watcherGroup.#all();
     };
     // Like client-go, open another connection at the server's stream limit. Writes use other connections.
     let connection: ApiConnection | undefined;
     for (let at = 0; at < watchers; at++) {
       if (connection?.canOpenStream !== true || at % watchersPerConnection === 0)
         connection = await ApiConnection.open(server);
-      connection.watch(path, count, audience.#failure.reject);
+      connection.watch(path, count, watcherGroup.#failure.reject);
     }
     const [writer] = await connect(1);
-    await audience.#hears(() => writer?.request("POST", pathOf("default"), json, configMap("watched")));
-    return audience;
+    await watcherGroup.#deliver(() => writer?.request("POST", pathOf("default"), json, configMap("watched")));
+    return watcherGroup;
   }
 
   /** Makes a change, and resolves once every watcher has received its event. */
-  async #hears(change: () => Promise<unknown> | undefined): Promise<void> {
-    const everybody = new Promise<void>((resolve) => {
+  async #deliver(change: () => Promise<unknown> | undefined): Promise<void> {
+    const allReceived = new Promise<void>((resolve) => {
       this.#all = resolve;
     });
     await change();
-    await Promise.race([everybody, this.#failure.promise]);
+    await Promise.race([allReceived, this.#failure.promise]);
   }
 
   async load(times: Histogram, seconds: number): Promise<number> {
@@ -108,8 +108,8 @@ class WatcherGroup {
     const from = performance.now();
     let changes = 0;
     for (let now = from; now - from < seconds * 1000; changes++) {
-      const body = `{"data":{"k":"${made++}"}}`;
-      await this.#hears(() => client?.request("PATCH", this.#path, "application/merge-patch+json", body));
+      const body = `{"data":{"k":"${counter++}"}}`;
+      await this.#deliver(() => client?.request("PATCH", this.#path, "application/merge-patch+json", body));
       const after = performance.now();
       times.add(after - now);
       now = after;
@@ -118,21 +118,21 @@ class WatcherGroup {
   }
 }
 
-let audience: WatcherGroup | undefined;
+let watcherGroup: WatcherGroup | undefined;
 
 await serveCommands(async (text) => {
-  const question = ClientCommand.parse(text);
-  if (question.ask === "watch") {
-    audience ??= await WatcherGroup.gather(question.watchers);
-    const gathered = audience;
-    return measured((times) => gathered.load(times, question.seconds));
+  const command = ClientCommand.parse(text);
+  if (command.type === "watch") {
+    watcherGroup ??= await WatcherGroup.open(command.watchers);
+    const group = watcherGroup;
+    return measured((times) => group.load(times, command.seconds));
   }
-  if (question.ask === "fetch") {
+  if (command.type === "fetch") {
     const [connection] = await connect(1);
-    return { size: await connection?.request("GET", question.path) };
+    return { size: await connection?.request("GET", command.path) };
   }
-  if (question.ask === "fill") {
-    const { namespace, size } = question;
+  if (command.type === "fill") {
+    const { namespace, size } = command;
     const clients = await connect(64);
     if (namespace !== "default")
       await clients[0]?.request("POST", "/api/v1/namespaces", json, JSON.stringify({ metadata: { name: namespace } }));
@@ -144,14 +144,14 @@ await serveCommands(async (text) => {
     );
     return {};
   }
-  const clients = await connect(question.clients);
-  const operation = operationOf(question.operation, question.namespace);
+  const clients = await connect(command.clients);
+  const operation = operationOf(command.operation, command.namespace);
   return measured(async (times) => {
     const from = performance.now();
     let done = 0;
     await Promise.all(
       clients.map(async (connection, client) => {
-        for (let now = from; now - from < question.seconds * 1000; done++) {
+        for (let now = from; now - from < command.seconds * 1000; done++) {
           await operation(connection, client);
           const after = performance.now();
           times.add(after - now);

@@ -4,20 +4,20 @@ import { z } from "zod";
 const operationNames = ["get", "create", "patch", "list", "churn"] as const;
 export type OperationName = (typeof operationNames)[number];
 
-export const ClientCommand = z.discriminatedUnion("ask", [
+export const ClientCommand = z.discriminatedUnion("type", [
   /** Runs `clients` closed loops, which each repeat the operation. */
   z.object({
-    ask: z.literal("load"),
+    type: z.literal("load"),
     operation: z.enum(operationNames),
     clients: z.int().positive(),
     seconds: z.number().positive(),
     namespace: z.string(),
   }),
   /** Creates `size` ConfigMaps in a namespace. */
-  z.object({ ask: z.literal("fill"), namespace: z.string(), size: z.int() }),
+  z.object({ type: z.literal("fill"), namespace: z.string(), size: z.int() }),
   /** Updates one object repeatedly. Each update starts once all watchers have received the previous one. */
-  z.object({ ask: z.literal("watch"), watchers: z.int().positive(), seconds: z.number().positive() }),
-  z.object({ ask: z.literal("fetch"), path: z.string() }),
+  z.object({ type: z.literal("watch"), watchers: z.int().positive(), seconds: z.number().positive() }),
+  z.object({ type: z.literal("fetch"), path: z.string() }),
 ]);
 export type ClientCommand = z.infer<typeof ClientCommand>;
 

@@ -17,11 +17,11 @@ import { openEmbeddedStore } from "../../src/store/embedded_store.ts";
 const clients = 64;
 const roundMs = 1000;
 const watchers = 1000;
-const kept = 5000;
+const largeListSize = 5000;
 const configMaps = "/api/v1/namespaces/default/configmaps";
 
 /** The results by name: rates per second, CPU time in µs, and p50 and p99 in ms. */
-const figures: Record<string, number> = {};
+const measurements: Record<string, number> = {};
 
 /** Measures the elapsed time and this process's CPU time since its construction. */
 class Span {
@@ -32,18 +32,18 @@ class Span {
     return performance.now() - this.#from;
   }
   /** Rates and latencies depend on other load on the host. CPU time is much less sensitive to it. */
-  note(name: string, done: number, times: number[]): void {
+  record(name: string, done: number, times: number[]): void {
     const { user, system } = process.cpuUsage(this.#before);
-    figures[`${name} rate`] = (done / this.ms) * 1000;
-    figures[`${name} CPU`] = (user + system) / done;
-    spread(name, times);
+    measurements[`${name} rate`] = (done / this.ms) * 1000;
+    measurements[`${name} CPU`] = (user + system) / done;
+    recordLatencies(name, times);
   }
 }
 
-function spread(name: string, times: number[]): void {
+function recordLatencies(name: string, times: number[]): void {
   times.sort((a, b) => a - b);
-  figures[`${name} p50`] = times[Math.floor(times.length * 0.5)] ?? Number.NaN;
-  figures[`${name} p99`] = times[Math.floor(times.length * 0.99)] ?? Number.NaN;
+  measurements[`${name} p50`] = times[Math.floor(times.length * 0.5)] ?? Number.NaN;
+  measurements[`${name} p99`] = times[Math.floor(times.length * 0.99)] ?? Number.NaN;
 }
 
 async function measure(name: string, operation: () => Promise<unknown>, atOnce = clients): Promise<void> {
@@ -52,13 +52,13 @@ async function measure(name: string, operation: () => Promise<unknown>, atOnce =
     const times: number[] = [];
     const one = async () => {
       while (span.ms < roundMs) {
-        const began = performance.now();
+        const startMs = performance.now();
         await operation();
-        times.push(performance.now() - began);
+        times.push(performance.now() - startMs);
       }
     };
     await Promise.all(Array.from({ length: atOnce }, one));
-    if (isWarm) span.note(name, times.length, times);
+    if (isWarm) span.record(name, times.length, times);
   }
 }
 
@@ -91,29 +91,29 @@ async function main(): Promise<void> {
     if (response.status !== expected) throw new Error(`${path} returned ${response.status}`);
     return response;
   };
-  const ask = async (expected: number, path: string, init?: RequestInit) =>
+  const request = async (expected: number, path: string, init?: RequestInit) =>
     (await open(expected, path, init)).arrayBuffer();
   const send = (method: string, path: string, type: string, body: unknown, expected = 200) =>
-    ask(expected, path, { method, headers: { "content-type": type }, body: JSON.stringify(body) });
+    request(expected, path, { method, headers: { "content-type": type }, body: JSON.stringify(body) });
   const create = (name: string, namespace = "default") => {
     const metadata = { name, labels: { app: "bench" } };
     const body = { apiVersion: "v1", kind: "ConfigMap", metadata, data: { k: "v" } };
     return send("POST", `/api/v1/namespaces/${namespace}/configmaps`, "application/json", body, 201);
   };
 
-  let made = 0;
+  let created = 0;
   await create("one");
-  await measure("get", () => ask(200, `${configMaps}/one`));
-  await measure("create", () => create(`made-${made++}`));
-  let turn = 0;
+  await measure("get", () => request(200, `${configMaps}/one`));
+  await measure("create", () => create(`made-${created++}`));
+  let patches = 0;
   await measure("patch", () => {
-    const name = `made-${turn++ % clients}`;
-    return send("PATCH", `${configMaps}/${name}`, "application/merge-patch+json", { data: { k: String(turn) } });
+    const name = `made-${patches++ % clients}`;
+    return send("PATCH", `${configMaps}/${name}`, "application/merge-patch+json", { data: { k: String(patches) } });
   });
 
   for (const [namespace, size] of [
     ["hundred", 100],
-    ["many", kept],
+    ["many", largeListSize],
   ] as const) {
     await send("POST", "/api/v1/namespaces", "application/json", { metadata: { name: namespace } }, 201);
     for (let at = 0; at < size; at += clients)
@@ -121,12 +121,12 @@ async function main(): Promise<void> {
         Array.from({ length: Math.min(clients, size - at) }, (_, more) => create(`c-${at + more}`, namespace)),
       );
     // Lists are expensive, so four concurrent clients are enough.
-    await measure(`list of ${size}`, () => ask(200, `/api/v1/namespaces/${namespace}/configmaps`), 4);
+    await measure(`list of ${size}`, () => request(200, `/api/v1/namespaces/${namespace}/configmaps`), 4);
   }
 
   await watch(open, send);
-  figures["memory in use"] = process.memoryUsage().rss / 1e6;
-  console.log(JSON.stringify(figures));
+  measurements["memory in use"] = process.memoryUsage().rss / 1e6;
+  console.log(JSON.stringify(measurements));
   await store.close();
   rmSync(directory, { recursive: true, force: true });
 }
@@ -165,14 +165,14 @@ async function watch(
     const arrived = new Promise<void>((resolve) => {
       all = resolve;
     });
-    const began = performance.now();
-    const body = { data: { k: String(began) } };
+    const startMs = performance.now();
+    const body = { data: { k: String(startMs) } };
     await send("PATCH", `${configMaps}/one`, "application/merge-patch+json", body);
     await arrived;
-    times.push(performance.now() - began);
+    times.push(performance.now() - startMs);
     delivered += watchers;
   }
-  span.note(`event to ${watchers} watchers`, delivered, times);
+  span.record(`event to ${watchers} watchers`, delivered, times);
   for (const reader of readers) await reader.cancel();
 }
 

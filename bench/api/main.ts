@@ -7,7 +7,7 @@ import { freePort } from "../../src/env/real/real.test_support.ts";
 import { Child } from "../child.ts";
 import { Histogram } from "../histogram.ts";
 import { ServerProcesses } from "../server_processes.ts";
-import { anonymousMemory, cpuSeconds, type Measurement, median, print } from "../stats.ts";
+import { anonymousSize, cpuSeconds, type Measurement, median, print } from "../stats.ts";
 import { type ClientCommand, ClientResult } from "./commands.ts";
 import { type ServerUnderLoad, startKubernetes } from "./kubernetes.ts";
 
@@ -41,12 +41,12 @@ const { values: options } = parseArgs({
 const roundSeconds = 1;
 const quietMs = 15_000;
 const clients = 64;
-const own = join(import.meta.dirname, "..", "..");
+const thisCheckout = join(import.meta.dirname, "..", "..");
 const kubernetes = "kubernetes";
 
-type Load = Extract<ClientCommand, { ask: "load" | "watch" }>;
+type Load = Extract<ClientCommand, { type: "load" | "watch" }>;
 const load = (operation: "get" | "create" | "patch" | "list" | "churn", namespace: string, more = {}): Load => ({
-  ask: "load",
+  type: "load",
   operation,
   clients,
   seconds: roundSeconds,
@@ -60,11 +60,11 @@ const loads: Readonly<Record<string, Load>> = {
   // Lists are expensive, so four concurrent clients are enough.
   "list of 100": load("list", "hundred", { clients: 4 }),
   "list of 5000": load("list", "many", { clients: 4 }),
-  "event to 1000 watchers": { ask: "watch", watchers: 1000, seconds: roundSeconds },
+  "event to 1000 watchers": { type: "watch", watchers: 1000, seconds: roundSeconds },
 };
 
-const asked = options.operations?.split(",") ?? Object.keys(loads);
-const unknown = asked.find((name) => !Object.hasOwn(loads, name));
+const selected = options.operations?.split(",") ?? Object.keys(loads);
+const unknown = selected.find((name) => !Object.hasOwn(loads, name));
 if (options.help || unknown !== undefined) {
   if (unknown !== undefined) console.error(`bench api: unknown operation "${unknown}"`);
   console.log(usage);
@@ -93,8 +93,8 @@ async function startWherry(checkout: string): Promise<ServerUnderLoad> {
 }
 
 /** `target` is the path of a checkout, or "kubernetes". */
-async function startNode(what: string) {
-  const server = what === kubernetes ? await startKubernetes() : await startWherry(what);
+async function startNode(target: string) {
+  const server = target === kubernetes ? await startKubernetes() : await startWherry(target);
   if (server === undefined) {
     console.error("error: kube-apiserver and etcd were not found; add them to the PATH or set KUBERNETES_BIN");
     process.exit(1);
@@ -106,16 +106,16 @@ async function startNode(what: string) {
   const used = () => total(cpuSeconds);
   return {
     startClient,
-    memory: () => total(anonymousMemory) / 1e6,
+    memory: () => total(anonymousSize) / 1e6,
     /** Returns the rate per second, the CPU time in µs, and p50 and p99 in ms. */
-    async measure(client: Child, question: Load): Promise<Record<string, number>> {
+    async measure(client: Child, command: Load): Promise<Record<string, number>> {
       const before = used();
-      const { done, seconds, times, cpuSeconds } = await client.request(question, (text) => ClientResult.parse(text));
-      const spread = new Histogram(times);
+      const { done, seconds, times, cpuSeconds } = await client.request(command, (text) => ClientResult.parse(text));
+      const latencies = new Histogram(times);
       return {
         rate: done / seconds,
-        p50: spread.quantile(0.5),
-        p99: spread.quantile(0.99),
+        p50: latencies.quantile(0.5),
+        p99: latencies.quantile(0.99),
         CPU: ((used() - before) / done) * 1e6,
         "client CPU": (cpuSeconds / done) * 1e6,
       };
@@ -126,7 +126,7 @@ async function startNode(what: string) {
 type Node = Awaited<ReturnType<typeof startNode>>;
 
 const fill = (client: Child, namespace: string, size: number) =>
-  client.request({ ask: "fill", namespace, size } satisfies ClientCommand, () => undefined);
+  client.request({ type: "fill", namespace, size } satisfies ClientCommand, () => undefined);
 
 function measureInProcess(checkout: string): Promise<Record<string, number>> {
   return new Promise((resolve, reject) => {
@@ -147,7 +147,7 @@ function measureInProcess(checkout: string): Promise<Record<string, number>> {
 
 async function compare(checkouts: readonly string[], rounds: number): Promise<void> {
   const measured = checkouts.map(() => new Map<string, number[]>());
-  const note = (index: number, name: string, value: number) => {
+  const record = (index: number, name: string, value: number) => {
     const values = measured[index]?.get(name) ?? [];
     measured[index]?.set(name, [...values, value]);
   };
@@ -155,35 +155,35 @@ async function compare(checkouts: readonly string[], rounds: number): Promise<vo
     for (const [index, checkout] of checkouts.entries())
       if (checkout !== kubernetes)
         for (const [name, value] of Object.entries(await measureInProcess(checkout)))
-          note(index, `${name}, in process`, value);
+          record(index, `${name}, in process`, value);
 
   const sides: { readonly node: Node; readonly client: Child }[] = [];
   for (const [index, checkout] of checkouts.entries()) {
     const node = await startNode(checkout);
     const client = node.startClient();
     sides.push({ node, client });
-    note(index, "memory (anonymous) after startup", node.memory());
+    record(index, "memory (anonymous) after startup", node.memory());
     await fill(client, "default", 1000);
     for (const path of ["/openapi/v3", "/openapi/v3/api/v1", "/openapi/v3/apis/apps/v1", "/openapi/v2"])
-      await client.request({ ask: "fetch", path } satisfies ClientCommand, () => undefined);
-    note(index, "memory after adding 1,000 objects and serving OpenAPI", node.memory());
+      await client.request({ type: "fetch", path } satisfies ClientCommand, () => undefined);
+    record(index, "memory after adding 1,000 objects and serving OpenAPI", node.memory());
     // Bun returns memory to the kernel after a few idle seconds.
     await new Promise((resolve) => setTimeout(resolve, quietMs));
-    note(index, `memory ${quietMs / 1000} s later`, node.memory());
+    record(index, `memory ${quietMs / 1000} s later`, node.memory());
     await fill(client, "hundred", 100);
     await fill(client, "many", 5000);
   }
-  for (const [name, question] of Object.entries(loads)) {
-    if (!asked.includes(name)) continue;
-    for (const { node, client } of sides) await node.measure(client, question);
+  for (const [name, command] of Object.entries(loads)) {
+    if (!selected.includes(name)) continue;
+    for (const { node, client } of sides) await node.measure(client, command);
     // The JIT compiler needs several seconds of a new load, so the first rounds are reported separately.
     for (let round = 0; round < rounds; round++)
       for (const [index, { node, client }] of sides.entries())
-        note(index, `${name} rate during warm-up, over TLS`, (await node.measure(client, question)).rate ?? 0);
+        record(index, `${name} rate during warm-up, over TLS`, (await node.measure(client, command)).rate ?? 0);
     for (let round = 0; round < rounds; round++)
       for (const [index, { node, client }] of sides.entries())
-        for (const [what, value] of Object.entries(await node.measure(client, question)))
-          note(index, `${name} ${what}, over TLS`, value);
+        for (const [what, value] of Object.entries(await node.measure(client, command)))
+          record(index, `${name} ${what}, over TLS`, value);
   }
   for (const { node, client } of sides) {
     await client.end();
@@ -191,27 +191,27 @@ async function compare(checkouts: readonly string[], rounds: number): Promise<vo
   }
 
   const [mine = new Map<string, number[]>(), other] = measured;
-  const figures: Measurement[] = [...mine].map(([name, values]) => ({
+  const measurements: Measurement[] = [...mine].map(([name, values]) => ({
     name,
     value: median(values),
     unit: unitOf(name),
     ...(other?.has(name) ? { against: `${options.against}: ${short(median(other.get(name) ?? []))}` } : {}),
   }));
-  print("api", figures, options.json);
+  print("api", measurements, options.json);
 }
 
 async function soak(minutes: number): Promise<void> {
-  const node = await startNode(own);
+  const node = await startNode(thisCheckout);
   const client = node.startClient();
   await fill(client, "default", 1000);
-  const figures: Measurement[] = [];
+  const measurements: Measurement[] = [];
   for (let half = 1; half <= minutes * 2; half++) {
     const { rate = 0, p99 = 0 } = await node.measure(client, load("churn", "default", { seconds: 30 }));
     const name = `after ${half / 2} minutes, ${Math.round(rate * 4)} requests/s, memory`;
-    figures.push({ name, value: node.memory(), unit: "MB", against: `p99 of four requests ${short(p99)} ms` });
-    if (!options.json) print("api under load", figures.slice(-1), false);
+    measurements.push({ name, value: node.memory(), unit: "MB", against: `p99 of four requests ${short(p99)} ms` });
+    if (!options.json) print("api under load", measurements.slice(-1), false);
   }
-  if (options.json) print("api under load", figures, true);
+  if (options.json) print("api under load", measurements, true);
   await client.end();
   node.stop();
 }
@@ -225,5 +225,9 @@ function unitOf(name: string): string {
 }
 
 if (options.minutes !== undefined) await soak(Number(options.minutes));
-else await compare(options.against === undefined ? [own] : [own, options.against], Number(options.rounds));
+else
+  await compare(
+    options.against === undefined ? [thisCheckout] : [thisCheckout, options.against],
+    Number(options.rounds),
+  );
 process.exit(0);

@@ -1,7 +1,7 @@
 /** HAProxy and nginx configured like Wherry: TLS, HTTP/1.1 and HTTP/2, one thread, and backend keep-alive. */
 export interface BaselineSetup {
   /** A dedicated directory with tls.crt and tls.key. For HAProxy, tls.pem contains both. */
-  readonly folder: string;
+  readonly directory: string;
   readonly port: number;
   readonly backendPort: number;
 }
@@ -9,14 +9,14 @@ export interface BaselineSetup {
 export interface Baseline {
   readonly name: string;
   readonly program: string;
-  config(place: BaselineSetup): string;
-  command(configPath: string, place: BaselineSetup): readonly string[];
+  config(setup: BaselineSetup): string;
+  command(configPath: string, setup: BaselineSetup): readonly string[];
 }
 
 const haproxy: Baseline = {
   name: "HAProxy",
   program: "haproxy",
-  config: ({ folder, port, backendPort }) => `
+  config: ({ directory, port, backendPort }) => `
 global
   nbthread 1
   maxconn 8000
@@ -28,7 +28,7 @@ defaults
   http-reuse always
   option forwardfor
 frontend web
-  bind 127.0.0.1:${port} ssl crt ${folder}/tls.pem alpn h2,http/1.1
+  bind 127.0.0.1:${port} ssl crt ${directory}/tls.pem alpn h2,http/1.1
   http-request set-header X-Forwarded-Proto https
   http-request set-header X-Request-ID %[uuid()]
   default_backend app
@@ -41,23 +41,23 @@ backend app
 const nginx: Baseline = {
   name: "nginx",
   program: "nginx",
-  config: ({ folder, port, backendPort }) => `
+  config: ({ directory, port, backendPort }) => `
 daemon off;
 master_process off;
 worker_processes 1;
-pid ${folder}/nginx.pid;
+pid ${directory}/nginx.pid;
 error_log stderr error;
 events { worker_connections 8000; }
 http {
   access_log off;
-  client_body_temp_path ${folder}/body; proxy_temp_path ${folder}/proxy; fastcgi_temp_path ${folder}/fastcgi;
-  uwsgi_temp_path ${folder}/uwsgi; scgi_temp_path ${folder}/scgi;
+  client_body_temp_path ${directory}/body; proxy_temp_path ${directory}/proxy; fastcgi_temp_path ${directory}/fastcgi;
+  uwsgi_temp_path ${directory}/uwsgi; scgi_temp_path ${directory}/scgi;
   keepalive_requests 1000000000;
   upstream app { server 127.0.0.1:${backendPort}; keepalive 256; keepalive_requests 1000000000; }
   server {
     listen 127.0.0.1:${port} ssl http2;
-    ssl_certificate ${folder}/tls.crt;
-    ssl_certificate_key ${folder}/tls.key;
+    ssl_certificate ${directory}/tls.crt;
+    ssl_certificate_key ${directory}/tls.key;
     ssl_protocols TLSv1.2 TLSv1.3;
     location / {
       proxy_pass http://app;
@@ -72,7 +72,7 @@ http {
   }
 }
 `,
-  command: (configPath, { folder }) => ["-c", configPath, "-p", folder],
+  command: (configPath, { directory }) => ["-c", configPath, "-p", directory],
 };
 
 export const baselines: readonly Baseline[] = [haproxy, nginx];

@@ -22,11 +22,11 @@ import { baselines } from "./baselines.ts";
 
 const host = "shop.example";
 const page = "x".repeat(1024);
-const answer = `HTTP/1.1 200 OK\r\nDate: Thu, 01 Jan 2026 00:00:00 GMT\r\nContent-Type: text/html; charset=utf-8\r\nContent-Length: ${page.length}\r\nETag: "5f3"\r\n\r\n${page}`;
+const response = `HTTP/1.1 200 OK\r\nDate: Thu, 01 Jan 2026 00:00:00 GMT\r\nContent-Type: text/html; charset=utf-8\r\nContent-Length: ${page.length}\r\nETag: "5f3"\r\n\r\n${page}`;
 
 /** A minimal backend that responds to every request with the same kilobyte. */
 function backend(port: number): void {
-  const reply = Buffer.from(answer);
+  const reply = Buffer.from(response);
   Bun.listen({
     hostname: "127.0.0.1",
     port,
@@ -58,11 +58,11 @@ const loads: readonly Load[] = [
 interface Outcome {
   readonly perSecond: number;
   readonly p99Ms: number;
-  readonly processorUs: number;
+  readonly cpuUs: number;
 }
 
-function measure(load: Load, port: number, pid: number, seconds: number, folder: string): Outcome {
-  const logPath = join(folder, "requests.log");
+function measure(load: Load, port: number, pid: number, seconds: number, directory: string): Outcome {
+  const logPath = join(directory, "requests.log");
   rmSync(logPath, { force: true });
   const amount = load.requests === undefined ? ["-D", String(seconds)] : ["-n", String(load.requests)];
   const before = cpuSeconds(pid);
@@ -90,7 +90,7 @@ function measure(load: Load, port: number, pid: number, seconds: number, folder:
   return {
     perSecond: done / took,
     p99Ms: (times[Math.floor(times.length * 0.99)] ?? 0) / 1000,
-    processorUs: (used / done) * 1e6,
+    cpuUs: (used / done) * 1e6,
   };
 }
 
@@ -123,7 +123,7 @@ async function main(): Promise<void> {
     console.log("bench ingress: skipped, because h2load is missing (apt-get install nghttp2-client)");
     return;
   }
-  const folder = mkdtempSync(join(tmpdir(), "wherry-bench-"));
+  const directory = mkdtempSync(join(tmpdir(), "wherry-bench-"));
   const children: ChildProcess[] = [];
   const start = (command: string, args: readonly string[]): ChildProcess => {
     const child = spawn(command, args, { stdio: ["ignore", "inherit", "inherit"] });
@@ -142,22 +142,22 @@ async function main(): Promise<void> {
         console.log(`bench ingress: skipping ${peer.name}, which is not installed (apt-get install ${peer.program})`);
         continue;
       }
-      const place = { folder: join(folder, peer.program), port: await freePort(), backendPort };
-      mkdirSync(place.folder);
-      writeFileSync(join(place.folder, "tls.crt"), pair.certificate);
-      writeFileSync(join(place.folder, "tls.key"), pair.key);
-      writeFileSync(join(place.folder, "tls.pem"), pair.certificate + pair.key);
-      const configPath = join(place.folder, "config");
-      writeFileSync(configPath, peer.config(place));
-      const child = start(peer.program, peer.command(configPath, place));
-      targets.push({ name: peer.name, port: place.port, pid: child.pid ?? 0 });
+      const setup = { directory: join(directory, peer.program), port: await freePort(), backendPort };
+      mkdirSync(setup.directory);
+      writeFileSync(join(setup.directory, "tls.crt"), pair.certificate);
+      writeFileSync(join(setup.directory, "tls.key"), pair.key);
+      writeFileSync(join(setup.directory, "tls.pem"), pair.certificate + pair.key);
+      const configPath = join(setup.directory, "config");
+      writeFileSync(configPath, peer.config(setup));
+      const child = start(peer.program, peer.command(configPath, setup));
+      targets.push({ name: peer.name, port: setup.port, pid: child.pid ?? 0 });
     }
     const port = await freePort();
     const log = createLog({ level: "warn", format: "text", clock: realClock, write: (line) => console.error(line) });
     const options = { clock: realClock, log, version: "bench" };
     const proxy = await connectProxy({
       ...options,
-      directory: join(folder, "wherry"),
+      directory: join(directory, "wherry"),
       executable: self[0],
       args: [self[1], "proxy"],
     });
@@ -166,22 +166,22 @@ async function main(): Promise<void> {
     targets.push({ name: "Wherry", port, pid: proxyPid });
     await new Promise<void>((resolve) => realClock.schedule(500, resolve));
 
-    const figures: Measurement[] = [];
+    const measurements: Measurement[] = [];
     for (const load of loads.filter(({ name }) => name.includes(values.only))) {
       const outcomes = new Map<string, Outcome[]>(targets.map(({ name }) => [name, []]));
       // A warm-up run, so that the JIT has compiled the hot code.
-      for (const { port, pid } of targets) measure(load, port, pid, 2, folder);
+      for (const { port, pid } of targets) measure(load, port, pid, 2, directory);
       for (let run = 0; run < Number(values.runs); run++)
         for (const { name, port, pid } of targets)
-          outcomes.get(name)?.push(measure(load, port, pid, Number(values.seconds), folder));
+          outcomes.get(name)?.push(measure(load, port, pid, Number(values.seconds), directory));
       const rate = (name: string | undefined) =>
         median((outcomes.get(name ?? "") ?? []).map(({ perSecond }) => perSecond));
       const first = targets[0]?.name;
       for (const [name, all] of outcomes) {
         const ratio = name === first ? "" : `${(rate(name) / rate(first)).toFixed(2)} × ${first}, `;
         const p99 = median(all.map(({ p99Ms }) => p99Ms)).toFixed(1);
-        const cost = median(all.map(({ processorUs }) => processorUs)).toFixed(0);
-        figures.push({
+        const cost = median(all.map(({ cpuUs }) => cpuUs)).toFixed(0);
+        measurements.push({
           name: `${load.name}: ${name}`,
           value: rate(name),
           unit: "/s",
@@ -190,24 +190,24 @@ async function main(): Promise<void> {
       }
     }
     for (const { name, pid } of targets)
-      figures.push({
+      measurements.push({
         name: `memory after the load (PSS): ${name}`,
         value: proportionalSetSize(pid) / 2 ** 20,
         unit: "MiB",
       });
-    print(`ingress (medians of ${values.runs} runs of ${values.seconds} s)`, figures, values.json);
+    print(`ingress (medians of ${values.runs} runs of ${values.seconds} s)`, measurements, values.json);
     proxy.close();
   } finally {
     for (const child of children) child.kill("SIGTERM");
     if (proxyPid > 0) process.kill(proxyPid, "SIGKILL");
     // This also removes the proxy's keys, which are stored outside the directory.
-    new ProxyDirectory(join(folder, "wherry")).remove();
-    rmSync(folder, { recursive: true, force: true });
+    new ProxyDirectory(join(directory, "wherry")).remove();
+    rmSync(directory, { recursive: true, force: true });
   }
 }
 
-const [role, ...words] = process.argv.slice(2);
-if (role === "backend") backend(Number(words[0]));
+const [role, ...roleArgs] = process.argv.slice(2);
+if (role === "backend") backend(Number(roleArgs[0]));
 else if (role === "proxy") {
   const network = {
     prepare: async () => {},
@@ -216,7 +216,7 @@ else if (role === "proxy") {
     remove: async () => {},
     canForward: async () => false,
   };
-  await runBenchProxy(words[1], { network, privateAddress: "127.0.0.1" });
+  await runBenchProxy(roleArgs[1], { network, privateAddress: "127.0.0.1" });
 } else {
   await main();
   process.exit(0);

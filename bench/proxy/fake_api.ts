@@ -66,7 +66,7 @@ export function serveApi({ services, slices }: BenchObjects): BenchApi {
     port: server.port ?? 0,
     replace(slice) {
       version++;
-      for (const tell of watchers) tell(`${JSON.stringify({ type: "MODIFIED", object: stamped(slice) })}\n`);
+      for (const notify of watchers) notify(`${JSON.stringify({ type: "MODIFIED", object: stamped(slice) })}\n`);
     },
   };
 }

@@ -12,24 +12,24 @@ const replyBytes = 256;
 export async function serveBackend(): Promise<void> {
   const reply = new Uint8Array(replyBytes).fill(114);
   const block = new Uint8Array(256 * 1024).fill(98);
-  const pour = (socket: { write(chunk: Uint8Array): number }) => {
+  const fillSocket = (socket: { write(chunk: Uint8Array): number }) => {
     while (socket.write(block) === block.length);
   };
   const hostname = "0.0.0.0";
-  Bun.listen<{ heard: number }>({
+  Bun.listen<{ received: number }>({
     hostname,
     port: backend.ports.reply,
     socket: {
       open(socket) {
-        socket.data = { heard: 0 };
+        socket.data = { received: 0 };
       },
       data(socket, chunk) {
-        socket.data.heard += chunk.length;
-        for (; socket.data.heard >= requestBytes; socket.data.heard -= requestBytes) socket.write(reply);
+        socket.data.received += chunk.length;
+        for (; socket.data.received >= requestBytes; socket.data.received -= requestBytes) socket.write(reply);
       },
     },
   });
-  Bun.listen({ hostname, port: backend.ports.bulk, socket: { open: pour, drain: pour, data() {} } });
+  Bun.listen({ hostname, port: backend.ports.bulk, socket: { open: fillSocket, drain: fillSocket, data() {} } });
   const udp = await Bun.udpSocket({
     hostname,
     port: backend.ports.udp,
@@ -47,52 +47,52 @@ export async function load(kind: string, address: string, port: number, streams:
   let failures = 0;
   let isCounting = false;
   const times: number[] = [];
-  const passed = (sinceMs: number) => {
+  const recordOperation = (sinceMs: number) => {
     count++;
     if (isCounting) times.push(realClock.monotonicMs() - sinceMs);
   };
-  const took = ({ length }: Uint8Array) => {
+  const recordBytes = ({ length }: Uint8Array) => {
     count += length / 2 ** 20;
   };
   const target = { hostname: address, port };
   for (let n = 0; n < streams; n++)
-    if (kind === "bulk") await Bun.connect({ ...target, socket: { data: (_socket, chunk) => took(chunk) } });
+    if (kind === "bulk") await Bun.connect({ ...target, socket: { data: (_socket, chunk) => recordBytes(chunk) } });
     else if (kind === "requests") {
-      let heard = 0;
+      let received = 0;
       let sentMs = 0;
-      const ask = (socket: { write(chunk: Uint8Array): number }) => {
+      const send = (socket: { write(chunk: Uint8Array): number }) => {
         sentMs = realClock.monotonicMs();
         socket.write(request);
       };
       await Bun.connect({
         ...target,
         socket: {
-          open: ask,
+          open: send,
           data(socket, chunk) {
-            heard += chunk.length;
-            if (heard < replyBytes) return;
-            heard -= replyBytes;
-            passed(sentMs);
-            ask(socket);
+            received += chunk.length;
+            if (received < replyBytes) return;
+            received -= replyBytes;
+            recordOperation(sentMs);
+            send(socket);
           },
         },
       });
     } else if (kind === "connections") {
       const next = () => {
-        let heard = 0;
+        let received = 0;
         const sinceMs = realClock.monotonicMs();
         Bun.connect({
           ...target,
           socket: {
             open: (socket) => void socket.write(request),
             data(socket, chunk) {
-              heard += chunk.length;
-              if (heard < replyBytes) return;
-              passed(sinceMs);
+              received += chunk.length;
+              if (received < replyBytes) return;
+              recordOperation(sinceMs);
               socket.end();
             },
             close() {
-              if (heard < replyBytes) failures++;
+              if (received < replyBytes) failures++;
               next();
             },
             connectError() {
@@ -108,17 +108,17 @@ export async function load(kind: string, address: string, port: number, streams:
         connect: target,
         socket: {
           data() {
-            passed(sentMs);
-            ask();
+            recordOperation(sentMs);
+            send();
           },
           error() {},
         },
       });
-      const ask = () => {
+      const send = () => {
         sentMs = realClock.monotonicMs();
         socket.send("x".repeat(64));
       };
-      ask();
+      send();
     }
   const sleep = (ms: number) => new Promise<void>((resolve) => realClock.schedule(ms, resolve));
   await sleep(200);

@@ -15,7 +15,7 @@ import { backend, type LoadKind, load, serveBackend } from "./load.ts";
 import { runProxy } from "./proxies.ts";
 import { servicePorts, targetServices } from "./services.ts";
 
-const [role, ...words] = process.argv.slice(2);
+const [role, ...roleArgs] = process.argv.slice(2);
 const self = [process.execPath, import.meta.filename];
 const kubeProxy = process.env.KUBE_PROXY ?? "/opt/k8s/bin/kube-proxy";
 const haproxyPorts = { reply: 18180, bulk: 18181, udp: undefined };
@@ -45,18 +45,18 @@ const loads: readonly {
 ];
 
 /** Creates a node that routes between a client and a backend. */
-async function makeNode(which: string): Promise<BenchNamespaces> {
+async function createNode(which: string): Promise<BenchNamespaces> {
   const node = new BenchNamespaces(which);
   const host = node.name();
   // Limit TIME_WAIT sockets, because the benchmark opens more connections than there are client ports.
   const settings = ["net.ipv4.ip_forward=1", "net.ipv4.tcp_max_tw_buckets=1000"];
-  node.ran(["sysctl", "-qw", ...settings]);
+  node.run(["sysctl", "-qw", ...settings]);
   for (const [pod, address] of [
     ["b", backend.address],
     ["c", "10.42.0.6"],
   ] as const) {
     const name = node.name(pod);
-    node.ran(["sysctl", "-qw", "net.ipv4.ip_local_port_range=20000 65000", "net.ipv4.tcp_max_tw_buckets=1000"], pod);
+    node.run(["sysctl", "-qw", "net.ipv4.ip_local_port_range=20000 65000", "net.ipv4.tcp_max_tw_buckets=1000"], pod);
     node.ip("-n", host, "link", "add", `to-${pod}`, "type", "veth", "peer", "name", "eth0", "netns", name);
     node.ip("-n", host, "address", "add", "10.42.0.1/32", "dev", `to-${pod}`);
     node.ip("-n", host, "link", "set", `to-${pod}`, "up");
@@ -68,7 +68,7 @@ async function makeNode(which: string): Promise<BenchNamespaces> {
   }
   // The node itself needs a default route to connect to Services.
   node.ip("-n", host, "route", "add", "default", "dev", "to-c");
-  await node.started([...self, "backend"], /listening/, "b");
+  await node.start([...self, "backend"], /listening/, "b");
   return node;
 }
 
@@ -88,32 +88,32 @@ async function main(): Promise<void> {
   for (const others of [0, ...(withKubeProxy ? [manyServices] : [])]) {
     const nodes: BenchNamespaces[] = [];
     try {
-      const figures: Measurement[] = [];
-      const rival = async (name: string, command: readonly string[]) => {
-        const node = await makeNode(name.slice(0, 1));
+      const measurements: Measurement[] = [];
+      const startProxy = async (name: string, command: readonly string[]) => {
+        const node = await createNode(name.slice(0, 1));
         nodes.push(node);
         const rounds = others > 0 ? 10 : 0;
-        const args = ["rival", name, node.directory, String(others), String(rounds), ...command];
-        const { said } = await node.started([...self, ...args], /^ready \d+$/m);
-        const found = /^\{.*\}$/m.exec(said)?.[0];
+        const args = ["proxy", name, node.directory, String(others), String(rounds), ...command];
+        const { output } = await node.start([...self, ...args], /^ready \d+$/m);
+        const found = /^\{.*\}$/m.exec(output)?.[0];
         if (found !== undefined) {
           const { firstMs, changeMs, memoryBytes } = JSON.parse(found);
           const add = (what: string, value: number, unit: string) =>
-            figures.push({ name: `${what}: ${name}`, value, unit });
+            measurements.push({ name: `${what}: ${name}`, value, unit });
           add("endpoint ready to first connection", firstMs, "ms");
           add("CPU time per endpoint change", changeMs, "ms");
           add("memory (PSS)", memoryBytes / 2 ** 20, "MiB");
         }
-        return { node, pid: Number(/^ready (\d+)$/m.exec(said)?.[1]) };
+        return { node, pid: Number(/^ready (\d+)$/m.exec(output)?.[1]) };
       };
-      const wherry = await rival("wherry", [builtExecutable, "data-plane"]);
+      const wherry = await startProxy("wherry", [builtExecutable, "data-plane"]);
       const targets: Target[] = [
         { name: "Wherry, kernel", ...wherry, address: targetServices.kernel, ports: servicePorts, pid: 0 },
         { name: "Wherry, user space", ...wherry, address: targetServices.relayed, ports: servicePorts },
         { name: "no proxy", ...wherry, ...backend, pid: 0 },
       ];
       if (withKubeProxy) {
-        const { node } = await rival("kube-proxy", [kubeProxy]);
+        const { node } = await startProxy("kube-proxy", [kubeProxy]);
         targets.unshift({ name: "kube-proxy", node, address: targetServices.kernel, ports: servicePorts, pid: 0 });
       }
       if (others === 0 && against.includes("haproxy")) {
@@ -127,18 +127,18 @@ async function main(): Promise<void> {
             pid: haproxy,
           });
       }
-      figures.push(...measure(others === 0 ? loads : loads.slice(2), targets, runs, seconds));
+      measurements.push(...measure(others === 0 ? loads : loads.slice(2), targets, runs, seconds));
       if (others === 0)
         for (const { name, pid } of targets)
           if (pid > 0)
-            figures.push({
+            measurements.push({
               name: `memory after the load (PSS): ${name}`,
               value: proportionalSetSize(pid) / 2 ** 20,
               unit: "MiB",
               against: `${(anonymousSize(pid) / 2 ** 20).toFixed(1)} anonymous`,
             });
-      const beside = others === 0 ? "" : `, with ${others} Services with ${others * 4} endpoints`;
-      print(`proxy (medians of ${runs} runs of ${seconds} s${beside})`, figures, json);
+      const scaleNote = others === 0 ? "" : `, with ${others} Services with ${others * 4} endpoints`;
+      print(`proxy (medians of ${runs} runs of ${seconds} s${scaleNote})`, measurements, json);
     } finally {
       for (const node of nodes) node.close();
     }
@@ -146,35 +146,38 @@ async function main(): Promise<void> {
 }
 
 function measure(chosen: typeof loads, targets: readonly Target[], runs: number, seconds: number): Measurement[] {
-  const figures: Measurement[] = [];
+  const measurements: Measurement[] = [];
   for (const { kind, name, port, streams, unit } of chosen) {
-    const results = new Map<string, { rate: number[]; late: number[]; cost: number[] }>();
+    const results = new Map<string, { rate: number[]; p99s: number[]; cost: number[] }>();
     for (let round = 0; round < runs; round++)
       for (const { name: target, node, address, ports, pid } of targets) {
         const number = ports[port];
         if (number === undefined) continue;
         const before = pid > 0 ? cpuSeconds(pid) : 0;
-        const said = node.ran([...self, "load", kind, address, String(number), String(streams), String(seconds)], "c");
-        const [rate = Number.NaN, late = Number.NaN] = said.split(" ").map(Number);
+        const output = node.run(
+          [...self, "load", kind, address, String(number), String(streams), String(seconds)],
+          "c",
+        );
+        const [rate = Number.NaN, p99 = Number.NaN] = output.split(" ").map(Number);
         const used = pid > 0 ? cpuSeconds(pid) - before : 0;
-        const result = results.get(target) ?? { rate: [], late: [], cost: [] };
+        const result = results.get(target) ?? { rate: [], p99s: [], cost: [] };
         results.set(target, result);
         result.rate.push(rate);
-        result.late.push(late);
+        result.p99s.push(p99);
         result.cost.push((used / (rate * (seconds + 0.2))) * 1e6);
       }
-    for (const [target, { rate, late, cost }] of results) {
+    for (const [target, { rate, p99s, cost }] of results) {
       const peer = target === "Wherry, kernel" ? "kube-proxy" : target === "Wherry, user space" ? "HAProxy" : "";
       const theirs = results.get(peer);
       const notes = [
         ...(theirs === undefined ? [] : [`${(median(rate) / median(theirs.rate)).toFixed(2)} × ${peer}`]),
-        ...(kind === "bulk" ? [] : [`p99 ${median(late).toFixed(2)} ms`]),
+        ...(kind === "bulk" ? [] : [`p99 ${median(p99s).toFixed(2)} ms`]),
         ...(median(cost) > 0 ? [`${median(cost).toFixed(1)} µs CPU per operation`] : []),
       ];
-      figures.push({ name: `${name}: ${target}`, value: median(rate), unit, against: notes.join(", ") });
+      measurements.push({ name: `${name}: ${target}`, value: median(rate), unit, against: notes.join(", ") });
     }
   }
-  return figures;
+  return measurements;
 }
 
 async function startHaproxy(node: BenchNamespaces): Promise<number | undefined> {
@@ -196,7 +199,7 @@ defaults
   timeout server 1m
 ${section("reply")}${section("bulk")}`,
   );
-  const started = await node.started(["haproxy", "-f", path, "-db", "-V"], /Available polling/).catch(() => undefined);
+  const started = await node.start(["haproxy", "-f", path, "-db", "-V"], /Available polling/).catch(() => undefined);
   if (started === undefined)
     console.log("bench proxy: skipping HAProxy, which is not installed (apt-get install haproxy)");
   // HAProxy prints nothing once it is listening, so wait for a fixed time.
@@ -206,9 +209,9 @@ ${section("reply")}${section("bulk")}`,
 
 if (role === "backend") await serveBackend();
 else if (role === "load") {
-  const [kind = "", address = "", port, streams, seconds] = words;
+  const [kind = "", address = "", port, streams, seconds] = roleArgs;
   await load(kind, address, Number(port), Number(streams), Number(seconds));
-} else if (role === "rival") {
-  const [which = "", directory = "", others, rounds, ...command] = words;
+} else if (role === "proxy") {
+  const [which = "", directory = "", others, rounds, ...command] = roleArgs;
   await runProxy(which, directory, Number(others), Number(rounds), command);
 } else await main();

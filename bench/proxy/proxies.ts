@@ -22,7 +22,7 @@ import { benchObjects, nodeName, slice, targetServices } from "./services.ts";
 const silent: Log = { debug() {}, info() {}, warn: console.error, error: console.error, with: () => silent };
 const sleep = (ms: number) => new Promise<void>((resolve) => realClock.schedule(ms, resolve));
 
-interface Rival {
+interface RunningProxy {
   replace(slice: EndpointSlice): Promise<unknown>;
   /** The processes that apply endpoint changes. They include this process if it runs the controller. */
   readonly pids: readonly number[];
@@ -31,7 +31,7 @@ interface Rival {
 }
 
 /** The proxy controller runs in this process against an in-memory API, as it does in a server. */
-async function startWherry(directory: string, others: number, command: readonly string[]): Promise<Rival> {
+async function startWherry(directory: string, others: number, command: readonly string[]): Promise<RunningProxy> {
   const api = new FakeApi(realClock, realRandom);
   const client = new Client(api);
   const { services, slices } = benchObjects(others);
@@ -66,7 +66,7 @@ async function startWherry(directory: string, others: number, command: readonly 
   return { replace, pids: [process.pid, link.pid], memoryOf: link.pid };
 }
 
-async function startKubeProxy(directory: string, others: number, executable: string): Promise<Rival> {
+async function startKubeProxy(directory: string, others: number, executable: string): Promise<RunningProxy> {
   const api = serveApi(benchObjects(others));
   const server = `http://127.0.0.1:${api.port}`;
   const config = {
@@ -87,29 +87,29 @@ async function startKubeProxy(directory: string, others: number, executable: str
     "--conntrack-max-per-core=0",
   ];
   const child: ChildProcess = spawn(executable, options, { stdio: ["ignore", "ignore", "pipe"] });
-  let said = "";
+  let output = "";
   child.stderr?.on("data", (chunk) => {
-    said = (said + chunk).slice(-4000);
+    output = (output + chunk).slice(-4000);
   });
   process.on("exit", () => void child.kill("SIGKILL"));
   process.on("SIGTERM", () => process.exit(0));
-  const giveUpMs = realClock.monotonicMs() + 120_000;
-  while (!(await answers(targetServices.kernel))) {
-    if (realClock.monotonicMs() > giveUpMs || child.exitCode !== null)
-      throw new Error(`kube-proxy did not become ready: ${said}`);
+  const deadlineMs = realClock.monotonicMs() + 120_000;
+  while (!(await acceptsConnections(targetServices.kernel))) {
+    if (realClock.monotonicMs() > deadlineMs || child.exitCode !== null)
+      throw new Error(`kube-proxy did not become ready: ${output}`);
     await sleep(100);
   }
   return { replace: async (slice) => api.replace(slice), pids: [child.pid ?? 0], memoryOf: child.pid ?? 0 };
 }
 
 /** Whether a TCP connection is established within 50 ms. */
-function answers(address: string): Promise<boolean> {
+function acceptsConnections(address: string): Promise<boolean> {
   return new Promise((resolve) => {
     const socket = connect({ host: address, port: 80 });
-    const finish = (answer: boolean) => {
+    const finish = (isConnected: boolean) => {
       limit.cancel();
       socket.destroy();
-      resolve(answer);
+      resolve(isConnected);
     };
     const limit = realClock.schedule(50, () => finish(false));
     socket.on("connect", () => finish(true)).on("error", () => finish(false));
@@ -120,7 +120,7 @@ function answers(address: string): Promise<boolean> {
  * The CPU time of a process in milliseconds, including its exited children. The resolution is 1 ns for its threads, and
  * 10 ms for the children.
  */
-function processorMs(pid: number): number {
+function cpuMs(pid: number): number {
   const threads = readdirSync(`/proc/${pid}/task`).map((thread) => {
     try {
       return Number(readFileSync(`/proc/${pid}/task/${thread}/schedstat`, "utf8").split(" ")[0]) / 1e6;
@@ -137,19 +137,19 @@ function processorMs(pid: number): number {
  * Measures the time from adding an endpoint to the first connection, and the CPU time per change. Prints one line of
  * JSON.
  */
-async function measure({ replace, pids, memoryOf }: Rival, rounds: number): Promise<void> {
+async function measure({ replace, pids, memoryOf }: RunningProxy, rounds: number): Promise<void> {
   const times: number[] = [];
   for (let n = 0; n < rounds; n++) {
     await replace(slice("changing", []));
-    while (await answers(targetServices.changing)) await sleep(10);
+    while (await acceptsConnections(targetServices.changing)) await sleep(10);
     // kube-proxy syncs at most once per second.
     await sleep(1500);
     const fromMs = realClock.monotonicMs();
     await replace(slice("changing", [backend.address]));
-    while (!(await answers(targetServices.changing))) await sleep(2);
+    while (!(await acceptsConnections(targetServices.changing))) await sleep(2);
     times.push(realClock.monotonicMs() - fromMs);
   }
-  const spent = () => pids.reduce((sum, pid) => sum + processorMs(pid), 0);
+  const spent = () => pids.reduce((sum, pid) => sum + cpuMs(pid), 0);
   const before = spent();
   for (let n = 0; n < rounds; n++) {
     await replace(slice("other-7", ["10.42.9.1", "10.42.9.2", ...(n % 2 === 0 ? ["10.42.9.3"] : [])]));
@@ -167,11 +167,11 @@ export async function runProxy(
   rounds: number,
   command: readonly string[],
 ): Promise<void> {
-  const rival = await (which === "wherry"
+  const proxy = await (which === "wherry"
     ? startWherry(directory, others, command)
     : startKubeProxy(directory, others, command[0] ?? ""));
-  if (rounds > 0) await measure(rival, rounds);
-  console.log(`ready ${rival.memoryOf}`);
+  if (rounds > 0) await measure(proxy, rounds);
+  console.log(`ready ${proxy.memoryOf}`);
   // Keep the process alive until it is killed.
   realClock.schedule(2 ** 31 - 1, () => {});
 }

@@ -13,13 +13,13 @@ const Target = z.object({
     .optional(),
 });
 
-let where: z.infer<typeof Target>["target"];
+let target: z.infer<typeof Target>["target"];
 const loader = new Loader(async (connections) => {
-  if (where === undefined) throw new Error("no endpoint was configured");
-  return grpcTarget(where, connections);
+  if (target === undefined) throw new Error("no endpoint was configured");
+  return grpcTarget(target, connections);
 });
-await serveCommands((question) => {
-  where = Target.parse(question).target ?? where;
-  return loader.answer(LoadCommand.parse(question));
+await serveCommands((command) => {
+  target = Target.parse(command).target ?? target;
+  return loader.execute(LoadCommand.parse(command));
 });
 process.exit(0);

@@ -30,9 +30,9 @@ export interface Credentials {
 }
 
 const pki = realPki(realClock, realRandom);
-const nothing = () => ({});
+const ignoreResponse = () => ({});
 
-export async function makeCredentials(directory: string): Promise<Credentials> {
+export async function createCredentials(directory: string): Promise<Credentials> {
   const authority = await pki.createCa("bench", 1);
   const { certificatePem, privateKeyPem } = await pki.issue(authority, {
     commonName: "bench",
@@ -79,8 +79,8 @@ export async function startWherry(count: number, directory: string, credentials:
       const name = `wherry-${at}`;
       const identity = await pki.createPeerIdentity(name);
       const [peerPort, port] = [await freePort(), await freePort()];
-      const place = await members[0]?.request(
-        { ask: "admit", name, publicKey: identity.publicKeySha256, peerPort },
+      const slot = await members[0]?.request(
+        { type: "admit", name, publicKey: identity.publicKeySha256, peerPort },
         MemberSlotJson.parse,
       );
       const member = new Child(name, program, {
@@ -88,13 +88,13 @@ export async function startWherry(count: number, directory: string, credentials:
         directory: join(directory, name),
         identity,
         peerPort,
-        place,
-        face: { port, tls: { certificate, key, clientCa: authority } },
+        slot,
+        etcdApi: { port, tls: { certificate, key, clientCa: authority } },
       });
       members.push(member);
-      await member.request({ ask: "ready" }, nothing);
-      if (place !== undefined)
-        await eventually(`${name} to be a voter`, () => member.request({ ask: "promote" }, nothing));
+      await member.request({ type: "ready" }, ignoreResponse);
+      if (slot !== undefined)
+        await eventually(`${name} to be a voter`, () => member.request({ type: "promote" }, ignoreResponse));
       endpoints.push(`https://127.0.0.1:${port}`);
     }
   } catch (error) {
@@ -111,16 +111,16 @@ export async function startWherry(count: number, directory: string, credentials:
  */
 export async function startEtcd(count: number, directory: string, credentials: Credentials): Promise<BenchCluster> {
   const { authority, certificate, key, caFile, certificateFile, keyFile } = credentials;
-  const places = await Promise.all(
+  const memberUrls = await Promise.all(
     Array.from({ length: count }, async (_, at) => ({
       name: `etcd-${at + 1}`,
       client: `https://127.0.0.1:${await freePort()}`,
       peer: `https://127.0.0.1:${await freePort()}`,
     })),
   );
-  const cluster = places.map(({ name, peer }) => `${name}=${peer}`).join(",");
+  const cluster = memberUrls.map(({ name, peer }) => `${name}=${peer}`).join(",");
   let log = "";
-  const processes: ChildProcess[] = places.map(({ name, client, peer }) => {
+  const processes: ChildProcess[] = memberUrls.map(({ name, client, peer }) => {
     mkdirSync(join(directory, name), { mode: 0o700 });
     const flags = {
       name,
@@ -157,13 +157,13 @@ export async function startEtcd(count: number, directory: string, credentials: C
     await Promise.all(
       processes.map(async (child) => {
         if (child.pid === undefined || child.exitCode !== null || child.signalCode !== null) return;
-        const gone = new Promise((resolve) => child.once("exit", resolve));
+        const exited = new Promise((resolve) => child.once("exit", resolve));
         child.kill("SIGTERM");
-        await gone;
+        await exited;
       }),
     );
   };
-  const endpoints = places.map(({ client }) => client);
+  const endpoints = memberUrls.map(({ client }) => client);
   const tls = { authority, certificate, key };
   const pids = processes.map(({ pid }) => pid ?? 0);
   try {

@@ -8,7 +8,7 @@ describe("the comparison with etcd", () => {
   test.skipIf(Bun.which("etcd") === null)(
     "reports plausible results for both stores under every load (needs etcd)",
     async () => {
-      const told: Entry[] = [];
+      const reported: Entry[] = [];
       const { rows, memory, inProcess } = await compareWithEtcd(
         {
           members: [1],
@@ -23,10 +23,10 @@ describe("the comparison with etcd", () => {
           through: "leader",
           inProcess: true,
         },
-        (entry) => told.push(entry),
+        (entry) => reported.push(entry),
       );
       expect(rows.map(({ operation }) => operation)).toEqual([...operationNames]);
-      expect(told.length).toBe(rows.length + memory.length + inProcess.length);
+      expect(reported.length).toBe(rows.length + memory.length + inProcess.length);
       for (const measured of [
         ...rows.flatMap(({ wherry, etcd }) => [wherry, etcd]),
         ...inProcess.map((row) => row.inProcess),

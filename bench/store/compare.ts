@@ -9,7 +9,7 @@ import { methods } from "../../src/store/etcd/protocol/services.ts";
 import { Child } from "../child.ts";
 import { Histogram } from "../histogram.ts";
 import { cpuSeconds, hostCpuSeconds, median } from "../stats.ts";
-import { type BenchCluster, type Credentials, makeCredentials, startEtcd, startWherry } from "./cluster.ts";
+import { type BenchCluster, type Credentials, createCredentials, startEtcd, startWherry } from "./cluster.ts";
 import { deviceCounter } from "./device.ts";
 import { grpcTarget, openBenchChannel } from "./grpc_target.ts";
 import { fillKeys, keyOf, type OperationName } from "./load.ts";
@@ -88,9 +88,9 @@ export interface Comparison {
 
 export type Entry = Row | Memory | InProcessRow;
 
-const nothing = () => ({});
+const ignoreResponse = () => ({});
 /** Ten clients share a connection, as in etcd's published benchmarks (1000 clients, 100 connections). */
-const clientsAConnection = 10;
+const clientsPerConnection = 10;
 /** Compaction retains some history, as it does in Kubernetes and in Wherry. */
 const keptRevisions = 10_000;
 const cores = cpus().length;
@@ -101,7 +101,7 @@ export async function compareWithEtcd(options: CompareOptions, report: (entry: E
   const memory: Memory[] = [];
   const inProcess: InProcessRow[] = [];
   try {
-    const credentials = await makeCredentials(directory);
+    const credentials = await createCredentials(directory);
     for (const count of options.members) {
       const data = join(directory, String(count));
       mkdirSync(data);
@@ -116,21 +116,21 @@ export async function compareWithEtcd(options: CompareOptions, report: (entry: E
         if (failed?.status === "rejected") throw failed.reason;
         if (wherry === undefined || etcd === undefined) throw new Error("a cluster is missing");
         const bench = new Bench(options, wherry, etcd);
-        const weigh = async (when: string) => {
+        const sampleMemory = async (when: string) => {
           await Bun.sleep(options.settleSeconds * 1000);
-          const weight = { members: count, when, wherry: memoryOf(wherry.pids), etcd: memoryOf(etcd.pids) };
-          memory.push(weight);
-          report(weight);
+          const sample = { members: count, when, wherry: memoryOf(wherry.pids), etcd: memoryOf(etcd.pids) };
+          memory.push(sample);
+          report(sample);
         };
         for (const cluster of clusters) await fill(cluster, options.keys);
-        await weigh(`${options.keys} keys written once`);
+        await sampleMemory(`${options.keys} keys written once`);
         for (const operation of options.operations) {
           for (const clients of options.clients) {
             const row = await bench.row(operation, clients);
             rows.push(row);
             report(row);
           }
-          await weigh(`after ${operation}`);
+          await sampleMemory(`after ${operation}`);
         }
         await bench.end();
       } finally {
@@ -193,7 +193,7 @@ class Bench {
         (side === this.#wherry ? wherry : etcd).push(measured);
       }
     for (const { loaders, cluster } of this.#sides) {
-      await Promise.all(loaders.map((loader) => loader.request({ ask: "drop" }, nothing)));
+      await Promise.all(loaders.map((loader) => loader.request({ type: "drop" }, ignoreResponse)));
       await compact(cluster);
     }
     const ratio = (of: (measured: Measured) => number) =>
@@ -222,12 +222,12 @@ class Bench {
     const endpoints = toAll ? cluster.endpoints : [await leaderOf(cluster)];
     const each = Math.ceil(clients / processes);
     // Open a connection to every member, if there are enough clients.
-    const connections = Math.min(each, Math.max(Math.ceil(each / clientsAConnection), endpoints.length));
+    const connections = Math.min(each, Math.max(Math.ceil(each / clientsPerConnection), endpoints.length));
     await Promise.all(
       loaders.slice(0, processes).map((loader, process) =>
         loader.request(
           {
-            ask: "prepare",
+            type: "prepare",
             target: { endpoints, tls: cluster.tls },
             operation,
             clients: each,
@@ -236,7 +236,7 @@ class Bench {
             processes,
             keys: this.#options.keys,
           },
-          nothing,
+          ignoreResponse,
         ),
       ),
     );
@@ -267,13 +267,13 @@ async function measure(
   written: () => number,
 ): Promise<Measured> {
   const used = () => pids.reduce((sum, pid) => sum + cpuSeconds(pid), 0);
-  const [usedBefore, machineBefore, writtenBefore, from] = [used(), hostCpuSeconds(), written(), performance.now()];
+  const [usedBefore, hostBefore, writtenBefore, from] = [used(), hostCpuSeconds(), written(), performance.now()];
   const results = await Promise.all(
-    loaders.map((loader) => loader.request({ ask: "run", seconds }, (answer) => LoadReport.parse(answer))),
+    loaders.map((loader) => loader.request({ type: "run", seconds }, (response) => LoadReport.parse(response))),
   );
   const tookSeconds = (performance.now() - from) / 1000;
   const serverSeconds = used() - usedBefore;
-  const machine = hostCpuSeconds() - machineBefore;
+  const hostSeconds = hostCpuSeconds() - hostBefore;
   const writtenBytes = written() - writtenBefore;
   const times = new Histogram();
   for (const result of results) times.merge(new Histogram(result.times));
@@ -287,7 +287,7 @@ async function measure(
     writtenBytes: writtenBytes / done,
     serverCores: serverSeconds / tookSeconds,
     clientCores: clientSeconds / tookSeconds,
-    otherCores: Math.max(0, machine - serverSeconds - clientSeconds) / tookSeconds,
+    otherCores: Math.max(0, hostSeconds - serverSeconds - clientSeconds) / tookSeconds,
   };
 }
 
@@ -307,12 +307,12 @@ async function* runInProcess(
     for (const operation of options.operations)
       for (const clients of options.clients) {
         await member.request(
-          { ask: "prepare", operation, clients, connections: 1, process: 0, processes: 1, keys: options.keys },
-          nothing,
+          { type: "prepare", operation, clients, connections: 1, process: 0, processes: 1, keys: options.keys },
+          ignoreResponse,
         );
         await measure(cluster, [member], options.warmUpSeconds, written);
         const inProcess = await measure(cluster, [member], Math.min(1, options.seconds), written);
-        await member.request({ ask: "drop" }, nothing);
+        await member.request({ type: "drop" }, ignoreResponse);
         await compact(cluster);
         yield { members: count, operation, clients, inProcess };
       }

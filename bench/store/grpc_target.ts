@@ -54,18 +54,18 @@ class ChannelTarget implements Target {
   }
 
   async get(client: number, key: Uint8Array): Promise<void> {
-    const answer = await this.#channel(client).unary(
+    const response = await this.#channel(client).unary(
       methods.range.path,
       methods.range.request.encode({ key }),
       options,
     );
-    if (answer.length < 512) throw new Error(`a get returned only ${answer.length} bytes`);
+    if (response.length < 512) throw new Error(`a get returned only ${response.length} bytes`);
   }
 
   async range(client: number, key: Uint8Array, end: Uint8Array): Promise<void> {
     const request = methods.range.request.encode({ key, rangeEnd: end });
-    const answer = await this.#channel(client).unary(methods.range.path, request, options);
-    if (answer.length < 50_000) throw new Error(`a range of 100 keys returned only ${answer.length} bytes`);
+    const response = await this.#channel(client).unary(methods.range.path, request, options);
+    if (response.length < 50_000) throw new Error(`a range of 100 keys returned only ${response.length} bytes`);
   }
 
   async update(client: number, key: Uint8Array, value: Uint8Array, revision: number): Promise<number> {
@@ -74,9 +74,9 @@ class ChannelTarget implements Target {
       success: [{ requestPut: { key, value } }],
       failure: [{ requestRange: { key } }],
     });
-    const answer = methods.txn.response.decode(await this.#channel(client).unary(methods.txn.path, request, options));
-    if (answer.succeeded) return answer.header?.revision ?? 0;
-    return -(answer.responses[0]?.responseRange?.kvs[0]?.modRevision ?? 0);
+    const response = methods.txn.response.decode(await this.#channel(client).unary(methods.txn.path, request, options));
+    if (response.succeeded) return response.header?.revision ?? 0;
+    return -(response.responses[0]?.responseRange?.kvs[0]?.modRevision ?? 0);
   }
 
   watch(client: number, key: Uint8Array, rangeEnd: Uint8Array, event: (value: Uint8Array) => void): Promise<void> {

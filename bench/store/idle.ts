@@ -4,7 +4,7 @@ import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { bytesWritten, cpuSeconds, type Measurement, print } from "../stats.ts";
-import { type BenchCluster, makeCredentials, startEtcd, startWherry } from "./cluster.ts";
+import { type BenchCluster, createCredentials, startEtcd, startWherry } from "./cluster.ts";
 import { grpcTarget } from "./grpc_target.ts";
 import { fillKeys } from "./load.ts";
 import { memoryOf } from "./member_memory.ts";
@@ -15,7 +15,7 @@ const keys = 1000;
 
 export async function benchIdle(counts: readonly number[], minutes: number, json: boolean): Promise<void> {
   const directory = mkdtempSync(join(process.env.BENCH_DIR ?? tmpdir(), "wherry-idle-"));
-  const credentials = await makeCredentials(directory);
+  const credentials = await createCredentials(directory);
   const clusters: BenchCluster[] = [];
   try {
     for (const count of counts)
@@ -27,8 +27,8 @@ export async function benchIdle(counts: readonly number[], minutes: number, json
         target.close();
       }
     await Bun.sleep(settleMs);
-    const figures = await Promise.all(clusters.map((cluster) => watchIdle(cluster, minutes)));
-    print(`store idle, ${keys} keys, ${minutes} min`, figures.flat(), json);
+    const measurements = await Promise.all(clusters.map((cluster) => watchIdle(cluster, minutes)));
+    print(`store idle, ${keys} keys, ${minutes} min`, measurements.flat(), json);
   } finally {
     await Promise.all(clusters.map((cluster) => cluster.end()));
     rmSync(directory, { recursive: true, force: true });
@@ -38,16 +38,16 @@ export async function benchIdle(counts: readonly number[], minutes: number, json
 async function watchIdle({ name, pids }: BenchCluster, minutes: number): Promise<Measurement[]> {
   const sum = (of: (pid: number) => number) => pids.reduce((total, pid) => total + of(pid), 0);
   const seconds = minutes * 60;
-  const [processorBefore, writtenBefore] = [sum(cpuSeconds), sum(bytesWritten)];
+  const [cpuBefore, writtenBefore] = [sum(cpuSeconds), sum(bytesWritten)];
   const [syncs] = await Promise.all([countSyncs(pids, seconds), Bun.sleep(seconds * 1000)]);
   const perDay = (86_400 / seconds) * (sum(bytesWritten) - writtenBefore);
-  const processor = (sum(cpuSeconds) - processorBefore) / seconds / pids.length;
+  const cpu = (sum(cpuSeconds) - cpuBefore) / seconds / pids.length;
   const { resident, anonymous } = memoryOf(pids);
   const label = (what: string) => `${name}, ${pids.length === 1 ? "alone" : `${pids.length} members`}: ${what}`;
   return [
     {
       name: label("CPU per member"),
-      value: processor * 100,
+      value: cpu * 100,
       unit: "% of a core",
       ...(name === "wherry" ? { against: "aim 1" } : {}),
     },

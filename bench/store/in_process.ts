@@ -45,14 +45,14 @@ export async function benchInProcess(seconds: number): Promise<void> {
     await Promise.all(Array.from({ length: clients }, client));
     const tookMs = performance.now() - from;
     const { user, system } = process.cpuUsage(cpu);
-    const figures = [
+    const measurements = [
       `${Math.round((next / tookMs) * 1000)}/s`,
       `p50=${times.quantile(0.5).toFixed(2)}ms`,
       `p99=${times.quantile(0.99).toFixed(2)}ms`,
       `cpu=${((user + system) / next).toFixed(1)}us/op`,
       `written=${((written() - bytes) / next).toFixed(0)}B/op`,
     ];
-    console.log(`${name} clients=${clients}: ${figures.join(" ")}`);
+    console.log(`${name} clients=${clients}: ${measurements.join(" ")}`);
   };
 
   Bun.gc(true);

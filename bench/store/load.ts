@@ -85,7 +85,7 @@ function closedLoops(target: Target, request: LoadRequest): Load {
   const anyKey = () => Math.floor(Math.random() * keyCount);
   const key = (at: number) => keys[at] ?? keyOf(at);
   const revisions = new Map<number, number>();
-  const own = Math.floor(keyCount / processes / clients);
+  const keysPerClient = Math.floor(keyCount / processes / clients);
 
   const once = async (client: number): Promise<void> => {
     switch (request.operation) {
@@ -99,7 +99,7 @@ function closedLoops(target: Target, request: LoadRequest): Load {
       }
       default: {
         // Each client has separate keys, so only its first comparison on a key fails.
-        const at = (self * clients + client) * own + Math.floor(Math.random() * own);
+        const at = (self * clients + client) * keysPerClient + Math.floor(Math.random() * keysPerClient);
         const known = revisions.get(at) ?? 0;
         const revision = await target.update(client, key(at), value, known);
         revisions.set(at, Math.abs(revision));
@@ -149,20 +149,20 @@ async function prepareFanOut(target: Target, request: LoadRequest): Promise<Load
     let done = 0;
     const from = performance.now();
     while (performance.now() - from < seconds * 1000) {
-      const present = ++number;
-      new DataView(value.buffer).setUint32(0, present);
+      const current = ++number;
+      new DataView(value.buffer).setUint32(0, current);
       let missing = watchers;
       const start = performance.now();
-      const everybody = new Promise<void>((resolve) => {
+      const allReceived = new Promise<void>((resolve) => {
         seen = (which) => {
-          if (which !== present) return;
+          if (which !== current) return;
           times.add(performance.now() - start);
           done++;
           if (--missing === 0) resolve();
         };
       });
       await target.put(0, key, value);
-      await everybody;
+      await allReceived;
     }
     return { done, seconds: (performance.now() - from) / 1000, times: times.toJSON() };
   };

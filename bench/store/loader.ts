@@ -2,9 +2,9 @@
 import { z } from "zod";
 import { type Load, type LoadResult, operationNames, prepareLoad, type Target } from "./load.ts";
 
-export const LoadCommand = z.discriminatedUnion("ask", [
+export const LoadCommand = z.discriminatedUnion("type", [
   z.object({
-    ask: z.literal("prepare"),
+    type: z.literal("prepare"),
     operation: z.enum(operationNames),
     clients: z.int().positive(),
     connections: z.int().positive(),
@@ -12,8 +12,8 @@ export const LoadCommand = z.discriminatedUnion("ask", [
     processes: z.int().positive(),
     keys: z.int().positive(),
   }),
-  z.object({ ask: z.literal("run"), seconds: z.number().positive() }),
-  z.object({ ask: z.literal("drop") }),
+  z.object({ type: z.literal("run"), seconds: z.number().positive() }),
+  z.object({ type: z.literal("drop") }),
 ]);
 
 export const LoadReport = z.object({
@@ -33,17 +33,17 @@ export class Loader {
     this.#open = open;
   }
 
-  async answer(question: z.infer<typeof LoadCommand>): Promise<unknown> {
-    switch (question.ask) {
+  async execute(command: z.infer<typeof LoadCommand>): Promise<unknown> {
+    switch (command.type) {
       case "prepare":
         this.#target?.close();
-        this.#target = await this.#open(question.connections);
-        this.#load = await prepareLoad(this.#target, question);
+        this.#target = await this.#open(command.connections);
+        this.#load = await prepareLoad(this.#target, command);
         return {};
       case "run": {
         if (this.#load === undefined) throw new Error("no load was prepared");
         const before = process.cpuUsage();
-        const result = await this.#load(question.seconds);
+        const result = await this.#load(command.seconds);
         const { user, system } = process.cpuUsage(before);
         return { ...result, cpuSeconds: (user + system) / 1e6 } satisfies LoadResult;
       }

@@ -54,12 +54,12 @@ else if (values.servers) await benchServers(numbers(values.members), values.json
 else if (values.against === undefined) await benchInProcess(Number(values.seconds));
 else if (values.against === "etcd") {
   if (!values.json) console.log(header());
-  const asked = values.operations.split(",");
+  const selected = values.operations.split(",");
   const comparison = await compareWithEtcd(
     {
       members: numbers(values.members),
       clients: numbers(values.clients),
-      operations: operationNames.filter((name) => asked.includes(name)),
+      operations: operationNames.filter((name) => selected.includes(name)),
       rounds: Number(values.rounds),
       seconds: Number(values.seconds),
       keys: 10_000,

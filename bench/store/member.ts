@@ -18,11 +18,11 @@ import { LoadCommand, Loader } from "./loader.ts";
 import { MemberSetup, type MemberSlotJson } from "./member_setup.ts";
 import { storeTarget } from "./store_target.ts";
 
-const Question = z.union([
+const MemberCommand = z.union([
   LoadCommand,
-  z.object({ ask: z.literal("ready") }),
-  z.object({ ask: z.literal("admit"), name: z.string(), publicKey: z.string(), peerPort: z.int() }),
-  z.object({ ask: z.literal("promote") }),
+  z.object({ type: z.literal("ready") }),
+  z.object({ type: z.literal("admit"), name: z.string(), publicKey: z.string(), peerPort: z.int() }),
+  z.object({ type: z.literal("promote") }),
 ]);
 
 const setup = MemberSetup.parse(JSON.parse(process.argv[2] ?? ""));
@@ -50,27 +50,27 @@ const store = await openEmbeddedStore({
     publicKey: setup.identity.publicKeySha256,
     self: { name: setup.name, peerAddresses: [`127.0.0.1:${setup.peerPort}`], clientUrls: [] },
   },
-  ...(setup.place === undefined ? {} : { slot: parseMemberSlot(setup.place) }),
+  ...(setup.slot === undefined ? {} : { slot: parseMemberSlot(setup.slot) }),
 });
 const server =
-  setup.face === undefined
+  setup.etcdApi === undefined
     ? undefined
     : await startEtcdServer({
         store,
-        listen: { address: "127.0.0.1", port: setup.face.port },
-        tls: setup.face.tls,
+        listen: { address: "127.0.0.1", port: setup.etcdApi.port },
+        tls: setup.etcdApi.tls,
         clock: realClock,
         log,
       });
 releaseMemoryWhenIdle(realClock);
 const loader = new Loader(async () => storeTarget(store));
 await serveCommands(async (text) => {
-  const question = Question.parse(text);
-  switch (question.ask) {
+  const command = MemberCommand.parse(text);
+  switch (command.type) {
     case "ready":
       return {};
     case "admit": {
-      const { name, publicKey, peerPort } = question;
+      const { name, publicKey, peerPort } = command;
       const peerAddresses = [`127.0.0.1:${peerPort}`];
       const member = await store.memberAdd({ name, publicKey, peerAddresses, clientUrls: [], role: "learner" });
       const members = store.members().map(memberText);
@@ -79,7 +79,7 @@ await serveCommands(async (text) => {
     case "promote":
       return store.memberPromote(store.status().memberId);
     default:
-      return loader.answer(question);
+      return loader.execute(command);
   }
 });
 await server?.close();

@@ -1,4 +1,4 @@
-import { anonymousMemory, residentSetSize } from "../stats.ts";
+import { anonymousSize, residentSetSize } from "../stats.ts";
 
 /** The mean memory use per member, in bytes. */
 export interface MemberMemory {
@@ -10,5 +10,5 @@ export interface MemberMemory {
 
 export function memoryOf(pids: readonly number[]): MemberMemory {
   const mean = (of: (pid: number) => number) => pids.reduce((sum, pid) => sum + of(pid), 0) / pids.length;
-  return { resident: mean(residentSetSize), anonymous: mean(anonymousMemory) };
+  return { resident: mean(residentSetSize), anonymous: mean(anonymousSize) };
 }

@@ -10,9 +10,9 @@ export const MemberSetup = z.object({
   directory: z.string(),
   identity: z.object({ certificatePem: z.string(), privateKeyPem: z.string(), publicKeySha256: z.string() }),
   peerPort: z.int(),
-  place: MemberSlotJson.optional(),
+  slot: MemberSlotJson.optional(),
   /** The port and TLS settings of the etcd API. */
-  face: z
+  etcdApi: z
     .object({ port: z.int(), tls: z.object({ certificate: z.string(), key: z.string(), clientCa: z.string() }) })
     .optional(),
 });

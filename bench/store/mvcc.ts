@@ -34,33 +34,33 @@ function apply(state: StateMachine, what: string, count: number, keyOf: (at: num
     const entries = Array.from({ length: 1000 }, (_, at) => put(state.appliedIndex + 1 + at, keyOf(done + at)));
     const from = performance.now();
     for (const entry of entries) state.apply(entry);
-    const pieceMs = performance.now() - from;
-    tookMs += pieceMs;
-    worstMs = Math.max(worstMs, pieceMs);
+    const batchMs = performance.now() - from;
+    tookMs += batchMs;
+    worstMs = Math.max(worstMs, batchMs);
   }
   console.log(`${what}: ${Math.round((count / tookMs) * 1000)}/s, longest 1000 ${worstMs.toFixed(1)} ms`);
 }
 
 /** Prints the duration of `work`, and the longest event-loop stall during it. */
 async function stalls(what: string, work: () => Promise<unknown>): Promise<void> {
-  let over = false;
+  let isDone = false;
   let worstMs = 0;
   let last = performance.now();
-  const look = () => {
+  const poll = () => {
     const now = performance.now();
     worstMs = Math.max(worstMs, now - last);
     last = now;
-    if (!over) setTimeout(look, 0);
+    if (!isDone) setTimeout(poll, 0);
   };
-  setTimeout(look, 0);
+  setTimeout(poll, 0);
   const from = performance.now();
   await work();
   const tookMs = performance.now() - from;
-  over = true;
+  isDone = true;
   console.log(`${what}: ${tookMs.toFixed(0)} ms, longest event-loop stall ${worstMs.toFixed(1)} ms`);
 }
 
-const turn = () => new Promise<void>((resolve) => setTimeout(resolve, 0));
+const yieldToEventLoop = () => new Promise<void>((resolve) => setTimeout(resolve, 0));
 
 Bun.gc(true);
 const before = process.memoryUsage();
@@ -74,11 +74,11 @@ console.log(
 apply(state, `${keys} overwritten`, keys, (at) => (at * 104_729) % keys);
 
 const frozen = state.freeze({ clusterId: 1n, memberId: 1n, conf: { ...noConf, voters: [1n] } });
-const pieces: Uint8Array[] = [];
+const chunks: Uint8Array[] = [];
 await stalls("snapshot created", async () => {
-  for (const piece of encodeSnapshot(frozen.state, frozen.heads())) {
-    pieces.push(piece);
-    await turn();
+  for (const chunk of encodeSnapshot(frozen.state, frozen.heads())) {
+    chunks.push(chunk);
+    await yieldToEventLoop();
   }
 });
 frozen.release();
@@ -90,25 +90,25 @@ await stalls("compaction of half", async () => {
     command: { type: "compact", revision: state.mvcc.revision },
   });
   state.apply({ index: state.appliedIndex + 1, term: 1, type: "normal", data });
-  while (state.mvcc.hasGarbage) await turn();
+  while (state.mvcc.hasGarbage) await yieldToEventLoop();
 });
 await stalls("snapshot read, state restored", async () => {
   const decoder = new SnapshotDecoder("the snapshot");
-  for (const piece of pieces) {
-    decoder.push(piece);
-    await turn();
+  for (const chunk of chunks) {
+    decoder.push(chunk);
+    await yieldToEventLoop();
   }
   const { state: loaded, versions } = decoder.finish();
   new StateMachine(realClock, proposals).restore(loaded, versions);
 });
 
-let told = 0;
+let callbacks = 0;
 const ranges = 10_000;
 for (let at = 0; at < ranges; at++)
   state.hub.watch(
     { key: encoder.encode(`${name(at * 10)}`), end: encoder.encode(`${name(at * 10 + 9)}`) },
-    { events: () => told++, ended: () => undefined },
+    { events: () => callbacks++, ended: () => undefined },
   );
-await turn();
+await yieldToEventLoop();
 apply(state, `overwritten with ${ranges} watched ranges`, Math.min(keys, 100_000), (at) => at);
-console.log(`${told} watcher callbacks`);
+console.log(`${callbacks} watcher callbacks`);

@@ -8,22 +8,22 @@ import { join } from "node:path";
 import { freePort } from "../../src/env/real/real.test_support.ts";
 import { NodeUnderTest } from "../../test/e2e/support/node_under_test.ts";
 import { type Measurement, print } from "../stats.ts";
-import { makeCredentials, startEtcd } from "./cluster.ts";
+import { createCredentials, startEtcd } from "./cluster.ts";
 import { type EndpointOptions, grpcTarget } from "./grpc_target.ts";
 import { fillKeys } from "./load.ts";
 import { type MemberMemory, memoryOf } from "./member_memory.ts";
 
 const keys = 10_000;
 /** A server releases unused memory after a minute of idleness. */
-const restMs = 75_000;
+const idleMs = 75_000;
 const encoder = new TextEncoder();
 const withoutPods = ["--disable", "scheduler,controllers,kubelet,proxy", "--log-level", "error"];
 
 export async function benchServers(counts: readonly number[], json: boolean): Promise<void> {
   for (const count of counts) {
-    const embedded = await weighEmbedded(count);
-    const external = await weighExternal(count);
-    const figures = (["resident", "anonymous"] as const).flatMap((of): Measurement[] => {
+    const embedded = await measureEmbedded(count);
+    const external = await measureExternal(count);
+    const measurements = (["resident", "anonymous"] as const).flatMap((of): Measurement[] => {
       const megabytes = (name: string, memory: number) => ({ name: `${of}: ${name}`, value: memory / 1e6, unit: "MB" });
       return [
         megabytes("server with the embedded store", embedded[of]),
@@ -35,11 +35,11 @@ export async function benchServers(counts: readonly number[], json: boolean): Pr
         },
       ];
     });
-    print(`idle memory, ${count} server${count === 1 ? "" : "s"}, ${keys} keys`, figures, json);
+    print(`idle memory, ${count} server${count === 1 ? "" : "s"}, ${keys} keys`, measurements, json);
   }
 }
 
-async function weighEmbedded(count: number): Promise<MemberMemory> {
+async function measureEmbedded(count: number): Promise<MemberMemory> {
   const etcdPort = await freePort();
   return withServers(count, ["--etcd-port", String(etcdPort)], async (servers) => {
     const [first] = servers;
@@ -50,10 +50,12 @@ async function weighEmbedded(count: number): Promise<MemberMemory> {
   });
 }
 
-async function weighExternal(count: number): Promise<{ readonly servers: MemberMemory; readonly etcd: MemberMemory }> {
+async function measureExternal(
+  count: number,
+): Promise<{ readonly servers: MemberMemory; readonly etcd: MemberMemory }> {
   const directory = mkdtempSync(join(process.env.BENCH_DIR ?? tmpdir(), "wherry-servers-"));
   try {
-    const credentials = await makeCredentials(directory);
+    const credentials = await createCredentials(directory);
     const etcd = await startEtcd(count, directory, credentials);
     try {
       const { caFile, certificateFile, keyFile } = credentials;
@@ -108,5 +110,5 @@ async function fill(endpoints: EndpointOptions): Promise<void> {
   } finally {
     target.close();
   }
-  await Bun.sleep(restMs);
+  await Bun.sleep(idleMs);
 }

@@ -17,13 +17,13 @@ export function storeTarget(store: Store): Target {
       if (kvs.length !== 100) throw new Error(`a range of 100 keys returned ${kvs.length}`);
     },
     update: async (_, key, value, revision) => {
-      const answer = await store.txn({
+      const response = await store.txn({
         compare: [{ key, target: "mod", result: "=", operand: revision }],
         success: [{ type: "put", key, value }],
         failure: [{ type: "range", request: { key } }],
       });
-      if (answer.succeeded) return answer.revision;
-      const [result] = answer.results;
+      if (response.succeeded) return response.revision;
+      const [result] = response.results;
       return -(result?.type === "range" ? (result.kvs[0]?.modRevision ?? 0) : 0);
     },
     watch: async (_, key, end, event) => {

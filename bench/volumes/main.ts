@@ -21,7 +21,7 @@ Options:
   --files N         Files in the smaller of the two backups (default: 2500)
   --json            Print JSON`;
 
-function wrong(text: string): never {
+function usageError(text: string): never {
   console.error(`error: ${text}\n\n${usage}`);
   process.exit(2);
 }
@@ -41,7 +41,7 @@ function parse() {
       },
     });
   } catch (error) {
-    wrong(error instanceof Error ? error.message : String(error));
+    usageError(error instanceof Error ? error.message : String(error));
   }
 }
 
@@ -50,12 +50,12 @@ if (values.help) {
   console.log(usage);
   process.exit(0);
 }
-for (const part of positionals) if (!allParts.includes(part)) wrong(`unknown part "${part}"`);
+for (const part of positionals) if (!allParts.includes(part)) usageError(`unknown part "${part}"`);
 const parts = new Set(positionals.length > 0 ? positionals : allParts);
 const count = (name: "runs" | "seconds" | "rest-seconds" | "megabytes" | "files") =>
   /^[1-9]\d*$/.test(values[name])
     ? Number(values[name])
-    : wrong(`--${name} "${values[name]}" must be a whole number above 0`);
+    : usageError(`--${name} "${values[name]}" must be a whole number above 0`);
 const sizes = {
   runs: count("runs"),
   seconds: count("seconds"),

@@ -22,14 +22,14 @@ function measure(title: string, host: DockerInNamespace): { total: number; rows:
     const against = `${megabytes(anonymousSize).toFixed(0)} anonymous`;
     return { name: `${name} (${some.length})`, value: megabytes(proportionalSetSize), unit: "MB", against };
   };
-  const whole = row(`${title}: whole node`, all);
+  const total = row(`${title}: whole node`, all);
   const parts = roles.map((role) =>
     row(
       `  ${role}`,
       all.filter((one) => one.role === role),
     ),
   );
-  return { total: whole.value, rows: [whole, ...parts] };
+  return { total: total.value, rows: [total, ...parts] };
 }
 
 async function runPods(host: DockerInNamespace, count: number): Promise<void> {
