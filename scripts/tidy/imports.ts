@@ -3,7 +3,10 @@ import { dirname, join } from "node:path";
 import { compositionRoots, isRealIo } from "./effects.ts";
 import { isTest, type SourceFile, type Violation } from "./source.ts";
 
-/** The modules that each module may import, besides itself, `lib` and (unless it is pure) `protocols`. */
+/**
+ * The modules that each module may import, besides itself, `lib` and (unless it is pure) `protocols`. A module that may
+ * import `kinds` may also import `wherry_api`.
+ */
 const mayImport: Readonly<Record<string, readonly string[]>> = {
   lib: [],
   protocols: ["env"],
@@ -11,6 +14,7 @@ const mayImport: Readonly<Record<string, readonly string[]>> = {
   env: [],
   kinds: [],
   cel: ["kinds"],
+  wherry_api: ["kinds"],
   registry: [],
   inventory: ["kinds"],
   installation: ["kinds", "env"],
@@ -52,7 +56,7 @@ const mayImport: Readonly<Record<string, readonly string[]>> = {
   ],
   console: ["compose", "client", "kinds", "env", "diagnosis", "inventory", "backup", "sources", "upgrade", "deploy"],
 };
-const pureModules = ["lib", "raft", "kinds", "cel"];
+const pureModules = ["lib", "raft", "kinds", "cel", "wherry_api"];
 const entryPoints = ["src/main.ts", "src/console/app/main.tsx"];
 
 const moduleOf = (path: string): string => (path.split("/").length > 2 ? (path.split("/")[1] ?? "") : path);
@@ -65,7 +69,8 @@ function importViolation(from: string, to: string): string | undefined {
   if (source !== target && !isShared && source !== "sim" && source !== "server") {
     const allowed = mayImport[source];
     if (allowed === undefined) return `${source} has no import rule: add one here and to docs/ARCHITECTURE.md`;
-    if (!allowed.includes(target)) return `${source} may import ${allowed.join(", ") || "nothing"}, not ${target}`;
+    const isAllowed = allowed.includes(target === "wherry_api" ? "kinds" : target);
+    if (!isAllowed) return `${source} may import ${allowed.join(", ") || "nothing"}, not ${target}`;
   }
   return isRealIo(to) && !isRealIo(from) ? `${to} does real I/O: inject it from a composition root` : undefined;
 }

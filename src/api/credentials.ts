@@ -6,8 +6,8 @@
 import type { Disk } from "../env/disk.ts";
 import type { CertificateRequest, KeyPair, PeerIdentity, Pki } from "../env/pki.ts";
 import type { Random } from "../env/random.ts";
-import { isJoinToken } from "../kinds/core/bootstrap_token.ts";
 import { ipFamily } from "../lib/ip.ts";
+import { isJoinToken } from "../wherry_api/cluster/bootstrap_token.ts";
 
 const caValidityDays = 3650;
 const serverDays = 365;

@@ -1,4 +1,4 @@
-import { type ContainerSettings, healthProbes } from "../kinds/core/pod/compose_settings.ts";
+import { type ContainerSettings, healthProbes } from "../wherry_api/deploy/compose_settings.ts";
 import { ComposeError } from "./compose_error.ts";
 import type { Context } from "./context.ts";
 import { type Environment, hasCredential, literal } from "./environment.ts";

@@ -1,4 +1,4 @@
-import { composeProjectLabel } from "../kinds/storage/image_volumes.ts";
+import { composeProjectLabel } from "../wherry_api/storage/image_volumes.ts";
 import type { Project } from "./project.ts";
 import type { ServiceSpec } from "./service_spec.ts";
 
@@ -55,7 +55,7 @@ export const projectLabel = composeProjectLabel;
 export const dependsOnAnnotation = "compose.wherry.io/depends-on";
 /** On pods, so that they are re-created when the files copied for them change. */
 export const filesAnnotation = "compose.wherry.io/files";
-export { environmentLabel } from "../kinds/meta/compose_label.ts";
+export { environmentLabel } from "../wherry_api/deploy/compose_label.ts";
 
 /** The labels that select a service's pods. */
 export function selectorOf(context: Context, service: string): Readonly<Record<string, string>> {

@@ -1,5 +1,5 @@
 /** Ulimits, GPUs and device rules: settings that the node passes to Docker as they are. */
-import type { ContainerSettings, DeviceRequest } from "../kinds/core/pod/compose_settings.ts";
+import type { ContainerSettings, DeviceRequest } from "../wherry_api/deploy/compose_settings.ts";
 import { ComposeError } from "./compose_error.ts";
 import type { DeviceRequestSpec, ServiceSpec } from "./service_spec.ts";
 

@@ -1,6 +1,7 @@
 /** The settings that apply to a whole pod: its namespaces, hostname, DNS and sysctls. */
-import type { ComposeSettings } from "../kinds/core/pod/compose_settings.ts";
+
 import { isDnsAlias } from "../kinds/core/service/annotations.ts";
+import type { ComposeSettings } from "../wherry_api/deploy/compose_settings.ts";
 import { ComposeError } from "./compose_error.ts";
 import { fieldIfSet } from "./container.ts";
 import type { Context } from "./context.ts";

@@ -1,5 +1,5 @@
 /** Turns the routing labels of Traefik and caddy-docker-proxy, and Coolify's domain variables, into Ingresses. */
-import { type TlsMode, tlsAnnotation } from "../kinds/networking/tls_annotation.ts";
+import { type TlsMode, tlsAnnotation } from "../wherry_api/networking/tls_annotation.ts";
 import type { ComposedObject, Context } from "./context.ts";
 import { declaredDomain, domainOf } from "./coolify.ts";
 import { objectName } from "./names.ts";

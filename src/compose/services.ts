@@ -1,4 +1,3 @@
-import { imagePortName } from "../kinds/core/pod/image_ports.ts";
 import {
   allAddressesAnnotation,
   allPortsAnnotation,
@@ -7,6 +6,7 @@ import {
   networksAnnotation,
   serveUnreadyAnnotation,
 } from "../kinds/core/service/annotations.ts";
+import { imagePortName } from "../wherry_api/deploy/image_ports.ts";
 import { type ComposedObject, type Context, selectorOf } from "./context.ts";
 import { objectName } from "./names.ts";
 import { networkNames, policyOf } from "./networks.ts";

@@ -1,5 +1,5 @@
 /** Chooses a volume's StorageClass from its `driver_opts`. */
-import { failoverClassName, replicatedClassName } from "../kinds/storage/replicated_classes.ts";
+import { failoverClassName, replicatedClassName } from "../wherry_api/storage/replicated_classes.ts";
 import { ComposeError } from "./compose_error.ts";
 
 /** Undefined selects the cluster's default class. */

@@ -3,7 +3,7 @@ import {
   type ContainerSettings,
   composeSettingsAnnotation,
   needsHostAccess,
-} from "../kinds/core/pod/compose_settings.ts";
+} from "../wherry_api/deploy/compose_settings.ts";
 import { containerOf, fieldIfSet, settingsOf } from "./container.ts";
 import { type ComposedObject, type Context, dependsOnAnnotation, filesAnnotation, selectorOf } from "./context.ts";
 import { noteDockerDns } from "./docker_dns.ts";

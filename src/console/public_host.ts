@@ -1,7 +1,7 @@
 /** Restricts the requests that the ingress proxy forwards for the console's hostname, which may be on the internet. */
 import type { HttpHandler, Peer } from "../env/http.ts";
-import { consoleHostHeader } from "../kinds/networking/console_ingress.ts";
 import { parseIp } from "../lib/ip.ts";
+import { consoleHostHeader } from "../wherry_api/networking/console_ingress.ts";
 import { isConsolePath, messageResponse, pathOf, requestKey, socketKey } from "./requests.ts";
 import type { SessionCookie } from "./session_cookie.ts";
 

@@ -2,10 +2,10 @@
 import { resourcePath } from "../client/rest/api_connection.ts";
 import { type AnyObject, anyObject, findObject } from "../client/rest/object.ts";
 import { podKind } from "../kinds/core/pod.ts";
-import { environmentLabel } from "../kinds/meta/compose_label.ts";
 import { isAlreadyExists, isForbidden, isNotFound, StatusError } from "../kinds/meta/status_error.ts";
 import { equalJson } from "../lib/json/fields.ts";
 import { fieldOf } from "../lib/record.ts";
+import { environmentLabel } from "../wherry_api/deploy/compose_label.ts";
 import { type Bundle, implicitNamespace, prerequisiteKinds } from "./bundle.ts";
 import { withChangedVariables } from "./compose/environment_diff.ts";
 import { missingRights, observationRights, type Right } from "./compose/rights.ts";

@@ -1,5 +1,5 @@
 /** Certificates that have expired or will soon. */
-import { tlsAnnotation } from "../kinds/networking/tls_annotation.ts";
+import { tlsAnnotation } from "../wherry_api/networking/tls_annotation.ts";
 import type { Finding } from "./finding.ts";
 
 export interface CertificateView {

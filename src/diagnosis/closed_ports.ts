@@ -1,9 +1,10 @@
 /** Decides which ports of which pods to probe. The CLI and the console each provide the probe. */
-import { imagePortsOf } from "../kinds/core/pod/image_ports.ts";
+
 import type { Pod } from "../kinds/core/pod.ts";
 import type { Service } from "../kinds/core/service.ts";
 import type { Observed } from "../kinds/kind.ts";
 import type { Ingress } from "../kinds/networking/ingress.ts";
+import { imagePortsOf } from "../wherry_api/deploy/image_ports.ts";
 import type { Named, PodPort } from "./observation.ts";
 import { isDone, isReady } from "./pod_view.ts";
 import { expectedPorts, selects } from "./routing.ts";

@@ -1,6 +1,7 @@
 /** Disks that are nearly full or are filling up, from the nodes' forecasts. Pure. */
-import type { DiskForecast, Forecast } from "../kinds/metrics/forecast.ts";
+
 import { formatBytes } from "../lib/byte_size.ts";
+import type { DiskForecast, Forecast } from "../wherry_api/metrics/forecast.ts";
 import { quoted } from "./command_text.ts";
 import type { Finding } from "./finding.ts";
 import { diskFindings } from "./host_findings.ts";

@@ -1,9 +1,9 @@
 /** Problems of an app's Ingresses: a rejected host, a backend port that does not exist, or no certificate. */
 
 import type { Observed } from "../kinds/kind.ts";
-import { rejectionEndedReason, rejectionReasons, rejectionRepeatMs } from "../kinds/networking/host_record.ts";
 import type { Ingress } from "../kinds/networking/ingress.ts";
-import { tlsAnnotation } from "../kinds/networking/tls_annotation.ts";
+import { rejectionEndedReason, rejectionReasons, rejectionRepeatMs } from "../wherry_api/networking/host_record.ts";
+import { tlsAnnotation } from "../wherry_api/networking/tls_annotation.ts";
 import { command } from "./command_text.ts";
 import { isWithinGrace, lastSeenMs } from "./pod_view.ts";
 import type { Problem, Reachability } from "./reachability.ts";

@@ -7,10 +7,10 @@ import type { PodSpec } from "../kinds/core/pod/spec.ts";
 import type { Pod } from "../kinds/core/pod.ts";
 import type { Service } from "../kinds/core/service.ts";
 import type { Observed } from "../kinds/kind.ts";
-import type { ClosedRoute } from "../kinds/networking/closed_route.ts";
 import type { Ingress } from "../kinds/networking/ingress.ts";
 import type { DeepReadonly } from "../kinds/schema.ts";
 import type { StorageClass } from "../kinds/storage/storage_class.ts";
+import type { ClosedRoute } from "../wherry_api/networking/closed_route.ts";
 import type { SourceView } from "./source_view.ts";
 
 /** The input of a diagnosis, as read from the API. A list is empty if the user may not read it. */

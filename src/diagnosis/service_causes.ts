@@ -1,7 +1,7 @@
-import { imagePortsOf } from "../kinds/core/pod/image_ports.ts";
-import { portConflictCondition } from "../kinds/core/service/held_ports.ts";
 import type { Service } from "../kinds/core/service.ts";
 import type { Observed } from "../kinds/kind.ts";
+import { imagePortsOf } from "../wherry_api/deploy/image_ports.ts";
+import { portConflictCondition } from "../wherry_api/networking/held_ports.ts";
 import { command } from "./command_text.ts";
 import type { Cause } from "./diagnosis.ts";
 import { isDone, isReady, isWithinGrace, statusesOf } from "./pod_view.ts";

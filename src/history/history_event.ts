@@ -1,8 +1,8 @@
 import { z } from "zod";
-import { changeReason, lastLinesAnnotation } from "../kinds/core/event_history.ts";
 import type { Event } from "../kinds/core/event_versions.ts";
 import type { Observed } from "../kinds/kind.ts";
 import { timeMs } from "../kinds/meta/timestamp.ts";
+import { changeReason, lastLinesAnnotation } from "../wherry_api/cluster/event_history.ts";
 
 /** One line of the history: an event on an object, with the number of its occurrences. */
 export const HistoryEvent = z.object({

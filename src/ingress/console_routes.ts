@@ -1,7 +1,7 @@
 /** The routes of the web console's hostname, which no other Ingress or Gateway can share. Pure. */
 import type { Observed } from "../kinds/kind.ts";
-import { consoleHostHeader, consoleServerParameter } from "../kinds/networking/console_ingress.ts";
 import type { Ingress } from "../kinds/networking/ingress.ts";
+import { consoleHostHeader, consoleServerParameter } from "../wherry_api/networking/console_ingress.ts";
 import type { AnnotationContext } from "./annotations/context.ts";
 import type { HttpBackend, HttpHost, HttpRoute } from "./http_state.ts";
 import type { Report } from "./report.ts";

@@ -1,6 +1,6 @@
 /** Decides which entries of a data directory Wherry created. See DESIGN.md. */
 import type { Disk } from "../env/disk.ts";
-import { agentStateFile } from "../kinds/core/agent_state.ts";
+import { agentStateFile } from "../wherry_api/cluster/agent_state.ts";
 import { type DiskReader, readText } from "./files.ts";
 import { isSamePath } from "./local_node.ts";
 import { readRecord, recordFile } from "./record.ts";

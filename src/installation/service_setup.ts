@@ -1,6 +1,6 @@
 /** Ties a node to the host's service, and unties it. DESIGN.md has the rules. */
 import type { Disk } from "../env/disk.ts";
-import { agentStateFile } from "../kinds/core/agent_state.ts";
+import { agentStateFile } from "../wherry_api/cluster/agent_state.ts";
 import { type DiskReader, readText } from "./files.ts";
 import { isSamePath } from "./local_node.ts";
 import { nodeService, readPointer, type ServiceKind, type Settings, variableOf, witnessService } from "./service.ts";

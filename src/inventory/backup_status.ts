@@ -3,7 +3,7 @@
  * in one ConfigMap, because they have no object that outlives their pods.
  */
 import * as z from "zod/mini";
-import { backupStatusOf, VolumeBackupStatus } from "../kinds/storage/volume_backup.ts";
+import { backupStatusOf, VolumeBackupStatus } from "../wherry_api/storage/volume_backup.ts";
 import type { InventoryInput } from "./inventory.ts";
 import type { Item } from "./item.ts";
 

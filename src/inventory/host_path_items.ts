@@ -1,7 +1,7 @@
 /** The items for the directories and files of a node that workloads write to. */
 import type { Namespace } from "../kinds/core/namespace.ts";
 import type { Observed } from "../kinds/kind.ts";
-import { exactPattern, isBelow, isSystemPath } from "../kinds/storage/host_paths.ts";
+import { exactPattern, isBelow, isSystemPath } from "../wherry_api/storage/host_paths.ts";
 import { type Coverage, excludeAnnotation, listOf, type UngroupedItem, whyInvalidExcludes } from "./item.ts";
 import { pinnedNodeOf, type Workload } from "./workloads.ts";
 

@@ -2,9 +2,9 @@
 import type { PersistentVolume } from "../kinds/core/persistent_volume.ts";
 import type { PersistentVolumeClaim } from "../kinds/core/persistent_volume_claim.ts";
 import type { Observed } from "../kinds/kind.ts";
-import { imageVolumeOf, isSameService } from "../kinds/storage/image_volumes.ts";
 import { isReplicated, replicaRecordOf } from "../kinds/storage/replicated.ts";
-import { backupAnnotation } from "../kinds/storage/volume_backup.ts";
+import { imageVolumeOf, isSameService } from "../wherry_api/storage/image_volumes.ts";
+import { backupAnnotation } from "../wherry_api/storage/volume_backup.ts";
 import {
   type Coverage,
   claimItemId,

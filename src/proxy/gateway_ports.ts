@@ -2,10 +2,10 @@
 import type { ForwardedPort } from "../ingress/gateway/gateway_routes.ts";
 import type { HttpState } from "../ingress/http_state.ts";
 import { unavailablePorts } from "../ingress/node_condition.ts";
-import { hostReportOf } from "../kinds/core/host_report.ts";
 import type { Node } from "../kinds/core/node.ts";
-import { portName } from "../kinds/core/service/held_ports.ts";
 import type { Observed } from "../kinds/kind.ts";
+import { portName } from "../wherry_api/networking/held_ports.ts";
+import { hostReportOf } from "../wherry_api/node/host_report.ts";
 import type { RuleOptions } from "./rules.ts";
 import type { EndpointAddress } from "./state.ts";
 

@@ -3,11 +3,11 @@
  */
 
 import { hasAllAddresses, hasAllPorts } from "../kinds/core/service/annotations.ts";
-import { frontendName, heldPortsOf, isHeldForHttp, portName } from "../kinds/core/service/held_ports.ts";
 import type { Service, ServicePort } from "../kinds/core/service.ts";
 import type { EndpointSlice } from "../kinds/discovery/endpoint_slice.ts";
 import type { Observed } from "../kinds/kind.ts";
 import type { DeepReadonly } from "../kinds/schema.ts";
+import { frontendName, heldPortsOf, isHeldForHttp, portName } from "../wherry_api/networking/held_ports.ts";
 import { parseProxyAnnotations } from "./service_annotations.ts";
 import { candidatesFor, type NodeTopology, usableEndpoints } from "./service_endpoints.ts";
 import type { EndpointAddress, HealthCheck, Listener } from "./state.ts";

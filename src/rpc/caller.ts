@@ -2,8 +2,8 @@
 import type { Clock } from "../env/clock.ts";
 import { describeError } from "../env/log.ts";
 import { StatusError } from "../kinds/meta/status_error.ts";
-import type { NodeOperationRequest } from "../kinds/storage/node_operations.ts";
 import { abortedWith } from "../lib/abort.ts";
+import type { NodeOperationRequest } from "../wherry_api/storage/node_operations.ts";
 import type { CallOptions, NodeCaller, Operation } from "./operation.ts";
 import { decodeFrames, decodeMessages, errorOf, frameType, idleTimeoutMs } from "./wire.ts";
 

@@ -1,8 +1,8 @@
 /** The node's side: runs the registered handlers and encodes their responses. */
 import type { Clock } from "../env/clock.ts";
 import { badRequest, StatusError } from "../kinds/meta/status_error.ts";
-import type { NodeOperationRequest } from "../kinds/storage/node_operations.ts";
 import { abortedWith } from "../lib/abort.ts";
+import type { NodeOperationRequest } from "../wherry_api/storage/node_operations.ts";
 import type { Download, Operation, OperationContext, OperationHandlers } from "./operation.ts";
 import { encodeFrame, encodeMessage, failureOf, frameType, heartbeatMs } from "./wire.ts";
 

@@ -1,7 +1,7 @@
 /** Several nodes in memory, connected by the real handlers, caller and wire format. */
 import type { Clock } from "../env/clock.ts";
 import { StatusError } from "../kinds/meta/status_error.ts";
-import type { OperationAccess } from "../kinds/storage/node_operations.ts";
+import type { OperationAccess } from "../wherry_api/storage/node_operations.ts";
 import { nodeCaller } from "./caller.ts";
 import { NodeOperations } from "./handlers.ts";
 import type { NodeCaller, OperationHandlers } from "./operation.ts";

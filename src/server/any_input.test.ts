@@ -16,7 +16,6 @@ import { clusterAccess } from "../cli/kubeconfig/parse.ts";
 import { goTemplate } from "../cli/output/go_template.ts";
 import { pki } from "../env/real/real.test_support.ts";
 import { scheduleProblem } from "../kinds/batch/cron_schedule.ts";
-import { parseJoinToken } from "../kinds/core/bootstrap_token.ts";
 import { parseFieldSelector } from "../kinds/meta/field_selector.ts";
 import { SelectorError } from "../kinds/meta/label_selector.ts";
 import { readStatus } from "../kinds/meta/read_status.ts";
@@ -26,6 +25,7 @@ import { DockerEvent, Inspected, observedContainer } from "../node/docker/respon
 import { demultiplex, jsonLines } from "../node/docker/streams.ts";
 import { decodeProposal, encodeProposal } from "../store/replication/command.ts";
 import { decodeFrame, encodeFrame } from "../store/replication/peer_message.ts";
+import { parseJoinToken } from "../wherry_api/cluster/bootstrap_token.ts";
 import { readConfig } from "./process/config.ts";
 import { ConfigError } from "./process/settings.ts";
 

@@ -2,9 +2,9 @@ import { Client } from "../client/client.ts";
 import type { RestClient } from "../client/rest/api_connection.ts";
 import { connectionTransport } from "../client/rest/connection_transport.ts";
 import type { Clock } from "../env/clock.ts";
-import { nodeOperationPath } from "../kinds/storage/node_operations.ts";
 import { nodeCaller } from "../rpc/caller.ts";
 import type { NodeCaller } from "../rpc/operation.ts";
+import { nodeOperationPath } from "../wherry_api/storage/node_operations.ts";
 
 /** What code needs to coordinate work on volumes. The CLI, a server and the console can each provide it. */
 export interface VolumeCluster {

@@ -10,7 +10,7 @@ import type { Locator, Page } from "playwright-core";
 import { realClock } from "../../src/env/real/clock.ts";
 import { realPki } from "../../src/env/real/pki/pki.ts";
 import { realRandom } from "../../src/env/real/random.ts";
-import type { TimeSeries } from "../../src/kinds/metrics/forecast.ts";
+import type { TimeSeries } from "../../src/wherry_api/metrics/forecast.ts";
 import { browserOn } from "./support/browser_host.ts";
 import { consoleUnderTest, consoleUrl as home, screens, shows, timeoutMs, until } from "./support/console_browser.ts";
 import { boat, consoleObjects, markup, markupName } from "./support/console_objects.ts";

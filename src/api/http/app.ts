@@ -2,14 +2,14 @@ import { type Context, Hono } from "hono";
 import type { HttpHandler, Peer, ProtocolSwitch, WebSocketAccept } from "../../env/http.ts";
 import { describeError } from "../../env/log.ts";
 import { badRequest, StatusError } from "../../kinds/meta/status_error.ts";
+import { archivePath, upgradePath } from "../../upgrade/status.ts";
 import {
   forecastPath,
   legacyForecastPath,
   legacyTimeSeriesPath,
   timeSeriesPath,
-} from "../../kinds/metrics/forecast.ts";
-import { closedRoutesPath } from "../../kinds/networking/closed_route.ts";
-import { archivePath, upgradePath } from "../../upgrade/status.ts";
+} from "../../wherry_api/metrics/forecast.ts";
+import { closedRoutesPath } from "../../wherry_api/networking/closed_route.ts";
 import { authorize } from "../authorization.ts";
 import type { Identity } from "../core.ts";
 import { imagePath } from "../image_service.ts";

@@ -2,8 +2,8 @@ import { isMirrorPod } from "../../kinds/core/pod/admission.ts";
 import { type PodReferences, podReferences } from "../../kinds/core/pod/references.ts";
 import { Pod } from "../../kinds/core/pod.ts";
 import { checkMessage } from "../../kinds/machinery/check.ts";
-import { composeServiceOf } from "../../kinds/storage/image_volumes.ts";
 import { isRecord } from "../../lib/record.ts";
+import { composeServiceOf } from "../../wherry_api/storage/image_volumes.ts";
 import type { Fields, StoredObject } from "../registry/object.ts";
 import { type Follower, type FollowOptions, ObjectFollower } from "../registry/watch/object_follower.ts";
 

@@ -1,7 +1,7 @@
 import { expect, test } from "bun:test";
 import { allKinds, fallbackKinds } from "../../kinds/all.ts";
-import type { UsageReport } from "../../kinds/metrics/usage_report.ts";
 import { KindRegistry } from "../../kinds/registry.ts";
+import type { UsageReport } from "../../wherry_api/metrics/usage_report.ts";
 import type { KubeletLink } from "../kubelet_link.ts";
 import { admin, rejectionOf, TestCluster, valueAt } from "./cluster.test_support.ts";
 

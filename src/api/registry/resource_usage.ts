@@ -9,7 +9,7 @@ import { type Pod, podKind } from "../../kinds/core/pod.ts";
 import { type AnyKind, listKindOf, type Observed } from "../../kinds/kind.ts";
 import { formatQuantity, quantityOf } from "../../kinds/machinery/quantity.ts";
 import { notFound } from "../../kinds/meta/status_error.ts";
-import { UsageReport, usageReportPath } from "../../kinds/metrics/usage_report.ts";
+import { UsageReport, usageReportPath } from "../../wherry_api/metrics/usage_report.ts";
 import type { CoreRequest } from "../core.ts";
 import { deepFreeze } from "./object.ts";
 import type { Registry, Subject } from "./registry.ts";

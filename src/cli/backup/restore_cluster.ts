@@ -9,7 +9,6 @@ import { restoreBackup } from "../../backup/restore.ts";
 import { restoredSettingsFile } from "../../backup/restored_settings.ts";
 import { protectExistingEntries } from "../../installation/data_directory.ts";
 import { findLocalNode } from "../../installation/local_node.ts";
-import { imageVolumeOf } from "../../kinds/storage/image_volumes.ts";
 import { isReplicated } from "../../kinds/storage/replicated.ts";
 import { formatBytes } from "../../lib/byte_size.ts";
 import { ResticError, type ResticRepository } from "../../volumes/backup/restic.ts";
@@ -34,6 +33,7 @@ import { placeholders } from "../../volumes/restore/paths/node_paths.ts";
 import { displayName } from "../../volumes/restore/placement.ts";
 import { savedInventoryInput } from "../../volumes/restore/saved_inventory.ts";
 import { spaceNeeded } from "../../volumes/restore/space.ts";
+import { imageVolumeOf } from "../../wherry_api/storage/image_volumes.ts";
 import type { Cli } from "../cli.ts";
 import { describeCredentials } from "./restored_credentials.ts";
 

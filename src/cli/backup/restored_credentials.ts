@@ -8,7 +8,7 @@ import {
   bootstrapTokenType,
   joinRolesOf,
   tokenField,
-} from "../../kinds/core/bootstrap_token.ts";
+} from "../../wherry_api/cluster/bootstrap_token.ts";
 
 const TokenSecret = z.object({ type: z.literal(bootstrapTokenType), data: z.record(z.string(), z.string()) });
 

@@ -2,10 +2,10 @@
 
 import { isFinished, isStopped } from "../../deploy/execute/stopped.ts";
 import { closedTarget } from "../../deploy/record/exposure.ts";
-import { publishedPortsOf } from "../../kinds/core/service/held_ports.ts";
 import type { Service } from "../../kinds/core/service.ts";
 import type { Observed } from "../../kinds/kind.ts";
-import { composeServiceLabel } from "../../kinds/storage/image_volumes.ts";
+import { publishedPortsOf } from "../../wherry_api/networking/held_ports.ts";
+import { composeServiceLabel } from "../../wherry_api/storage/image_volumes.ts";
 import { type Container, healthOf, type Services, specOf } from "./containers.ts";
 import { workloadOf } from "./lifecycle.ts";
 import { startPeriodMs } from "./readiness.ts";

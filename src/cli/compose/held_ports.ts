@@ -6,10 +6,10 @@ import { resourcePath } from "../../client/rest/api_connection.ts";
 import { readObject } from "../../client/rest/object.ts";
 import type { Manifest } from "../../deploy/manifest.ts";
 import { describeError } from "../../env/log.ts";
-import { hostReportOf, reportAnnotations } from "../../kinds/core/host_report.ts";
 import { nodeKind } from "../../kinds/core/node.ts";
 import { isConflict } from "../../kinds/meta/status_error.ts";
 import { fieldOf } from "../../lib/record.ts";
+import { hostReportOf, reportAnnotations } from "../../wherry_api/node/host_report.ts";
 import type { Cli } from "../cli.ts";
 import { localNodeName } from "./files.ts";
 

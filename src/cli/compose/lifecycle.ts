@@ -1,8 +1,8 @@
 /** Helpers for the commands that stop, start and watch a project's services. */
 import { isFinished, isStopped } from "../../deploy/execute/stopped.ts";
-import { hasCompleted } from "../../kinds/core/pod/compose_settings.ts";
 import { isNotFound } from "../../kinds/meta/status_error.ts";
-import { composeServiceLabel } from "../../kinds/storage/image_volumes.ts";
+import { hasCompleted } from "../../wherry_api/deploy/compose_settings.ts";
+import { composeServiceLabel } from "../../wherry_api/storage/image_volumes.ts";
 import type { Cli } from "../cli.ts";
 import type { Container, Services } from "./containers.ts";
 import { listObjects, type ProjectObject, type Target, workloadKinds } from "./target.ts";

@@ -16,9 +16,9 @@ import { addQuantities, formatQuantity, integerValue, parseQuantity } from "../.
 import { StatusError } from "../../kinds/meta/status_error.ts";
 import type { DeepReadonly } from "../../kinds/schema.ts";
 import { csiStorageCapacityKind } from "../../kinds/storage/csi_storage_capacity.ts";
-import { localPathLocation } from "../../kinds/storage/local_path.ts";
 import { isDefaultClass, storageClassKind } from "../../kinds/storage/storage_class.ts";
 import { ageOf } from "../../lib/duration.ts";
+import { localPathLocation } from "../../wherry_api/storage/local_path.ts";
 import { eventLines } from "./events.ts";
 import { annotationLines, formatRfc1123, pairLines } from "./lines.ts";
 import { volumeTypeDescriptions } from "./pod_template.ts";

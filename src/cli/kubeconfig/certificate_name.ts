@@ -2,8 +2,8 @@
 
 import { type ApiConnection, resourcePath } from "../../client/rest/api_connection.ts";
 import { configMapKind } from "../../kinds/core/config_map.ts";
-import { tlsSanConfigMap } from "../../kinds/core/tls_san.ts";
 import { isNotFound } from "../../kinds/meta/status_error.ts";
+import { tlsSanConfigMap } from "../../wherry_api/cluster/tls_san.ts";
 
 export async function addCertificateName(api: ApiConnection, host: string): Promise<void> {
   const { namespace, name } = tlsSanConfigMap;

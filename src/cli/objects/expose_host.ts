@@ -8,23 +8,23 @@ import { backendsOf } from "../../diagnosis/routing.ts";
 import { sleep } from "../../env/clock.ts";
 import { eventKind } from "../../kinds/core/event.ts";
 import type { Event } from "../../kinds/core/event_versions.ts";
-import { imagePortsOf } from "../../kinds/core/pod/image_ports.ts";
 import { podKind } from "../../kinds/core/pod.ts";
 import { hasAllPorts } from "../../kinds/core/service/annotations.ts";
 import { serviceKind } from "../../kinds/core/service.ts";
 import type { Observed } from "../../kinds/kind.ts";
 import { StatusError } from "../../kinds/meta/status_error.ts";
-import { withTcpPort } from "../../kinds/networking/exposed_service.ts";
+import { type Ingress, ingressKind } from "../../kinds/networking/ingress.ts";
+import { imagePortsOf } from "../../wherry_api/deploy/image_ports.ts";
+import { withTcpPort } from "../../wherry_api/networking/exposed_service.ts";
 import {
   hostIngress,
   type NamedPort,
   obviousHttpPort,
   serviceBackend,
   tcpPortsOf,
-} from "../../kinds/networking/host_ingress.ts";
-import { type Ingress, ingressKind } from "../../kinds/networking/ingress.ts";
-import { internalCaConfigMap, type TlsMode, tlsAnnotation } from "../../kinds/networking/tls_annotation.ts";
-import { composeProjectLabel } from "../../kinds/storage/image_volumes.ts";
+} from "../../wherry_api/networking/host_ingress.ts";
+import { internalCaConfigMap, type TlsMode, tlsAnnotation } from "../../wherry_api/networking/tls_annotation.ts";
+import { composeProjectLabel } from "../../wherry_api/storage/image_volumes.ts";
 import type { Cli } from "../cli.ts";
 import { UsageError } from "../errors.ts";
 import { printChange } from "../output/formats.ts";

@@ -5,8 +5,8 @@ import type { ApiConnection } from "../../client/rest/api_connection.ts";
 import { abortAfter } from "../../env/clock.ts";
 import { describeError } from "../../env/log.ts";
 import { findLocalNode } from "../../installation/local_node.ts";
-import { agentStateFile } from "../../kinds/core/agent_state.ts";
 import { readStatus } from "../../kinds/meta/read_status.ts";
+import { agentStateFile } from "../../wherry_api/cluster/agent_state.ts";
 import type { Cli } from "../cli.ts";
 
 const Agent = z.object({

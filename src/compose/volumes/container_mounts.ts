@@ -1,6 +1,7 @@
 /** Collects all mounts of one container, by dispatching each entry to the module for its type. */
-import type { ContainerSettings } from "../../kinds/core/pod/compose_settings.ts";
+
 import { isRecord } from "../../lib/record.ts";
+import type { ContainerSettings } from "../../wherry_api/deploy/compose_settings.ts";
 import { ComposeError } from "../compose_error.ts";
 import type { Context } from "../context.ts";
 import type { Mount } from "../mounts.ts";

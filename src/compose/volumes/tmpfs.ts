@@ -1,5 +1,5 @@
 /** tmpfs mounts. */
-import { tmpfsOption } from "../../kinds/core/pod/compose_settings.ts";
+import { tmpfsOption } from "../../wherry_api/deploy/compose_settings.ts";
 import type { Context } from "../context.ts";
 import { bytes } from "../units.ts";
 import type { Collected, Fields } from "./collected.ts";

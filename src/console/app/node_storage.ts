@@ -6,8 +6,8 @@ import { volumeProtection } from "../../diagnosis/storage/volume_protection.ts";
 import type { Node } from "../../kinds/core/node.ts";
 import type { PersistentVolume } from "../../kinds/core/persistent_volume.ts";
 import type { Observed } from "../../kinds/kind.ts";
-import { nodeOperationPath } from "../../kinds/storage/node_operations.ts";
 import { isReplicated } from "../../kinds/storage/replicated.ts";
+import { nodeOperationPath } from "../../wherry_api/storage/node_operations.ts";
 import { call } from "./api.ts";
 import { linesOf } from "./live_objects.ts";
 

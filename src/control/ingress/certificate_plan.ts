@@ -5,9 +5,9 @@ import { tlsModeOf, tlsOf, tlsRetryAnnotation } from "../../ingress/managed_tls.
 import type { HostOwners } from "../../ingress/owners/host_owners.ts";
 import type { Secret } from "../../kinds/core/secret.ts";
 import type { Observed } from "../../kinds/kind.ts";
-import { consoleHosts, isConsoleIngress } from "../../kinds/networking/console_ingress.ts";
 import type { Ingress } from "../../kinds/networking/ingress.ts";
-import { type TlsMode, tlsAnnotation } from "../../kinds/networking/tls_annotation.ts";
+import { consoleHosts, isConsoleIngress } from "../../wherry_api/networking/console_ingress.ts";
+import { type TlsMode, tlsAnnotation } from "../../wherry_api/networking/tls_annotation.ts";
 
 /** A Secret that Ingresses request. */
 export interface CertificateSpec {

@@ -8,7 +8,7 @@ import { ObservedHosts } from "../../ingress/owners/observed_hosts.ts";
 import { nodeKind } from "../../kinds/core/node.ts";
 import { ingressKind } from "../../kinds/networking/ingress.ts";
 import { ingressClassKind } from "../../kinds/networking/ingress_class.ts";
-import { internalCaConfigMap, type TlsMode } from "../../kinds/networking/tls_annotation.ts";
+import { internalCaConfigMap, type TlsMode } from "../../wherry_api/networking/tls_annotation.ts";
 import { type ControlContext, eventRecorder } from "../context.ts";
 import { same } from "../same.ts";
 import { AcmeIssuer, type AcmeOptions } from "./acme/acme_issuer.ts";

@@ -4,12 +4,12 @@ import { gatewayServiceName, portServiceName } from "../../ingress/gateway/gatew
 import type { GatewayReport } from "../../ingress/gateway/reports.ts";
 import type { Node } from "../../kinds/core/node.ts";
 import { allAddressesAnnotation } from "../../kinds/core/service/annotations.ts";
-import { portName } from "../../kinds/core/service/held_ports.ts";
 import { type Service, serviceKind } from "../../kinds/core/service.ts";
 import { type EndpointSlice, endpointSliceKind } from "../../kinds/discovery/endpoint_slice.ts";
 import type { Gateway } from "../../kinds/gateway/gateway.ts";
 import { editable, type Kind, type KubeObject, type Observed } from "../../kinds/kind.ts";
 import { isAlreadyExists, isNotFound } from "../../kinds/meta/status_error.ts";
+import { portName } from "../../wherry_api/networking/held_ports.ts";
 import { controllerReference } from "../ownership.ts";
 import { same } from "../same.ts";
 

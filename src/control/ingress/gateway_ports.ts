@@ -4,6 +4,8 @@ import { gatewayServiceName, portServiceName } from "../../ingress/gateway/gatew
 import type { GatewayReport } from "../../ingress/gateway/reports.ts";
 import { ingressReady, unavailablePorts } from "../../ingress/node_condition.ts";
 import type { Node } from "../../kinds/core/node.ts";
+import type { Service } from "../../kinds/core/service.ts";
+import type { Observed } from "../../kinds/kind.ts";
 import {
   frontendName,
   heldPortsOf,
@@ -11,9 +13,7 @@ import {
   isHeldForHttp,
   portName,
   publishedPortsOf,
-} from "../../kinds/core/service/held_ports.ts";
-import type { Service } from "../../kinds/core/service.ts";
-import type { Observed } from "../../kinds/kind.ts";
+} from "../../wherry_api/networking/held_ports.ts";
 import { isPodTerminal, type ObservedPod } from "../pod_state.ts";
 import { hostPortsOf } from "../services/load_balancer_plan.ts";
 import { addressesOf, nodePortsOf } from "../services/port_owners.ts";

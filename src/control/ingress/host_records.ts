@@ -8,7 +8,7 @@ import {
   hostRecordAnnotation,
   hostReleaseMinutes,
   recordedHosts,
-} from "../../kinds/networking/host_record.ts";
+} from "../../wherry_api/networking/host_record.ts";
 import { Failures } from "../failures.ts";
 
 /**

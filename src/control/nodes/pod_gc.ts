@@ -3,7 +3,7 @@ import { sleep } from "../../env/clock.ts";
 import { describeError } from "../../env/log.ts";
 import { nodeKind } from "../../kinds/core/node.ts";
 import { podKind } from "../../kinds/core/pod.ts";
-import { imagePullLabel } from "../../kinds/meta/compose_label.ts";
+import { imagePullLabel } from "../../wherry_api/deploy/compose_label.ts";
 import type { ControlContext } from "../context.ts";
 import { type DisruptionCause, disruptPod } from "../disruption/disrupt_pod.ts";
 import { isPodTerminal, type ObservedPod } from "../pod_state.ts";

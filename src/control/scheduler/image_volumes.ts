@@ -6,7 +6,7 @@ import {
   isClaimed,
   isLeftBehind,
   isSameService,
-} from "../../kinds/storage/image_volumes.ts";
+} from "../../wherry_api/storage/image_volumes.ts";
 import type { PluginHost, SchedulerPlugin } from "./plugin.ts";
 
 /** Schedules a pod of a Compose service to the node where a previous pod left its image volumes, if there is one. */

@@ -2,15 +2,15 @@ import { type ControllerOptions, runController } from "../../client/controller.t
 import { rfc3339 } from "../../env/clock.ts";
 import { namespaceKind } from "../../kinds/core/namespace.ts";
 import { podKind } from "../../kinds/core/pod.ts";
+import { type ServiceStatus, serviceKind } from "../../kinds/core/service.ts";
+import { editable } from "../../kinds/kind.ts";
+import { isConflict } from "../../kinds/meta/status_error.ts";
 import {
   formatHeldPorts,
   heldPortsCondition,
   isApiService,
   portConflictCondition,
-} from "../../kinds/core/service/held_ports.ts";
-import { type ServiceStatus, serviceKind } from "../../kinds/core/service.ts";
-import { editable } from "../../kinds/kind.ts";
-import { isConflict } from "../../kinds/meta/status_error.ts";
+} from "../../wherry_api/networking/held_ports.ts";
 import { type ControlContext, eventRecorder } from "../context.ts";
 import { Failures } from "../failures.ts";
 import type { HttpPorts } from "../ingress/http_ports.ts";

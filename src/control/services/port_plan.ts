@@ -1,8 +1,9 @@
 /** Plans everything that Services hold outside the cluster: load balancers first, then external IPs. Pure. */
 
-import { hostReportOf, isTunnelPort } from "../../kinds/core/host_report.ts";
 import type { Node } from "../../kinds/core/node.ts";
 import { hasAllAddresses } from "../../kinds/core/service/annotations.ts";
+import type { Observed } from "../../kinds/kind.ts";
+import { cidrsOverlap, parseIpv4 } from "../../lib/ipv4.ts";
 import {
   addressPoolEntry,
   heldPortsOf,
@@ -10,9 +11,8 @@ import {
   isApiService,
   isHeldForHttp,
   portName,
-} from "../../kinds/core/service/held_ports.ts";
-import type { Observed } from "../../kinds/kind.ts";
-import { cidrsOverlap, parseIpv4 } from "../../lib/ipv4.ts";
+} from "../../wherry_api/networking/held_ports.ts";
+import { hostReportOf, isTunnelPort } from "../../wherry_api/node/host_report.ts";
 import {
   type AddressResult,
   hasPortConflict,

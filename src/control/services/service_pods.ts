@@ -1,12 +1,12 @@
 import type { Informer } from "../../client/informer.ts";
 import { keyOf } from "../../client/object.ts";
 import type { WorkQueue } from "../../client/workqueue.ts";
-import { imagePortsOf } from "../../kinds/core/pod/image_ports.ts";
 import type { Pod } from "../../kinds/core/pod.ts";
 import type { Service, ServicePort } from "../../kinds/core/service.ts";
 import type { Observed } from "../../kinds/kind.ts";
 import { matchesMap } from "../../kinds/meta/label_selector.ts";
 import type { DeepReadonly } from "../../kinds/schema.ts";
+import { imagePortsOf } from "../../wherry_api/deploy/image_ports.ts";
 import type { ObservedPod } from "../pod_state.ts";
 
 export type ObservedService = Observed<Service>;

@@ -3,9 +3,9 @@ import { keyOf } from "../../client/object.ts";
 import { WorkQueue } from "../../client/workqueue.ts";
 import { persistentVolumeClaimKind } from "../../kinds/core/persistent_volume_claim.ts";
 import { compareQuantities, parseQuantity } from "../../kinds/machinery/quantity.ts";
-import { localPathProvisioner } from "../../kinds/storage/local_path.ts";
 import { replicatedDriver } from "../../kinds/storage/replicated.ts";
 import { volumeAnnotations } from "../../kinds/storage/volume_annotations.ts";
+import { localPathProvisioner } from "../../wherry_api/storage/local_path.ts";
 import { type ControlContext, eventRecorder } from "../context.ts";
 import { type Claim, requestOf } from "./volume_match.ts";
 

@@ -7,15 +7,15 @@ import { persistentVolumeKind } from "../../kinds/core/persistent_volume.ts";
 import { persistentVolumeClaimKind } from "../../kinds/core/persistent_volume_claim.ts";
 import { editable, type Observed } from "../../kinds/kind.ts";
 import { isAlreadyExists } from "../../kinds/meta/status_error.ts";
+import { replicaRecordOf, replicatedDriver, replicatedFinalizer } from "../../kinds/storage/replicated.ts";
+import { storageClassKind } from "../../kinds/storage/storage_class.ts";
+import { volumeAnnotations } from "../../kinds/storage/volume_annotations.ts";
 import {
   localPathClass,
   localPathFinalizer,
   localPathLocation,
   localPathProvisioner,
-} from "../../kinds/storage/local_path.ts";
-import { replicaRecordOf, replicatedDriver, replicatedFinalizer } from "../../kinds/storage/replicated.ts";
-import { storageClassKind } from "../../kinds/storage/storage_class.ts";
-import { volumeAnnotations } from "../../kinds/storage/volume_annotations.ts";
+} from "../../wherry_api/storage/local_path.ts";
 import { type ControlContext, eventRecorder } from "../context.ts";
 import { type Claim, classOf, type StoredVolume } from "./volume_match.ts";
 

@@ -8,7 +8,7 @@ import { persistentVolumeClaimKind } from "../../kinds/core/persistent_volume_cl
 import { type Pod, podKind } from "../../kinds/core/pod.ts";
 import type { Observed } from "../../kinds/kind.ts";
 import { isNotFound } from "../../kinds/meta/status_error.ts";
-import { usedWithAnnotation } from "../../kinds/storage/used_with.ts";
+import { usedWithAnnotation } from "../../wherry_api/storage/used_with.ts";
 import type { ControlContext } from "../context.ts";
 
 /**

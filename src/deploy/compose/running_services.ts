@@ -4,7 +4,7 @@ import { objectName } from "../../compose/names.ts";
 import { daemonSetKind } from "../../kinds/apps/daemon_set.ts";
 import { deploymentKind } from "../../kinds/apps/deployment.ts";
 import { jobKind } from "../../kinds/batch/job.ts";
-import { composeProjectLabel } from "../../kinds/meta/compose_label.ts";
+import { composeProjectLabel } from "../../wherry_api/deploy/compose_label.ts";
 import type { Reader } from "../read/input.ts";
 import { LiveObjects } from "../record/live_objects.ts";
 import { servicesOf } from "../record/services.ts";

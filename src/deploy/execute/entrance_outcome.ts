@@ -3,11 +3,11 @@ import { type RestClient, resourcePath } from "../../client/rest/api_connection.
 import { findObject, readList, readObject } from "../../client/rest/object.ts";
 import { eventKind } from "../../kinds/core/event.ts";
 import { namespaceKind } from "../../kinds/core/namespace.ts";
-import { heldPortsCondition, portConflictCondition } from "../../kinds/core/service/held_ports.ts";
 import { serviceKind } from "../../kinds/core/service.ts";
-import { hostTakenReason, recordedHosts, rejectionEndedReason } from "../../kinds/networking/host_record.ts";
 import { ingressKind } from "../../kinds/networking/ingress.ts";
 import { fieldOf } from "../../lib/record.ts";
+import { heldPortsCondition, portConflictCondition } from "../../wherry_api/networking/held_ports.ts";
+import { hostTakenReason, recordedHosts, rejectionEndedReason } from "../../wherry_api/networking/host_record.ts";
 import type { ObjectRef } from "../manifest.ts";
 import { undefinedIfHidden } from "../record/store.ts";
 import { listAt } from "../record/workloads.ts";

@@ -1,10 +1,10 @@
 /** Executes the steps of a checked plan. See "The executor" in ../DESIGN.md. */
 import { resourcePath } from "../../client/rest/api_connection.ts";
 import { type AnyObject, findObject } from "../../client/rest/object.ts";
-import { composeProjectLabel } from "../../kinds/meta/compose_label.ts";
 import { isAlreadyExists } from "../../kinds/meta/status_error.ts";
 import { equalJson } from "../../lib/json/fields.ts";
 import { fieldOf } from "../../lib/record.ts";
+import { composeProjectLabel } from "../../wherry_api/deploy/compose_label.ts";
 import type { DeployContext } from "../context.ts";
 import { waitUntilEstablished } from "../definitions.ts";
 import { type CheckedPlan, isHidden, keyOfStep, liveObject, targetOf } from "../dry_run.ts";

@@ -1,7 +1,7 @@
 import { expect, test } from "bun:test";
 import { deploymentKind } from "../../kinds/apps/deployment.ts";
-import { composeProjectLabel } from "../../kinds/meta/compose_label.ts";
 import { VirtualClock } from "../../sim/clock.ts";
+import { composeProjectLabel } from "../../wherry_api/deploy/compose_label.ts";
 import type { DeployContext } from "../context.ts";
 import { workloadOutcome } from "./outcome.ts";
 

@@ -1,7 +1,7 @@
 /** Whether a workload is stopped, and how it is stopped and resumed. Applying its manifest does not undo all of it. */
 import type { AnyObject } from "../../client/rest/object.ts";
-import { stoppedKey } from "../../kinds/meta/compose_label.ts";
 import { fieldOf } from "../../lib/record.ts";
+import { stoppedKey } from "../../wherry_api/deploy/compose_label.ts";
 import type { FieldChange } from "../field_diff.ts";
 import { lastApplied } from "../patch/last_applied.ts";
 

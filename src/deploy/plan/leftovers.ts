@@ -1,6 +1,7 @@
 /** Sorts the objects that exist but are not in the files, and decides which of them this deployment may delete. */
-import { environmentLabel } from "../../kinds/meta/compose_label.ts";
+
 import { fieldOf } from "../../lib/record.ts";
+import { environmentLabel } from "../../wherry_api/deploy/compose_label.ts";
 import { keyOf } from "../manifest.ts";
 import { routesOf } from "../record/exposure.ts";
 import { appliersOf, isGitManager } from "../record/managers.ts";

@@ -2,13 +2,13 @@
 import type { AnyObject } from "../../client/rest/object.ts";
 import type { Mount } from "../../compose/mounts.ts";
 import { objectName } from "../../compose/names.ts";
-import { environmentLabel } from "../../kinds/meta/compose_label.ts";
-import { labelValueOf, valuesLabel } from "../../kinds/meta/values_label.ts";
-import { imageVolumeOf } from "../../kinds/storage/image_volumes.ts";
-import { localPathProvisioner } from "../../kinds/storage/local_path.ts";
 import { replicatedDriver } from "../../kinds/storage/replicated.ts";
 import { canonicalJson } from "../../lib/json/fields.ts";
 import { fieldOf } from "../../lib/record.ts";
+import { environmentLabel } from "../../wherry_api/deploy/compose_label.ts";
+import { labelValueOf, valuesLabel } from "../../wherry_api/deploy/values_label.ts";
+import { imageVolumeOf } from "../../wherry_api/storage/image_volumes.ts";
+import { localPathProvisioner } from "../../wherry_api/storage/local_path.ts";
 import { keyOf, refOf } from "../manifest.ts";
 import type { DeploymentRecord, RecordedService } from "../record/record.ts";
 import { projectOf } from "../record/workloads.ts";

@@ -1,7 +1,7 @@
 /** Decides which of some objects may be deleted, and in which order. Every deletion of the engine passes here. */
 import type { AnyObject } from "../../client/rest/object.ts";
-import { environmentLabel } from "../../kinds/meta/compose_label.ts";
 import { fieldOf } from "../../lib/record.ts";
+import { environmentLabel } from "../../wherry_api/deploy/compose_label.ts";
 import { keyOf, type Manifest, refOf, type Target } from "../manifest.ts";
 import type { KeptObject, LiveObject, Observed, Step } from "./plan.ts";
 import { dependenciesOf, isOwnedBy, podTemplateOf, selects, uses } from "./usage.ts";

@@ -6,8 +6,8 @@ import type { PodSpec } from "../../kinds/core/pod/spec.ts";
 import { writableData } from "../../kinds/core/pod/writable_data.ts";
 import { matchesMap, matchesSelector } from "../../kinds/meta/label_selector.ts";
 import type { DeepReadonly } from "../../kinds/schema.ts";
-import { composeProjectLabel, imageVolumeOf } from "../../kinds/storage/image_volumes.ts";
 import { fieldOf, isRecord } from "../../lib/record.ts";
+import { composeProjectLabel, imageVolumeOf } from "../../wherry_api/storage/image_volumes.ts";
 
 export interface PodTemplate {
   readonly labels: Readonly<Record<string, string>>;

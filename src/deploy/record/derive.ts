@@ -1,6 +1,6 @@
 /** Brings a stored record up to date with the live objects, or derives one from them. Pure. */
 import { objectName } from "../../compose/names.ts";
-import { imageVolumeOf } from "../../kinds/storage/image_volumes.ts";
+import { imageVolumeOf } from "../../wherry_api/storage/image_volumes.ts";
 import { keyOf, refOf } from "../manifest.ts";
 import { lastAppliedAnnotation } from "../patch/last_applied.ts";
 import type { LiveObject } from "../plan/plan.ts";

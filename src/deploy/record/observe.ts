@@ -16,14 +16,14 @@ import { persistentVolumeClaimKind } from "../../kinds/core/persistent_volume_cl
 import { podKind } from "../../kinds/core/pod.ts";
 import { secretKind } from "../../kinds/core/secret.ts";
 import { serviceKind } from "../../kinds/core/service.ts";
-import { composeProjectLabel } from "../../kinds/meta/compose_label.ts";
-import { secretOfSource } from "../../kinds/meta/source_secret.ts";
 import { isForbidden } from "../../kinds/meta/status_error.ts";
-import { valuesLabel } from "../../kinds/meta/values_label.ts";
 import { ingressKind } from "../../kinds/networking/ingress.ts";
 import { networkPolicyKind } from "../../kinds/networking/network_policy.ts";
 import { KindRegistry } from "../../kinds/registry.ts";
 import { fieldOf } from "../../lib/record.ts";
+import { composeProjectLabel } from "../../wherry_api/deploy/compose_label.ts";
+import { secretOfSource } from "../../wherry_api/deploy/source_secret.ts";
+import { valuesLabel } from "../../wherry_api/deploy/values_label.ts";
 import type { Bundle } from "../bundle.ts";
 import { DeployError } from "../context.ts";
 import type { ObjectRef, Target } from "../manifest.ts";

@@ -1,8 +1,8 @@
 /** Describes the containers of a workload as a record's services. */
 import type { Backing } from "../../compose/mounts.ts";
-import { composeSettingsOf } from "../../kinds/core/pod/compose_settings.ts";
-import { imageVolumeOf } from "../../kinds/storage/image_volumes.ts";
 import { fieldOf, isRecord } from "../../lib/record.ts";
+import { composeSettingsOf } from "../../wherry_api/deploy/compose_settings.ts";
+import { imageVolumeOf } from "../../wherry_api/storage/image_volumes.ts";
 import { lastApplied } from "../patch/last_applied.ts";
 import type { LiveObject } from "../plan/plan.ts";
 import { backendNames, podTemplateOf, selects } from "../plan/usage.ts";

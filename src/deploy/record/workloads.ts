@@ -1,7 +1,7 @@
 /** Reads the fields of workloads that records and plans compare. It works on manifests and on live objects. */
 import type { AnyObject } from "../../client/rest/object.ts";
-import { composeProjectLabel } from "../../kinds/meta/compose_label.ts";
 import { fieldOf } from "../../lib/record.ts";
+import { composeProjectLabel } from "../../wherry_api/deploy/compose_label.ts";
 import { isFinished, isStopped } from "../execute/stopped.ts";
 import { keyOf, refOf, type Target } from "../manifest.ts";
 import type { LiveObject } from "../plan/plan.ts";

@@ -1,9 +1,9 @@
 /** Whether more replicas would endanger a workload's data. The CLI and the web console show the same text. Pure. */
 
 import type { PodSpec } from "../../kinds/core/pod/spec.ts";
-import { isImageVolumeOf } from "../../kinds/meta/compose_label.ts";
 import type { ObjectMeta } from "../../kinds/meta/meta.ts";
 import type { DeepReadonly } from "../../kinds/schema.ts";
+import { isImageVolumeOf } from "../../wherry_api/deploy/compose_label.ts";
 
 type Metadata = { readonly metadata?: DeepReadonly<ObjectMeta> | undefined };
 

@@ -1,8 +1,8 @@
 /** Finds the volumes, bind mounts, dumps and images that are not in a recent, readable backup. */
 import { includeMountsAnnotation, skipMountsAnnotation } from "../../inventory/host_path_items.ts";
 import { timeMs } from "../../kinds/meta/timestamp.ts";
-import { backupAnnotation } from "../../kinds/storage/volume_backup.ts";
 import { humanDuration } from "../../lib/duration.ts";
+import { backupAnnotation } from "../../wherry_api/storage/volume_backup.ts";
 import { command } from "../command_text.ts";
 import type { Finding } from "../finding.ts";
 import {

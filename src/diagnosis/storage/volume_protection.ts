@@ -6,7 +6,7 @@ import type { PersistentVolume } from "../../kinds/core/persistent_volume.ts";
 import type { Observed } from "../../kinds/kind.ts";
 import { timeMs } from "../../kinds/meta/timestamp.ts";
 import { type ReplicaRecord, replicaRecordOf } from "../../kinds/storage/replicated.ts";
-import type { VolumeBackupStatus } from "../../kinds/storage/volume_backup.ts";
+import type { VolumeBackupStatus } from "../../wherry_api/storage/volume_backup.ts";
 
 /** The fields of the schedule's ConfigMap that concern volumes. `BackupState` in backup/schedule.ts describes them. */
 export interface ScheduleState {

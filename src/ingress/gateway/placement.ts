@@ -2,8 +2,8 @@
 import type { Gateway } from "../../kinds/gateway/gateway.ts";
 import type { ParentRef, Route } from "../../kinds/gateway/route.ts";
 import type { Observed } from "../../kinds/kind.ts";
-import { hostTakenReason } from "../../kinds/networking/host_record.ts";
 import type { DeepReadonly } from "../../kinds/schema.ts";
+import { hostTakenReason } from "../../wherry_api/networking/host_record.ts";
 import type { HttpBackend, HttpFilter, HttpRoute } from "../http_state.ts";
 import { isChallengePath } from "../managed_tls.ts";
 import type { HostOwners } from "../owners/host_owners.ts";

@@ -10,7 +10,7 @@ import type { ListenerSet } from "../../kinds/gateway/listener_set.ts";
 import type { ReferenceGrant } from "../../kinds/gateway/reference_grant.ts";
 import type { BackendRef, ParentRef } from "../../kinds/gateway/route.ts";
 import type { StreamRoute } from "../../kinds/gateway/stream_routes.ts";
-import { formatHostRecord, hostRecordAnnotation } from "../../kinds/networking/host_record.ts";
+import { formatHostRecord, hostRecordAnnotation } from "../../wherry_api/networking/host_record.ts";
 import { certificateSecret, clusterOf, responseFor, routeFor, stored } from "../objects.test_support.ts";
 import { gatewayClaims } from "../owners/host_claims.ts";
 import { HostOwners, markerNamespace } from "../owners/host_owners.ts";

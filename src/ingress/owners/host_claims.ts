@@ -1,9 +1,9 @@
 /** Lists the hostnames that Ingresses, Gateways and routes use. Pure. */
 import type { Observed } from "../../kinds/kind.ts";
-import { consoleHosts } from "../../kinds/networking/console_ingress.ts";
-import { shareHostsAnnotation } from "../../kinds/networking/host_record.ts";
 import type { Ingress } from "../../kinds/networking/ingress.ts";
 import type { IngressClass } from "../../kinds/networking/ingress_class.ts";
+import { consoleHosts } from "../../wherry_api/networking/console_ingress.ts";
+import { shareHostsAnnotation } from "../../wherry_api/networking/host_record.ts";
 import { Annotations } from "../annotations/reader.ts";
 import { wwwAlias } from "../annotations/redirects.ts";
 import { type AttachedRoute, attachments, servedGateways } from "../gateway/attachment.ts";

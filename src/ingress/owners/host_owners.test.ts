@@ -5,9 +5,13 @@ import type { Gateway } from "../../kinds/gateway/gateway.ts";
 import type { GatewayClass } from "../../kinds/gateway/gateway_class.ts";
 import type { HTTPRoute } from "../../kinds/gateway/http_route.ts";
 import type { Observed } from "../../kinds/kind.ts";
-import { formatHostRecord, hostRecordAnnotation, shareHostsAnnotation } from "../../kinds/networking/host_record.ts";
 import type { Ingress } from "../../kinds/networking/ingress.ts";
-import { tlsAnnotation } from "../../kinds/networking/tls_annotation.ts";
+import {
+  formatHostRecord,
+  hostRecordAnnotation,
+  shareHostsAnnotation,
+} from "../../wherry_api/networking/host_record.ts";
+import { tlsAnnotation } from "../../wherry_api/networking/tls_annotation.ts";
 import { ownGatewayClass } from "../gateway/gateway_objects.ts";
 import { gatewayRoutes } from "../gateway/gateway_routes.ts";
 import { ingressRoutes } from "../ingress_routes.ts";

@@ -6,7 +6,7 @@ import {
   hostReleaseMinutes,
   recordedHosts,
   shareHostsAnnotation,
-} from "../../kinds/networking/host_record.ts";
+} from "../../wherry_api/networking/host_record.ts";
 import { describePathClaim, isPathClaim, isPathClaimOn, rootPathClaim } from "./hostless_paths.ts";
 
 /** An object's use of a hostname. */

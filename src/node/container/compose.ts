@@ -1,5 +1,8 @@
-/** Applies the settings of a Compose service (kinds/core/pod/compose_settings.ts) to its container. Pure. */
+/** Applies the settings of a Compose service (wherry_api/deploy/compose_settings.ts) to its container. Pure. */
 import { z } from "zod";
+import type { Pod } from "../../kinds/core/pod.ts";
+import type { Observed } from "../../kinds/kind.ts";
+import { integerValue, parseQuantity } from "../../kinds/machinery/quantity.ts";
 import {
   type ContainerSettings,
   composeSettingsAnnotation,
@@ -7,10 +10,7 @@ import {
   healthProbes,
   needsHostAccess,
   readComposeSettings,
-} from "../../kinds/core/pod/compose_settings.ts";
-import type { Pod } from "../../kinds/core/pod.ts";
-import type { Observed } from "../../kinds/kind.ts";
-import { integerValue, parseQuantity } from "../../kinds/machinery/quantity.ts";
+} from "../../wherry_api/deploy/compose_settings.ts";
 import { hostnameOf } from "./config.ts";
 import { type AnyContainer, ConfigError } from "./environment.ts";
 import type { ContainerConfig, Mount, ObservedContainer, ObservedImage } from "./runtime.ts";

@@ -3,8 +3,8 @@
 import { describeError } from "../../env/log.ts";
 import type { Pod } from "../../kinds/core/pod.ts";
 import type { Observed } from "../../kinds/kind.ts";
-import { imagePulledReason, imagePullLabel } from "../../kinds/meta/compose_label.ts";
 import { platformProblem } from "../../lib/images/platform.ts";
+import { imagePulledReason, imagePullLabel } from "../../wherry_api/deploy/compose_label.ts";
 import { withDevices } from "../devices/choice.ts";
 import type { ImageEvent } from "../images/puller.ts";
 import { type ContainerStart, instancesOf } from "../pod/actions.ts";

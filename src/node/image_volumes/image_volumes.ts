@@ -9,11 +9,11 @@ import type { Env } from "../../env/env.ts";
 import { describeError } from "../../env/log.ts";
 import { nameSuffix } from "../../env/random.ts";
 import { type PersistentVolume, persistentVolumeKind } from "../../kinds/core/persistent_volume.ts";
-import { composeSettingsOf } from "../../kinds/core/pod/compose_settings.ts";
 import type { Pod } from "../../kinds/core/pod.ts";
 import type { Observed } from "../../kinds/kind.ts";
 import { StatusError } from "../../kinds/meta/status_error.ts";
-import { type ComposeService, composeServiceOf, type ImageVolume } from "../../kinds/storage/image_volumes.ts";
+import { composeSettingsOf } from "../../wherry_api/deploy/compose_settings.ts";
+import { type ComposeService, composeServiceOf, type ImageVolume } from "../../wherry_api/storage/image_volumes.ts";
 import { type ContainerConfig, type ContainerRuntime, RuntimeError } from "../container/runtime.ts";
 import type { DockerVolumes, MountedVolume } from "./docker_volumes.ts";
 import {

@@ -6,6 +6,8 @@ import { type PersistentVolume, persistentVolumeKind } from "../../kinds/core/pe
 import { persistentVolumeClaimKind } from "../../kinds/core/persistent_volume_claim.ts";
 import type { Observed } from "../../kinds/kind.ts";
 import { isAlreadyExists, isNotFound } from "../../kinds/meta/status_error.ts";
+import { volumeAnnotations } from "../../kinds/storage/volume_annotations.ts";
+import { describeHold, holdOf } from "../../kinds/storage/volume_hold.ts";
 import {
   type ComposeService,
   composeProjectLabel,
@@ -17,9 +19,7 @@ import {
   isSameService,
   lastPodAnnotation,
   lastUsedAnnotation,
-} from "../../kinds/storage/image_volumes.ts";
-import { volumeAnnotations } from "../../kinds/storage/volume_annotations.ts";
-import { describeHold, holdOf } from "../../kinds/storage/volume_hold.ts";
+} from "../../wherry_api/storage/image_volumes.ts";
 
 export interface Recorded extends ImageVolume {
   readonly volume: Observed<PersistentVolume>;

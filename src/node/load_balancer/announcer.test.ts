@@ -1,11 +1,11 @@
 import { expect, test } from "bun:test";
 import { Client } from "../../client/client.ts";
-import { type AddressLease, addressLabel, setAddressLease } from "../../kinds/coordination/address_lease.ts";
 import { type Lease, leaseKind } from "../../kinds/coordination/lease.ts";
 import { editable } from "../../kinds/kind.ts";
 import { SimAddresses } from "../../sim/devices/load_balancer_addresses.ts";
 import { FakeApi } from "../../sim/fake_api.ts";
 import { type Simulation, simulate } from "../../sim/simulation.ts";
+import { type AddressLease, addressLabel, setAddressLease } from "../../wherry_api/networking/address_lease.ts";
 import { type AnnouncerState, mayHold, runAddressAnnouncer } from "./announcer.ts";
 
 const address = "192.0.2.100";

@@ -4,13 +4,13 @@ import { Informer } from "../../client/informer.ts";
 import { type Clock, sleep } from "../../env/clock.ts";
 import { describeError, type Log } from "../../env/log.ts";
 import type { Random } from "../../env/random.ts";
+import { leaseKind } from "../../kinds/coordination/lease.ts";
 import {
   type AddressLease,
   addressLabel,
   addressLeaseNamespace,
   addressLeaseOf,
-} from "../../kinds/coordination/address_lease.ts";
-import { leaseKind } from "../../kinds/coordination/lease.ts";
+} from "../../wherry_api/networking/address_lease.ts";
 import type { AddressLink } from "./address_link.ts";
 
 export interface AddressAnnouncerOptions {

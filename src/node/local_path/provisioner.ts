@@ -16,15 +16,15 @@ import {
 import { editable, type Observed } from "../../kinds/kind.ts";
 import { compareQuantities, integerValue, parseQuantity } from "../../kinds/machinery/quantity.ts";
 import { isAlreadyExists, isNotFound } from "../../kinds/meta/status_error.ts";
+import { type StorageClass, storageClassKind } from "../../kinds/storage/storage_class.ts";
+import { volumeAnnotations } from "../../kinds/storage/volume_annotations.ts";
 import {
   deletableHostPath,
   localPathFinalizer,
   localPathLocation,
   localPathProvisioner,
   localPathVolume,
-} from "../../kinds/storage/local_path.ts";
-import { type StorageClass, storageClassKind } from "../../kinds/storage/storage_class.ts";
-import { volumeAnnotations } from "../../kinds/storage/volume_annotations.ts";
+} from "../../wherry_api/storage/local_path.ts";
 import { reportStorageCapacity } from "./storage_capacity.ts";
 import type { StorageDirectories } from "./storage_directories.ts";
 

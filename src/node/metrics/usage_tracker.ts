@@ -4,7 +4,7 @@
  * Everything else is read on demand.
  */
 import { type Clock, nextAlignedTick } from "../../env/clock.ts";
-import type { UsageHistoryReport, UsageReport, UsageTimeSeries } from "../../kinds/metrics/usage_report.ts";
+import type { UsageHistoryReport, UsageReport, UsageTimeSeries } from "../../wherry_api/metrics/usage_report.ts";
 import type { ObservedContainer } from "../container/runtime.ts";
 import { Cgroups } from "./cgroups.ts";
 import { hostCpuMicros, hostWorkingSetBytes } from "./host_stats.ts";

@@ -6,7 +6,7 @@ import { sleep } from "../../env/clock.ts";
 import { sharesData, writableData } from "../../kinds/core/pod/writable_data.ts";
 import type { Pod } from "../../kinds/core/pod.ts";
 import type { Observed } from "../../kinds/kind.ts";
-import { composeProjectLabel } from "../../kinds/meta/compose_label.ts";
+import { composeProjectLabel } from "../../wherry_api/deploy/compose_label.ts";
 import type { PodContext } from "./worker_context.ts";
 
 const pollMs = 100;

@@ -4,11 +4,11 @@
  */
 import { sleep } from "../../env/clock.ts";
 import { describeError } from "../../env/log.ts";
-import { composeSettingsOf } from "../../kinds/core/pod/compose_settings.ts";
 import type { PodStatus } from "../../kinds/core/pod/status.ts";
 import type { Pod } from "../../kinds/core/pod.ts";
 import type { Observed } from "../../kinds/kind.ts";
 import { backoffDelayMs } from "../../lib/backoff.ts";
+import { composeSettingsOf } from "../../wherry_api/deploy/compose_settings.ts";
 import { BackOff, dockerBackOff } from "../container/back_off.ts";
 import type { PodIdentity } from "../container/names.ts";
 import { ContainerResizes } from "../container/resize.ts";

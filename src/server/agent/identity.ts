@@ -5,7 +5,7 @@ import { abortAfter } from "../../env/clock.ts";
 import type { Env } from "../../env/env.ts";
 import type { ClientTls } from "../../env/http.ts";
 import { describeError } from "../../env/log.ts";
-import { caHash, parseJoinToken } from "../../kinds/core/bootstrap_token.ts";
+import { caHash, parseJoinToken } from "../../wherry_api/cluster/bootstrap_token.ts";
 import { saveClusterUid } from "../datastore/cluster_uid.ts";
 import { fetchCa, requestJoin } from "../members/join.ts";
 import { checkLaterStart } from "../members/token_flag.ts";

@@ -10,7 +10,6 @@ import type { NodeIndex } from "../../api/rbac/node_index.ts";
 import { equalJson } from "../../api/registry/object.ts";
 import type { Client, ObjectName } from "../../client/client.ts";
 import type { Deployment } from "../../kinds/apps/deployment.ts";
-import { declaredTaintsAnnotation, declaredTaintsOf, remainingDeclarations } from "../../kinds/core/declared_taints.ts";
 import { type Node, nodeKind } from "../../kinds/core/node.ts";
 import { type PersistentVolume, persistentVolumeKind } from "../../kinds/core/persistent_volume.ts";
 import { type PersistentVolumeClaim, persistentVolumeClaimKind } from "../../kinds/core/persistent_volume_claim.ts";
@@ -18,8 +17,6 @@ import { serviceKind } from "../../kinds/core/service.ts";
 import type { Kind, KubeObject, Observed } from "../../kinds/kind.ts";
 import { isNotFound } from "../../kinds/meta/status_error.ts";
 import type { CSIStorageCapacity } from "../../kinds/storage/csi_storage_capacity.ts";
-import { imageVolumeOf } from "../../kinds/storage/image_volumes.ts";
-import { deletableHostPath } from "../../kinds/storage/local_path.ts";
 import {
   isReplicated,
   type ReplicaRecord,
@@ -29,6 +26,13 @@ import {
 import { volumeAnnotations } from "../../kinds/storage/volume_annotations.ts";
 import { holdAnnotation } from "../../kinds/storage/volume_hold.ts";
 import { roamingAnnotation } from "../../node/network/node_routes.ts";
+import {
+  declaredTaintsAnnotation,
+  declaredTaintsOf,
+  remainingDeclarations,
+} from "../../wherry_api/node/declared_taints.ts";
+import { imageVolumeOf } from "../../wherry_api/storage/image_volumes.ts";
+import { deletableHostPath } from "../../wherry_api/storage/local_path.ts";
 import { type AddressUsers, addressProblem } from "../records/addresses.ts";
 import type { AgentRegistry } from "./registry.ts";
 

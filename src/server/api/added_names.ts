@@ -7,7 +7,7 @@ import { Informer } from "../../client/informer.ts";
 import type { Disk } from "../../env/disk.ts";
 import type { Env } from "../../env/env.ts";
 import { configMapKind } from "../../kinds/core/config_map.ts";
-import { isCertificateName, tlsSanConfigMap } from "../../kinds/core/tls_san.ts";
+import { isCertificateName, tlsSanConfigMap } from "../../wherry_api/cluster/tls_san.ts";
 
 /** Clients reject very large certificates. */
 const maxNames = 100;

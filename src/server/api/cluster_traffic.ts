@@ -7,7 +7,7 @@ import { jobKind } from "../../kinds/batch/job.ts";
 import { nodeKind } from "../../kinds/core/node.ts";
 import { podKind } from "../../kinds/core/pod.ts";
 import { serviceKind } from "../../kinds/core/service.ts";
-import { type ClusterTraffic, NodeTraffic, nodeTrafficPath } from "../../kinds/metrics/traffic_report.ts";
+import { type ClusterTraffic, NodeTraffic, nodeTrafficPath } from "../../wherry_api/metrics/traffic_report.ts";
 import { namedTraffic } from "./traffic_names.ts";
 
 export interface ClusterTrafficOptions {

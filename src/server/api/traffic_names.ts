@@ -4,8 +4,8 @@ import type { Pod } from "../../kinds/core/pod.ts";
 import type { Service } from "../../kinds/core/service.ts";
 import type { Observed } from "../../kinds/kind.ts";
 import type { ObjectMeta } from "../../kinds/meta/meta.ts";
-import type { NodeTraffic, TrafficFlow, TrafficPeer } from "../../kinds/metrics/traffic_report.ts";
 import type { DeepReadonly } from "../../kinds/schema.ts";
+import type { NodeTraffic, TrafficFlow, TrafficPeer } from "../../wherry_api/metrics/traffic_report.ts";
 
 interface Owned {
   readonly metadata: DeepReadonly<ObjectMeta>;

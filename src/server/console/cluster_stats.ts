@@ -7,7 +7,7 @@ import { abortAfter } from "../../env/clock.ts";
 import type { Env } from "../../env/env.ts";
 import { findClosedRoutes } from "../../ingress/closed_routes.ts";
 import { nodeKind } from "../../kinds/core/node.ts";
-import { formatTimeSeriesQuery, legacyForecastPath, legacyTimeSeriesPath } from "../../kinds/metrics/forecast.ts";
+import { formatTimeSeriesQuery, legacyForecastPath, legacyTimeSeriesPath } from "../../wherry_api/metrics/forecast.ts";
 import { servedCertificates } from "../alerts/alert_findings.ts";
 import { checkedReader } from "./checked_reader.ts";
 

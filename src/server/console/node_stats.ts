@@ -6,6 +6,8 @@ import type { KubeletLink } from "../../api/kubelet_link.ts";
 import { type Clock, sleep } from "../../env/clock.ts";
 import type { Pod } from "../../kinds/core/pod.ts";
 import type { Observed } from "../../kinds/kind.ts";
+import type { DiskStats, FileSystemStats } from "../../node/metrics/disk_stats.ts";
+import type { KernelFiles } from "../../node/metrics/kernel_files.ts";
 import {
   formatTimeSeriesQuery,
   legacyForecastPath,
@@ -14,10 +16,8 @@ import {
   type NodeTimeSeries,
   parseTimeSeriesQuery,
   type TimeSeriesQuery,
-} from "../../kinds/metrics/forecast.ts";
-import { type UsageTimeSeries, usageTimeSeriesPath } from "../../kinds/metrics/usage_report.ts";
-import type { DiskStats, FileSystemStats } from "../../node/metrics/disk_stats.ts";
-import type { KernelFiles } from "../../node/metrics/kernel_files.ts";
+} from "../../wherry_api/metrics/forecast.ts";
+import { type UsageTimeSeries, usageTimeSeriesPath } from "../../wherry_api/metrics/usage_report.ts";
 import { DayCounts, dayMinutes } from "./day_counts.ts";
 import { DiskGrowth } from "./disk_growth.ts";
 

@@ -15,7 +15,6 @@ import { uuid } from "../../env/random.ts";
 import { nodeOfVolume } from "../../inventory/volume_items.ts";
 import { nodeKind } from "../../kinds/core/node.ts";
 import { persistentVolumeKind } from "../../kinds/core/persistent_volume.ts";
-import type { BackupsOverview, ScheduleSummary } from "../../kinds/storage/data_api.ts";
 import { checkDestination, findLoss } from "../../volumes/backup/destination_history.ts";
 import { surveyOperation } from "../../volumes/backup/operations.ts";
 import { readBackupObjects } from "../../volumes/backup/read_protection.ts";
@@ -27,6 +26,7 @@ import {
   setSchedule,
 } from "../../volumes/backup/schedule_objects.ts";
 import { readInventoryInput } from "../../volumes/groups/read_inventory.ts";
+import type { BackupsOverview, ScheduleSummary } from "../../wherry_api/storage/data_api.ts";
 import type { BackupContext } from "./context.ts";
 import type { ScheduleRequest } from "./requests.ts";
 

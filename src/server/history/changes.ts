@@ -9,9 +9,9 @@ import { TtlLeases } from "../../api/registry/storage/ttl_leases.ts";
 import type { Env } from "../../env/env.ts";
 import { describeError } from "../../env/log.ts";
 import type { HistoryEvent } from "../../history/history_event.ts";
-import { changeReason } from "../../kinds/core/event_history.ts";
 import { isRecord } from "../../lib/record.ts";
 import type { Store } from "../../store/store.ts";
+import { changeReason } from "../../wherry_api/cluster/event_history.ts";
 import { storeHistoryRecord } from "./recent_events.ts";
 
 const workloads = new Set(["deployments.apps", "statefulsets.apps", "daemonsets.apps", "cronjobs.batch"]);

@@ -8,10 +8,10 @@ import { sleep } from "../../env/clock.ts";
 import type { Env } from "../../env/env.ts";
 import { readBodyText } from "../../env/http.ts";
 import { describeError } from "../../env/log.ts";
-import { caHash, type JoinRole, parseJoinToken } from "../../kinds/core/bootstrap_token.ts";
 import { abortedWith } from "../../lib/abort.ts";
 import { etcdScheme, type MemberDetails, type MemberSlot } from "../../store/cluster.ts";
 import { readIdText, readMemberText } from "../../store/membership/members_file.ts";
+import { caHash, type JoinRole, parseJoinToken } from "../../wherry_api/cluster/bootstrap_token.ts";
 import type { Config } from "../process/config.ts";
 import type { AgentJoinRequest } from "../tunnel/agent_protocol.ts";
 

@@ -5,6 +5,8 @@ import { useFormat } from "../../client/stored_formats.ts";
 import { rfc3339 } from "../../env/clock.ts";
 import type { Env } from "../../env/env.ts";
 import type { KeyPair } from "../../env/pki.ts";
+import { secretKind } from "../../kinds/core/secret.ts";
+import { isNotFound, StatusError } from "../../kinds/meta/status_error.ts";
 import {
   bootstrapTokenName,
   bootstrapTokenNamespace,
@@ -16,9 +18,7 @@ import {
   joinTokenProblem,
   parseJoinToken,
   tokenCharacters,
-} from "../../kinds/core/bootstrap_token.ts";
-import { secretKind } from "../../kinds/core/secret.ts";
-import { isNotFound, StatusError } from "../../kinds/meta/status_error.ts";
+} from "../../wherry_api/cluster/bootstrap_token.ts";
 
 interface TokenOptions extends Pick<Env, "clock"> {
   /** With an administrator's rights. */

@@ -17,7 +17,6 @@ import { keepFile, keptEntriesIn, ownEntriesIn } from "../../installation/data_d
 import type { DiskReader } from "../../installation/files.ts";
 import { defaultDockerHost, findLocalNode } from "../../installation/local_node.ts";
 import { witnessService } from "../../installation/service.ts";
-import { agentStateFile } from "../../kinds/core/agent_state.ts";
 import { removeBrokenLogLinks } from "../../node/container/log_links.ts";
 import type { ContainerRuntime } from "../../node/container/runtime.ts";
 import { markerDirectory } from "../../node/docker/real/hidden_containers.ts";
@@ -31,6 +30,7 @@ import { removeGuard } from "../../volumes/fencing/real/guard_process.ts";
 import { poolImageName } from "../../volumes/pool/pool_files.ts";
 import { releasePool } from "../../volumes/pool/real/release_pool.ts";
 import { TrashIndex, trashDirectoryName, trashIndexName } from "../../volumes/trash/node_trash.ts";
+import { agentStateFile } from "../../wherry_api/cluster/agent_state.ts";
 import { offlineCacheDirectory } from "../agent/agent_files.ts";
 import { clusterUidPath } from "../datastore/cluster_uid.ts";
 import { lockDataDirectory, runningNode } from "./host.ts";

@@ -12,18 +12,18 @@ import type { Env } from "../../env/env.ts";
 import { bodyChunks, type ClientTls, type HttpClient, readBodyText, type WebSocketClient } from "../../env/http.ts";
 import { describeError } from "../../env/log.ts";
 import type { KeyPair, Pki } from "../../env/pki.ts";
-import { historyPath } from "../../kinds/core/event_history.ts";
 import { namespaceKind } from "../../kinds/core/namespace.ts";
 import { podKind } from "../../kinds/core/pod.ts";
 import { readStatus } from "../../kinds/meta/read_status.ts";
 import { badRequest, StatusError } from "../../kinds/meta/status_error.ts";
+import type { Dialer } from "../../node/host.ts";
+import { NodeOperations } from "../../rpc/handlers.ts";
+import { historyPath } from "../../wherry_api/cluster/event_history.ts";
 import {
   forwardedAccessHeader,
   type NodeOperationRequest,
   nodeOperationPath,
-} from "../../kinds/storage/node_operations.ts";
-import type { Dialer } from "../../node/host.ts";
-import { NodeOperations } from "../../rpc/handlers.ts";
+} from "../../wherry_api/storage/node_operations.ts";
 import { earlierKubelet } from "./earlier_kubelet.ts";
 import { type NodeLink, type ServerAddress, unreachable } from "./node_link.ts";
 import {

@@ -1,6 +1,6 @@
 import type { KubeletLink } from "../../api/kubelet_link.ts";
 import { StatusError } from "../../kinds/meta/status_error.ts";
-import type { NodeOperationRequest } from "../../kinds/storage/node_operations.ts";
+import type { NodeOperationRequest } from "../../wherry_api/storage/node_operations.ts";
 
 /** One transport to one node. Every implementation passes contract.test.ts. */
 export interface NodeLink {

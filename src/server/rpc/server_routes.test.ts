@@ -3,11 +3,11 @@ import { z } from "zod";
 import { token as adminToken } from "../../api/http/http.test_support.ts";
 import { bodyChunks } from "../../env/http.ts";
 import { readStatus } from "../../kinds/meta/read_status.ts";
-import { nodeOperationPath } from "../../kinds/storage/node_operations.ts";
 import { Tunnel } from "../../protocols/tunnel/tunnel.ts";
 import { nodeCaller } from "../../rpc/caller.ts";
 import { validMs } from "../../rpc/credentials.ts";
 import type { Operation } from "../../rpc/operation.ts";
+import { nodeOperationPath } from "../../wherry_api/storage/node_operations.ts";
 import { tunnelKubelet } from "../tunnel/kubelet_stream.ts";
 import { never, TestNodes } from "./cluster.test_support.ts";
 

@@ -7,9 +7,9 @@ import { bodyChunks, readBodyText } from "../../env/http.ts";
 import { describeError } from "../../env/log.ts";
 import { readStatus } from "../../kinds/meta/read_status.ts";
 import { StatusError } from "../../kinds/meta/status_error.ts";
-import type { NodeOperationRequest } from "../../kinds/storage/node_operations.ts";
 import type { Tunnel } from "../../protocols/tunnel/tunnel.ts";
 import type { NodeOperations } from "../../rpc/handlers.ts";
+import type { NodeOperationRequest } from "../../wherry_api/storage/node_operations.ts";
 import { AgentVolumeCall } from "./agent_protocol.ts";
 import { fetchThrough } from "./http_stream.ts";
 

@@ -1,13 +1,13 @@
 import { expect, test } from "bun:test";
 import { customResourceDefinitionKind, isConditionTrue } from "../../kinds/apiextensions/custom_resource_definition.ts";
 import { deploymentKind } from "../../kinds/apps/deployment.ts";
-import { caHash, formatJoinToken } from "../../kinds/core/bootstrap_token.ts";
 import { nodeKind } from "../../kinds/core/node.ts";
 import { podKind } from "../../kinds/core/pod.ts";
 import { secretKind } from "../../kinds/core/secret.ts";
 import { customKinds } from "../../kinds/custom/custom_kind.ts";
 import { parseQuantity } from "../../kinds/machinery/quantity.ts";
 import { podMetricsKind } from "../../kinds/metrics/usage.ts";
+import { caHash, formatJoinToken } from "../../wherry_api/cluster/bootstrap_token.ts";
 import type { SimulatedDisk } from "../devices/disk.ts";
 import { firstServer, fleet, joinToken, membersAt } from "../fleet.ts";
 import { SharedNetwork, SimulatedNode } from "../node.ts";

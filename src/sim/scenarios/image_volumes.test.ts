@@ -7,8 +7,8 @@ import { persistentVolumeClaimKind } from "../../kinds/core/persistent_volume_cl
 import { podKind } from "../../kinds/core/pod.ts";
 import { resourceQuotaKind } from "../../kinds/core/resource_quota.ts";
 import { editable } from "../../kinds/kind.ts";
-import { composeProjectLabel, composeServiceLabel } from "../../kinds/storage/image_volumes.ts";
 import { createVolume } from "../../node/image_volumes/records.ts";
+import { composeProjectLabel, composeServiceLabel } from "../../wherry_api/storage/image_volumes.ts";
 import { SimDockerVolumes } from "../devices/docker_volumes.ts";
 import { simulationTimeoutMs } from "../limits.test_support.ts";
 import { SimulatedNode } from "../node.ts";

@@ -24,7 +24,7 @@ import { realClock } from "../../env/real/clock.ts";
 import { realDisk } from "../../env/real/fs/disk.ts";
 import { loadLibc } from "../../env/real/net/libc.ts";
 import { readRecord, updateRecord } from "../../installation/record.ts";
-import { agentStateFile } from "../../kinds/core/agent_state.ts";
+import { agentStateFile } from "../../wherry_api/cluster/agent_state.ts";
 import { requireVersion } from "../data_version.ts";
 import { whyIrreplaceable } from "./executable.ts";
 import { type InstallationOptions, NodeInstallation } from "./installation.ts";

@@ -1,8 +1,8 @@
 /** Decides what a node may save of a bind mount or host path. Only the node knows where its symbolic links lead. */
 import { BackupError } from "../../backup/backup_error.ts";
-import { exactPattern, isBelow, isSystemPath, isWithin } from "../../kinds/storage/host_paths.ts";
 import type { ContainerRuntime } from "../../node/container/runtime.ts";
 import type { PodFiles } from "../../node/host.ts";
+import { exactPattern, isBelow, isSystemPath, isWithin } from "../../wherry_api/storage/host_paths.ts";
 import type { StorageJob } from "./operations.ts";
 
 export interface PathEffects {

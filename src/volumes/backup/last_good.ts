@@ -6,7 +6,11 @@ import { configMapKind } from "../../kinds/core/config_map.ts";
 import { persistentVolumeKind } from "../../kinds/core/persistent_volume.ts";
 import { editable } from "../../kinds/kind.ts";
 import { isNotFound } from "../../kinds/meta/status_error.ts";
-import { backupStatusAnnotation, backupStatusOf, type VolumeBackupStatus } from "../../kinds/storage/volume_backup.ts";
+import {
+  backupStatusAnnotation,
+  backupStatusOf,
+  type VolumeBackupStatus,
+} from "../../wherry_api/storage/volume_backup.ts";
 
 function absent(error: unknown): undefined {
   if (!isNotFound(error)) throw error;

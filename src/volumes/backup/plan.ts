@@ -1,8 +1,8 @@
 /** Turns the inventory into the jobs of each node, and the gaps that are known beforehand. */
 import { backupStatusOfItem, type ItemStatuses } from "../../inventory/backup_status.ts";
 import type { Item } from "../../inventory/item.ts";
-import { imageVolumeOf } from "../../kinds/storage/image_volumes.ts";
 import { volumeAnnotations } from "../../kinds/storage/volume_annotations.ts";
+import { imageVolumeOf } from "../../wherry_api/storage/image_volumes.ts";
 import type { Jobs, StorageJob } from "./operations.ts";
 import type { Gap } from "./outcome.ts";
 

@@ -1,7 +1,8 @@
 /** The result of a volume backup, and the text that describes it in the CLI, the console and the schedule's state. */
-import { isSystemPath } from "../../kinds/storage/host_paths.ts";
+
 import { formatBytes } from "../../lib/byte_size.ts";
 import { humanDuration } from "../../lib/duration.ts";
+import { isSystemPath } from "../../wherry_api/storage/host_paths.ts";
 import type { ManifestItem } from "./manifest.ts";
 import type { Transfer } from "./operations.ts";
 import { hasFailed, manifestItemOf, type Outcome } from "./outcome.ts";

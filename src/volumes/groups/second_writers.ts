@@ -5,8 +5,8 @@ import type { InventoryInput } from "../../inventory/inventory.ts";
 import { dumpAnnotation } from "../../inventory/item.ts";
 import { type Workload, workloadOfPod, workloadsOf } from "../../inventory/workloads.ts";
 import { StatusError } from "../../kinds/meta/status_error.ts";
-import { isWithin } from "../../kinds/storage/host_paths.ts";
 import { repositoryOf } from "../../node/images/pull_secrets.ts";
+import { isWithin } from "../../wherry_api/storage/host_paths.ts";
 import { readInventoryInput } from "./read_inventory.ts";
 
 export interface ReturningWorkloads {

@@ -2,10 +2,10 @@
 import { nodeOfVolume } from "../../inventory/volume_items.ts";
 import type { PersistentVolume } from "../../kinds/core/persistent_volume.ts";
 import type { Observed } from "../../kinds/kind.ts";
-import type { VolumeSummary } from "../../kinds/storage/data_api.ts";
 import { replicaRecordOf } from "../../kinds/storage/replicated.ts";
-import { backupStatusOf } from "../../kinds/storage/volume_backup.ts";
 import { describeHold, holdOf } from "../../kinds/storage/volume_hold.ts";
+import type { VolumeSummary } from "../../wherry_api/storage/data_api.ts";
+import { backupStatusOf } from "../../wherry_api/storage/volume_backup.ts";
 
 /** This is the format of `-o json`. A field that does not apply, or is unknown, is absent. */
 export type VolumeRow = VolumeSummary;

@@ -3,10 +3,10 @@
 import { nodeOfVolume } from "../../inventory/volume_items.ts";
 import { type PersistentVolume, persistentVolumeKind } from "../../kinds/core/persistent_volume.ts";
 import type { Observed } from "../../kinds/kind.ts";
-import { imageVolumeOf } from "../../kinds/storage/image_volumes.ts";
-import { localPathLocation } from "../../kinds/storage/local_path.ts";
 import { isReplicated } from "../../kinds/storage/replicated.ts";
 import { holdOf } from "../../kinds/storage/volume_hold.ts";
+import { imageVolumeOf } from "../../wherry_api/storage/image_volumes.ts";
+import { localPathLocation } from "../../wherry_api/storage/local_path.ts";
 import type { VolumeCluster } from "../cluster.ts";
 import { whyNotPlaceable } from "../groups/placement.ts";
 import { checkStoppable, heldError, holdVolume, releaseHold } from "../hold/hold.ts";

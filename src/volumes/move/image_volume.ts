@@ -1,8 +1,8 @@
 /** Gives a Compose service a Docker volume for a VOLUME of its image, before the service has a pod. */
 import type { Client } from "../../client/client.ts";
-import type { ImageVolume } from "../../kinds/storage/image_volumes.ts";
 import { labels } from "../../node/container/names.ts";
 import { createVolume, ensureClaim } from "../../node/image_volumes/records.ts";
+import type { ImageVolume } from "../../wherry_api/storage/image_volumes.ts";
 
 /** On Docker volumes: the UID of the cluster that they belong to. */
 export const clusterLabel = labels.cluster;

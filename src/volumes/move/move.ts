@@ -7,15 +7,15 @@ import { type PersistentVolume, persistentVolumeKind } from "../../kinds/core/pe
 import { podKind } from "../../kinds/core/pod.ts";
 import type { Observed } from "../../kinds/kind.ts";
 import { isConflict, isNotFound } from "../../kinds/meta/status_error.ts";
+import { isReplicated } from "../../kinds/storage/replicated.ts";
+import { holdOf } from "../../kinds/storage/volume_hold.ts";
+import { formatBytes } from "../../lib/byte_size.ts";
 import {
   composeServiceOf,
   imageVolumeOf,
   isSameService,
   lastPodAnnotation,
-} from "../../kinds/storage/image_volumes.ts";
-import { isReplicated } from "../../kinds/storage/replicated.ts";
-import { holdOf } from "../../kinds/storage/volume_hold.ts";
-import { formatBytes } from "../../lib/byte_size.ts";
+} from "../../wherry_api/storage/image_volumes.ts";
 import type { VolumeCluster } from "../cluster.ts";
 import { releaseGroup, takeGroupHold } from "../hold/group_hold.ts";
 import { checkStoppable, heldError, stopGroupPods, updateHold } from "../hold/hold.ts";

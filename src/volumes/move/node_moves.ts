@@ -7,13 +7,13 @@ import { type PersistentVolume, persistentVolumeKind } from "../../kinds/core/pe
 import type { Observed } from "../../kinds/kind.ts";
 import { integerValue, parseQuantity } from "../../kinds/machinery/quantity.ts";
 import { StatusError } from "../../kinds/meta/status_error.ts";
-import { imageVolumeOf } from "../../kinds/storage/image_volumes.ts";
 import { storageClassKind } from "../../kinds/storage/storage_class.ts";
 import { KeyedMutex } from "../../node/csi/keyed_mutex.ts";
 import type { PodFiles } from "../../node/host.ts";
 import type { DockerVolumes } from "../../node/image_volumes/docker_volumes.ts";
 import type { StorageDirectories } from "../../node/local_path/storage_directories.ts";
 import type { NodeCaller, OperationContext, OperationHandlers } from "../../rpc/operation.ts";
+import { imageVolumeOf } from "../../wherry_api/storage/image_volumes.ts";
 import { parentOf } from "../paths.ts";
 import type { Trash } from "../trash/trash.ts";
 import type { Baseline, Bytes, DirectoryCopies } from "./directory_copies.ts";

@@ -5,9 +5,9 @@ import { type PersistentVolume, persistentVolumeKind } from "../../kinds/core/pe
 import { persistentVolumeClaimKind } from "../../kinds/core/persistent_volume_claim.ts";
 import { editable, type Observed } from "../../kinds/kind.ts";
 import { isConflict, isNotFound, StatusError } from "../../kinds/meta/status_error.ts";
-import { imageVolumeKey, imageVolumeOf } from "../../kinds/storage/image_volumes.ts";
-import { localPathFinalizer, localPathLocation } from "../../kinds/storage/local_path.ts";
 import { volumeAnnotations } from "../../kinds/storage/volume_annotations.ts";
+import { imageVolumeKey, imageVolumeOf } from "../../wherry_api/storage/image_volumes.ts";
+import { localPathFinalizer, localPathLocation } from "../../wherry_api/storage/local_path.ts";
 
 type Volume = Observed<PersistentVolume>;
 

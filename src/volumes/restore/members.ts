@@ -1,7 +1,7 @@
 /** Matches the items of a backup with those of the running cluster, and joins them into groups. Pure. */
 import { groupsOf } from "../../inventory/inventory.ts";
 import type { Item } from "../../inventory/item.ts";
-import { imageVolumeOf } from "../../kinds/storage/image_volumes.ts";
+import { imageVolumeOf } from "../../wherry_api/storage/image_volumes.ts";
 import type { Claim } from "./restored_claims.ts";
 
 /** A claim, a bind mount or a host path. At least one of `saved` and `live` is set. */

@@ -2,10 +2,10 @@
 import { type PersistentVolume, persistentVolumeKind } from "../../kinds/core/persistent_volume.ts";
 import { editable, type Observed } from "../../kinds/kind.ts";
 import { integerValue, parseQuantity } from "../../kinds/machinery/quantity.ts";
-import { imageVolumeKey, imageVolumeOf } from "../../kinds/storage/image_volumes.ts";
-import { localPathFinalizer, localPathLocation, localPathProvisioner } from "../../kinds/storage/local_path.ts";
 import { isReplicated, replicaRecordOf } from "../../kinds/storage/replicated.ts";
 import { volumeAnnotations } from "../../kinds/storage/volume_annotations.ts";
+import { imageVolumeKey, imageVolumeOf } from "../../wherry_api/storage/image_volumes.ts";
+import { localPathFinalizer, localPathLocation, localPathProvisioner } from "../../wherry_api/storage/local_path.ts";
 import type { Target } from "./operations.ts";
 
 export type Volume = Observed<PersistentVolume>;

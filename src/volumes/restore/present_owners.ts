@@ -5,14 +5,14 @@ import { deploymentKind } from "../../kinds/apps/deployment.ts";
 import { namespaceKind } from "../../kinds/core/namespace.ts";
 import { persistentVolumeClaimKind } from "../../kinds/core/persistent_volume_claim.ts";
 import { secretKind } from "../../kinds/core/secret.ts";
-import { heldPortsOf, portName } from "../../kinds/core/service/held_ports.ts";
 import { serviceKind } from "../../kinds/core/service.ts";
 import type { Observed } from "../../kinds/kind.ts";
 import { StatusError } from "../../kinds/meta/status_error.ts";
-import { recordedHosts, shareHostsAnnotation } from "../../kinds/networking/host_record.ts";
 import { ingressKind } from "../../kinds/networking/ingress.ts";
 import { type RoleBinding, roleBindingKind } from "../../kinds/rbac/role_binding.ts";
-import { imageVolumeOf } from "../../kinds/storage/image_volumes.ts";
+import { heldPortsOf, portName } from "../../wherry_api/networking/held_ports.ts";
+import { recordedHosts, shareHostsAnnotation } from "../../wherry_api/networking/host_record.ts";
+import { imageVolumeOf } from "../../wherry_api/storage/image_volumes.ts";
 import { metadataOf } from "../trash/undeleted_objects.ts";
 
 type Listing<T> = Promise<{ readonly items: readonly T[] }>;

@@ -4,7 +4,6 @@ import { rfc3339 } from "../../env/clock.ts";
 import { persistentVolumeKind } from "../../kinds/core/persistent_volume.ts";
 import type { Kind, KubeObject, Observed } from "../../kinds/kind.ts";
 import { isConflict, isNotFound, StatusError } from "../../kinds/meta/status_error.ts";
-import { imageVolumeKey, imageVolumeOf } from "../../kinds/storage/image_volumes.ts";
 import {
   firstReplicaRecord,
   isReplicated,
@@ -14,6 +13,7 @@ import {
 } from "../../kinds/storage/replicated.ts";
 import { storageClassKind } from "../../kinds/storage/storage_class.ts";
 import { holdOf, type VolumeHold } from "../../kinds/storage/volume_hold.ts";
+import { imageVolumeKey, imageVolumeOf } from "../../wherry_api/storage/image_volumes.ts";
 import type { Repository } from "../backup/repository.ts";
 import type { Snapshot } from "../backup/restic.ts";
 import type { VolumeCluster } from "../cluster.ts";

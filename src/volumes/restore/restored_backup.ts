@@ -4,7 +4,11 @@ import { scheduleObject } from "../../backup/schedule.ts";
 import type { Client } from "../../client/client.ts";
 import { configMapKind } from "../../kinds/core/config_map.ts";
 import { persistentVolumeKind } from "../../kinds/core/persistent_volume.ts";
-import { backupStatusAnnotation, backupStatusOf, type VolumeBackupStatus } from "../../kinds/storage/volume_backup.ts";
+import {
+  backupStatusAnnotation,
+  backupStatusOf,
+  type VolumeBackupStatus,
+} from "../../wherry_api/storage/volume_backup.ts";
 import { updateItemStatuses } from "../backup/record_status.ts";
 import { findBackupState } from "../backup/schedule_objects.ts";
 import { lastSegment } from "../move/relocate.ts";

@@ -3,7 +3,7 @@ import { type InventoryInput, takeInventory } from "../../inventory/inventory.ts
 import type { Item } from "../../inventory/item.ts";
 import { isOwner } from "../../inventory/volume_items.ts";
 import { type Workload, workloadsOf } from "../../inventory/workloads.ts";
-import { type ImageVolume, imageVolumeOf, isSameService } from "../../kinds/storage/image_volumes.ts";
+import { type ImageVolume, imageVolumeOf, isSameService } from "../../wherry_api/storage/image_volumes.ts";
 import { type ClaimState, createdAtMsOf, hasDataOf, type Volume, type Wanted } from "./claim_plan.ts";
 import { type Deletion, volumesIn } from "./deletions.ts";
 import { originOf, usedWithOf } from "./marks.ts";

@@ -1,6 +1,6 @@
 /** Puts a trash entry before the gate (inventory/gate.ts): may it expire, and how early may it be purged? Pure. */
 import { type Destruction, type KeepReason, whyKeep } from "../../inventory/gate.ts";
-import { backupStatusOf } from "../../kinds/storage/volume_backup.ts";
+import { backupStatusOf } from "../../wherry_api/storage/volume_backup.ts";
 import { replacedOf } from "./marks.ts";
 import { poolStorage, type TrashEntry } from "./trash.ts";
 

@@ -1,6 +1,6 @@
 import { badRequest } from "../../../kinds/meta/status_error.ts";
-import { forwardedAccessHeader } from "../../../kinds/storage/node_operations.ts";
 import { abortedWith } from "../../../lib/abort.ts";
+import { forwardedAccessHeader } from "../../../wherry_api/storage/node_operations.ts";
 import { authorize } from "../../authorization.ts";
 import type { Identity } from "../../core.ts";
 import { readBody } from "../codec/body.ts";

@@ -4,11 +4,11 @@ import type { AnyObject } from "../../../client/rest/object.ts";
 import { literal } from "../../../compose/environment.ts";
 import type { PortSpec } from "../../../compose/service_spec.ts";
 import { podTemplateOf } from "../../../deploy/plan/usage.ts";
-import { composeSettingsAnnotation, composeSettingsOf } from "../../../kinds/core/pod/compose_settings.ts";
-import { oneOffCopyLabel, oneOffLabel } from "../../../kinds/meta/compose_label.ts";
-import { composeServiceLabel } from "../../../kinds/storage/image_volumes.ts";
 import { equalJson } from "../../../lib/json/fields.ts";
 import { fieldOf, isRecord } from "../../../lib/record.ts";
+import { oneOffCopyLabel, oneOffLabel } from "../../../wherry_api/deploy/compose_label.ts";
+import { composeSettingsAnnotation, composeSettingsOf } from "../../../wherry_api/deploy/compose_settings.ts";
+import { composeServiceLabel } from "../../../wherry_api/storage/image_volumes.ts";
 import { containersIn } from "../workload_fields.ts";
 
 /** The pod's own name, by which its policy selects it. */

@@ -1,6 +1,6 @@
 /** The state of the backups at a glance. Pure. */
 import { command } from "../../../diagnosis/command_text.ts";
-import type { BackupsOverview, ScheduleSummary } from "../../../kinds/storage/data_api.ts";
+import type { BackupsOverview, ScheduleSummary } from "../../../wherry_api/storage/data_api.ts";
 
 /** Returns "info" until the schedule's first backup has finished, because its file may still lack the volume data. */
 export function backupsTone({ problems, warnings, last, backups }: BackupsOverview) {

@@ -1,11 +1,11 @@
 /** Lists the changes to an app's objects, each with its author, fields and time. Pure. */
 import { lastSeenMs } from "../../../diagnosis/pod_view.ts";
-import { changeReason } from "../../../kinds/core/event_history.ts";
 import type { Event } from "../../../kinds/core/event_versions.ts";
 import type { Observed } from "../../../kinds/kind.ts";
 import type { ObjectMeta } from "../../../kinds/meta/meta.ts";
 import { formatTime } from "../../../kinds/meta/timestamp.ts";
 import type { DeepReadonly } from "../../../kinds/schema.ts";
+import { changeReason } from "../../../wherry_api/cluster/event_history.ts";
 import { strings } from "../strings.ts";
 
 export interface Changed {

@@ -1,8 +1,8 @@
 /** The reads that the overview needs. The HTML page starts them while the scripts are still downloading. */
 import { mountFailureSelector } from "../../../diagnosis/cluster_findings.ts";
-import { legacyForecastPath } from "../../../kinds/metrics/forecast.ts";
-import { closedRoutesPath } from "../../../kinds/networking/closed_route.ts";
 import { sourcesPath } from "../../../sources/sources_path.ts";
+import { legacyForecastPath } from "../../../wherry_api/metrics/forecast.ts";
+import { closedRoutesPath } from "../../../wherry_api/networking/closed_route.ts";
 import { pathOf, withoutQuorum } from "./paths.ts";
 
 export const membersPath = "/wherry/v1/members";

@@ -1,5 +1,5 @@
 import { expect, test } from "bun:test";
-import { bootstrapTokenSecret } from "../../../kinds/core/bootstrap_token.ts";
+import { bootstrapTokenSecret } from "../../../wherry_api/cluster/bootstrap_token.ts";
 import { serverUrl, tokenSummary } from "./joining.ts";
 
 test("a token is listed with its roles and without its secret", () => {

@@ -1,5 +1,5 @@
 /** The command that joins a node, and the tokens that admit one. Pure. */
-import type { JoinRole } from "../../../kinds/core/bootstrap_token.ts";
+import type { JoinRole } from "../../../wherry_api/cluster/bootstrap_token.ts";
 import type { Members } from "./members.ts";
 
 export const roles: readonly JoinRole[] = ["agent", "server", "witness"];

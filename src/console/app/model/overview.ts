@@ -6,8 +6,8 @@ import { type Finding, severities } from "../../../diagnosis/finding.ts";
 import { healthFindings, isPodFinding } from "../../../diagnosis/health_findings.ts";
 import type { ClosedRoute } from "../../../diagnosis/observation.ts";
 import { sourceFindings } from "../../../diagnosis/source_findings.ts";
-import type { Forecast } from "../../../kinds/metrics/forecast.ts";
 import type { Source } from "../../../sources/source.ts";
+import type { Forecast } from "../../../wherry_api/metrics/forecast.ts";
 import { forecastFindings } from "./metrics/forecast.ts";
 
 export interface OverviewInput {

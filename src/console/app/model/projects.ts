@@ -1,6 +1,6 @@
 /** Groups apps into projects. Pure. */
 import type { ObjectRef } from "../../../deploy/manifest.ts";
-import { composeProjectLabel } from "../../../kinds/meta/compose_label.ts";
+import { composeProjectLabel } from "../../../wherry_api/deploy/compose_label.ts";
 import { resourceOf } from "./actions.ts";
 import type { App } from "./apps.ts";
 

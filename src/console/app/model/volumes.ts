@@ -1,9 +1,9 @@
 /** How well a volume is protected, and which app uses it. Pure. */
 import type { PersistentVolumeClaim } from "../../../kinds/core/persistent_volume_claim.ts";
 import type { Observed } from "../../../kinds/kind.ts";
-import { isImageVolumeOf } from "../../../kinds/meta/compose_label.ts";
-import type { VolumeSummary } from "../../../kinds/storage/data_api.ts";
 import { ageOf, humanDuration } from "../../../lib/duration.ts";
+import { isImageVolumeOf } from "../../../wherry_api/deploy/compose_label.ts";
+import type { VolumeSummary } from "../../../wherry_api/storage/data_api.ts";
 import type { App } from "./apps.ts";
 
 export interface Rating {

@@ -1,7 +1,7 @@
 import { certificateLabel } from "../../../diagnosis/certificate_findings.ts";
 import { daysUntilFull } from "../../../diagnosis/forecast_findings.ts";
-import type { Forecast } from "../../../kinds/metrics/forecast.ts";
 import { formatBytes } from "../../../lib/byte_size.ts";
+import type { Forecast } from "../../../wherry_api/metrics/forecast.ts";
 import { Card, Stat, TableHead, useShowMore } from "../components.tsx";
 import { daysUntil } from "../model/metrics/forecast.ts";
 import { strings } from "../strings.ts";

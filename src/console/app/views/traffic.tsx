@@ -1,6 +1,6 @@
 import { useEffect, useRef, useState } from "preact/hooks";
-import type { ClusterTraffic, TrafficFlow, TrafficPeer } from "../../../kinds/metrics/traffic_report.ts";
 import { formatBytes } from "../../../lib/byte_size.ts";
+import type { ClusterTraffic, TrafficFlow, TrafficPeer } from "../../../wherry_api/metrics/traffic_report.ts";
 import { Health } from "../components.tsx";
 import { linkTo, usePolled } from "../hooks.ts";
 import type { App } from "../model/apps.ts";

@@ -1,6 +1,6 @@
 import { expect, test } from "bun:test";
-import { localPathProvisioner } from "../../../kinds/storage/local_path.ts";
 import { volumeAnnotations } from "../../../kinds/storage/volume_annotations.ts";
+import { localPathProvisioner } from "../../../wherry_api/storage/local_path.ts";
 import { type Case, type Event, hazardsAfter, mounting, service } from "../cluster.test_support.ts";
 
 const named = { services: mounting("db", "data:/data") };

@@ -1,8 +1,9 @@
 /** A workload would be tied to one node while its data is on another, so it would stop and never start again. */
-import { imageVolumeOf } from "../../../kinds/storage/image_volumes.ts";
-import { localPathProvisioner } from "../../../kinds/storage/local_path.ts";
+
 import { volumeAnnotations } from "../../../kinds/storage/volume_annotations.ts";
 import { fieldOf } from "../../../lib/record.ts";
+import { imageVolumeOf } from "../../../wherry_api/storage/image_volumes.ts";
+import { localPathProvisioner } from "../../../wherry_api/storage/local_path.ts";
 import { hostnameLabel, isActive, isKind, isTopWorkload } from "../../record/workloads.ts";
 import { type Comparison, hazard } from "../comparison.ts";
 import type { Hazard } from "../hazard.ts";

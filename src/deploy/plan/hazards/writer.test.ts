@@ -1,5 +1,5 @@
 import { expect, test } from "bun:test";
-import { stoppedKey } from "../../../kinds/meta/compose_label.ts";
+import { stoppedKey } from "../../../wherry_api/deploy/compose_label.ts";
 import {
   type Case,
   claim,

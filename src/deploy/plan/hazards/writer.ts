@@ -1,6 +1,6 @@
 /** Data would get a second writer. The services of one file may share a volume, as under Compose. */
 
-import { stoppedKey } from "../../../kinds/meta/compose_label.ts";
+import { stoppedKey } from "../../../wherry_api/deploy/compose_label.ts";
 import type { Manifest } from "../../manifest.ts";
 
 import type { RecordedMount } from "../../record/record.ts";

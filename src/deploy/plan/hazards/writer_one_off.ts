@@ -2,9 +2,9 @@
 
 import type { AnyObject } from "../../../client/rest/object.ts";
 import { sharesData } from "../../../kinds/core/pod/writable_data.ts";
-import { oneOffCopyLabel, oneOffLabel } from "../../../kinds/meta/compose_label.ts";
 import { equalJson } from "../../../lib/json/fields.ts";
 import { fieldOf } from "../../../lib/record.ts";
+import { oneOffCopyLabel, oneOffLabel } from "../../../wherry_api/deploy/compose_label.ts";
 import { isFinished } from "../../execute/stopped.ts";
 import { lastApplied } from "../../patch/last_applied.ts";
 import { containersOf, isActive, isKind, isTopWorkload, listAt, projectOf } from "../../record/workloads.ts";

@@ -1,6 +1,6 @@
 /** Turns the form for deploying an image into objects. Pure. */
-import { hostIngress, hostnameProblem, serviceBackend } from "../../../../kinds/networking/host_ingress.ts";
-import type { TlsMode } from "../../../../kinds/networking/tls_annotation.ts";
+import { hostIngress, hostnameProblem, serviceBackend } from "../../../../wherry_api/networking/host_ingress.ts";
+import type { TlsMode } from "../../../../wherry_api/networking/tls_annotation.ts";
 
 export interface ImageForm {
   readonly image: string;

@@ -1,7 +1,7 @@
 /** Forecasts of full disks and certificate expiry, clock skew, and replication lag. Pure. */
 import type { Finding } from "../../../../diagnosis/finding.ts";
 import { diskForecastFindings } from "../../../../diagnosis/forecast_findings.ts";
-import type { Forecast } from "../../../../kinds/metrics/forecast.ts";
+import type { Forecast } from "../../../../wherry_api/metrics/forecast.ts";
 import { strings } from "../../strings.ts";
 
 export const daysUntil = (atMs: number, nowMs: number) => (atMs - nowMs) / 86_400_000;

@@ -1,5 +1,5 @@
 /** An app's resource usage over a day, combined from each node's time series. Pure. */
-import type { CountSeries, NodeTimeSeries, TimeSeriesQuery } from "../../../../kinds/metrics/forecast.ts";
+import type { CountSeries, NodeTimeSeries, TimeSeriesQuery } from "../../../../wherry_api/metrics/forecast.ts";
 import type { App } from "../apps.ts";
 
 export interface Load {

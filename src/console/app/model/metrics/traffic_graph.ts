@@ -1,5 +1,5 @@
 /** Lays out the traffic graph: apps are boxes in rows, with clients above the apps that they call. Pure. */
-import type { TrafficFlow, TrafficPeer } from "../../../../kinds/metrics/traffic_report.ts";
+import type { TrafficFlow, TrafficPeer } from "../../../../wherry_api/metrics/traffic_report.ts";
 
 export interface Call {
   readonly from: string;

@@ -1,10 +1,11 @@
 /** An app's domains, and the objects that add or remove one. Pure. */
 
-import { imagePortsOf } from "../../../../kinds/core/pod/image_ports.ts";
 import { hasAllPorts } from "../../../../kinds/core/service/annotations.ts";
 import type { Observed } from "../../../../kinds/kind.ts";
-import { composeProjectLabel } from "../../../../kinds/meta/compose_label.ts";
-import { exposedService, withTcpPort } from "../../../../kinds/networking/exposed_service.ts";
+import type { Ingress } from "../../../../kinds/networking/ingress.ts";
+import { composeProjectLabel } from "../../../../wherry_api/deploy/compose_label.ts";
+import { imagePortsOf } from "../../../../wherry_api/deploy/image_ports.ts";
+import { exposedService, withTcpPort } from "../../../../wherry_api/networking/exposed_service.ts";
 import {
   type HostTls,
   hostIngress,
@@ -12,8 +13,7 @@ import {
   obviousHttpPort,
   serviceBackend,
   tcpPortsOf,
-} from "../../../../kinds/networking/host_ingress.ts";
-import type { Ingress } from "../../../../kinds/networking/ingress.ts";
+} from "../../../../wherry_api/networking/host_ingress.ts";
 import type { App, ClusterObjects } from "../apps.ts";
 import type { Workload } from "./workload.ts";
 

@@ -5,8 +5,8 @@
  * replaced, a rollback restores the old value, and other apps are not affected. A variable also keeps its kind,
  * because a later `apply` cannot merge `value` with `valueFrom`.
  */
-import { composeProjectLabel, environmentLabel } from "../../../../kinds/meta/compose_label.ts";
-import { labelValueOf, valuesLabel } from "../../../../kinds/meta/values_label.ts";
+import { composeProjectLabel, environmentLabel } from "../../../../wherry_api/deploy/compose_label.ts";
+import { labelValueOf, valuesLabel } from "../../../../wherry_api/deploy/values_label.ts";
 import { decodeValue, encodeValue, isKey, type Store, type StoreKind, type StoreName, storedValue } from "./entries.ts";
 import { type Container, containersPatch, EditConflict, type Patch, type Workload } from "./workload.ts";
 

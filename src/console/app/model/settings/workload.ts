@@ -2,8 +2,8 @@
 import { type Scalable, sharedVolumes } from "../../../../diagnosis/app_settings/scale_warning.ts";
 import type { PodSpec } from "../../../../kinds/core/pod/spec.ts";
 import { compareQuantities, tryParseQuantity } from "../../../../kinds/machinery/quantity.ts";
-import { stoppedKey } from "../../../../kinds/meta/compose_label.ts";
 import type { DeepReadonly } from "../../../../kinds/schema.ts";
+import { stoppedKey } from "../../../../wherry_api/deploy/compose_label.ts";
 import type { App, ClusterObjects } from "../apps.ts";
 
 export type Spec = DeepReadonly<PodSpec>;

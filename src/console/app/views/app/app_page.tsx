@@ -1,11 +1,11 @@
 import { useEffect, useMemo, useRef } from "preact/hooks";
 import type { ControllerRevision } from "../../../../kinds/apps/controller_revision.ts";
-import { historyPath } from "../../../../kinds/core/event_history.ts";
 import type { Event } from "../../../../kinds/core/event_versions.ts";
 import type { Node } from "../../../../kinds/core/node.ts";
 import type { PersistentVolume } from "../../../../kinds/core/persistent_volume.ts";
 import type { PersistentVolumeClaim } from "../../../../kinds/core/persistent_volume_claim.ts";
 import type { Observed } from "../../../../kinds/kind.ts";
+import { historyPath } from "../../../../wherry_api/cluster/event_history.ts";
 import { AppStatus } from "../../components.tsx";
 import { linkTo, useLive, usePolled } from "../../hooks.ts";
 import { observationOf } from "../../model/observation.ts";

@@ -1,5 +1,5 @@
 import { command } from "../../../../diagnosis/command_text.ts";
-import { changeReason } from "../../../../kinds/core/event_history.ts";
+import { changeReason } from "../../../../wherry_api/cluster/event_history.ts";
 import { Card, Command } from "../../components.tsx";
 import { strings } from "../../strings.ts";
 import { Changes } from "./changes.tsx";

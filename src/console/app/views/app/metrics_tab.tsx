@@ -1,6 +1,10 @@
 import { useMemo } from "preact/hooks";
-import { formatTimeSeriesQuery, legacyTimeSeriesPath, type TimeSeries } from "../../../../kinds/metrics/forecast.ts";
 import { formatBytes } from "../../../../lib/byte_size.ts";
+import {
+  formatTimeSeriesQuery,
+  legacyTimeSeriesPath,
+  type TimeSeries,
+} from "../../../../wherry_api/metrics/forecast.ts";
 import { Age, Card, Failure } from "../../components.tsx";
 import { usePolled } from "../../hooks.ts";
 import { loadOf, spanOf } from "../../model/metrics/load.ts";

@@ -1,11 +1,11 @@
 import { useState } from "preact/hooks";
 import { isDone, isReady } from "../../../../diagnosis/pod_view.ts";
 import { integerValue, milliValue, parseQuantity } from "../../../../kinds/machinery/quantity.ts";
-import { type Forecast, legacyForecastPath } from "../../../../kinds/metrics/forecast.ts";
 import { formatBytes } from "../../../../lib/byte_size.ts";
 import { versionInKubelet } from "../../../../lib/version.ts";
 import { isRunning, upgradePath } from "../../../../upgrade/paths.ts";
 import type { UpgradeOverview } from "../../../../upgrade/status.ts";
+import { type Forecast, legacyForecastPath } from "../../../../wherry_api/metrics/forecast.ts";
 import type { Cluster } from "../../cluster.ts";
 import { Failure } from "../../components.tsx";
 import { linkTo, type Polled, usePolled } from "../../hooks.ts";

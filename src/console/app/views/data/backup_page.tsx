@@ -1,7 +1,7 @@
 /** One backup: its namespaces, and the volumes, files and objects of one of them. */
 import { useState } from "preact/hooks";
-import type { BackupContentsSummary, FileListing } from "../../../../kinds/storage/data_api.ts";
 import { formatBytes } from "../../../../lib/byte_size.ts";
+import type { BackupContentsSummary, FileListing } from "../../../../wherry_api/storage/data_api.ts";
 import { Card, Failure, useShowMore } from "../../components.tsx";
 import { linkTo } from "../../hooks.ts";
 import { timeOfBackup } from "../../model/backups.ts";

@@ -1,7 +1,7 @@
 /** The progress and the result of the backups, restores and undeletes that servers run. */
 import { useEffect, useState } from "preact/hooks";
-import { type DataJob, dataPath } from "../../../../kinds/storage/data_api.ts";
 import { ageOf } from "../../../../lib/duration.ts";
+import { type DataJob, dataPath } from "../../../../wherry_api/storage/data_api.ts";
 import { Card } from "../../components.tsx";
 import { usePolled } from "../../hooks.ts";
 import { Badge, Notice } from "../../ui/index.ts";

@@ -1,6 +1,6 @@
 /** Lets the user download a new private key, and enter it later. The key exists only in these components' state. */
 import { useState } from "preact/hooks";
-import type { ScheduleSummary } from "../../../../kinds/storage/data_api.ts";
+import type { ScheduleSummary } from "../../../../wherry_api/storage/data_api.ts";
 import { Card, Failure } from "../../components.tsx";
 import { Field, Icon, Notice, useAction } from "../../ui/index.ts";
 import { Choice } from "./choice.tsx";

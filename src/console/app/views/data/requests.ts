@@ -1,5 +1,5 @@
 import { useEffect, useState } from "preact/hooks";
-import { dataPath } from "../../../../kinds/storage/data_api.ts";
+import { dataPath } from "../../../../wherry_api/storage/data_api.ts";
 import { ApiFailure, read } from "../../api.ts";
 
 export function send<T>(method: "POST" | "PUT" | "DELETE", route: string, body: object = {}): Promise<T> {

@@ -1,6 +1,6 @@
 import { useState } from "preact/hooks";
 import { vanishedPhrase } from "../../../../backup/backup_problem.ts";
-import { type BackupsOverview, dataPath, type ScheduleSummary } from "../../../../kinds/storage/data_api.ts";
+import { type BackupsOverview, dataPath, type ScheduleSummary } from "../../../../wherry_api/storage/data_api.ts";
 import { read } from "../../api.ts";
 import { Card, Failure } from "../../components.tsx";
 import { linkTo } from "../../hooks.ts";

@@ -13,7 +13,7 @@ import {
   tlsAnnotation,
   tlsModes,
   tlsRetryAnnotation,
-} from "../../../../kinds/networking/tls_annotation.ts";
+} from "../../../../wherry_api/networking/tls_annotation.ts";
 import { applyChange, read } from "../../api.ts";
 import { Card, Command, Failure, TableHead } from "../../components.tsx";
 import { useLive } from "../../hooks.ts";

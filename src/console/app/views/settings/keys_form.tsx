@@ -1,6 +1,6 @@
 import { useState } from "preact/hooks";
-import { environmentLabel } from "../../../../kinds/meta/compose_label.ts";
-import { valuesLabel } from "../../../../kinds/meta/values_label.ts";
+import { environmentLabel } from "../../../../wherry_api/deploy/compose_label.ts";
+import { valuesLabel } from "../../../../wherry_api/deploy/values_label.ts";
 import { read } from "../../api.ts";
 import { Card, Failure } from "../../components.tsx";
 import { usePolled } from "../../hooks.ts";

@@ -1,6 +1,6 @@
 /** The Ingress that routes one hostname to one backend, as the CLI and the web console create it. Pure. */
-import { dnsSubdomainProblems } from "../machinery/names.ts";
-import type { Ingress, IngressBackend } from "./ingress.ts";
+import { dnsSubdomainProblems } from "../../kinds/machinery/names.ts";
+import type { Ingress, IngressBackend } from "../../kinds/networking/ingress.ts";
 import { type TlsMode, tlsAnnotation } from "./tls_annotation.ts";
 
 /** A CA that Wherry requests the certificate from, or the user's own TLS Secret. */

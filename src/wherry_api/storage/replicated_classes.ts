@@ -1,6 +1,6 @@
 /** The StorageClasses of replicated volumes that Wherry creates when a claim first names them. */
-import { replicatedDriver } from "./replicated.ts";
-import type { StorageClass } from "./storage_class.ts";
+import { replicatedDriver } from "../../kinds/storage/replicated.ts";
+import type { StorageClass } from "../../kinds/storage/storage_class.ts";
 
 export const replicatedClassName = "replicated";
 export const failoverClassName = "replicated-failover";

@@ -1,6 +1,7 @@
 /** Additional names of the API server's certificate. */
+
+import { dnsSubdomainProblems } from "../../kinds/machinery/names.ts";
 import { ipFamily } from "../../lib/ip.ts";
-import { dnsSubdomainProblems } from "../machinery/names.ts";
 
 /** Each value of this ConfigMap is a name that every server adds to its certificate. `wherry connect` writes it. */
 export const tlsSanConfigMap = { namespace: "kube-system", name: "wherry-tls-san" } as const;

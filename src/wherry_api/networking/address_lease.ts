@@ -3,9 +3,10 @@
  * that takes over if the holder stops responding. The leader writes it (control/services/address_leases.ts), and nodes
  * watch it (node/load_balancer/announcer.ts).
  */
+
+import type { Lease } from "../../kinds/coordination/lease.ts";
+import type { Observed } from "../../kinds/kind.ts";
 import { ipFamily } from "../../lib/ip.ts";
-import type { Observed } from "../kind.ts";
-import type { Lease } from "./lease.ts";
 
 export const addressLeaseNamespace = "kube-system";
 /** Marks such a Lease. Its value is the address. */

@@ -4,8 +4,8 @@
  * sends anything.
  */
 import { createHash, timingSafeEqual } from "node:crypto";
-import type { DeepReadonly } from "../schema.ts";
-import type { Secret } from "./secret.ts";
+import type { Secret } from "../../kinds/core/secret.ts";
+import type { DeepReadonly } from "../../kinds/schema.ts";
 
 export const bootstrapTokenType = "bootstrap.kubernetes.io/token";
 export const bootstrapTokenNamespace = "kube-system";

@@ -3,9 +3,9 @@
  * PersistentVolume with a claim. See node/image_volumes/DESIGN.md.
  */
 import * as z from "zod/mini";
-import type { PersistentVolume } from "../core/persistent_volume.ts";
-import type { Observed } from "../kind.ts";
-import { composeProjectLabel, imageVolumeKey } from "../meta/compose_label.ts";
+import type { PersistentVolume } from "../../kinds/core/persistent_volume.ts";
+import type { Observed } from "../../kinds/kind.ts";
+import { composeProjectLabel, imageVolumeKey } from "../deploy/compose_label.ts";
 
 export { composeProjectLabel, imageVolumeKey };
 

@@ -2,8 +2,9 @@
  * Annotations in which a node describes its host, so that load balancer addresses are assigned to nodes where they are
  * reachable. node/status/host_report.ts writes them.
  */
-import type { Observed } from "../kind.ts";
-import type { Node } from "./node.ts";
+
+import type { Node } from "../../kinds/core/node.ts";
+import type { Observed } from "../../kinds/kind.ts";
 
 export interface HostReport {
   /** The ports on which host processes listen at the node's address, such as "22/TCP". */

@@ -3,8 +3,8 @@
  * namespace cannot write that object, and every node can read it.
  */
 import * as z from "zod/mini";
-import type { Namespace } from "../core/namespace.ts";
-import type { Observed } from "../kind.ts";
+import type { Namespace } from "../../kinds/core/namespace.ts";
+import type { Observed } from "../../kinds/kind.ts";
 
 export const hostRecordAnnotation = "wherry.io/hosts";
 /** On an Ingress, a Gateway or a route of a host's owner: the other namespaces that may use the host, or "*". */

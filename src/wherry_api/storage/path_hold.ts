@@ -3,7 +3,7 @@
  * so the holds of each node are in one ConfigMap. It can exist before the node does, and only that node may read it.
  */
 import * as z from "zod/mini";
-import { VolumeHold } from "./volume_hold.ts";
+import { VolumeHold } from "../../kinds/storage/volume_hold.ts";
 
 export const pathHoldsObject = (nodeName: string) => ({
   namespace: "kube-system",

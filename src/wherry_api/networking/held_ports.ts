@@ -2,8 +2,9 @@
  * The ports of the nodes and of external addresses that a Service holds. The leader records them in a condition of the
  * Service's status, which the users of a namespace cannot write, and which a re-created Service does not inherit.
  */
-import type { Observed } from "../../kind.ts";
-import type { Service } from "../service.ts";
+
+import type { Service } from "../../kinds/core/service.ts";
+import type { Observed } from "../../kinds/kind.ts";
 
 export const heldPortsCondition = "PortsHeld";
 /** False while the Service requests a node port or an external IP's port that is not available. */

@@ -1,6 +1,7 @@
 /** The taints that a node has given itself with `--node-taint`, as opposed to those of administrators. */
-import type { DeepReadonly } from "../schema.ts";
-import type { Node } from "./node.ts";
+
+import type { Node } from "../../kinds/core/node.ts";
+import type { DeepReadonly } from "../../kinds/schema.ts";
 
 /** Lists them in kubectl's syntax, separated by commas. */
 export const declaredTaintsAnnotation = "wherry.io/node-taints";

@@ -1,4 +1,5 @@
 import { expect, test } from "bun:test";
+import type { Secret } from "../../kinds/core/secret.ts";
 import {
   bootstrapTokenSecret,
   caHash,
@@ -7,7 +8,6 @@ import {
   parseJoinToken,
   tokenCharacters,
 } from "./bootstrap_token.ts";
-import type { Secret } from "./secret.ts";
 
 const nowMs = Date.UTC(2026, 0, 1);
 const stored = (id: string, secret: string, expiresAt: string, change: Partial<Secret> = {}): Secret => {
