@@ -33,7 +33,7 @@ test.each([
 });
 
 test("rejects a new case of a handler that is mounted at a wildcard", () => {
-  expect(rules('case "DELETE /volumes":', "src/server/data/data_service.ts")).toEqual([
+  expect(rules('case "DELETE /volumes":', "src/server/console/data/data_service.ts")).toEqual([
     "DELETE /wherry/v1/data/volumes is not in the registry",
   ]);
   expect(rules('new Map([["wipe", wipe]])', "src/server/api/deploy_route.ts")).toEqual([

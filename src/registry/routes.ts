@@ -180,7 +180,7 @@ export interface Dispatcher {
 export const dispatchers: readonly Dispatcher[] = [
   {
     mount: "/wherry/v1/data/*",
-    file: "src/server/data/data_service.ts",
+    file: "src/server/console/data/data_service.ts",
     cases: /"(?<method>[A-Z]+) (?<path>\/[^"]*)"/g,
     prefix: "/wherry/v1/data",
   },

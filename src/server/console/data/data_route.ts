@@ -1,13 +1,13 @@
 /** Connects `/wherry/v1/data/` to a server. Its code is loaded on the first request. */
-import type { Env } from "../../env/env.ts";
-import type { NodeCaller } from "../../rpc/operation.ts";
-import { idText } from "../../store/membership/members_file.ts";
-import { dataPath } from "../../wherry_api/storage/data_api.ts";
-import type { ApiServer } from "../api/api_server.ts";
-import type { CallerRoute } from "../api/caller_routes.ts";
-import type { Lifecycle } from "../lifecycle.ts";
-import type { Datastore } from "../members/membership.ts";
-import type { Config } from "../process/config.ts";
+import type { Env } from "../../../env/env.ts";
+import type { NodeCaller } from "../../../rpc/operation.ts";
+import { idText } from "../../../store/membership/members_file.ts";
+import { dataPath } from "../../../wherry_api/storage/data_api.ts";
+import type { ApiServer } from "../../api/api_server.ts";
+import type { CallerRoute } from "../../api/caller_routes.ts";
+import type { Lifecycle } from "../../lifecycle.ts";
+import type { Datastore } from "../../members/membership.ts";
+import type { Config } from "../../process/config.ts";
 import type { DataService } from "./data_service.ts";
 
 export function dataRoute(

@@ -1,8 +1,8 @@
 /** Opens backup destinations for requests that must not wait for ever. */
-import { BackupError } from "../../backup/backup_error.ts";
-import type { Destination } from "../../backup/destination.ts";
-import { type BackupSchedule, destinationAt } from "../../backup/schedule.ts";
-import type { Env } from "../../env/env.ts";
+import { BackupError } from "../../../backup/backup_error.ts";
+import type { Destination } from "../../../backup/destination.ts";
+import { type BackupSchedule, destinationAt } from "../../../backup/schedule.ts";
+import type { Env } from "../../../env/env.ts";
 
 type Target = Pick<BackupSchedule, "to" | "s3">;
 

@@ -1,6 +1,6 @@
 import { expect, test } from "bun:test";
-import { sleep } from "../../env/clock.ts";
-import { simulate } from "../../sim/simulation.ts";
+import { sleep } from "../../../env/clock.ts";
+import { simulate } from "../../../sim/simulation.ts";
 import { Destinations } from "./destinations.ts";
 import { Jobs, type JobsOptions, type JobWork } from "./jobs.ts";
 
