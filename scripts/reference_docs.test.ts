@@ -4,9 +4,9 @@ import { parse } from "yaml";
 import { commandTable } from "../src/cli/command_table.ts";
 import { rootPage } from "../src/cli/help/pages.ts";
 import { renderHelp } from "../src/cli/help/render.ts";
-import { readConfig, upCommand } from "../src/server/process/config.ts";
-import { serverHelp, settingsOf } from "../src/server/process/settings.ts";
-import { readWitnessConfig, witnessCommand } from "../src/server/process/witness_config.ts";
+import { readConfig, upCommand } from "../src/server/config/config.ts";
+import { serverHelp, settingsOf } from "../src/server/config/settings.ts";
+import { readWitnessConfig, witnessCommand } from "../src/server/config/witness_config.ts";
 import {
   cliPath,
   cliReference,

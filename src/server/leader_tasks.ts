@@ -15,6 +15,7 @@ import { alertFindings, type FindingSources } from "./alerts/alert_findings.ts";
 import { runAlerts } from "./alerts/alert_loop.ts";
 import type { ApiServer } from "./api/api_server.ts";
 import type { RequestFilters } from "./api/request_filters.ts";
+import type { Config } from "./config/config.ts";
 import { backupArchive } from "./datastore/backup_archive.ts";
 import { runBackupSchedule } from "./datastore/backup_schedule.ts";
 import type { BackupSources } from "./datastore/scheduled_backup.ts";
@@ -23,7 +24,6 @@ import type { Lifecycle } from "./lifecycle.ts";
 import { isHostUnreachable } from "./members/host_probe.ts";
 import { listMembers } from "./members/member_list.ts";
 import type { Datastore } from "./members/membership.ts";
-import type { Config } from "./process/config.ts";
 import { serverPortsOf } from "./process/server_ports.ts";
 import type { ServerEnv } from "./server_env.ts";
 

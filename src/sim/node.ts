@@ -11,7 +11,7 @@ import { describeError } from "../env/log.ts";
 import { StatusError } from "../kinds/meta/status_error.ts";
 import type { DockerVolumes } from "../node/image_volumes/docker_volumes.ts";
 import { startAgent } from "../server/agent/agent.ts";
-import { type Config, readConfig } from "../server/process/config.ts";
+import { type Config, readConfig } from "../server/config/config.ts";
 import { type Server, startServer } from "../server/server.ts";
 import { version } from "../server/version.ts";
 import type { Git } from "../sources/git/git.ts";

@@ -11,11 +11,11 @@ import { isForbidden, type StatusError } from "../../kinds/meta/status_error.ts"
 import { nodeCaller } from "../../rpc/caller.ts";
 import { NodeOperations } from "../../rpc/handlers.ts";
 import type { NodeOperationRequest } from "../../wherry_api/storage/node_operations.ts";
+import type { Config } from "../config/config.ts";
+import { ConfigError } from "../config/settings.ts";
 import { Lifecycle } from "../lifecycle.ts";
 import type { NodeAccess } from "../node/node_access.ts";
 import { type RunningNode, startNode } from "../node/start_node.ts";
-import type { Config } from "../process/config.ts";
-import { ConfigError } from "../process/settings.ts";
 import type { Server } from "../running_server.ts";
 import type { ServerEnv } from "../server_env.ts";
 import { AgentCertificate, AgentSettings, agentPaths, clonedReason } from "../tunnel/agent_protocol.ts";

@@ -2,7 +2,7 @@
 import { createHash } from "node:crypto";
 import type { Disk } from "../../env/disk.ts";
 import { agentStateFile } from "../../wherry_api/cluster/agent_state.ts";
-import { ConfigError } from "../process/settings.ts";
+import { ConfigError } from "../config/settings.ts";
 
 export const agentStatePath = (dataDir: string) => `${dataDir}/${agentStateFile}`;
 

@@ -6,11 +6,11 @@ import type { Env } from "../../env/env.ts";
 import type { ClientTls } from "../../env/http.ts";
 import { describeError } from "../../env/log.ts";
 import { caHash, parseJoinToken } from "../../wherry_api/cluster/bootstrap_token.ts";
+import type { Config } from "../config/config.ts";
+import { ConfigError } from "../config/settings.ts";
 import { saveClusterUid } from "../datastore/cluster_uid.ts";
 import { fetchCa, requestJoin } from "../members/join.ts";
 import { checkLaterStart } from "../members/token_flag.ts";
-import type { Config } from "../process/config.ts";
-import { ConfigError } from "../process/settings.ts";
 import { AgentGrant, AgentSettings, agentPaths } from "../tunnel/agent_protocol.ts";
 import { agentStatePath, rejectMemberDirectory } from "./agent_files.ts";
 

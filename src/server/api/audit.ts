@@ -6,8 +6,8 @@ import { AuditPolicy } from "../../api/audit/policy.ts";
 import type { ApiCore } from "../../api/core.ts";
 import type { Env } from "../../env/env.ts";
 import { describeError } from "../../env/log.ts";
-import type { Config } from "../process/config.ts";
-import { ConfigError } from "../process/settings.ts";
+import type { Config } from "../config/config.ts";
+import { ConfigError } from "../config/settings.ts";
 
 /** Rejects with ConfigError if the policy cannot be read or is invalid. */
 export async function openAudit(

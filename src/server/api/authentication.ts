@@ -6,8 +6,8 @@ import { readTokenFile } from "../../api/authentication/token_file.ts";
 import type { Disk } from "../../env/disk.ts";
 import type { Env } from "../../env/env.ts";
 import { describeError } from "../../env/log.ts";
-import type { Config } from "../process/config.ts";
-import { ConfigError } from "../process/settings.ts";
+import type { Config } from "../config/config.ts";
+import { ConfigError } from "../config/settings.ts";
 
 /** Rejects with ConfigError if a configured file cannot be used. */
 export async function authenticationOptions(

@@ -7,8 +7,8 @@ import { sleep } from "../../env/clock.ts";
 import type { Env } from "../../env/env.ts";
 import { describeError } from "../../env/log.ts";
 import { isAgent } from "../agent_hub/enrollment.ts";
+import type { Config } from "../config/config.ts";
 import type { Lifecycle } from "../lifecycle.ts";
-import type { Config } from "../process/config.ts";
 import { type ApiPortOptions, loadCertificate, renewCertificate } from "./api_port.ts";
 
 const retryMs = 30_000;

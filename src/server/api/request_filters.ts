@@ -21,7 +21,7 @@ import type { Observed } from "../../kinds/kind.ts";
 import { Counter } from "../../lib/prometheus_metrics.ts";
 import type { Family } from "../../lib/prometheus_text.ts";
 import type { Store } from "../../store/store.ts";
-import type { Config } from "../process/config.ts";
+import type { Config } from "../config/config.ts";
 import type { ApiServer } from "./api_server.ts";
 import { openAudit } from "./audit.ts";
 import { frontProxyCertificate, publishFrontProxy } from "./front_proxy.ts";

@@ -4,7 +4,7 @@ import { type Clock, rfc3339 } from "../../env/clock.ts";
 import type { KeyPair } from "../../env/pki.ts";
 import { namespaceKind } from "../../kinds/core/namespace.ts";
 import type { ClusterStore } from "../../store/cluster.ts";
-import type { Config } from "../process/config.ts";
+import type { Config } from "../config/config.ts";
 import type { KeyRing } from "./encryption.ts";
 
 /** The inputs of a backup. */

@@ -10,7 +10,7 @@ import type { GrpcServer, GrpcServerTls } from "../../protocols/grpc/grpc.ts";
 import type { ClusterStore } from "../../store/cluster.ts";
 import type { EtcdServerOptions } from "../../store/etcd/server/server.ts";
 import type { Store } from "../../store/store.ts";
-import type { Config } from "../process/config.ts";
+import type { Config } from "../config/config.ts";
 import { loadStoredCa } from "./stored_ca.ts";
 
 type EtcdConfig = Pick<Config, "dataDir" | "nodeName" | "nodeIp" | "bindAddress"> & { readonly etcdPort: number };

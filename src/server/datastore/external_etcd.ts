@@ -21,11 +21,11 @@ import type { KeyPair } from "../../env/pki.ts";
 import { StatusError } from "../../kinds/meta/status_error.ts";
 import type { EtcdStoreOptions } from "../../store/etcd/client/store.ts";
 import { type KeyValue, type Store, StoreError } from "../../store/store.ts";
+import type { Config, DatastoreConfig } from "../config/config.ts";
+import { ConfigError } from "../config/settings.ts";
 import { JoinError, settingsMismatch, settingsOf } from "../members/join.ts";
 import type { Datastore, Servers } from "../members/membership.ts";
 import { adminTokenOf } from "../members/token_flag.ts";
-import type { Config, DatastoreConfig } from "../process/config.ts";
-import { ConfigError } from "../process/settings.ts";
 import { clusterUidPath } from "./cluster_uid.ts";
 
 export interface ExternalEtcdEnv extends Pick<Env, "disk" | "clock" | "random" | "log" | "pki"> {

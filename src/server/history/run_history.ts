@@ -1,9 +1,9 @@
 import type { HistoryService } from "../../api/history_service.ts";
 import { History } from "../../history/history.ts";
 import type { ApiServer } from "../api/api_server.ts";
+import type { Config } from "../config/config.ts";
 import type { Lifecycle } from "../lifecycle.ts";
 import type { Datastore } from "../members/membership.ts";
-import type { Config } from "../process/config.ts";
 import type { Rpc } from "../rpc/open_rpc.ts";
 import type { ServerEnv } from "../server_env.ts";
 import { historyService } from "./history_service.ts";

@@ -12,7 +12,7 @@ import { abortedWith } from "../../lib/abort.ts";
 import { etcdScheme, type MemberDetails, type MemberSlot } from "../../store/cluster.ts";
 import { readIdText, readMemberText } from "../../store/membership/members_file.ts";
 import { caHash, type JoinRole, parseJoinToken } from "../../wherry_api/cluster/bootstrap_token.ts";
-import type { Config } from "../process/config.ts";
+import type { Config } from "../config/config.ts";
 import type { AgentJoinRequest } from "../tunnel/agent_protocol.ts";
 
 const maxCaBytes = 64 * 1024;

@@ -5,8 +5,8 @@
 import { nextAlignedTick, sleep } from "../../env/clock.ts";
 import type { Env } from "../../env/env.ts";
 import { apiUrlOf, type ClusterStore, type Member } from "../../store/cluster.ts";
-import type { Config } from "../process/config.ts";
-import { ConfigError } from "../process/settings.ts";
+import type { Config } from "../config/config.ts";
+import { ConfigError } from "../config/settings.ts";
 
 const checkEveryMs = 1000;
 /** The only member of a cluster cannot be removed, so it checks less often, which reduces idle wake-ups. */

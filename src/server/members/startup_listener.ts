@@ -8,7 +8,7 @@ import { sleep } from "../../env/clock.ts";
 import { describeError } from "../../env/log.ts";
 import type { ClusterStore } from "../../store/cluster.ts";
 import { type ApiPortEnv, loadCertificate } from "../api/api_port.ts";
-import type { Config } from "../process/config.ts";
+import type { Config } from "../config/config.ts";
 import { listMembers } from "./member_list.ts";
 import { adminTokenOf } from "./token_flag.ts";
 

@@ -2,8 +2,8 @@
 
 import { namespaceKind } from "../../kinds/core/namespace.ts";
 import type { ApiServer } from "../api/api_server.ts";
+import type { Config } from "../config/config.ts";
 import type { Datastore } from "../members/membership.ts";
-import type { Config } from "../process/config.ts";
 import { serverPortsOf } from "../process/server_ports.ts";
 import type { PodCidrs } from "../records/pod_cidrs.ts";
 import type { Rpc } from "../rpc/open_rpc.ts";

@@ -26,10 +26,10 @@ import { NodeTrafficCollector } from "../../proxy/traffic/node_traffic.ts";
 import type { Fence } from "../../volumes/fencing/fence.ts";
 import { imageVolumeTrash } from "../../volumes/trash/image_volumes.ts";
 import type { NodeTrash } from "../../volumes/trash/node_trash.ts";
+import { checkReserved } from "../config/capacity_flags.ts";
+import type { Config } from "../config/config.ts";
 import { NodeStatsRecorder } from "../console/node_stats.ts";
 import type { Lifecycle } from "../lifecycle.ts";
-import { checkReserved } from "../process/capacity_flags.ts";
-import type { Config } from "../process/config.ts";
 import type { ServerEnv } from "../server_env.ts";
 import type { NodeAccess } from "./node_access.ts";
 

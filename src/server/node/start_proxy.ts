@@ -14,8 +14,8 @@ import { type ProxyController, startProxyController } from "../../proxy/controll
 import { withHttpPortStatus } from "../../proxy/http_ports.ts";
 import { type DnsOptions, dnsConfigMapNames } from "../../proxy/observed_dns.ts";
 import type { ProxyLink } from "../../proxy/state.ts";
+import type { Config } from "../config/config.ts";
 import type { Lifecycle } from "../lifecycle.ts";
-import type { Config } from "../process/config.ts";
 import type { ServerEnv } from "../server_env.ts";
 import type { NodeAccess } from "./node_access.ts";
 

@@ -5,8 +5,8 @@ import { connect, createServer } from "node:net";
 import { hostname, networkInterfaces } from "node:os";
 import { join, resolve as resolveRelative } from "node:path";
 import { type Clock, nextAlignedTick, sleep } from "../../env/clock.ts";
-import { isReachable } from "./reachable_address.ts";
-import { NoAddressYet } from "./settings.ts";
+import { isReachable } from "../config/reachable_address.ts";
+import { NoAddressYet } from "../config/settings.ts";
 
 /** Makes a path absolute, and follows symbolic links if it exists. */
 export function resolvePath(path: string): string {

@@ -4,7 +4,7 @@ import type { Log } from "../../env/log.ts";
 import { diskWith, unit, unitPath } from "../../installation/disk.test_support.ts";
 import { readText } from "../../installation/files.ts";
 import { nodeService } from "../../installation/service.ts";
-import { readConfig, upCommand } from "./config.ts";
+import { readConfig, upCommand } from "../config/config.ts";
 import { recordStart } from "./installation.ts";
 import { readNodeSetup } from "./node_setup.ts";
 import { releaseService, servicesOf } from "./uninstall_services.ts";

@@ -12,8 +12,8 @@ import {
   whyNoNewCluster,
   writePointer,
 } from "../../installation/service_setup.ts";
+import { commandLineSettings, givenSettings, type ServerCommand, type SettingSources } from "../config/settings.ts";
 import { isTransient } from "./installation.ts";
-import { commandLineSettings, givenSettings, type ServerCommand, type SettingSources } from "./settings.ts";
 
 export interface SetupOptions {
   readonly disk: Disk;

@@ -1,4 +1,4 @@
-import type { Config } from "./config.ts";
+import type { Config } from "../config/config.ts";
 
 /** The TCP ports on which the server itself listens. */
 export const serverPortsOf = (

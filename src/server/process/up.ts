@@ -48,10 +48,13 @@ import { GuardProcess, guardDirectory } from "../../volumes/fencing/real/guard_p
 import { prepareWatchdog } from "../../volumes/fencing/real/watchdog.ts";
 import { BtrfsPool } from "../../volumes/pool/real/btrfs_pool.ts";
 import { realRestoreFiles } from "../../volumes/restore/real/files.ts";
+import { podsLimitsOf } from "../config/capacity_flags.ts";
+import { type Config, type ConfigSources, readConfig, upCommand } from "../config/config.ts";
+import { readRestoredSettings } from "../config/restore_flags.ts";
+import { ConfigError, givenSettings, serverHelp } from "../config/settings.ts";
+import { whyNoUpgrade } from "../config/upgrade_flags.ts";
 import { linkWithFallbackAddresses } from "../members/fallback_addresses.ts";
 import type { Server } from "../running_server.ts";
-import { podsLimitsOf } from "./capacity_flags.ts";
-import { type Config, type ConfigSources, readConfig, upCommand } from "./config.ts";
 import {
   DataDirectoryInUse,
   hostAddress,
@@ -65,9 +68,6 @@ import {
 } from "./host.ts";
 import { recordStart } from "./installation.ts";
 import { type NodeSetup, readNodeSetup } from "./node_setup.ts";
-import { readRestoredSettings } from "./restore_flags.ts";
-import { ConfigError, givenSettings, serverHelp } from "./settings.ts";
-import { whyNoUpgrade } from "./upgrade_flags.ts";
 
 /**
  * Runs a node until SIGTERM or SIGINT. Resolves with the exit code: 0 after a signal, 2 if a restart with the same

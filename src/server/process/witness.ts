@@ -16,6 +16,9 @@ import type { MemberSlot } from "../../store/cluster.ts";
 import { containsWitness, startWitness, type Witness, WitnessRemoved } from "../../store/witness/witness.ts";
 import { installationOfProcess } from "../../upgrade/real/this_process.ts";
 import { rejectAgentDirectory } from "../agent/agent_files.ts";
+import { ConfigError, givenSettings, serverHelp } from "../config/settings.ts";
+import { whyNoUpgrade } from "../config/upgrade_flags.ts";
+import { readWitnessConfig, type WitnessConfig, witnessCommand } from "../config/witness_config.ts";
 import { linkWithFallbackAddresses } from "../members/fallback_addresses.ts";
 import { JoinError, membershipOf, requestJoin } from "../members/join.ts";
 import { memberCloned, untilRemoved, witnessRemoved } from "../members/removal.ts";
@@ -24,9 +27,6 @@ import { serveWitnessCall } from "../rpc/witness_link.ts";
 import { DataDirectoryInUse, hostAddress, hostName, lockDataDirectory, resolvePath, waitForAddress } from "./host.ts";
 import { recordStart } from "./installation.ts";
 import { type NodeSetup, readNodeSetup } from "./node_setup.ts";
-import { ConfigError, givenSettings, serverHelp } from "./settings.ts";
-import { whyNoUpgrade } from "./upgrade_flags.ts";
-import { readWitnessConfig, type WitnessConfig, witnessCommand } from "./witness_config.ts";
 
 /** Runs a witness until SIGTERM or SIGINT. Resolves with the exit code, as `up` does. */
 export async function witness(argv: readonly string[], version: string): Promise<number> {

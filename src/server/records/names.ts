@@ -7,7 +7,7 @@ import { idText } from "../../store/membership/members_file.ts";
 import { type Store, StoreError } from "../../store/store.ts";
 import type { JoinRole } from "../../wherry_api/cluster/bootstrap_token.ts";
 import { readAgent } from "../agent_hub/registry.ts";
-import { dnsLabel } from "../process/settings.ts";
+import { dnsLabel } from "../config/settings.ts";
 
 export interface Applicant {
   readonly name: string;

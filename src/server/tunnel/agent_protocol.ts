@@ -1,6 +1,6 @@
 /** What agents and servers exchange. They may be of different releases, so unknown fields are ignored. */
 import { z } from "zod";
-import { dnsLabel } from "../process/settings.ts";
+import { dnsLabel } from "../config/settings.ts";
 
 export const agentPaths = {
   /** POST, with a join token. All other paths need an agent's certificate. */

@@ -15,11 +15,11 @@ import { timeoutMsOf, upgradeOperation } from "../../upgrade/node_protocol.ts";
 import { upgradeService } from "../../upgrade/service.ts";
 import { Upgrade, type UpgradeService } from "../../upgrade/status.ts";
 import type { ApiServer } from "../api/api_server.ts";
+import type { Config } from "../config/config.ts";
 import { backupArchive } from "../datastore/backup_archive.ts";
 import { runWhileLeader } from "../leadership.ts";
 import type { Lifecycle } from "../lifecycle.ts";
 import type { Datastore } from "../members/membership.ts";
-import type { Config } from "../process/config.ts";
 import type { ServerEnv } from "../server_env.ts";
 
 const upgradeKey = keyBytes("/wherry/upgrade");

@@ -7,9 +7,9 @@ import type { ContainerRuntime } from "../../node/container/runtime.ts";
 import { Fence } from "../../volumes/fencing/fence.ts";
 import { FencedPods } from "../../volumes/fencing/fenced_pods.ts";
 import { fencedRuntime } from "../../volumes/fencing/fenced_runtime.ts";
+import type { Config } from "../config/config.ts";
 import type { Lifecycle } from "../lifecycle.ts";
 import type { NodeAccess } from "../node/node_access.ts";
-import type { Config } from "../process/config.ts";
 import type { ServerEnv } from "../server_env.ts";
 
 export async function startFencing(

@@ -13,10 +13,10 @@ import { NodeReplicas } from "../../volumes/replication/node_replicas.ts";
 import { roundTimes } from "../../volumes/replication/snapshot_names.ts";
 import type { Trash } from "../../volumes/trash/trash.ts";
 import type { ApiServer } from "../api/api_server.ts";
+import type { Config } from "../config/config.ts";
 import { runWhileLeader } from "../leadership.ts";
 import type { Lifecycle } from "../lifecycle.ts";
 import type { Datastore } from "../members/membership.ts";
-import type { Config } from "../process/config.ts";
 import type { ServerEnv } from "../server_env.ts";
 import type { VolumeContext } from "./volume_context.ts";
 

@@ -23,8 +23,8 @@ import { serveRestore } from "../../volumes/restore/serve.ts";
 import { applyTakeover, planTakeover } from "../../volumes/restore/takeover.ts";
 import type { Trash } from "../../volumes/trash/trash.ts";
 import type { ApiServer } from "../api/api_server.ts";
+import type { Config } from "../config/config.ts";
 import type { Lifecycle } from "../lifecycle.ts";
-import type { Config } from "../process/config.ts";
 import type { ServerEnv } from "../server_env.ts";
 import type { VolumeContext } from "./volume_context.ts";
 

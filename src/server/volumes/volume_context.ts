@@ -6,8 +6,8 @@ import type { ContainerRuntime } from "../../node/container/runtime.ts";
 import type { ImageOrigins } from "../../node/images/origins.ts";
 import type { NodeCaller, OperationHandlers } from "../../rpc/operation.ts";
 import type { Fence } from "../../volumes/fencing/fence.ts";
+import type { Config } from "../config/config.ts";
 import type { Lifecycle } from "../lifecycle.ts";
-import type { Config } from "../process/config.ts";
 import type { ServerEnv } from "../server_env.ts";
 
 /** What the parts of `volumes/` get on a node. It has no store and no keys, because not every node is a server. */

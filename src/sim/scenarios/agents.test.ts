@@ -13,7 +13,7 @@ import { StatusError } from "../../kinds/meta/status_error.ts";
 import { ingressKind } from "../../kinds/networking/ingress.ts";
 import { networkPolicyKind } from "../../kinds/networking/network_policy.ts";
 import { replicaRecordOf } from "../../kinds/storage/replicated.ts";
-import { ConfigError } from "../../server/process/settings.ts";
+import { ConfigError } from "../../server/config/settings.ts";
 import { bootstrapTokenSecret, type JoinRole } from "../../wherry_api/cluster/bootstrap_token.ts";
 import { agentOf, firstServer, fleet, joinToken } from "../fleet.ts";
 import { simulationTimeoutMs } from "../limits.test_support.ts";

@@ -5,9 +5,9 @@ import { idText } from "../../../store/membership/members_file.ts";
 import { dataPath } from "../../../wherry_api/storage/data_api.ts";
 import type { ApiServer } from "../../api/api_server.ts";
 import type { CallerRoute } from "../../api/caller_routes.ts";
+import type { Config } from "../../config/config.ts";
 import type { Lifecycle } from "../../lifecycle.ts";
 import type { Datastore } from "../../members/membership.ts";
-import type { Config } from "../../process/config.ts";
 import type { DataService } from "./data_service.ts";
 
 export function dataRoute(
