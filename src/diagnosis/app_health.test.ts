@@ -1,8 +1,8 @@
 import { describe, expect, test } from "bun:test";
 import { type ClusterObjects, clusterApps } from "./apps.ts";
-import { diagnose } from "./diagnose.ts";
+import { diagnose } from "./causes/diagnose.ts";
 import type { HealthState } from "./diagnosis.ts";
-import { healthFindings, readyAppFindings } from "./health_findings.ts";
+import { healthFindings, readyAppFindings } from "./findings/health_findings.ts";
 import type { RouteChecks } from "./reachability.ts";
 
 const nowMs = Date.parse("2026-11-23T03:00:00Z");

@@ -5,9 +5,10 @@ import type { Pod } from "../kinds/core/pod.ts";
 import { servesUnready } from "../kinds/core/service/annotations.ts";
 import type { Observed } from "../kinds/kind.ts";
 import { timeMs } from "../kinds/meta/timestamp.ts";
+import { ingressProblems } from "./causes/ingress_causes.ts";
+import { serviceProblems } from "./causes/service_causes.ts";
 import { closedRouteCauses } from "./closed_routes.ts";
 import type { Cause, HealthState } from "./diagnosis.ts";
-import { ingressProblems } from "./ingress_causes.ts";
 import type { RolloutStatus } from "./observation.ts";
 import {
   crashed,
@@ -22,7 +23,6 @@ import {
   statusesOf,
 } from "./pod_view.ts";
 import type { Problem, Reachability } from "./reachability.ts";
-import { serviceProblems } from "./service_causes.ts";
 
 export interface HealthInput extends Reachability {
   /** "Deployment", "Pod". */

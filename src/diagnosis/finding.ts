@@ -1,4 +1,4 @@
-import type { FindingId } from "./finding_catalog.ts";
+import type { FindingId } from "./findings/finding_catalog.ts";
 
 /** high: data loss or an outage, now or soon. medium: one more failure would cause that. low: informational. */
 export type Severity = "high" | "medium" | "low";

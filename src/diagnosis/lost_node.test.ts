@@ -1,6 +1,6 @@
 import { expect, test } from "bun:test";
-import { type ClusterSnapshot, clusterFindings } from "./cluster_findings.ts";
-import { diagnose } from "./diagnose.ts";
+import { diagnose } from "./causes/diagnose.ts";
+import { type ClusterSnapshot, clusterFindings } from "./findings/cluster_findings.ts";
 import type { Observation } from "./observation.ts";
 
 const at = (minute: number) => `2026-12-19T03:0${minute}:00Z`;

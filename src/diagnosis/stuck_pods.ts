@@ -2,10 +2,10 @@
 import { matchesNodeSelection } from "../kinds/core/pod/node_fit.ts";
 import type { Pod } from "../kinds/core/pod.ts";
 import type { Observed } from "../kinds/kind.ts";
+import { isUnreachable } from "./causes/node_causes.ts";
 import { command } from "./command_text.ts";
 import type { Cause } from "./diagnosis.ts";
 import type { Finding } from "./finding.ts";
-import { isUnreachable } from "./node_causes.ts";
 import { localVolumes, usesVolume } from "./storage/local_volumes.ts";
 import { lostHolders } from "./storage/lost_holders.ts";
 import type { StorageState } from "./storage/storage_state.ts";

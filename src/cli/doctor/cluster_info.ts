@@ -1,7 +1,11 @@
 import { backupProblem } from "../../backup/backup_problem.ts";
 import { readList } from "../../client/rest/object.ts";
-import { clusterCaName, isRenewedAutomatically } from "../../diagnosis/certificate_findings.ts";
-import { type CertificateView, type ClusterSnapshot, mountFailureSelector } from "../../diagnosis/cluster_findings.ts";
+import { clusterCaName, isRenewedAutomatically } from "../../diagnosis/findings/certificate_findings.ts";
+import {
+  type CertificateView,
+  type ClusterSnapshot,
+  mountFailureSelector,
+} from "../../diagnosis/findings/cluster_findings.ts";
 import { leaseKind } from "../../kinds/coordination/lease.ts";
 import { eventKind } from "../../kinds/core/event.ts";
 import { nodeKind } from "../../kinds/core/node.ts";

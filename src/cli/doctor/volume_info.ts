@@ -1,6 +1,7 @@
 /** Reads the input of the volume findings, for `wherry doctor` and `wherry status`. */
-import type { ClusterSnapshot } from "../../diagnosis/cluster_findings.ts";
-import { isUnreachable } from "../../diagnosis/node_causes.ts";
+
+import { isUnreachable } from "../../diagnosis/causes/node_causes.ts";
+import type { ClusterSnapshot } from "../../diagnosis/findings/cluster_findings.ts";
 import type { KeptData } from "../../diagnosis/storage/kept_data_findings.ts";
 import { abortAfter } from "../../env/clock.ts";
 import { describeKeepReason } from "../../inventory/gate.ts";

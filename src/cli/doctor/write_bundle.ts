@@ -1,6 +1,6 @@
 import { readList } from "../../client/rest/object.ts";
-import type { ClusterSnapshot } from "../../diagnosis/cluster_findings.ts";
 import type { Finding } from "../../diagnosis/finding.ts";
+import type { ClusterSnapshot } from "../../diagnosis/findings/cluster_findings.ts";
 import { lastSeenMs, statusesOf } from "../../diagnosis/pod_view.ts";
 import { rfc3339 } from "../../env/clock.ts";
 import type { HostDiagnostics } from "../../env/host_inspector.ts";

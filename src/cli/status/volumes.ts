@@ -1,6 +1,7 @@
 /** The volume lines of `wherry status`: the age of each volume's last good backup and of its standby copy. */
-import type { ClusterSnapshot } from "../../diagnosis/cluster_findings.ts";
+
 import type { Finding } from "../../diagnosis/finding.ts";
+import type { ClusterSnapshot } from "../../diagnosis/findings/cluster_findings.ts";
 import { protectionFindings } from "../../diagnosis/storage/protection_findings.ts";
 import { volumeFindings } from "../../diagnosis/storage/volume_problems.ts";
 import { type VolumeProtection, volumeProtection } from "../../diagnosis/storage/volume_protection.ts";

@@ -2,13 +2,13 @@
 
 import { type ApiConnection, query, resourcePath } from "../../client/rest/api_connection.ts";
 import { readList } from "../../client/rest/object.ts";
-import { type ProbeCache, probeTargetPorts, type Routes } from "../../diagnosis/closed_ports.ts";
 import {
   ingressEventSelector,
   metadataList,
   requestsCertificate,
   tlsSecretSelector,
-} from "../../diagnosis/ingress_causes.ts";
+} from "../../diagnosis/causes/ingress_causes.ts";
+import { type ProbeCache, probeTargetPorts, type Routes } from "../../diagnosis/closed_ports.ts";
 import type { Named, PodPort } from "../../diagnosis/observation.ts";
 import type { RouteChecks } from "../../diagnosis/reachability.ts";
 import { eventKind } from "../../kinds/core/event.ts";

@@ -6,7 +6,7 @@ import {
   metadataList,
   requestsCertificate,
   tlsSecretSelector,
-} from "../../diagnosis/ingress_causes.ts";
+} from "../../diagnosis/causes/ingress_causes.ts";
 import type { Named } from "../../diagnosis/observation.ts";
 import type { RouteChecks } from "../../diagnosis/reachability.ts";
 import type { DaemonSet } from "../../kinds/apps/daemon_set.ts";

@@ -1,6 +1,6 @@
 /** Requests each node's report on restic, its volume pool and its retained data, as `wherry doctor` does. */
 import { useEffect, useState } from "preact/hooks";
-import { isUnreachable } from "../../diagnosis/node_causes.ts";
+import { isUnreachable } from "../../diagnosis/causes/node_causes.ts";
 import type { NodeStorage } from "../../diagnosis/storage/node_storage_findings.ts";
 import { volumeProtection } from "../../diagnosis/storage/volume_protection.ts";
 import type { Node } from "../../kinds/core/node.ts";

@@ -1,8 +1,8 @@
 /** Finds replicated volumes whose holder is unreachable or removed. */
 import { copyAgeMs, type ReplicaRecord, replicaRecordOf } from "../../kinds/storage/replicated.ts";
 import { humanDuration } from "../../lib/duration.ts";
+import { isUnreachable } from "../causes/node_causes.ts";
 import { command } from "../command_text.ts";
-import { isUnreachable } from "../node_causes.ts";
 import { podsUsing, restoreCommand } from "./local_volumes.ts";
 import type { StorageState, VolumeProblem } from "./storage_state.ts";
 

@@ -11,10 +11,10 @@ import {
   replicationParameters,
 } from "../../kinds/storage/replicated.ts";
 import { humanDuration } from "../../lib/duration.ts";
+import { isUnreachable } from "../causes/node_causes.ts";
 import { command } from "../command_text.ts";
 import type { Cause } from "../diagnosis.ts";
 import type { Finding, Severity } from "../finding.ts";
-import { isUnreachable } from "../node_causes.ts";
 import { podsUsing } from "./local_volumes.ts";
 import type { NodeCopies } from "./storage_state.ts";
 import { type ProtectionInput, type VolumeProtection, volumeProtection } from "./volume_protection.ts";

@@ -3,10 +3,10 @@ import type { Pod } from "../../kinds/core/pod.ts";
 import type { Observed } from "../../kinds/kind.ts";
 import { timeMs } from "../../kinds/meta/timestamp.ts";
 import { holdOf, type VolumeHold } from "../../kinds/storage/volume_hold.ts";
+import { isUnreachable } from "../causes/node_causes.ts";
 import { command, quoted } from "../command_text.ts";
 import type { Cause } from "../diagnosis.ts";
 import type { Finding } from "../finding.ts";
-import { isUnreachable } from "../node_causes.ts";
 import { eventsOf, isDone, isReady, lastSeenMs, statusesOf } from "../pod_view.ts";
 import {
   type ClaimName,

@@ -5,18 +5,18 @@ import type { KubeletDirectory } from "../../api/kubelet_link.ts";
 import { backupProblem } from "../../backup/backup_problem.ts";
 import { BackupState, scheduleObject } from "../../backup/schedule.ts";
 import type { Client } from "../../client/client.ts";
-import { applicationFindings } from "../../diagnosis/application_findings.ts";
-import { clusterCaName, isRenewedAutomatically } from "../../diagnosis/certificate_findings.ts";
+import { isUnreachable } from "../../diagnosis/causes/node_causes.ts";
+import type { Finding } from "../../diagnosis/finding.ts";
+import { applicationFindings } from "../../diagnosis/findings/application_findings.ts";
+import { clusterCaName, isRenewedAutomatically } from "../../diagnosis/findings/certificate_findings.ts";
 import {
   type CertificateView,
   type ClusterSnapshot,
   clusterFindings,
   mountFailureSelector,
-} from "../../diagnosis/cluster_findings.ts";
-import type { Finding } from "../../diagnosis/finding.ts";
-import { diskFindings } from "../../diagnosis/host_findings.ts";
-import { isUnreachable } from "../../diagnosis/node_causes.ts";
-import { sourceFindings } from "../../diagnosis/source_findings.ts";
+} from "../../diagnosis/findings/cluster_findings.ts";
+import { diskFindings } from "../../diagnosis/findings/host_findings.ts";
+import { sourceFindings } from "../../diagnosis/findings/source_findings.ts";
 import { abortAfter } from "../../env/clock.ts";
 import type { Env } from "../../env/env.ts";
 import { daemonSetKind } from "../../kinds/apps/daemon_set.ts";

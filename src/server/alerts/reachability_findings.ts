@@ -1,10 +1,10 @@
 /** Reads the objects that alerts need to check whether clients can reach the apps. */
 import type { Client } from "../../client/client.ts";
-import type { Applications } from "../../diagnosis/application_findings.ts";
 import { clusterApps } from "../../diagnosis/apps.ts";
+import { ingressEventSelector, tlsSecretSelector } from "../../diagnosis/causes/ingress_causes.ts";
 import type { Finding } from "../../diagnosis/finding.ts";
-import { readyAppFindings } from "../../diagnosis/health_findings.ts";
-import { ingressEventSelector, tlsSecretSelector } from "../../diagnosis/ingress_causes.ts";
+import type { Applications } from "../../diagnosis/findings/application_findings.ts";
+import { readyAppFindings } from "../../diagnosis/findings/health_findings.ts";
 import { replicaSetKind } from "../../kinds/apps/replica_set.ts";
 import { eventKind } from "../../kinds/core/event.ts";
 import { secretKind } from "../../kinds/core/secret.ts";

@@ -1,11 +1,11 @@
 import { Command, Option } from "@commander-js/extra-typings";
 import { closedRouteFindings } from "../../../diagnosis/closed_routes.ts";
-import { type ClusterSnapshot, clusterFindings, sharedPorts } from "../../../diagnosis/cluster_findings.ts";
-import { dockerHeapFindings } from "../../../diagnosis/docker_heap.ts";
 import { type Finding, severities } from "../../../diagnosis/finding.ts";
-import { isPodFinding } from "../../../diagnosis/health_findings.ts";
-import { beforeInstallFindings, hostFindings } from "../../../diagnosis/host_findings.ts";
-import { sourceFindings } from "../../../diagnosis/source_findings.ts";
+import { type ClusterSnapshot, clusterFindings, sharedPorts } from "../../../diagnosis/findings/cluster_findings.ts";
+import { dockerHeapFindings } from "../../../diagnosis/findings/docker_heap.ts";
+import { isPodFinding } from "../../../diagnosis/findings/health_findings.ts";
+import { beforeInstallFindings, hostFindings } from "../../../diagnosis/findings/host_findings.ts";
+import { sourceFindings } from "../../../diagnosis/findings/source_findings.ts";
 import type { HostDiagnostics } from "../../../env/host_inspector.ts";
 import { findLocalNode } from "../../../installation/local_node.ts";
 import { StatusError } from "../../../kinds/meta/status_error.ts";

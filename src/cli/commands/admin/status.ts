@@ -2,7 +2,7 @@ import { Command, Option } from "@commander-js/extra-typings";
 import { backupProblem } from "../../../backup/backup_problem.ts";
 import { readList } from "../../../client/rest/object.ts";
 import type { ProbeCache } from "../../../diagnosis/closed_ports.ts";
-import { sourceFindings } from "../../../diagnosis/source_findings.ts";
+import { sourceFindings } from "../../../diagnosis/findings/source_findings.ts";
 import { deploymentKind } from "../../../kinds/apps/deployment.ts";
 import { nodeKind } from "../../../kinds/core/node.ts";
 import { persistentVolumeKind } from "../../../kinds/core/persistent_volume.ts";

@@ -1,7 +1,7 @@
 import { Command, Option } from "@commander-js/extra-typings";
 import { readList } from "../../../client/rest/object.ts";
-import { diagnoseDeleted } from "../../../diagnosis/deleted_object.ts";
-import { diagnose } from "../../../diagnosis/diagnose.ts";
+import { diagnoseDeleted } from "../../../diagnosis/causes/deleted_object.ts";
+import { diagnose } from "../../../diagnosis/causes/diagnose.ts";
 import { diagnoseSavedPod } from "../../../diagnosis/storage/held_volumes.ts";
 import { persistentVolumeKind } from "../../../kinds/core/persistent_volume.ts";
 import { StatusError } from "../../../kinds/meta/status_error.ts";

@@ -1,5 +1,5 @@
 /** The reads that the overview needs. The HTML page starts them while the scripts are still downloading. */
-import { mountFailureSelector } from "../../../diagnosis/cluster_findings.ts";
+import { mountFailureSelector } from "../../../diagnosis/findings/cluster_findings.ts";
 import { sourcesPath } from "../../../sources/sources_path.ts";
 import { legacyForecastPath } from "../../../wherry_api/metrics/forecast.ts";
 import { closedRoutesPath } from "../../../wherry_api/networking/closed_route.ts";

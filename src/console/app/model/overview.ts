@@ -1,11 +1,11 @@
 /** The overview's findings. They are those of `wherry doctor`, except for its checks of the local host. Pure. */
 import type { ClusterApp, ClusterObjects } from "../../../diagnosis/apps.ts";
 import { closedRouteFindings } from "../../../diagnosis/closed_routes.ts";
-import { type ClusterSnapshot, clusterFindings } from "../../../diagnosis/cluster_findings.ts";
 import { type Finding, severities } from "../../../diagnosis/finding.ts";
-import { healthFindings, isPodFinding } from "../../../diagnosis/health_findings.ts";
+import { type ClusterSnapshot, clusterFindings } from "../../../diagnosis/findings/cluster_findings.ts";
+import { healthFindings, isPodFinding } from "../../../diagnosis/findings/health_findings.ts";
+import { sourceFindings } from "../../../diagnosis/findings/source_findings.ts";
 import type { ClosedRoute } from "../../../diagnosis/observation.ts";
-import { sourceFindings } from "../../../diagnosis/source_findings.ts";
 import type { Source } from "../../../sources/source.ts";
 import type { Forecast } from "../../../wherry_api/metrics/forecast.ts";
 import { forecastFindings } from "./metrics/forecast.ts";

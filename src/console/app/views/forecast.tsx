@@ -1,5 +1,5 @@
-import { certificateLabel } from "../../../diagnosis/certificate_findings.ts";
-import { daysUntilFull } from "../../../diagnosis/forecast_findings.ts";
+import { certificateLabel } from "../../../diagnosis/findings/certificate_findings.ts";
+import { daysUntilFull } from "../../../diagnosis/findings/forecast_findings.ts";
 import { formatBytes } from "../../../lib/byte_size.ts";
 import type { Forecast } from "../../../wherry_api/metrics/forecast.ts";
 import { Card, Stat, TableHead, useShowMore } from "../components.tsx";

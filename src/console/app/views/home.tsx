@@ -1,5 +1,5 @@
 import { type BackupView, backupProblem } from "../../../backup/backup_problem.ts";
-import type { ClusterSnapshot } from "../../../diagnosis/cluster_findings.ts";
+import type { ClusterSnapshot } from "../../../diagnosis/findings/cluster_findings.ts";
 import type { ScheduleState } from "../../../diagnosis/storage/volume_protection.ts";
 import { itemStatusObject, parseItemStatuses } from "../../../inventory/backup_status.ts";
 import type { ConfigMap } from "../../../kinds/core/config_map.ts";

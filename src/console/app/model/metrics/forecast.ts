@@ -1,6 +1,6 @@
 /** Forecasts of full disks and certificate expiry, clock skew, and replication lag. Pure. */
 import type { Finding } from "../../../../diagnosis/finding.ts";
-import { diskForecastFindings } from "../../../../diagnosis/forecast_findings.ts";
+import { diskForecastFindings } from "../../../../diagnosis/findings/forecast_findings.ts";
 import type { Forecast } from "../../../../wherry_api/metrics/forecast.ts";
 import { strings } from "../../strings.ts";
 

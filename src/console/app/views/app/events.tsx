@@ -1,4 +1,4 @@
-import { concerns } from "../../../../diagnosis/event_history.ts";
+import { concerns } from "../../../../diagnosis/causes/event_history.ts";
 import { lastSeenMs } from "../../../../diagnosis/pod_view.ts";
 import type { Event } from "../../../../kinds/core/event_versions.ts";
 import type { Observed } from "../../../../kinds/kind.ts";

@@ -1,5 +1,5 @@
 import { useLayoutEffect, useRef } from "preact/hooks";
-import { diagnose } from "../../../../diagnosis/diagnose.ts";
+import { diagnose } from "../../../../diagnosis/causes/diagnose.ts";
 import type { Cause } from "../../../../diagnosis/diagnosis.ts";
 import type { Observation } from "../../../../diagnosis/observation.ts";
 import { Command } from "../../components.tsx";

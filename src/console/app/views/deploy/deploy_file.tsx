@@ -1,6 +1,6 @@
 import { useEffect, useRef, useState } from "preact/hooks";
 import { type Inspection, savedFilesLabel } from "../../../../deploy/route/protocol.ts";
-import { metadataList } from "../../../../diagnosis/ingress_causes.ts";
+import { metadataList } from "../../../../diagnosis/causes/ingress_causes.ts";
 import { Card, Failure } from "../../components.tsx";
 import { linkTo, usePolled } from "../../hooks.ts";
 import {

@@ -3,8 +3,8 @@ import {
   certificateStatus,
   tlsSecretName,
 } from "../../../../diagnosis/app_settings/certificate_status.ts";
+import { tlsSecretSelector } from "../../../../diagnosis/causes/ingress_causes.ts";
 import { command } from "../../../../diagnosis/command_text.ts";
-import { tlsSecretSelector } from "../../../../diagnosis/ingress_causes.ts";
 import type { Event } from "../../../../kinds/core/event_versions.ts";
 import type { Observed } from "../../../../kinds/kind.ts";
 import type { Ingress } from "../../../../kinds/networking/ingress.ts";

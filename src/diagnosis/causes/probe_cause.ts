@@ -1,11 +1,11 @@
-import type { Container } from "../kinds/core/pod/container.ts";
-import type { Pod } from "../kinds/core/pod.ts";
-import type { Observed } from "../kinds/kind.ts";
-import type { DeepReadonly } from "../kinds/schema.ts";
-import { command, target } from "./command_text.ts";
-import type { Cause } from "./diagnosis.ts";
-import type { Observation } from "./observation.ts";
-import { eventsOf, type Status } from "./pod_view.ts";
+import type { Container } from "../../kinds/core/pod/container.ts";
+import type { Pod } from "../../kinds/core/pod.ts";
+import type { Observed } from "../../kinds/kind.ts";
+import type { DeepReadonly } from "../../kinds/schema.ts";
+import { command, target } from "../command_text.ts";
+import type { Cause } from "../diagnosis.ts";
+import type { Observation } from "../observation.ts";
+import { eventsOf, type Status } from "../pod_view.ts";
 
 const probes = { Liveness: "livenessProbe", Readiness: "readinessProbe", Startup: "startupProbe" } as const;
 

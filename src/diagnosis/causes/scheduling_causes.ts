@@ -1,8 +1,8 @@
-import { addQuantities, formatQuantity, tryParseQuantity } from "../kinds/machinery/quantity.ts";
-import { command } from "./command_text.ts";
-import type { Cause } from "./diagnosis.ts";
-import type { Observation } from "./observation.ts";
-import { eventsOf, isDone, isReady } from "./pod_view.ts";
+import { addQuantities, formatQuantity, tryParseQuantity } from "../../kinds/machinery/quantity.ts";
+import { command } from "../command_text.ts";
+import type { Cause } from "../diagnosis.ts";
+import type { Observation } from "../observation.ts";
+import { eventsOf, isDone, isReady } from "../pod_view.ts";
 
 /** Explains why a workload's pods are not created. */
 export function creationCauses(observation: Observation): Cause[] {

@@ -1,8 +1,8 @@
 /** What is wrong with Git sources: findings for `doctor`, `status`, alerts and the console, and causes for `why`. */
-import type { Cause } from "./diagnosis.ts";
-import type { Finding } from "./finding.ts";
-import type { Subject } from "./observation.ts";
-import type { SourceObject, SourceView } from "./source_view.ts";
+import type { Cause } from "../diagnosis.ts";
+import type { Finding } from "../finding.ts";
+import type { Subject } from "../observation.ts";
+import type { SourceObject, SourceView } from "../source_view.ts";
 
 /** `hasGit` describes the server that runs the check. It is undefined elsewhere. */
 export function sourceFindings(sources: readonly SourceView[], hasGit?: boolean): Finding[] {

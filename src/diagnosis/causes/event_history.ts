@@ -1,10 +1,10 @@
 /** Finds an application's events in the history, including those of deleted pods. */
 
-import type { Event } from "../kinds/core/event_versions.ts";
-import type { Observed } from "../kinds/kind.ts";
-import { crashReason, lastLinesAnnotation } from "../wherry_api/cluster/event_history.ts";
-import type { LastLogLines, Observation } from "./observation.ts";
-import { lastSeenMs } from "./pod_view.ts";
+import type { Event } from "../../kinds/core/event_versions.ts";
+import type { Observed } from "../../kinds/kind.ts";
+import { crashReason, lastLinesAnnotation } from "../../wherry_api/cluster/event_history.ts";
+import type { LastLogLines, Observation } from "../observation.ts";
+import { lastSeenMs } from "../pod_view.ts";
 
 type Concerned = Pick<Observation, "subject" | "workload" | "pods" | "claims">;
 

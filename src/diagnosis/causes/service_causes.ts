@@ -1,12 +1,12 @@
-import type { Service } from "../kinds/core/service.ts";
-import type { Observed } from "../kinds/kind.ts";
-import { imagePortsOf } from "../wherry_api/deploy/image_ports.ts";
-import { portConflictCondition } from "../wherry_api/networking/held_ports.ts";
-import { command } from "./command_text.ts";
-import type { Cause } from "./diagnosis.ts";
-import { isDone, isReady, isWithinGrace, statusesOf } from "./pod_view.ts";
-import type { Problem, Reachability } from "./reachability.ts";
-import { expectedPorts, ingressesTo, isRouted, selects } from "./routing.ts";
+import type { Service } from "../../kinds/core/service.ts";
+import type { Observed } from "../../kinds/kind.ts";
+import { imagePortsOf } from "../../wherry_api/deploy/image_ports.ts";
+import { portConflictCondition } from "../../wherry_api/networking/held_ports.ts";
+import { command } from "../command_text.ts";
+import type { Cause } from "../diagnosis.ts";
+import { isDone, isReady, isWithinGrace, statusesOf } from "../pod_view.ts";
+import type { Problem, Reachability } from "../reachability.ts";
+import { expectedPorts, ingressesTo, isRouted, selects } from "../routing.ts";
 
 /**
  * Explains why running pods cannot be reached through their Services. The app is down if an Ingress depends on what is

@@ -1,13 +1,13 @@
 /** Problems of an app's Ingresses: a rejected host, a backend port that does not exist, or no certificate. */
 
-import type { Observed } from "../kinds/kind.ts";
-import type { Ingress } from "../kinds/networking/ingress.ts";
-import { rejectionEndedReason, rejectionReasons, rejectionRepeatMs } from "../wherry_api/networking/host_record.ts";
-import { tlsAnnotation } from "../wherry_api/networking/tls_annotation.ts";
-import { command } from "./command_text.ts";
-import { isWithinGrace, lastSeenMs } from "./pod_view.ts";
-import type { Problem, Reachability } from "./reachability.ts";
-import { backendsOf, isPortOf } from "./routing.ts";
+import type { Observed } from "../../kinds/kind.ts";
+import type { Ingress } from "../../kinds/networking/ingress.ts";
+import { rejectionEndedReason, rejectionReasons, rejectionRepeatMs } from "../../wherry_api/networking/host_record.ts";
+import { tlsAnnotation } from "../../wherry_api/networking/tls_annotation.ts";
+import { command } from "../command_text.ts";
+import { isWithinGrace, lastSeenMs } from "../pod_view.ts";
+import type { Problem, Reachability } from "../reachability.ts";
+import { backendsOf, isPortOf } from "../routing.ts";
 
 /** The selectors and the media type with which clients read `RouteChecks.events` and `RouteChecks.tlsSecrets`. */
 export const ingressEventSelector = "involvedObject.kind=Ingress";

@@ -1,9 +1,9 @@
 /** Disks that are nearly full or are filling up, from the nodes' forecasts. Pure. */
 
-import { formatBytes } from "../lib/byte_size.ts";
-import type { DiskForecast, Forecast } from "../wherry_api/metrics/forecast.ts";
-import { quoted } from "./command_text.ts";
-import type { Finding } from "./finding.ts";
+import { formatBytes } from "../../lib/byte_size.ts";
+import type { DiskForecast, Forecast } from "../../wherry_api/metrics/forecast.ts";
+import { quoted } from "../command_text.ts";
+import type { Finding } from "../finding.ts";
 import { diskFindings } from "./host_findings.ts";
 
 /** Undefined if it is not known yet, and infinite if the disk's usage does not grow. */

@@ -1,11 +1,11 @@
 /** The health of apps as findings, for `doctor`, `status` and the console. */
 
-import type { ClusterApp, ClusterObjects } from "./apps.ts";
-import { command } from "./command_text.ts";
-import { hasProblem } from "./diagnosis.ts";
-import type { Finding } from "./finding.ts";
-import { isWithinGrace } from "./pod_view.ts";
-import { ingressesTo } from "./routing.ts";
+import type { ClusterApp, ClusterObjects } from "../apps.ts";
+import { command } from "../command_text.ts";
+import { hasProblem } from "../diagnosis.ts";
+import type { Finding } from "../finding.ts";
+import { isWithinGrace } from "../pod_view.ts";
+import { ingressesTo } from "../routing.ts";
 
 export function healthFindings(
   apps: readonly ClusterApp[],

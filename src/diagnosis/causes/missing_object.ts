@@ -1,9 +1,9 @@
-import type { Pod } from "../kinds/core/pod.ts";
-import type { Observed } from "../kinds/kind.ts";
-import { command } from "./command_text.ts";
-import type { Cause } from "./diagnosis.ts";
-import type { Observation } from "./observation.ts";
-import { eventsOf, type Status } from "./pod_view.ts";
+import type { Pod } from "../../kinds/core/pod.ts";
+import type { Observed } from "../../kinds/kind.ts";
+import { command } from "../command_text.ts";
+import type { Cause } from "../diagnosis.ts";
+import type { Observation } from "../observation.ts";
+import { eventsOf, type Status } from "../pod_view.ts";
 
 interface Missing {
   readonly kind: "secret" | "configmap";

@@ -1,25 +1,25 @@
-import type { BackupObjects } from "../inventory/backup_status.ts";
-import type { Lease } from "../kinds/coordination/lease.ts";
-import type { Event } from "../kinds/core/event_versions.ts";
-import type { Node } from "../kinds/core/node.ts";
-import type { PersistentVolume } from "../kinds/core/persistent_volume.ts";
-import type { PersistentVolumeClaim } from "../kinds/core/persistent_volume_claim.ts";
-import { podSummary } from "../kinds/core/pod/columns.ts";
-import type { Pod } from "../kinds/core/pod.ts";
-import type { Service } from "../kinds/core/service.ts";
-import type { Observed } from "../kinds/kind.ts";
-import { timeMs } from "../kinds/meta/timestamp.ts";
+import type { BackupObjects } from "../../inventory/backup_status.ts";
+import type { Lease } from "../../kinds/coordination/lease.ts";
+import type { Event } from "../../kinds/core/event_versions.ts";
+import type { Node } from "../../kinds/core/node.ts";
+import type { PersistentVolume } from "../../kinds/core/persistent_volume.ts";
+import type { PersistentVolumeClaim } from "../../kinds/core/persistent_volume_claim.ts";
+import { podSummary } from "../../kinds/core/pod/columns.ts";
+import type { Pod } from "../../kinds/core/pod.ts";
+import type { Service } from "../../kinds/core/service.ts";
+import type { Observed } from "../../kinds/kind.ts";
+import { timeMs } from "../../kinds/meta/timestamp.ts";
+import { command, quoted } from "../command_text.ts";
+import type { Finding } from "../finding.ts";
+import { isDone, isPodFailing, isReady } from "../pod_view.ts";
+import { heldVolumeFindings } from "../storage/held_volumes.ts";
+import { type KeptData, keptDataFindings } from "../storage/kept_data_findings.ts";
+import type { NodeStorage } from "../storage/node_storage_findings.ts";
+import { protectionFindings } from "../storage/protection_findings.ts";
+import { volumeFindings } from "../storage/volume_problems.ts";
+import type { Backups } from "../storage/volume_protection.ts";
+import { stuckPodFindings } from "../stuck_pods.ts";
 import { type CertificateView, certificateFindings } from "./certificate_findings.ts";
-import { command, quoted } from "./command_text.ts";
-import type { Finding } from "./finding.ts";
-import { isDone, isPodFailing, isReady } from "./pod_view.ts";
-import { heldVolumeFindings } from "./storage/held_volumes.ts";
-import { type KeptData, keptDataFindings } from "./storage/kept_data_findings.ts";
-import type { NodeStorage } from "./storage/node_storage_findings.ts";
-import { protectionFindings } from "./storage/protection_findings.ts";
-import { volumeFindings } from "./storage/volume_problems.ts";
-import type { Backups } from "./storage/volume_protection.ts";
-import { stuckPodFindings } from "./stuck_pods.ts";
 
 /** The input of the cluster checks. Data that could not be read is undefined or empty. */
 export interface ClusterSnapshot {

@@ -1,6 +1,6 @@
 /** Certificates that have expired or will soon. */
-import { tlsAnnotation } from "../wherry_api/networking/tls_annotation.ts";
-import type { Finding } from "./finding.ts";
+import { tlsAnnotation } from "../../wherry_api/networking/tls_annotation.ts";
+import type { Finding } from "../finding.ts";
 
 export interface CertificateView {
   /** "the API's certificate", "the certificate in the Secret shop/tls". */

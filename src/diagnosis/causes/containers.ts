@@ -1,11 +1,11 @@
-import { podSummary } from "../kinds/core/pod/columns.ts";
-import type { Pod } from "../kinds/core/pod.ts";
-import type { Observed } from "../kinds/kind.ts";
-import { integerValue, milliValue, parseQuantity } from "../kinds/machinery/quantity.ts";
-import { wholeMebibytes } from "../lib/byte_size.ts";
-import { terminationText } from "./exit_code.ts";
-import type { Observation } from "./observation.ts";
-import { lastTermination, statusesOf } from "./pod_view.ts";
+import { podSummary } from "../../kinds/core/pod/columns.ts";
+import type { Pod } from "../../kinds/core/pod.ts";
+import type { Observed } from "../../kinds/kind.ts";
+import { integerValue, milliValue, parseQuantity } from "../../kinds/machinery/quantity.ts";
+import { wholeMebibytes } from "../../lib/byte_size.ts";
+import { terminationText } from "../exit_code.ts";
+import type { Observation } from "../observation.ts";
+import { lastTermination, statusesOf } from "../pod_view.ts";
 
 /** One line for each container of a pod: its state, and its resource usage compared with its limits. */
 export function containerLines({ usage }: Observation, pod: Observed<Pod>): string[] {

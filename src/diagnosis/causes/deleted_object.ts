@@ -1,7 +1,7 @@
-import { command } from "./command_text.ts";
-import type { Diagnosis } from "./diagnosis.ts";
+import { command } from "../command_text.ts";
+import type { Diagnosis } from "../diagnosis.ts";
+import type { Observation } from "../observation.ts";
 import { concerns, pastLogLines } from "./event_history.ts";
-import type { Observation } from "./observation.ts";
 import { timelineOf } from "./timeline.ts";
 
 /** Diagnoses a deleted object from the event history. Returns undefined if the history does not mention it. */

@@ -1,22 +1,22 @@
-import type { Pod } from "../kinds/core/pod.ts";
-import type { Observed } from "../kinds/kind.ts";
-import { appHealth, type Health } from "./app_health.ts";
-import { command } from "./command_text.ts";
+import type { Pod } from "../../kinds/core/pod.ts";
+import type { Observed } from "../../kinds/kind.ts";
+import { appHealth, type Health } from "../app_health.ts";
+import { command } from "../command_text.ts";
+import type { Cause, Diagnosis } from "../diagnosis.ts";
+import { hasProblem } from "../diagnosis.ts";
+import { sourceCauses } from "../findings/source_findings.ts";
+import type { Observation } from "../observation.ts";
+import { isDone, isPodFailing, isReady } from "../pod_view.ts";
+import { rolloutCauses } from "../rollout.ts";
+import { heldVolumeCauses } from "../storage/held_volumes.ts";
+import { replicaCauses } from "../storage/replica_problems.ts";
+import { volumeCauses } from "../storage/volume_problems.ts";
+import { stuckPodCauses } from "../stuck_pods.ts";
 import { containerCauses } from "./container_causes.ts";
 import { containerLines, podLine } from "./containers.ts";
-import type { Cause, Diagnosis } from "./diagnosis.ts";
-import { hasProblem } from "./diagnosis.ts";
 import { pastLogLines } from "./event_history.ts";
 import { nodeCauses } from "./node_causes.ts";
-import type { Observation } from "./observation.ts";
-import { isDone, isPodFailing, isReady } from "./pod_view.ts";
-import { rolloutCauses } from "./rollout.ts";
 import { creationCauses, schedulingCauses } from "./scheduling_causes.ts";
-import { sourceCauses } from "./source_findings.ts";
-import { heldVolumeCauses } from "./storage/held_volumes.ts";
-import { replicaCauses } from "./storage/replica_problems.ts";
-import { volumeCauses } from "./storage/volume_problems.ts";
-import { stuckPodCauses } from "./stuck_pods.ts";
 import { timelineOf } from "./timeline.ts";
 
 /**

@@ -1,9 +1,9 @@
-import type { DiskDiagnostics, HostDiagnostics } from "../env/host_inspector.ts";
-import { formatCapacity } from "../lib/byte_size.ts";
-import { parseCidr } from "../lib/ip.ts";
-import { isSmallHost } from "../lib/small_host.ts";
-import { quoted } from "./command_text.ts";
-import type { Finding, Severity } from "./finding.ts";
+import type { DiskDiagnostics, HostDiagnostics } from "../../env/host_inspector.ts";
+import { formatCapacity } from "../../lib/byte_size.ts";
+import { parseCidr } from "../../lib/ip.ts";
+import { isSmallHost } from "../../lib/small_host.ts";
+import { quoted } from "../command_text.ts";
+import type { Finding, Severity } from "../finding.ts";
 
 /** Checks one host. `sharedPorts` are the host ports that Services and pods use. */
 export function hostFindings(hostInfo: HostDiagnostics, sharedPorts: readonly number[] = []): Finding[] {

@@ -1,15 +1,15 @@
-import type { DaemonSet } from "../kinds/apps/daemon_set.ts";
-import type { Deployment } from "../kinds/apps/deployment.ts";
-import type { StatefulSet } from "../kinds/apps/stateful_set.ts";
-import type { Job } from "../kinds/batch/job.ts";
-import { podSummary } from "../kinds/core/pod/columns.ts";
-import type { Pod } from "../kinds/core/pod.ts";
-import type { Observed } from "../kinds/kind.ts";
-import { timeMs } from "../kinds/meta/timestamp.ts";
-import { imagePullLabel } from "../wherry_api/deploy/compose_label.ts";
-import { command } from "./command_text.ts";
-import type { Finding } from "./finding.ts";
-import { hasFinished, isDone, isReady } from "./pod_view.ts";
+import type { DaemonSet } from "../../kinds/apps/daemon_set.ts";
+import type { Deployment } from "../../kinds/apps/deployment.ts";
+import type { StatefulSet } from "../../kinds/apps/stateful_set.ts";
+import type { Job } from "../../kinds/batch/job.ts";
+import { podSummary } from "../../kinds/core/pod/columns.ts";
+import type { Pod } from "../../kinds/core/pod.ts";
+import type { Observed } from "../../kinds/kind.ts";
+import { timeMs } from "../../kinds/meta/timestamp.ts";
+import { imagePullLabel } from "../../wherry_api/deploy/compose_label.ts";
+import { command } from "../command_text.ts";
+import type { Finding } from "../finding.ts";
+import { hasFinished, isDone, isReady } from "../pod_view.ts";
 
 export interface Applications {
   readonly deployments: readonly Observed<Deployment>[];

@@ -1,11 +1,10 @@
-import type { Pod } from "../kinds/core/pod.ts";
-import type { Observed } from "../kinds/kind.ts";
-import { addQuantities, formatQuantity, parseQuantity } from "../kinds/machinery/quantity.ts";
-import { command, quoted, target } from "./command_text.ts";
-import type { Cause, Remedy } from "./diagnosis.ts";
-import { terminationText } from "./exit_code.ts";
-import { missingObject } from "./missing_object.ts";
-import type { Observation } from "./observation.ts";
+import type { Pod } from "../../kinds/core/pod.ts";
+import type { Observed } from "../../kinds/kind.ts";
+import { addQuantities, formatQuantity, parseQuantity } from "../../kinds/machinery/quantity.ts";
+import { command, quoted, target } from "../command_text.ts";
+import type { Cause, Remedy } from "../diagnosis.ts";
+import { terminationText } from "../exit_code.ts";
+import type { Observation } from "../observation.ts";
 import {
   crashed,
   eventsOf,
@@ -17,7 +16,8 @@ import {
   lastTermination,
   type Status,
   statusesOf,
-} from "./pod_view.ts";
+} from "../pod_view.ts";
+import { missingObject } from "./missing_object.ts";
 import { probeCause } from "./probe_cause.ts";
 
 /** Explains why containers of scheduled pods are not running. Replicas with the same cause are reported once. */

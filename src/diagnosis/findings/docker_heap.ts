@@ -1,5 +1,5 @@
-import type { HostDiagnostics } from "../env/host_inspector.ts";
-import type { Finding } from "./finding.ts";
+import type { HostDiagnostics } from "../../env/host_inspector.ts";
+import type { Finding } from "../finding.ts";
 
 /** By default, Go lets a heap grow by 100 % between collections. A memory limit would not suit every number of pods. */
 export const dockerGogc = 25;

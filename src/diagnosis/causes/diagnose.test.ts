@@ -1,9 +1,9 @@
 import { describe, expect, test } from "bun:test";
-import type { Event } from "../kinds/core/event_versions.ts";
-import type { Pod } from "../kinds/core/pod.ts";
-import type { Observed } from "../kinds/kind.ts";
+import type { Event } from "../../kinds/core/event_versions.ts";
+import type { Pod } from "../../kinds/core/pod.ts";
+import type { Observed } from "../../kinds/kind.ts";
+import type { Observation } from "../observation.ts";
 import { diagnose } from "./diagnose.ts";
-import type { Observation } from "./observation.ts";
 
 const nowMs = Date.parse("2026-11-23T03:00:00Z");
 const at = (minutesAgo: number) => new Date(nowMs - minutesAgo * 60_000).toISOString().replace(".000", "");

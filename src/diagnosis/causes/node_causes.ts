@@ -1,9 +1,9 @@
-import type { Node } from "../kinds/core/node.ts";
-import type { Observed } from "../kinds/kind.ts";
-import { command } from "./command_text.ts";
-import type { Cause } from "./diagnosis.ts";
-import type { Observation } from "./observation.ts";
-import { isDone, isReady } from "./pod_view.ts";
+import type { Node } from "../../kinds/core/node.ts";
+import type { Observed } from "../../kinds/kind.ts";
+import { command } from "../command_text.ts";
+import type { Cause } from "../diagnosis.ts";
+import type { Observation } from "../observation.ts";
+import { isDone, isReady } from "../pod_view.ts";
 
 /** Problems of the subject if it is a node, otherwise of the nodes that run its pods. */
 export function nodeCauses(observation: Observation): Cause[] {

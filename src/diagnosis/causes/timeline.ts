@@ -1,12 +1,12 @@
-import type { PodSpec } from "../kinds/core/pod/spec.ts";
-import { firstDifference } from "../kinds/machinery/equality.ts";
-import { timeMs } from "../kinds/meta/timestamp.ts";
-import type { DeepReadonly } from "../kinds/schema.ts";
-import type { Step } from "./diagnosis.ts";
+import type { PodSpec } from "../../kinds/core/pod/spec.ts";
+import { firstDifference } from "../../kinds/machinery/equality.ts";
+import { timeMs } from "../../kinds/meta/timestamp.ts";
+import type { DeepReadonly } from "../../kinds/schema.ts";
+import type { Step } from "../diagnosis.ts";
+import { terminationText } from "../exit_code.ts";
+import type { Observation } from "../observation.ts";
+import { lastSeenMs, statusesOf } from "../pod_view.ts";
 import { concerns } from "./event_history.ts";
-import { terminationText } from "./exit_code.ts";
-import type { Observation } from "./observation.ts";
-import { lastSeenMs, statusesOf } from "./pod_view.ts";
 
 /** Event reasons left out of the timeline, because they report normal progress or repeat another step or the cause. */
 const omittedReasons = new Set([
