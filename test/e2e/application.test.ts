@@ -26,7 +26,7 @@ async function must(tool: "helm" | "kubectl", line: string, release: Release = "
   const { code, stdout, stderr } = await first().client(stockTool(tool, release), line.split(" "), {
     timeoutMs: 390_000,
   });
-  if (code !== 0) throw new Error(`${tool} ${line} ended with ${code}: ${stderr}${stdout}`);
+  if (code !== 0) throw new Error(`${tool} ${line} exited with ${code}: ${stderr}${stdout}`);
   return stdout;
 }
 const kubectl = (line: string) => must("kubectl", line);

@@ -73,12 +73,12 @@ async function byWherry(given: Files): Promise<Outcome> {
   }
 }
 
-const oneOf = (words: string) => fc.constantFrom(...words.split(" "));
+const oneOf = (choices: string) => fc.constantFrom(...choices.split(" "));
 const joined = (piece: fc.Arbitrary<string>, maxLength = 6) =>
   fc.array(piece, { maxLength, size: "max" }).map((pieces) => pieces.join(""));
 
 const variable = oneOf("A B C D SET EMPTY UNSET constructor");
-const word = fc.oneof(
+const literal = fc.oneof(
   oneOf("word 12 # = : , / . - ! % & * ( ) ` é 日本 😀 $$ $. $( $1"),
   fc.constantFrom(" ", " #", "\t"),
 );
@@ -93,7 +93,7 @@ const { reference } = fc.letrec<{ reference: string }>((tie) => ({
   ),
 }));
 const escaped = oneOf(String.raw`\n \t \r \a \b \f \v \\ \$ \" \' \d \. \c \x41 \u00e9 \0101`);
-const piece = fc.oneof(word, word, reference, escaped);
+const piece = fc.oneof(literal, literal, reference, escaped);
 
 /** Stays LF in a CRLF file: Compose would keep the CR in the value, and we deliberately do not. */
 const innerNewline = "\0";
@@ -150,8 +150,8 @@ const yamlValue = fc.oneof(
   fc.double({ noNaN: true, noDefaultInfinity: true, min: -1e9, max: 1e9 }).map(String),
   fc.tuple(oneOf("0 1 9 -0 +1 . 0x 0o 0b"), joined(oneOf("0 0 1 7 8 _ . e f"), 5)).map((parts) => parts.join("")),
   oneOf("true True FALSE yes No on off y ~ null NULL 12:30 1.2.3 1e999 #fff a#b 1.10 0755"),
-  joined(fc.oneof(word, reference)).map((text) => `'${text}'`),
-  joined(fc.oneof(word, reference, oneOf(String.raw`\n \\ \" \u00e9`))).map((text) => `"${text}"`),
+  joined(fc.oneof(literal, reference)).map((text) => `'${text}'`),
+  joined(fc.oneof(literal, reference, oneOf(String.raw`\n \\ \" \u00e9`))).map((text) => `"${text}"`),
   fc.tuple(oneOf("| |- > >-"), reference).map(([style, text]) => `${style}\n        one ${text}\n        two`),
 );
 const composeFile = saved(

@@ -30,7 +30,7 @@ for (const release of testedReleases())
       host.client(stockTool("kubectl", release), line.split(" "), input === undefined ? {} : { input });
     const kubectl = async (line: string, input?: string): Promise<string> => {
       const { code, stdout, stderr } = await run(line, input);
-      if (code !== 0) throw new Error(`kubectl ${line} ended with ${code}: ${stderr}${stdout}`);
+      if (code !== 0) throw new Error(`kubectl ${line} exited with ${code}: ${stderr}${stdout}`);
       return stdout;
     };
     const wherry = (spec: object) =>

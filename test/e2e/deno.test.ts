@@ -64,7 +64,7 @@ async function start(): Promise<void> {
   await eventually(
     "the ready line of a node on Deno",
     () => {
-      if (child.exitCode !== null) throw new Error(`the node ended with ${child.exitCode}: ${output}`);
+      if (child.exitCode !== null) throw new Error(`the node exited with ${child.exitCode}: ${output}`);
       return output.includes(`ready https://192.0.2.7:${port} node=boat`);
     },
     60_000,
@@ -73,7 +73,7 @@ async function start(): Promise<void> {
 
 async function stop(): Promise<number | null> {
   const child = node;
-  if (!child) throw new Error("the node does not run");
+  if (!child) throw new Error("the node is not running");
   const exited = new Promise<number | null>((resolve) => child.once("exit", (code) => resolve(code)));
   child.kill("SIGTERM");
   return exited;

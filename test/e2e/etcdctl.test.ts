@@ -73,7 +73,7 @@ class Server {
     });
     await new Promise<void>((resolve, reject) => {
       child.stdout.once("data", () => resolve());
-      child.once("exit", (code) => reject(new Error(`wherry up ended with ${code}: ${this.#log}`)));
+      child.once("exit", (code) => reject(new Error(`wherry up exited with ${code}: ${this.#log}`)));
     });
   }
 
@@ -100,7 +100,7 @@ class Server {
   /** Runs etcdctl, which must succeed, and returns its output without the trailing newline. */
   async ok(...args: string[]): Promise<string> {
     const { code, stdout, stderr } = await this.etcdctl(args);
-    if (code !== 0) throw new Error(`etcdctl ${args.join(" ")} ended with ${code}: ${stderr}${stdout}\n${this.#log}`);
+    if (code !== 0) throw new Error(`etcdctl ${args.join(" ")} exited with ${code}: ${stderr}${stdout}\n${this.#log}`);
     return stdout.trimEnd();
   }
 

@@ -30,7 +30,7 @@ for (const [major, release] of [
     const name = `ferry${major}`;
     const run = async (tool: "helm" | "kubectl", line: string): Promise<string> => {
       const { code, stdout, stderr } = await host.client(stockTool(tool, release), line.split(" "));
-      if (code !== 0) throw new Error(`${tool} ${line} ended with ${code}: ${stderr}${stdout}`);
+      if (code !== 0) throw new Error(`${tool} ${line} exited with ${code}: ${stderr}${stdout}`);
       return stdout;
     };
     const helm = (line: string) => run("helm", line);

@@ -34,7 +34,7 @@ function hostAt(at: number): DockerInNamespace {
 async function kubectl(args: readonly string[], input?: object[]): Promise<string> {
   const list = input && JSON.stringify({ apiVersion: "v1", kind: "List", items: input });
   const { code, stdout, stderr } = await hostAt(0).kubectl(["--namespace=shop", ...args], list);
-  if (code !== 0) throw new Error(`kubectl ${args.join(" ")} ended with ${code}: ${stderr}${stdout}`);
+  if (code !== 0) throw new Error(`kubectl ${args.join(" ")} exited with ${code}: ${stderr}${stdout}`);
   return stdout;
 }
 /** Retries on failure, because on a busy host the servers may be electing a leader. */

@@ -36,7 +36,7 @@ for (const release of testedReleases())
     /** Runs a command line that must succeed, and returns its standard output. Single quotes group words. */
     const kubectl = async (line: string, input?: string): Promise<string> => {
       const { code, stdout, stderr } = await run(splitArguments(line), input);
-      if (code !== 0) throw new Error(`kubectl ${line} ended with ${code}: ${stderr}${stdout}`);
+      if (code !== 0) throw new Error(`kubectl ${line} exited with ${code}: ${stderr}${stdout}`);
       return stdout;
     };
     /** Runs a command line that must fail, and returns its standard error. */

@@ -18,7 +18,7 @@ const [first, second, third] = [0, 1, 2].map((at) => () => {
 
 const kubectl = async (host: DockerInNamespace, ...args: string[]): Promise<string> => {
   const { code, stdout, stderr } = await host.kubectl(args);
-  if (code !== 0) throw new Error(`kubectl ${args.join(" ")} on ${host.name} ended with ${code}: ${stderr}${stdout}`);
+  if (code !== 0) throw new Error(`kubectl ${args.join(" ")} on ${host.name} exited with ${code}: ${stderr}${stdout}`);
   return stdout;
 };
 

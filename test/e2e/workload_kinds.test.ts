@@ -26,7 +26,7 @@ for (const release of testedReleases())
     const run = async (...args: string[]) => host.client(stockTool("kubectl", release), args);
     const kubectl = async (line: string, ...extra: string[]): Promise<string> => {
       const { code, stdout, stderr } = await run(...line.split(" "), ...extra);
-      if (code !== 0) throw new Error(`kubectl ${line} ended with ${code}: ${stderr}${stdout}`);
+      if (code !== 0) throw new Error(`kubectl ${line} exited with ${code}: ${stderr}${stdout}`);
       return stdout;
     };
     const errorOf = async (...args: string[]) => (await run(...args)).stderr.trim();

@@ -132,7 +132,7 @@ export class VirtualMachine {
       if (child.exitCode !== null) return "exited";
       return (await capture("ssh", this.#ssh("true"))).code === 0 && "booted";
     };
-    if ((await eventually("the machine to boot", bootState, bootTimeoutMs)) === "exited")
+    if ((await eventually("the VM to boot", bootState, bootTimeoutMs)) === "exited")
       throw new Error(`${program} exited`);
   }
 

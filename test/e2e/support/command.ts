@@ -58,7 +58,7 @@ export function capture(
 /** Like `capture`, but returns only standard output, and rejects if the command fails. */
 export async function must(command: string, args: readonly string[], options: CommandOptions = {}): Promise<string> {
   const { code, stdout, stderr } = await capture(command, args, options);
-  if (code !== 0) throw new Error(`"${[command, ...args].join(" ")}" ended with ${code}: ${stderr}${stdout}`);
+  if (code !== 0) throw new Error(`"${[command, ...args].join(" ")}" exited with ${code}: ${stderr}${stdout}`);
   return stdout;
 }
 
