@@ -11,6 +11,8 @@ import { locate, withGeneratedValues } from "./target.ts";
 
 export interface ComposeOptions {
   readonly profiles: readonly string[];
+  /** A flag that the user gave and that works only with manifests. A Compose file is then rejected. */
+  readonly manifestOnlyFlag?: string | undefined;
   /** The objects are not applied, so differences from Compose do not matter. */
   readonly isLenient?: boolean;
   /** Only convert the project, without looking it up in the cluster. */
@@ -26,8 +28,12 @@ export async function readComposeObjects(
   cli: Cli,
   given: readonly Source[],
   namespace: string | undefined,
-  { profiles, isLenient, isOffline, onConverted, onLocated }: ComposeOptions,
+  { profiles, manifestOnlyFlag, isLenient, isOffline, onConverted, onLocated }: ComposeOptions,
 ): Promise<{ readonly objects: readonly ComposedObject[]; readonly namespace: string | undefined }> {
+  if (manifestOnlyFlag !== undefined)
+    throw new UsageError(
+      `${manifestOnlyFlag} works only with manifests, and ${given[0]?.path} is a Compose file. To deploy some services, use wherry compose up SERVICE. To delete services that have left the file, use wherry compose up --remove-orphans`,
+    );
   const { environment, workingDirectory } = cli.env;
   const sources = given.map(({ path, text }) => ({
     path: absolutePath(workingDirectory, path === "STDIN" || path.includes("://") ? "compose.yaml" : path),

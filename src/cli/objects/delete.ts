@@ -23,16 +23,18 @@ export interface DeletionOptions {
   readonly grace: number;
   readonly cascade: Cascade | undefined;
   readonly dryRun: DryRun;
+  /** Delete only the object with this UID. */
+  readonly uid?: string | undefined;
 }
 
 /** Resolves to the UID of the object being deleted, or "" if the server did not return it. */
 export async function deleteObject(
   cli: Cli,
   target: SelectedObject,
-  { grace, cascade = "background", dryRun }: DeletionOptions,
+  { grace, cascade = "background", dryRun, uid }: DeletionOptions,
 ): Promise<string> {
   const { api } = await cli.session();
-  if (dryRun !== "client") return requestDeletion(api, target, { grace, cascade, isDry: dryRun === "server" });
+  if (dryRun !== "client") return requestDeletion(api, target, { grace, cascade, uid, isDry: dryRun === "server" });
   await api.json({ method: "GET", path: resourcePath(target.kind, target.namespace, target.name) });
   return "";
 }

@@ -7,8 +7,19 @@ import type { Deployment } from "../../compose/deployment.ts";
 import { allowOption } from "../../compose/hazards.ts";
 import { deployContext } from "../../deploy_context.ts";
 import { ExitError, formatError, UsageError } from "../../errors.ts";
-import { collect, type DryRun, dryRunOption, kustomizeOption, outputOption, validateOption } from "../../flags.ts";
+import {
+  collect,
+  type DryRun,
+  dryRunOption,
+  kustomizeOption,
+  outputOption,
+  parseInteger,
+  validateOption,
+} from "../../flags.ts";
+import { cascadeOption, deleteObject } from "../../objects/delete.ts";
+import { filterManifests, manifestSelectorOption } from "../../objects/manifest_filter.ts";
 import { type Manifest, readManifestsAndErrors } from "../../objects/manifests.ts";
+import { kindsToPrune, type LiveObject, objectsToPrune, pruneAllowlistOption } from "../../objects/prune.ts";
 import { asList, outputFormat, printChange } from "../../output/formats.ts";
 
 export function define(cli: Cli) {
@@ -16,6 +27,16 @@ export function define(cli: Cli) {
     .description("Create or update objects to match manifests or a Compose file")
     .option("-f, --filename <file>", "Manifest file, directory or URL, or - for standard input", collect)
     .option("-R, --recursive", "Read the directories given with -f recursively")
+    .addOption(manifestSelectorOption)
+    .option("--prune", "Delete the objects that were applied earlier and are not in the files; requires -l or --all")
+    .option("--all", "With --prune, prune objects regardless of their labels")
+    .addOption(pruneAllowlistOption)
+    .addOption(cascadeOption)
+    .option(
+      "--grace-period <seconds>",
+      "With --prune, time that containers get to shut down (default: the pod's own grace period)",
+      parseInteger,
+    )
     .option("--profile <name>", "For a Compose file, also apply the services in this profile", collect)
     .option("--build", "For a Compose file, build its images with the local Docker and push them to the nodes")
     .addOption(allowOption)
@@ -28,10 +49,12 @@ export function define(cli: Cli) {
     .addOption(dryRunOption)
     .addHelpText(
       "after",
-      "\nExamples:\n  wherry apply -f web.yaml\n  wherry apply -f compose.yaml --dry-run=client -o yaml",
+      "\n--prune searches the namespaces of the applied objects and of -n. It also deletes cluster-scoped objects, even with -n. It deletes nothing if a file or an object fails. It skips, with a warning, the objects of Compose projects, Git sources and console deployments, and a namespace that contains such objects or the applied objects.\n\nExamples:\n  wherry apply -f web.yaml\n  wherry apply -f manifests/ --prune -l app=web --dry-run=client\n  wherry apply -f compose.yaml --dry-run=client -o yaml",
     )
     .action(async ({ filename, recursive, dryRun = "none", output, profile = [], ...flags }) => {
       if (filename === undefined) throw new UsageError("wherry apply requires -f FILE (or - for standard input)");
+      checkPruneFlags(flags);
+      const prunedKinds = flags.prune ? await kindsToPrune(cli, flags.pruneAllowlist) : [];
       const writeOptions: WriteOptions = {
         dryRun,
         manager: flags.fieldManager,
@@ -48,10 +71,14 @@ export function define(cli: Cli) {
       const onLocated = (deployment: Deployment) => {
         project = deployment;
       };
-      const { manifests, broken } = await readManifestsAndErrors(cli, {
+      const manifestOnlyFlag = flags.prune ? "--prune" : flags.selector ? "--selector" : undefined;
+      const { manifests: unfiltered, broken } = await readManifestsAndErrors(cli, {
         ...{ filename, recursive, isOffline },
-        compose: { profiles: profile, isOffline, onLocated, onConverted },
+        compose: { profiles: profile, manifestOnlyFlag, isOffline, onLocated, onConverted },
       });
+      const manifests = filterManifests(unfiltered, flags.selector);
+      if (flags.selector && manifests.length + broken.length === 0)
+        throw new Error(`no objects passed to apply: no object in the files matches -l ${flags.selector}`);
       const isConverted = ({ given }: Manifest) => converted.has(given);
       const write = async (manifest: Manifest): Promise<Applied> =>
         flags.serverSide === true
@@ -65,12 +92,17 @@ export function define(cli: Cli) {
         else await printChange(cli, object, flags.serverSide ? "serverside-applied" : operation, { output, dryRun });
       };
       let failed = broken.length > 0;
+      const applied: LiveObject[] = [];
       const applyOthers = async () => {
         for (const manifest of manifests)
           try {
             // A converted project can be printed without a server.
             if (isText && isConverted(manifest)) shown.push(manifest.object);
-            else await show(await write(manifest));
+            else {
+              const result = await write(manifest);
+              applied.push({ ...manifest, object: result.object });
+              await show(result);
+            }
           } catch (error) {
             failed = true;
             await cli.warn(errorText(error));
@@ -95,7 +127,50 @@ export function define(cli: Cli) {
       // As in kubectl, a single object is printed on its own, and several are wrapped in a List.
       if (only !== undefined)
         await printChange(cli, shown.length === 1 ? only : { ...asList(shown), metadata: {} }, "", { output, dryRun });
+      if (!flags.prune) return;
+      const deletion = { grace: flags.gracePeriod ?? -1, cascade: flags.cascade, dryRun };
+      for await (const target of objectsToPrune(cli, prunedKinds, flags.selector, applied)) {
+        await deleteObject(cli, target, { ...deletion, uid: target.object.metadata?.uid });
+        await printChange(cli, target.object, "pruned", { output, dryRun });
+      }
     });
+}
+
+interface PruneFlags {
+  readonly prune?: true | undefined;
+  readonly all?: true | undefined;
+  readonly selector?: string | undefined;
+  readonly pruneAllowlist?: readonly string[] | undefined;
+  readonly cascade?: string | undefined;
+  readonly gracePeriod?: number | undefined;
+  readonly serverSide?: true | undefined;
+}
+
+function checkPruneFlags({ prune, all, selector, pruneAllowlist, cascade, gracePeriod, serverSide }: PruneFlags): void {
+  if (all && selector) throw new UsageError("cannot set --all and --selector at the same time");
+  if (!prune) {
+    const given = {
+      "--all": all,
+      "--prune-allowlist": pruneAllowlist,
+      "--cascade": cascade,
+      "--grace-period": gracePeriod,
+    };
+    for (const [flag, value] of Object.entries(given))
+      if (value !== undefined) throw new UsageError(`${flag} requires --prune`);
+    return;
+  }
+  if (!all && !selector)
+    throw new UsageError(
+      "all resources selected for prune without explicitly passing --all. To prune all resources, pass the --all flag. If you did not mean to prune all resources, specify a label selector",
+    );
+  if (serverSide)
+    throw new UsageError(
+      "--prune does not work with --server-side, because it finds objects by the annotation that client-side apply writes",
+    );
+  if (gracePeriod === 0)
+    throw new UsageError(
+      "--grace-period=0 does not work with --prune, because containers may keep running after the object is deleted. Use --grace-period=1, or wherry delete --force",
+    );
 }
 
 interface WriteOptions {

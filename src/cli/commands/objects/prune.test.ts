@@ -1,0 +1,159 @@
+import { describe, expect, test } from "bun:test";
+import { lastAppliedAnnotation } from "../../../deploy/patch/last_applied.ts";
+import { type Responder, wherry } from "../../cluster.test_support.ts";
+import { storedObjects } from "../../compose/stored_objects.test_support.ts";
+
+const labels = { app: "web" };
+const annotations = { [lastAppliedAnnotation]: "{}" };
+const configMap = (name: string, metadata: object = {}) => ({
+  apiVersion: "v1",
+  kind: "ConfigMap",
+  metadata: { name, labels, ...metadata },
+});
+const configMaps = (namespace = "default") => `/api/v1/namespaces/${namespace}/configmaps`;
+/** The path and the content of an object that an earlier apply wrote. */
+const applied = (collection: string, name: string, metadata: object = {}) => ({
+  [`${collection}/${name}`]: { metadata: { name, labels, annotations, ...metadata } },
+});
+const old = applied(configMaps(), "old");
+const yaml = (...objects: readonly object[]) => objects.map((object) => JSON.stringify(object)).join("\n---\n");
+
+async function apply(
+  flags: string,
+  objects: Readonly<Record<string, object>> = old,
+  input = yaml(configMap("kept")),
+  override: Responder = () => undefined,
+) {
+  const cluster = storedObjects(objects);
+  const respond: Responder = (request) => override(request) ?? cluster.respond(request);
+  const outcome = await wherry(["apply", "-f", "-", ...flags.split(" ")], { respond, input });
+  const deletions = outcome.requests.filter(({ method }) => method === "DELETE");
+  return { ...outcome, deletions, deleted: deletions.map(({ path }) => path.split("/").at(-1)) };
+}
+
+describe("apply -l", () => {
+  test("applies only the matching objects", async () => {
+    const input = yaml(configMap("kept"), configMap("other", { labels: undefined }));
+    expect(await apply("-l app=web", old, input)).toMatchObject({ out: "configmap/kept created\n", deleted: [] });
+  });
+
+  test("fails, and prunes nothing, if no object matches", async () => {
+    const outcome = await apply("--prune -l app=web", old, yaml(configMap("other", { labels: {} })));
+    expect(outcome).toMatchObject({ code: 1, requests: [], err: expect.stringContaining("no objects passed") });
+  });
+});
+
+describe("apply --prune", () => {
+  const mixed = {
+    ...old,
+    ...applied(configMaps(), "kept"),
+    ...applied(configMaps(), "created", { annotations: {} }),
+    ...applied(configMaps(), "unlabelled", { labels: {} }),
+    ...applied(configMaps("other"), "elsewhere"),
+    ...applied("/api/v1/namespaces/default/serviceaccounts", "robot"),
+  };
+
+  test("deletes the applied objects that match -l and have left the files, by UID", async () => {
+    const { code, out, deletions } = await apply("--prune -l app=web", mixed);
+    expect([code, out]).toEqual([0, "configmap/kept configured\nconfigmap/old pruned\n"]);
+    expect(deletions.map(({ body }) => body)).toEqual([
+      { propagationPolicy: "Background", preconditions: { uid: `${configMaps()}/old` } },
+    ]);
+  });
+
+  test("--all ignores labels", async () => {
+    expect((await apply("--prune --all", mixed)).deleted).toEqual(["old", "unlabelled"]);
+  });
+
+  test("--prune-allowlist replaces the default kinds", async () => {
+    const only = "--prune --all --prune-allowlist=core/v1/ServiceAccount";
+    expect((await apply(only, mixed)).deleted).toEqual(["robot"]);
+    expect((await apply(`${only} --prune-allowlist /v1/ConfigMap`, mixed)).deleted).toEqual([
+      "robot",
+      "old",
+      "unlabelled",
+    ]);
+  });
+
+  test("searches the namespaces of the applied objects and of -n, and cluster-scoped kinds", async () => {
+    const objects = { ...mixed, ...applied("/api/v1/persistentvolumes", "disk") };
+    const inOther = yaml(configMap("kept", { namespace: "other" }));
+    expect((await apply("--prune --all", objects, inOther)).deleted).toEqual(["elsewhere", "disk"]);
+    const clusterScoped = yaml({ ...configMap("new"), kind: "Namespace" });
+    expect((await apply("--prune --all", objects, clusterScoped)).deleted).toEqual(["disk"]);
+    expect((await apply("--prune --all -n other", objects, clusterScoped)).deleted).toEqual(["elsewhere", "disk"]);
+  });
+
+  test("dry runs delete nothing", async () => {
+    const client = await apply("--prune --all --dry-run=client");
+    expect(client.out).toEndWith("configmap/old pruned (dry run)\n");
+    expect(client.requests.filter(({ method }) => method !== "GET")).toEqual([]);
+    const server = await apply("--prune --all --dry-run=server");
+    expect(server.out).toEndWith("configmap/old pruned (server dry run)\n");
+    expect(server.deleted).toEqual(["old?dryRun=All"]);
+  });
+
+  test("passes on --cascade, --grace-period and -o", async () => {
+    const { out, deletions } = await apply("--prune --all --cascade=orphan --grace-period=5 -o name");
+    expect(out).toBe("configmap/kept\nconfigmap/old\n");
+    expect(deletions[0]?.body).toMatchObject({ propagationPolicy: "Orphan", gracePeriodSeconds: 5 });
+  });
+
+  test("deletes nothing if a document or an object fails, or if the input is empty", async () => {
+    for (const broken of ["a: [", yaml({ ...configMap("x"), kind: "Unknown" })])
+      expect(await apply("--prune --all", old, `${yaml(configMap("kept"))}\n---\n${broken}`)).toMatchObject({
+        code: 1,
+        deleted: [],
+      });
+    const deny: Responder = ({ method }) => (method === "POST" ? new Response("", { status: 403 }) : undefined);
+    expect(await apply("--prune --all", old, undefined, deny)).toMatchObject({ code: 1, deleted: [] });
+    expect(await apply("--prune --all -n default", old, "")).toMatchObject({ code: 2, deleted: [] });
+  });
+
+  const gitFields = { "f:metadata": { "f:annotations": { [`f:${lastAppliedAnnotation}`]: {} } } };
+  test.each([
+    ["the Compose project shop", { labels: { "compose.wherry.io/project": "shop" } }],
+    ["a Git source", { managedFields: [{ manager: "shop (Git)", fieldsV1: gitFields }] }],
+    ["the Git source or console deployment shop", { annotations: { ...annotations, "wherry.io/applied-by": "shop" } }],
+  ])("skips the objects of %s and their namespace, with a warning", async (owner, metadata) => {
+    const { code, err, deleted } = await apply("--prune --all", {
+      ...applied(configMaps(), "owned", metadata),
+      ...applied(configMaps("shop"), "owned", metadata),
+      ...applied("/api/v1/namespaces", "shop"),
+      ...applied("/api/v1/namespaces", "empty"),
+    });
+    expect([code, deleted]).toEqual([0, ["empty"]]);
+    expect(err).toContain(`configmap/owned in the namespace default is not pruned, because it belongs to ${owner}`);
+    expect(err).toContain(`namespace/shop is not pruned, because it contains objects of ${owner}`);
+  });
+
+  test("skips the namespace of an object that was just applied", async () => {
+    const { err, deleted } = await apply("--prune --all -n shop", applied("/api/v1/namespaces", "shop"));
+    expect([deleted, err]).toEqual([[], expect.stringContaining("it contains objects from these files")]);
+  });
+
+  test.each([
+    ["--prune", "without explicitly passing --all"],
+    ["--prune --selector=", "without explicitly passing --all"],
+    ["--prune --selector=\t", "without explicitly passing --all"],
+    ["--prune -l a=(", "must be a label selector"],
+    ["--prune --all -l a=b", "cannot set --all and --selector"],
+    ["--prune --all --server-side", "does not work with --server-side"],
+    ["--prune --all --grace-period=0", "--grace-period=0 does not work"],
+    ["--prune --all --prune-allowlist=v1/Pod", "write GROUP/VERSION/KIND"],
+    ["--prune --all --prune-allowlist=core/v1/Boat", 'no matches for kind "Boat"'],
+    ["--all", "--all requires --prune"],
+    ["--prune-allowlist=core/v1/Pod", "--prune-allowlist requires --prune"],
+    ["--cascade", "--cascade requires --prune"],
+    ["--grace-period=3", "--grace-period requires --prune"],
+  ])("rejects %s before it writes", async (flags, message) => {
+    const { code, err, requests } = await apply(flags);
+    expect([code, err]).toEqual([2, expect.stringContaining(message)]);
+    expect(requests.filter(({ method }) => method !== "GET")).toEqual([]);
+  });
+
+  test.each(["--prune --all", "-l app=web"])("rejects %s with a Compose file", async (flags) => {
+    const outcome = await apply(flags, old, "services:\n  web: {image: nginx}\n");
+    expect(outcome).toMatchObject({ code: 2, requests: [], err: expect.stringContaining("is a Compose file") });
+  });
+});

@@ -1,0 +1,120 @@
+/** Finds the objects that `apply --prune` deletes, by the rules of kubectl's allowlist-based pruning. */
+import { Option } from "@commander-js/extra-typings";
+import { type AnyObject, readAnyList, shortName } from "../../client/rest/object.ts";
+import { lastAppliedAnnotation } from "../../deploy/patch/last_applied.ts";
+import { recordLabel } from "../../deploy/record/keys.ts";
+import { appliersOf, isGitManager } from "../../deploy/record/managers.ts";
+import { appliedByAnnotation } from "../../deploy/record/membership.ts";
+import { namespaceKind } from "../../kinds/core/namespace.ts";
+import type { AnyKind } from "../../kinds/kind.ts";
+import { composeProjectLabel } from "../../kinds/meta/compose_label.ts";
+import type { Cli } from "../cli.ts";
+import { discoverCustomKinds } from "../client/custom_kinds.ts";
+import { UsageError } from "../errors.ts";
+import { collect } from "../flags.ts";
+import type { SelectedObject } from "./selection.ts";
+
+/** kubectl's list, in its order. */
+const defaultAllowlist = [
+  "core/v1/ConfigMap",
+  "core/v1/Endpoints",
+  "core/v1/PersistentVolumeClaim",
+  "core/v1/Pod",
+  "core/v1/ReplicationController",
+  "core/v1/Secret",
+  "core/v1/Service",
+  "batch/v1/Job",
+  "batch/v1/CronJob",
+  "networking.k8s.io/v1/Ingress",
+  "apps/v1/DaemonSet",
+  "apps/v1/Deployment",
+  "apps/v1/ReplicaSet",
+  "apps/v1/StatefulSet",
+  "core/v1/Namespace",
+  "core/v1/PersistentVolume",
+];
+
+export const pruneAllowlistOption = new Option(
+  "--prune-allowlist <group/version/kind>",
+  "With --prune, a kind to prune, such as core/v1/ConfigMap; repeatable (default: the workload kinds, Pod, Service, Endpoints, Ingress, ConfigMap, Secret, PersistentVolumeClaim, PersistentVolume and Namespace)",
+).argParser(collect);
+
+export interface LiveObject extends SelectedObject {
+  readonly object: AnyObject;
+}
+
+/** Resolves the values of --prune-allowlist. */
+export async function kindsToPrune(cli: Cli, allowlist: readonly string[] = defaultAllowlist): Promise<AnyKind[]> {
+  const kinds = new Set<AnyKind>();
+  for (const entry of allowlist) {
+    const [group, version, name, ...surplus] = entry.split("/");
+    if (!version || !name || surplus.length > 0)
+      throw new UsageError(`invalid --prune-allowlist "${entry}": write GROUP/VERSION/KIND, such as core/v1/ConfigMap`);
+    const apiVersion = group === "core" || group === "" ? version : `${group}/${version}`;
+    if (cli.kinds.byKind(apiVersion, name) === undefined) await discoverCustomKinds(cli);
+    const kind = cli.kinds.byKind(apiVersion, name);
+    if (kind === undefined)
+      throw new UsageError(
+        `invalid --prune-allowlist "${entry}": no matches for kind "${name}" in version "${apiVersion}". See wherry api-resources`,
+      );
+    kinds.add(kind);
+  }
+  return [...kinds];
+}
+
+/**
+ * Yields the objects that an earlier apply wrote, that match `selector`, and that are not in `applied`. It searches the
+ * namespaces of `applied` and of -n, and then the cluster-scoped kinds. It warns about each protected object.
+ */
+export async function* objectsToPrune(
+  cli: Cli,
+  kinds: readonly AnyKind[],
+  selector: string | undefined,
+  applied: readonly LiveObject[],
+): AsyncGenerator<LiveObject> {
+  const { api } = await cli.session();
+  // The UID identifies an object that is served in several API versions.
+  const appliedUids = new Set(applied.map(({ object }) => object.metadata?.uid));
+  const namespaces = new Set([cli.flags.namespace, ...applied.map((one) => one.namespace)].filter(Boolean));
+  for (const namespace of [...namespaces, undefined])
+    for (const kind of kinds.filter(({ namespaced }) => namespaced === (namespace !== undefined)))
+      for (const object of (await readAnyList(api, kind, namespace, { labelSelector: selector })).items) {
+        const { name = "", uid, annotations } = object.metadata ?? {};
+        if (annotations?.[lastAppliedAnnotation] === undefined || appliedUids.has(uid)) continue;
+        const owner = ownerOf(object);
+        let reason = owner && `it belongs to ${owner}`;
+        if (kind === namespaceKind) reason ??= await namespaceProtection(cli, name, applied);
+        if (reason === undefined) yield { kind, namespace, name, object };
+        else {
+          const where = namespace === undefined ? "" : ` in the namespace ${namespace}`;
+          await cli.warn(
+            `Warning: ${shortName(kind, name)}${where} is not pruned, because ${reason}. To delete it, use wherry delete`,
+          );
+        }
+      }
+}
+
+/** Compose, Git sources and the console also write the last-applied annotation, but they prune their own objects. */
+function ownerOf(object: AnyObject): string | undefined {
+  const { labels, annotations } = object.metadata ?? {};
+  if (labels?.[composeProjectLabel] !== undefined) return `the Compose project ${labels[composeProjectLabel]}`;
+  if (appliersOf(object).some(isGitManager)) return "a Git source";
+  const appliedBy = annotations?.[appliedByAnnotation];
+  if (appliedBy) return `the Git source or console deployment ${appliedBy}`;
+  return labels?.[recordLabel] === undefined ? undefined : "a Compose project, Git source or console deployment";
+}
+
+/** Why the namespace must not be pruned, if it must not. Deleting a namespace deletes all objects in it. */
+async function namespaceProtection(
+  cli: Cli,
+  namespace: string,
+  applied: readonly LiveObject[],
+): Promise<string | undefined> {
+  if (applied.some((one) => one.namespace === namespace)) return "it contains objects from these files";
+  const { api } = await cli.session();
+  for (const kind of (await kindsToPrune(cli)).filter(({ namespaced }) => namespaced)) {
+    const owner = (await readAnyList(api, kind, namespace, {})).items.map(ownerOf).find(Boolean);
+    if (owner !== undefined) return `it contains objects of ${owner}`;
+  }
+  return undefined;
+}
