@@ -4,8 +4,9 @@ import { parse } from "yaml";
 import { commandTable } from "../src/cli/command_table.ts";
 import { rootPage } from "../src/cli/help/pages.ts";
 import { renderHelp } from "../src/cli/help/render.ts";
-import { readConfig, upCommand } from "../src/server/config/config.ts";
+import { readConfig } from "../src/server/config/read_config.ts";
 import { serverHelp, settingsOf } from "../src/server/config/settings.ts";
+import { upCommand } from "../src/server/config/up_command.ts";
 import { readWitnessConfig, witnessCommand } from "../src/server/config/witness_config.ts";
 import {
   cliPath,

@@ -16,8 +16,8 @@ import {
 import type { HelpPage, HelpSection } from "../src/cli/help/render.ts";
 import { wrapText } from "../src/cli/output/word_wrap.ts";
 import { variableOf } from "../src/installation/service.ts";
-import { upCommand } from "../src/server/config/config.ts";
 import { flagTerm, type ServerCommand, type Setting, settingHelp } from "../src/server/config/settings.ts";
+import { upCommand } from "../src/server/config/up_command.ts";
 import { witnessCommand } from "../src/server/config/witness_config.ts";
 
 export const cliPath = join(import.meta.dirname, "../docs/reference/cli.md");

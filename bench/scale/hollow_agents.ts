@@ -6,7 +6,7 @@ import { z } from "zod";
 import { describeError } from "../../src/env/log.ts";
 import { realEnv } from "../../src/env/real/env.ts";
 import { startAgent } from "../../src/server/agent/agent.ts";
-import { readConfig } from "../../src/server/config/config.ts";
+import { readConfig } from "../../src/server/config/read_config.ts";
 import type { ServerEnv } from "../../src/server/server_env.ts";
 import { version } from "../../src/server/version.ts";
 import { SimulatedDisk } from "../../src/sim/devices/disk.ts";

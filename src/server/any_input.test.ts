@@ -26,7 +26,7 @@ import { demultiplex, jsonLines } from "../node/docker/streams.ts";
 import { decodeProposal, encodeProposal } from "../store/replication/command.ts";
 import { decodeFrame, encodeFrame } from "../store/replication/peer_message.ts";
 import { parseJoinToken } from "../wherry_api/cluster/bootstrap_token.ts";
-import { readConfig } from "./config/config.ts";
+import { readConfig } from "./config/read_config.ts";
 import { ConfigError } from "./config/settings.ts";
 
 const object = { metadata: { name: "a", labels: { "b.c/d": "e" } }, items: [{ n: 1, s: "x" }, { n: 2 }], empty: null };

@@ -1,5 +1,5 @@
 import { expect, test } from "bun:test";
-import { readConfig } from "./config.ts";
+import { readConfig } from "./read_config.ts";
 
 const read = (argv: string[], file?: object) =>
   readConfig({ argv, environment: {}, readYaml: () => file, hostName: () => "n1", hostAddress: () => "192.0.2.7" });

@@ -1,5 +1,5 @@
 import { expect, test } from "bun:test";
-import { readConfig } from "./config.ts";
+import { readConfig } from "./read_config.ts";
 
 const read = (argv: readonly string[], environment: Record<string, string> = {}) =>
   readConfig({ argv, environment, readYaml: () => undefined, hostName: () => "host", hostAddress: () => "192.0.2.7" });

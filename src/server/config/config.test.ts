@@ -1,5 +1,5 @@
 import { describe, expect, test } from "bun:test";
-import { readConfig } from "./config.ts";
+import { readConfig } from "./read_config.ts";
 import { ConfigError, NoAddressYet } from "./settings.ts";
 
 function read(argv: string[], environment: Record<string, string> = {}, yaml: unknown = undefined) {

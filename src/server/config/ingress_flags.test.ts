@@ -1,6 +1,6 @@
 import { expect, test } from "bun:test";
 import { defaultHttpSettings } from "../../ingress/http_settings.ts";
-import { readConfig } from "./config.ts";
+import { readConfig } from "./read_config.ts";
 
 const settingsOf = (argv: string[], file?: unknown) =>
   readConfig({ argv, environment: {}, readYaml: () => file, hostName: () => "n", hostAddress: () => "192.0.2.1" })

@@ -2,7 +2,7 @@ import { expect, test } from "bun:test";
 import { allocatableOf } from "../../node/status/node_status.ts";
 import { simHostInfo } from "../../sim/devices/host.ts";
 import { checkReserved, podsLimitsOf } from "./capacity_flags.ts";
-import { readConfig } from "./config.ts";
+import { readConfig } from "./read_config.ts";
 
 const sources = { environment: {}, readYaml: () => undefined, hostName: () => "host", hostAddress: () => "192.0.2.7" };
 const read = (line: string) => readConfig({ ...sources, argv: line.split(" ") }).node;

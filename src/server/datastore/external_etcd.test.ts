@@ -13,7 +13,8 @@ import { openEmbeddedStore } from "../../store/embedded_store.ts";
 import type { EtcdStoreOptions } from "../../store/etcd/client/store.ts";
 import { silentLog } from "../../store/log.test_support.ts";
 import type { Store } from "../../store/store.ts";
-import { type Config, readConfig } from "../config/config.ts";
+import type { Config } from "../config/config.ts";
+import { readConfig } from "../config/read_config.ts";
 import { EtcdServers, externalEtcdClusterService, openExternalEtcd } from "./external_etcd.ts";
 
 const pki = realPki(realClock, realRandom);

@@ -1,0 +1,283 @@
+/** Validates the settings of `wherry up`, and turns them into a Config. */
+
+import { z } from "zod";
+import { periodMs } from "../../node/eviction/settings.ts";
+import { acmeFlagShapes, acmeSettingsOf } from "./acme_flags.ts";
+import { addressFlagShapes, addressSettingsOf } from "./address_flags.ts";
+import { agentShape, checkAgentSettings } from "./agent_flags.ts";
+import { type Config, type DatastoreConfig, parts } from "./config.ts";
+import { networkFlagShapes, networkSettingsOf } from "./network_flags.ts";
+import { nodeFlagShapes, nodeSettingsOf } from "./node_flags.ts";
+import { isReachable } from "./reachable_address.ts";
+import { restoreArgumentsOf, restoreFlagShapes } from "./restore_flags.ts";
+import {
+  absolutePath,
+  ConfigError,
+  dnsLabel,
+  ipv4,
+  listed,
+  memberShapes,
+  NoAddressYet,
+  port,
+  readSettings,
+  type SettingSources,
+  validName,
+} from "./settings.ts";
+import { upCommand } from "./up_command.ts";
+import { upgradeFlagShapes } from "./upgrade_flags.ts";
+
+const endpoint = z
+  .string()
+  .regex(/^https?:\/\/(\[[0-9a-fA-F:.]+\]|[^/:@[\]]+):\d{1,5}\/?$/, "must be URLs such as https://192.0.2.7:2379")
+  .transform((url) => url.replace(/\/$/, ""));
+
+const wholeSeconds = "must be a whole number of seconds from 0 to 999999999, such as 30";
+/** Not z.coerce, which reads an empty value as 0 and would evict pods immediately. */
+const tolerationSeconds = z
+  .union([z.string(), z.number()], { error: wholeSeconds })
+  .refine((value) => /^\d{1,9}$/.test(String(value)), wholeSeconds)
+  .transform(Number)
+  .default(300);
+
+const Settings = z.strictObject({
+  ...memberShapes,
+  agent: agentShape,
+  "data-dir": absolutePath.default("/var/lib/wherry"),
+  "node-name": dnsLabel.optional(),
+  "https-listen-port": port.default(6443),
+  "node-ip": ipv4.optional(),
+  "docker-host": z
+    .string()
+    .regex(/^(unix:\/\/\/|tcp:\/\/|http:\/\/)/, "must start with unix:///, tcp:// or http://")
+    .optional(),
+  ...networkFlagShapes,
+  ...addressFlagShapes,
+  "write-kubeconfig": absolutePath.optional(),
+  "kubelet-port": port.default(10250),
+  "etcd-port": port.optional(),
+  "datastore-endpoint": listed.pipe(z.array(endpoint).min(1, "must name at least one URL")).optional(),
+  "datastore-cafile": absolutePath.optional(),
+  "datastore-certfile": absolutePath.optional(),
+  "datastore-keyfile": absolutePath.optional(),
+  disable: listed.pipe(z.array(z.enum(parts, { error: `must be one or more of ${parts.join(", ")}` }))).default([]),
+  "default-local-storage-path": absolutePath.optional(),
+  "volume-pool-path": absolutePath.optional(),
+  "trash-retention": z.coerce
+    .string()
+    .default("7d")
+    .transform((text) => (/^\d{1,5}d$/.test(text) ? Number.parseInt(text, 10) * 86_400_000 : periodMs(text)))
+    .pipe(z.number({ error: "must be a duration such as 12h or 7d, or 0 to turn the trash off" })),
+  recover: z.enum(["snapshot", "majority"], { error: "must be snapshot or majority" }).optional(),
+  ...restoreFlagShapes,
+  "store-reads": z.enum(["quorum", "lease"], { error: "must be quorum or lease" }).optional(),
+  "encrypt-resources": listed
+    .pipe(
+      z.array(
+        z
+          .string()
+          .regex(
+            /^[a-z][a-z0-9]*(\.[a-z0-9.-]+)?$/,
+            "must be plural resource names such as secrets or widgets.example.com",
+          ),
+      ),
+    )
+    .default(["secrets"]),
+  "token-auth-file": absolutePath.optional(),
+  "oidc-issuer-url": z.url({ protocol: /^https$/, error: "must be an https URL" }).optional(),
+  "oidc-client-id": z.string().min(1).optional(),
+  "oidc-client-secret-file": absolutePath.optional(),
+  "oidc-username-claim": z.string().min(1).default("sub"),
+  "oidc-username-prefix": z.string().optional(),
+  "oidc-groups-claim": z.string().min(1).optional(),
+  "oidc-groups-prefix": z.string().default(""),
+  "oidc-ca-file": absolutePath.optional(),
+  ...acmeFlagShapes,
+  "audit-policy-file": absolutePath.optional(),
+  "audit-log-path": absolutePath.optional(),
+  "audit-log-maxage": z.coerce.number().int().min(0).default(0),
+  "audit-log-maxbackup": z.coerce.number().int().min(0).default(10),
+  "audit-log-maxsize": z.coerce.number().int().min(1).default(100),
+  "history-maxage": z.coerce.number().int().min(0).max(365).default(7),
+  "history-maxsize": z.coerce.number().int().min(1).default(32),
+  "default-not-ready-toleration-seconds": tolerationSeconds,
+  "default-unreachable-toleration-seconds": tolerationSeconds,
+  "watchdog-device": z
+    .string()
+    .regex(/^(none|\/dev\/\S+)$/, "must be a device such as /dev/watchdog1, or none")
+    .default("/dev/watchdog"),
+  ...nodeFlagShapes,
+  ...upgradeFlagShapes,
+});
+
+export interface ConfigSources extends SettingSources {
+  readonly hostName: () => string;
+  /** Returns undefined if the host has no reachable address yet. */
+  readonly hostAddress: () => string | undefined;
+}
+
+function oidcOf(values: z.infer<typeof Settings>, sourceOf: (name: string) => string): Config["oidc"] {
+  const { "oidc-issuer-url": issuerUrl, "oidc-client-id": clientId } = values;
+  if (issuerUrl === undefined && clientId === undefined) return undefined;
+  if (issuerUrl === undefined || clientId === undefined) {
+    const [given, missing] = issuerUrl ? ["oidc-issuer-url", "oidc-client-id"] : ["oidc-client-id", "oidc-issuer-url"];
+    throw new ConfigError(`${sourceOf(given)} requires --${missing}: OIDC needs both the issuer and the client ID`);
+  }
+  return {
+    issuerUrl,
+    clientId,
+    usernameClaim: values["oidc-username-claim"],
+    usernamePrefix: values["oidc-username-prefix"],
+    groupsClaim: values["oidc-groups-claim"],
+    groupsPrefix: values["oidc-groups-prefix"],
+    caFile: values["oidc-ca-file"],
+  };
+}
+
+/** The secret has no flag, because every user of the host can read a process's arguments. */
+function oidcClientSecretOf(
+  values: z.infer<typeof Settings>,
+  { WHERRY_OIDC_CLIENT_SECRET: value }: SettingSources["environment"],
+  sourceOf: (name: string) => string,
+): Config["oidcClientSecret"] {
+  const file = values["oidc-client-secret-file"];
+  const secret = file !== undefined ? { file } : value ? { value } : undefined;
+  const source = file === undefined ? "WHERRY_OIDC_CLIENT_SECRET" : sourceOf("oidc-client-secret-file");
+  if (file !== undefined && value)
+    throw new ConfigError(`${source} cannot be used with WHERRY_OIDC_CLIENT_SECRET: set only one of them`);
+  if (secret !== undefined && values["oidc-client-id"] === undefined)
+    throw new ConfigError(`${source} requires --oidc-issuer-url and --oidc-client-id`);
+  return secret;
+}
+
+/**
+ * Flags override variables, variables override the file, and the file overrides the defaults. Throws ConfigError for
+ * invalid settings, and NoAddressYet if they are valid but the host's network is not up.
+ */
+export function readConfig(sources: ConfigSources): Config {
+  const { values, sourceOf, given: names } = readSettings(upCommand, Settings, sources);
+  if (values.agent) checkAgentSettings(upCommand, names, values.disable, sourceOf);
+  const given = values["node-ip"];
+  if (given !== undefined && !isReachable(given))
+    throw new ConfigError(
+      `${sourceOf("node-ip")} ${given}: pods reach the API server at this address, so it cannot be loopback, link-local, multicast or 0.0.0.0; ` +
+        'use the address of one of this host\'s interfaces (see "ip -4 address"), such as --node-ip 192.0.2.7',
+    );
+  if (values["audit-log-path"] !== undefined && values["audit-policy-file"] === undefined)
+    throw new ConfigError(`${sourceOf("audit-log-path")} requires --audit-policy-file, which defines what is audited`);
+  const datastore = datastoreOf(values, sourceOf);
+  const portSettings = [
+    "https-listen-port",
+    ...(datastore === undefined ? (["peer-port", "etcd-port"] as const) : []),
+  ] as const;
+  const nodePorts = values["service-node-port-range"];
+  for (const [index, one] of portSettings.entries()) {
+    const port = values[one];
+    if (port !== undefined && port >= nodePorts.from && port <= nodePorts.to)
+      throw new ConfigError(
+        `${one} ${port} is within service-node-port-range ${nodePorts.from}-${nodePorts.to}: a NodePort Service could take the port; choose a port outside that range`,
+      );
+    for (const other of portSettings.slice(index + 1))
+      if (values[one] === values[other])
+        throw new ConfigError(
+          `${one} and ${other} are both ${values[one]}: two listeners cannot share a port; choose different ports`,
+        );
+  }
+  const networks = networkSettingsOf(values, sourceOf);
+  const addresses = addressSettingsOf(values, networks, sourceOf);
+  const oidc = oidcOf(values, sourceOf);
+  const oidcClientSecret = oidcClientSecretOf(values, sources.environment, sourceOf);
+  const acme = acmeSettingsOf(values, sourceOf);
+  const node = nodeSettingsOf(values);
+  // Look up the address last, so that invalid settings are reported without waiting for the network.
+  const nodeIp = given ?? sources.hostAddress();
+  if (nodeIp === undefined) throw new NoAddressYet();
+  return {
+    datastore,
+    dataDir: values["data-dir"],
+    nodeName: values["node-name"] ?? validName(sources.hostName()),
+    nodeIp,
+    isNodeIpGiven: given !== undefined,
+    bindAddress: values["bind-address"],
+    httpsListenPort: values["https-listen-port"],
+    dockerHost: values["docker-host"] ?? (sources.environment.DOCKER_HOST || undefined),
+    ...networks,
+    ...addresses,
+    writeKubeconfig: values["write-kubeconfig"] ?? `${values["data-dir"]}/kubeconfig.yaml`,
+    agent: values.agent,
+    server: values.server,
+    peerPort: values["peer-port"],
+    kubeletPort: values["kubelet-port"],
+    etcdPort: values["etcd-port"],
+    token: values.token,
+    disable: values.disable,
+    localStoragePath: values["default-local-storage-path"] ?? `${values["data-dir"]}/storage`,
+    volumePoolPath: values["volume-pool-path"],
+    trashRetentionMs: values["trash-retention"],
+    storeReads: values["store-reads"] ?? "quorum",
+    recover: values.recover,
+    restore: restoreArgumentsOf(values, sourceOf),
+    encryptResources: values["encrypt-resources"].map((name) => {
+      const [plural = "", ...group] = name.split(".");
+      return { group: group.join("."), plural };
+    }),
+    tokenAuthFile: values["token-auth-file"],
+    oidc,
+    oidcClientSecret,
+    acme,
+    audit:
+      values["audit-policy-file"] === undefined
+        ? undefined
+        : {
+            policyFile: values["audit-policy-file"],
+            path: values["audit-log-path"] ?? `${values["data-dir"]}/audit/audit.log`,
+            maxAgeDays: values["audit-log-maxage"],
+            maxBackup: values["audit-log-maxbackup"],
+            maxSizeMb: values["audit-log-maxsize"],
+          },
+    history: { maxDays: values["history-maxage"], maxSizeMb: values["history-maxsize"] },
+    tolerationSeconds: {
+      notReady: values["default-not-ready-toleration-seconds"],
+      unreachable: values["default-unreachable-toleration-seconds"],
+    },
+    watchdogDevice: values["watchdog-device"],
+    disableUpgrade: values["disable-upgrade"] || undefined,
+    node,
+    logLevel: values["log-level"],
+    logFormat: values["log-format"],
+  };
+}
+
+/** Returns undefined if the embedded store is used. */
+function datastoreOf(
+  values: z.infer<typeof Settings>,
+  sourceOf: (name: string) => string,
+): DatastoreConfig | undefined {
+  const endpoints = values["datastore-endpoint"];
+  const files = ["datastore-cafile", "datastore-certfile", "datastore-keyfile"] as const;
+  if (endpoints === undefined) {
+    const stray = files.find((name) => values[name] !== undefined);
+    if (stray === undefined) return undefined;
+    throw new ConfigError(`${sourceOf(stray)} requires --datastore-endpoint`);
+  }
+  const given = sourceOf("datastore-endpoint");
+  if (new Set(endpoints.map((url) => new URL(url).protocol)).size > 1)
+    throw new ConfigError(`${given} mixes http and https URLs: use the same scheme for all`);
+  // These settings apply only to the embedded store.
+  const conflicts = {
+    server: "to add a server, start it with the same --datastore-endpoint",
+    "etcd-port": "connect etcd clients to the external etcd directly",
+    recover: "restore an external etcd with etcdctl snapshot restore",
+    restore: "a backup is restored into the embedded store",
+    "store-reads": "an external etcd confirms reads itself",
+  };
+  for (const name of ["server", "etcd-port", "recover", "restore", "store-reads"] as const)
+    if (values[name] !== undefined)
+      throw new ConfigError(`${sourceOf(name)} cannot be used with ${given}: ${conflicts[name]}`);
+  const [caFile, certFile, keyFile] = files.map((name) => values[name]);
+  if ((certFile === undefined) !== (keyFile === undefined))
+    throw new ConfigError("--datastore-certfile and --datastore-keyfile must be set together");
+  const hasFile = files.find((name) => values[name] !== undefined);
+  if (hasFile !== undefined && endpoints.some((url) => url.startsWith("http:")))
+    throw new ConfigError(`${sourceOf(hasFile)} requires https URLs in ${given}`);
+  return { endpoints, caFile, certFile, keyFile };
+}
