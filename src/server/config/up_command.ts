@@ -1,5 +1,6 @@
 /** The flags of `wherry up`, as its help and the reference list them. read_config.ts validates their values. */
 
+import { defaultDockerHost } from "../../installation/local_node.ts";
 import { acmeFlags } from "./acme_flags.ts";
 import { addressFlags } from "./address_flags.ts";
 import { agentSetting } from "./agent_flags.ts";
@@ -35,7 +36,7 @@ export const upCommand: ServerCommand = {
           name: "docker-host",
           value: "URL",
           help: "Docker Engine to use",
-          defaultDescription: "$DOCKER_HOST, or unix:///var/run/docker.sock",
+          defaultDescription: `$DOCKER_HOST, or ${defaultDockerHost}`,
         },
         {
           name: "disable",

@@ -31,6 +31,7 @@ import { createPluginSockets } from "../../env/real/net/plugin_sockets.ts";
 import { realDialer } from "../../env/real/net/pod_dialer.ts";
 import { publicAddressesOf } from "../../env/real/net/public_addresses.ts";
 import { protectExistingEntries, UnusableDirectory } from "../../installation/data_directory.ts";
+import { defaultDockerHost } from "../../installation/local_node.ts";
 import { nodeService } from "../../installation/service.ts";
 import { DockerConnection } from "../../node/docker/real/connection.ts";
 import { createDockerRuntime } from "../../node/docker/real/runtime.ts";
@@ -204,7 +205,7 @@ export async function up(argv: readonly string[], version: string): Promise<numb
     clock: env.clock,
     log: env.log.with({ area: "fencing" }),
   });
-  const dockerHost = config.dockerHost ?? "unix:///var/run/docker.sock";
+  const dockerHost = config.dockerHost ?? defaultDockerHost;
   // An agent must not load the API server and the store.
   const startNode = config.agent
     ? (await import("../agent/agent.ts")).startAgent
