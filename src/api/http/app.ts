@@ -2,17 +2,8 @@ import { type Context, Hono } from "hono";
 import type { HttpHandler, Peer, ProtocolSwitch, WebSocketAccept } from "../../env/http.ts";
 import { describeError } from "../../env/log.ts";
 import { badRequest, StatusError } from "../../kinds/meta/status_error.ts";
-import { archivePath, upgradePath } from "../../upgrade/status.ts";
-import {
-  forecastPath,
-  legacyForecastPath,
-  legacyTimeSeriesPath,
-  timeSeriesPath,
-} from "../../wherry_api/metrics/forecast.ts";
-import { closedRoutesPath } from "../../wherry_api/networking/closed_route.ts";
 import { authorize } from "../authorization.ts";
 import type { Identity } from "../core.ts";
-import { imagePath } from "../image_service.ts";
 import { WorkThrottle } from "../work_throttle.ts";
 import { unauthorized } from "./authentication.ts";
 import { negotiate } from "./codec/negotiate.ts";
@@ -29,37 +20,19 @@ import type { RequestContext } from "./request_context.ts";
 import { RequestControl, requestAttributes, validateTimeout } from "./request_control.ts";
 import { attributesOf, isWatch, kindOfPath, queryOf, type ResourceRequest, serveResource } from "./resource_routes.ts";
 import { errorResponse, internalError, jsonResponse, methodNotAllowed, pathNotFound, textResponse } from "./respond.ts";
+import type { AuthenticatedRoute, Bindings, Route } from "./route.ts";
 import { serveLog } from "./streams/pod_log.ts";
 import { upgradePod, upgradeWatch } from "./streams/pod_upgrade.ts";
 import { gitVersion, versionResponse } from "./version.ts";
-import {
-  caCertResponse,
-  serveAgents,
-  serveBackup,
-  serveEncryptionKeys,
-  serveJoin,
-  serveMembers,
-  serveTokens,
-  serveTraffic,
-} from "./wherry/cluster_routes.ts";
-import { serveHistory } from "./wherry/history_route.ts";
-import { serveImage } from "./wherry/image_route.ts";
-import { serveClosedRoutes, serveForecast, serveTimeSeries } from "./wherry/stats_routes.ts";
-import { serveUpgrade } from "./wherry/upgrade_route.ts";
-import { serveVolumeOperation } from "./wherry/volume_route.ts";
+import { addWherryRoutes } from "./wherry/routes.ts";
 
 export interface ApiHandler extends HttpHandler {
   /** Serves a request from this process as if `identity` had authenticated. All later steps are the same. */
   fetchAs(identity: Identity, request: Request, peer: Peer): Promise<Response>;
 }
 
-interface Bindings {
-  Bindings: RequestContext;
-}
-type Route = (context: Context<Bindings>) => Response | Promise<Response>;
 /** Indents the response if the client requested it. */
 const pretty = ({ env }: Context<Bindings>, response: Response | Promise<Response>) => prettyPrinted(env.url, response);
-type AuthenticatedRoute = (context: Context<Bindings>, identity: Identity) => Response | Promise<Response>;
 
 /** Subresources that upgrade a GET or POST to a stream to a node (see streams/pod_upgrade.ts). */
 const streams = new Set(["exec", "attach", "portforward"]);
@@ -140,72 +113,7 @@ export function createHttpHandler(httpOptions: HttpOptions): ApiHandler {
     open(() => versionResponse(options.build)),
   );
 
-  app.get("/cacerts", () => caCertResponse(options));
-  app.post("/wherry/v1/join", (context) => serveJoin(options, context.req.raw));
-  app.post(
-    "/wherry/v1/tokens",
-    authenticated(({ req }, identity) => serveTokens(options, identity, req.raw)),
-  );
-  app.all(
-    "/wherry/v1/encryption-keys",
-    authenticated(({ req }, identity) => serveEncryptionKeys(options, identity, req.raw)),
-  );
-  app.get(
-    "/wherry/v1/backup",
-    authenticated(({ req }, identity) => serveBackup(options, identity, req.query("hasVolumeData"))),
-  );
-  app.get(
-    "/wherry/v1/agents",
-    authenticated((_, identity) => serveAgents(options, identity)),
-  );
-  app.all(
-    "/wherry/v1/members/:name?",
-    authenticated(({ req }, identity) => serveMembers(options, identity, req.method, req.param("name"))),
-  );
-
-  app.get(
-    imagePath,
-    authenticated(({ req }, identity) => serveImage(options, identity, req.raw)),
-  );
-  app.post(
-    "/wherry/v1/nodes/:node/volumes/:operation",
-    authenticated(({ req }, identity) => {
-      const target = { nodeName: req.param("node") ?? "", operation: req.param("operation") ?? "" };
-      return serveVolumeOperation(options, identity, req.raw, target);
-    }),
-  );
-  const upgradeRoute = authenticated(({ req }, identity) => serveUpgrade(options, identity, req.raw));
-  app.get(upgradePath, upgradeRoute);
-  app.post(upgradePath, upgradeRoute);
-  app.put(archivePath, upgradeRoute);
-  app.get(
-    "/wherry/v1/history",
-    authenticated(({ env }, identity) => serveHistory(options, identity, env.url)),
-  );
-  app.get(
-    "/wherry/v1/traffic",
-    authenticated((_, identity) => serveTraffic(options, identity)),
-  );
-  app.on(
-    "GET",
-    [forecastPath, legacyForecastPath],
-    authenticated((_, identity) => serveForecast(options, identity)),
-  );
-  app.on(
-    "GET",
-    [timeSeriesPath, legacyTimeSeriesPath],
-    authenticated(({ env }, identity) => serveTimeSeries(options, identity, env.url)),
-  );
-  app.get(
-    closedRoutesPath,
-    authenticated((_, identity) => serveClosedRoutes(options, identity)),
-  );
-
-  for (const route of options.routes ?? [])
-    app.all(
-      route.path,
-      authenticated(({ req, env }, identity) => route.handle(req.raw, identity, env.peer)),
-    );
+  addWherryRoutes(app, options, authenticated);
 
   get("/metrics", async () =>
     textResponse(200, metrics.text(version) + control.metricsText() + ((await options.metrics?.()) ?? "")),

@@ -1,0 +1,102 @@
+/** The routes that Wherry adds to Kubernetes' API. */
+
+import type { Hono } from "hono";
+import { archivePath, upgradePath } from "../../../upgrade/status.ts";
+import {
+  forecastPath,
+  legacyForecastPath,
+  legacyTimeSeriesPath,
+  timeSeriesPath,
+} from "../../../wherry_api/metrics/forecast.ts";
+import { closedRoutesPath } from "../../../wherry_api/networking/closed_route.ts";
+import { imagePath } from "../../image_service.ts";
+import type { HttpContext } from "../options.ts";
+import type { AuthenticatedRoute, Bindings, Route } from "../route.ts";
+import {
+  caCertResponse,
+  serveAgents,
+  serveBackup,
+  serveEncryptionKeys,
+  serveJoin,
+  serveMembers,
+  serveTokens,
+  serveTraffic,
+} from "./cluster_routes.ts";
+import { serveHistory } from "./history_route.ts";
+import { serveImage } from "./image_route.ts";
+import { serveClosedRoutes, serveForecast, serveTimeSeries } from "./stats_routes.ts";
+import { serveUpgrade } from "./upgrade_route.ts";
+import { serveVolumeOperation } from "./volume_route.ts";
+
+export function addWherryRoutes(
+  app: Hono<Bindings>,
+  options: HttpContext,
+  authenticated: (handle: AuthenticatedRoute) => Route,
+): void {
+  app.get("/cacerts", () => caCertResponse(options));
+  app.post("/wherry/v1/join", (context) => serveJoin(options, context.req.raw));
+  app.post(
+    "/wherry/v1/tokens",
+    authenticated(({ req }, identity) => serveTokens(options, identity, req.raw)),
+  );
+  app.all(
+    "/wherry/v1/encryption-keys",
+    authenticated(({ req }, identity) => serveEncryptionKeys(options, identity, req.raw)),
+  );
+  app.get(
+    "/wherry/v1/backup",
+    authenticated(({ req }, identity) => serveBackup(options, identity, req.query("hasVolumeData"))),
+  );
+  app.get(
+    "/wherry/v1/agents",
+    authenticated((_, identity) => serveAgents(options, identity)),
+  );
+  app.all(
+    "/wherry/v1/members/:name?",
+    authenticated(({ req }, identity) => serveMembers(options, identity, req.method, req.param("name"))),
+  );
+
+  app.get(
+    imagePath,
+    authenticated(({ req }, identity) => serveImage(options, identity, req.raw)),
+  );
+  app.post(
+    "/wherry/v1/nodes/:node/volumes/:operation",
+    authenticated(({ req }, identity) => {
+      const target = { nodeName: req.param("node") ?? "", operation: req.param("operation") ?? "" };
+      return serveVolumeOperation(options, identity, req.raw, target);
+    }),
+  );
+  const upgradeRoute = authenticated(({ req }, identity) => serveUpgrade(options, identity, req.raw));
+  app.get(upgradePath, upgradeRoute);
+  app.post(upgradePath, upgradeRoute);
+  app.put(archivePath, upgradeRoute);
+  app.get(
+    "/wherry/v1/history",
+    authenticated(({ env }, identity) => serveHistory(options, identity, env.url)),
+  );
+  app.get(
+    "/wherry/v1/traffic",
+    authenticated((_, identity) => serveTraffic(options, identity)),
+  );
+  app.on(
+    "GET",
+    [forecastPath, legacyForecastPath],
+    authenticated((_, identity) => serveForecast(options, identity)),
+  );
+  app.on(
+    "GET",
+    [timeSeriesPath, legacyTimeSeriesPath],
+    authenticated(({ env }, identity) => serveTimeSeries(options, identity, env.url)),
+  );
+  app.get(
+    closedRoutesPath,
+    authenticated((_, identity) => serveClosedRoutes(options, identity)),
+  );
+
+  for (const route of options.routes ?? [])
+    app.all(
+      route.path,
+      authenticated(({ req, env }, identity) => route.handle(req.raw, identity, env.peer)),
+    );
+}
