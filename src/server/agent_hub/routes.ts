@@ -2,7 +2,7 @@
 
 import { errorResponse, jsonResponse } from "../../api/http/respond.ts";
 import { pullStream } from "../../api/http/streams/pull_stream.ts";
-import { readJson } from "../../api/http/wherry/cluster_routes.ts";
+import { readJson } from "../../api/http/wherry/json_body.ts";
 import { operationResponse } from "../../api/http/wherry/volume_route.ts";
 import { storeUnavailable } from "../../api/registry/storage/object_storage.ts";
 import type { VolumeService } from "../../api/volume_service.ts";

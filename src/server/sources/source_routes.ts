@@ -2,11 +2,11 @@
 
 import type { z } from "zod";
 import { authorize } from "../../api/authorization.ts";
-import { readBody } from "../../api/http/codec/body.ts";
 import { jsonResponse, methodNotAllowed, pathNotFound } from "../../api/http/respond.ts";
+import { describeIssues, type JsonBodyOptions, readJson } from "../../api/http/wherry/json_body.ts";
 import { hazardText } from "../../deploy/plan/hazard.ts";
 import type { Env } from "../../env/env.ts";
-import { badRequest, StatusError } from "../../kinds/meta/status_error.ts";
+import { StatusError } from "../../kinds/meta/status_error.ts";
 import { abortedWith } from "../../lib/abort.ts";
 import { NeedsApproval } from "../../sources/commit_check.ts";
 import type { SourceContext } from "../../sources/context.ts";
@@ -31,7 +31,10 @@ export interface SourceRouteOptions extends Pick<Env, "clock"> {
 
 /** Servers of earlier releases request this path. */
 const checksPath = "/wherry/v1/source-checks";
-const maxBodyBytes = 512 * 1024;
+const bodyOptions: JsonBodyOptions = {
+  maxBytes: 512 * 1024,
+  invalid: (issues) => new SourceError("Invalid", describeIssues(issues.slice(0, 10))),
+};
 /** The API's own deadline is 60 seconds, and its error would not name the repository. */
 const checkTimeoutMs = 55_000;
 
@@ -86,38 +89,22 @@ async function run(
   };
   const { method } = request;
   if (name === "" && method === "POST") {
-    const body = await readJson(request, NewSource);
+    const body = await readJson(request, NewSource, bodyOptions);
     return withTimeout((signal) => service.add(body, signal));
   }
   if (name !== "" && action === "") {
     if (method === "GET") return service.get(name);
     if (method === "DELETE") return service.remove(name);
     if (method === "PATCH") {
-      const body = await readJson(request, SourceChange);
+      const body = await readJson(request, SourceChange, bodyOptions);
       return withTimeout((signal) => service.change(name, body, signal));
     }
   }
   if (method === "POST" && (action === "sync" || action === "pause" || action === "resume"))
     return service[action](name);
-  if (method === "POST" && action === "approve") return service.approve(name, await readJson(request, Approval));
+  if (method === "POST" && action === "approve")
+    return service.approve(name, await readJson(request, Approval, bodyOptions));
   throw methodNotAllowed();
-}
-
-async function readJson<T>(request: Request, schema: z.ZodType<T>): Promise<T> {
-  const text = new TextDecoder().decode(await readBody(request, maxBodyBytes));
-  let value: unknown;
-  try {
-    value = JSON.parse(text);
-  } catch {
-    // The parser's message would quote the body, which has credentials.
-    throw badRequest("The request body is not valid JSON");
-  }
-  const parsed = schema.safeParse(value);
-  if (parsed.success) return parsed.data;
-  const problems = parsed.error.issues
-    .slice(0, 10)
-    .map(({ path, message }) => `${path.join(".") || "body"}: ${message}`);
-  throw new SourceError("Invalid", problems.join("; "));
 }
 
 /** A follower requests the times from the leader. If no server responds, clients see when the status last changed. */

@@ -1,13 +1,12 @@
-import type { z } from "zod";
 import { StatusError } from "../../../kinds/meta/status_error.ts";
 import { authorize } from "../../authorization.ts";
 import { EncryptionKeys, JoiningMember, JoinTokenRequest, rpcVersionHeader } from "../../cluster_service.ts";
 import type { Identity } from "../../core.ts";
 import { unauthorized } from "../authentication.ts";
-import { readBody } from "../codec/body.ts";
 import type { HttpOptions } from "../options.ts";
 import { jsonResponse, methodNotAllowed, pathNotFound, textResponse } from "../respond.ts";
 import { pullStream } from "../streams/pull_stream.ts";
+import { readJson } from "./json_body.ts";
 
 /** Serves the public CA certificate without authentication, as k3s does. */
 export function caCertResponse({ cluster }: HttpOptions): Response {
@@ -76,23 +75,6 @@ export async function serveBackup(
   };
   const body = pullStream({ source: all, encode: (piece: Uint8Array) => piece, release: () => undefined });
   return new Response(body, { headers: { "content-type": "application/x-tar" } });
-}
-
-/** Far more than any request to these routes needs. */
-const maxBytes = 64 * 1024;
-
-export async function readJson<T>(request: Request, schema: z.ZodType<T>): Promise<T> {
-  const body = await readBody(request, maxBytes);
-  let value: unknown;
-  try {
-    value = JSON.parse(new TextDecoder().decode(body));
-  } catch (cause) {
-    throw new StatusError(400, "BadRequest", "The request body is not valid JSON", {}, cause);
-  }
-  const parsed = schema.safeParse(value);
-  if (parsed.success) return parsed.data;
-  const problems = parsed.error.issues.map(({ path, message }) => `${path.join(".")}: ${message}`);
-  throw new StatusError(400, "BadRequest", `The request body is invalid: ${problems.join("; ")}`, {});
 }
 
 /** Any authenticated user gets the traffic of the namespaces in which they can list pods. */

@@ -1,11 +1,15 @@
-import type { z } from "zod";
 import { badRequest, StatusError } from "../../../kinds/meta/status_error.ts";
 import { ArchiveChunk, chunkBytes, UpgradeRequest } from "../../../upgrade/status.ts";
 import { authorize } from "../../authorization.ts";
 import type { Identity } from "../../core.ts";
-import { readBody } from "../codec/body.ts";
 import type { HttpOptions } from "../options.ts";
 import { jsonResponse, pathNotFound } from "../respond.ts";
+import { describeIssues, type JsonBodyOptions, readJson } from "./json_body.ts";
+
+const bodyOptions: JsonBodyOptions = {
+  maxBytes: 2 * chunkBytes,
+  invalid: (issues) => badRequest(`The request body is invalid: ${describeIssues(issues)}`),
+};
 
 /** An upgrade runs code as root on every host, so no narrower role than cluster-admin can start one. */
 export async function serveUpgrade(
@@ -22,20 +26,7 @@ export async function serveUpgrade(
     const message = `only cluster administrators can upgrade Wherry; "${identity.name}" does not have cluster-admin`;
     throw new StatusError(403, "Forbidden", message, {});
   }
-  if (request.method === "PUT") return jsonResponse(200, await upgrades.upload(await readJson(request, ArchiveChunk)));
-  return jsonResponse(201, await upgrades.start(await readJson(request, UpgradeRequest), identity.name));
-}
-
-async function readJson<T>(request: Request, schema: z.ZodType<T>): Promise<T> {
-  const text = new TextDecoder().decode(await readBody(request, 2 * chunkBytes));
-  let value: unknown;
-  try {
-    value = JSON.parse(text);
-  } catch (cause) {
-    throw badRequest("The request body is not valid JSON", cause);
-  }
-  const parsed = schema.safeParse(value);
-  if (parsed.success) return parsed.data;
-  const problems = parsed.error.issues.map(({ path, message }) => `${path.join(".") || "body"}: ${message}`);
-  throw badRequest(`The request body is invalid: ${problems.join("; ")}`);
+  if (request.method === "PUT")
+    return jsonResponse(200, await upgrades.upload(await readJson(request, ArchiveChunk, bodyOptions)));
+  return jsonResponse(201, await upgrades.start(await readJson(request, UpgradeRequest, bodyOptions), identity.name));
 }

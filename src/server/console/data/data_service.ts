@@ -2,7 +2,7 @@
 
 import type { Authorizer } from "../../../api/authorization.ts";
 import type { Identity } from "../../../api/core.ts";
-import { readJson } from "../../../api/http/wherry/cluster_routes.ts";
+import { readJson } from "../../../api/http/wherry/json_body.ts";
 import { archivePath } from "../../../backup/archive.ts";
 import { BackupError } from "../../../backup/backup_error.ts";
 import { DiskError } from "../../../env/disk.ts";

@@ -1,0 +1,40 @@
+/** Reads the JSON bodies of Wherry's own routes. */
+import type { z } from "zod";
+import { type StatusDetails, StatusError } from "../../../kinds/meta/status_error.ts";
+import { readBody } from "../codec/body.ts";
+
+type Issues = readonly z.core.$ZodIssue[];
+
+/** A route's size limit, and the form of its errors. */
+export interface JsonBodyOptions {
+  readonly maxBytes: number;
+  /** The details of the Status for a body that is not JSON. */
+  readonly details?: StatusDetails;
+  /** Creates the error for a body that does not match the schema. */
+  invalid(issues: Issues): Error;
+}
+
+/** `rootName` labels the issues of the body as a whole. */
+export const describeIssues = (issues: Issues, rootName = "body"): string =>
+  issues.map(({ path, message }) => `${path.join(".") || rootName}: ${message}`).join("; ");
+
+const defaults: JsonBodyOptions = {
+  maxBytes: 64 * 1024,
+  details: {},
+  invalid: (issues) =>
+    new StatusError(400, "BadRequest", `The request body is invalid: ${describeIssues(issues, "")}`, {}),
+};
+
+export async function readJson<T>(request: Request, schema: z.ZodType<T>, options = defaults): Promise<T> {
+  const text = new TextDecoder().decode(await readBody(request, options.maxBytes));
+  let value: unknown;
+  try {
+    value = JSON.parse(text);
+  } catch {
+    // The parser's message would quote the body, which may have credentials.
+    throw new StatusError(400, "BadRequest", "The request body is not valid JSON", options.details);
+  }
+  const parsed = schema.safeParse(value);
+  if (parsed.success) return parsed.data;
+  throw options.invalid(parsed.error.issues);
+}
