@@ -1,6 +1,6 @@
 /**
  * Logs, exec, attach and port-forward for the pods on this node, as the API server requests them. The types mirror
- * api/kubelet_link.ts, which src/node may not import.
+ * wherry_api/node/kubelet_link.ts, which src/node may not import.
  */
 
 import { abortAfter, type Clock } from "../env/clock.ts";

@@ -4,9 +4,9 @@
  */
 import type { HttpHandler } from "../../env/http.ts";
 import { StatusError } from "../../kinds/meta/status_error.ts";
+import type { KubeletLink } from "../../wherry_api/node/kubelet_link.ts";
 import type { Authorizer } from "../authorization.ts";
 import type { Identity } from "../core.ts";
-import type { KubeletLink } from "../kubelet_link.ts";
 import { type Authenticator, anonymous } from "./authentication.ts";
 import { textResponse } from "./respond.ts";
 

@@ -9,6 +9,7 @@ import { selectedName } from "../../kinds/meta/field_selector.ts";
 import { badRequest, StatusError } from "../../kinds/meta/status_error.ts";
 import type { KindRegistry } from "../../kinds/registry.ts";
 import { type Store, StoreError } from "../../store/store.ts";
+import type { KubeletDirectory } from "../../wherry_api/node/kubelet_link.ts";
 import type { AdmissionPlugin } from "../admission/admission.ts";
 import { CertificateRequests } from "../admission/certificate_requests.ts";
 import { NodeRestriction } from "../admission/node_restriction.ts";
@@ -30,7 +31,6 @@ import type {
   CoreWatchRequest,
   Identity,
 } from "../core.ts";
-import type { KubeletDirectory } from "../kubelet_link.ts";
 import { RoleEscalation } from "../rbac/escalation.ts";
 import { NodeAuthorizer } from "../rbac/node_authorizer.ts";
 import { type NodeIndex, watchNodes } from "../rbac/node_index.ts";

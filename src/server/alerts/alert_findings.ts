@@ -1,7 +1,6 @@
 /** The findings available to the leader: the cluster checks of `wherry doctor`, applications, and each node's disk. */
 
 import { z } from "zod";
-import type { KubeletDirectory } from "../../api/kubelet_link.ts";
 import { backupProblem } from "../../backup/backup_problem.ts";
 import { BackupState, scheduleObject } from "../../backup/schedule.ts";
 import type { Client } from "../../client/client.ts";
@@ -35,6 +34,7 @@ import { isNotFound } from "../../kinds/meta/status_error.ts";
 import type { NodeCaller } from "../../rpc/operation.ts";
 import { readBackupObjects } from "../../volumes/backup/read_protection.ts";
 import { readNodeHealth } from "../../volumes/health/node_health.ts";
+import type { KubeletDirectory } from "../../wherry_api/node/kubelet_link.ts";
 import { reachabilityFindings } from "./reachability_findings.ts";
 
 export interface FindingSources extends Pick<Env, "clock" | "pki"> {

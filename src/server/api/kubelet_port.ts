@@ -2,10 +2,10 @@
 
 import { createAuthenticator, unauthorized } from "../../api/http/authentication.ts";
 import { createKubeletHandler } from "../../api/http/kubelet_handler.ts";
-import type { KubeletLink } from "../../api/kubelet_link.ts";
 import { sleep } from "../../env/clock.ts";
 import type { Env } from "../../env/env.ts";
 import { describeError } from "../../env/log.ts";
+import type { KubeletLink } from "../../wherry_api/node/kubelet_link.ts";
 import { isAgent } from "../agent_hub/enrollment.ts";
 import type { Config } from "../config/config.ts";
 import type { Lifecycle } from "../lifecycle.ts";

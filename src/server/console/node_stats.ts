@@ -2,7 +2,7 @@
  * A node's 24-hour statistics for the console, sampled each minute and held in memory: disk usage, bytes written,
  * restarts and requests.
  */
-import type { KubeletLink } from "../../api/kubelet_link.ts";
+
 import { type Clock, sleep } from "../../env/clock.ts";
 import type { Pod } from "../../kinds/core/pod.ts";
 import type { Observed } from "../../kinds/kind.ts";
@@ -18,6 +18,7 @@ import {
   type TimeSeriesQuery,
 } from "../../wherry_api/metrics/forecast.ts";
 import { type UsageTimeSeries, usageTimeSeriesPath } from "../../wherry_api/metrics/usage_report.ts";
+import type { KubeletLink } from "../../wherry_api/node/kubelet_link.ts";
 import { DayCounts, dayMinutes } from "./day_counts.ts";
 import { DiskGrowth } from "./disk_growth.ts";
 

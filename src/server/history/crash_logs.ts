@@ -2,7 +2,7 @@
  * Records why this node's containers exited, with their last log lines. The record goes into the store, so that all
  * servers have it even if the pod or the node is lost.
  */
-import type { KubeletLink } from "../../api/kubelet_link.ts";
+
 import { TtlLeases } from "../../api/registry/storage/ttl_leases.ts";
 import type { Informer } from "../../client/informer.ts";
 import { terminationText } from "../../diagnosis/exit_code.ts";
@@ -17,6 +17,7 @@ import { timeMs } from "../../kinds/meta/timestamp.ts";
 import { keyBytes } from "../../store/bytes.ts";
 import type { Store } from "../../store/store.ts";
 import { crashReason } from "../../wherry_api/cluster/event_history.ts";
+import type { KubeletLink } from "../../wherry_api/node/kubelet_link.ts";
 import { crashLogPrefix, retentionSeconds, storeHistoryRecord } from "./recent_events.ts";
 
 export interface CrashLogOptions extends Pick<Env, "clock" | "log"> {

@@ -1,7 +1,6 @@
 /** Starts the kubelet, together with network policies, local volumes and the node's 24-hour statistics. */
 
 import { gitVersion } from "../../api/http/version.ts";
-import type { KubeletLink } from "../../api/kubelet_link.ts";
 import { Informer } from "../../client/informer.ts";
 import type { HttpState } from "../../ingress/http_state.ts";
 import { namespaceKind } from "../../kinds/core/namespace.ts";
@@ -26,6 +25,7 @@ import { NodeTrafficCollector } from "../../proxy/traffic/node_traffic.ts";
 import type { Fence } from "../../volumes/fencing/fence.ts";
 import { imageVolumeTrash } from "../../volumes/trash/image_volumes.ts";
 import type { NodeTrash } from "../../volumes/trash/node_trash.ts";
+import type { KubeletLink } from "../../wherry_api/node/kubelet_link.ts";
 import { checkReserved } from "../config/capacity_flags.ts";
 import type { Config } from "../config/config.ts";
 import { NodeStatsRecorder } from "../console/node_stats.ts";

@@ -1,7 +1,6 @@
 /** Starts the components that every node runs, whether it is a server or an agent. */
 
 import type { ImageService } from "../../api/image_service.ts";
-import type { KubeletLink } from "../../api/kubelet_link.ts";
 import type { Informer } from "../../client/informer.ts";
 import type { HttpState } from "../../ingress/http_state.ts";
 import type { Pod } from "../../kinds/core/pod.ts";
@@ -12,6 +11,7 @@ import { portsOfOtherProcesses } from "../../proxy/http_ports.ts";
 import type { ProxyLink } from "../../proxy/state.ts";
 import { withHttpObserver } from "../../proxy/traffic/http_requests.ts";
 import { upgradeOperation } from "../../upgrade/node_protocol.ts";
+import type { KubeletLink } from "../../wherry_api/node/kubelet_link.ts";
 import type { Config } from "../config/config.ts";
 import type { Lifecycle } from "../lifecycle.ts";
 import type { Rpc } from "../rpc/open_rpc.ts";

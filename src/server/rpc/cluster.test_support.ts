@@ -5,7 +5,6 @@
 
 import { rpcVersionHeader } from "../../api/cluster_service.ts";
 import { testServer } from "../../api/http/http.test_support.ts";
-import type { ByteStream, ContainerStream, KubeletLink } from "../../api/kubelet_link.ts";
 import type { Clock } from "../../env/clock.ts";
 import type { HttpClient, HttpHandler, HttpRelay, RawConnection } from "../../env/http.ts";
 import { badRequest } from "../../kinds/meta/status_error.ts";
@@ -17,6 +16,7 @@ import { connectionPair } from "../../sim/devices/raw_connection.ts";
 import type { Member } from "../../store/cluster.ts";
 import type { Installation } from "../../upgrade/node_protocol.ts";
 import { upgradeOperation } from "../../upgrade/node_protocol.ts";
+import type { ByteStream, ContainerStream, KubeletLink } from "../../wherry_api/node/kubelet_link.ts";
 import { serveServer } from "../agent/serve_server.ts";
 import { openRpc, type Rpc, type RpcEnv } from "./open_rpc.ts";
 import { serveWitnessCall } from "./witness_link.ts";

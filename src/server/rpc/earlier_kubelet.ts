@@ -1,11 +1,3 @@
-import type {
-  AttachRequest,
-  ByteStream,
-  ContainerStream,
-  ExecRequest,
-  KubeletLink,
-  PodRef,
-} from "../../api/kubelet_link.ts";
 import {
   bodyChunks,
   type ClientTls,
@@ -18,6 +10,14 @@ import { describeError } from "../../env/log.ts";
 import { readStatus } from "../../kinds/meta/read_status.ts";
 import { StatusError } from "../../kinds/meta/status_error.ts";
 import { isRecord } from "../../lib/record.ts";
+import type {
+  AttachRequest,
+  ByteStream,
+  ContainerStream,
+  ExecRequest,
+  KubeletLink,
+  PodRef,
+} from "../../wherry_api/node/kubelet_link.ts";
 
 export interface EarlierKubeletOptions {
   readonly nodeName: string;

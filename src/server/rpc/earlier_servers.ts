@@ -4,7 +4,6 @@
  */
 
 import { imagePath } from "../../api/image_service.ts";
-import type { KubeletLink, PodRef } from "../../api/kubelet_link.ts";
 import { Client } from "../../client/client.ts";
 import { httpTransport } from "../../client/http_transport.ts";
 import { abortAfter, rfc3339 } from "../../env/clock.ts";
@@ -19,6 +18,7 @@ import { badRequest, StatusError } from "../../kinds/meta/status_error.ts";
 import type { Dialer } from "../../node/host.ts";
 import { NodeOperations } from "../../rpc/handlers.ts";
 import { historyPath } from "../../wherry_api/cluster/event_history.ts";
+import type { KubeletLink, PodRef } from "../../wherry_api/node/kubelet_link.ts";
 import {
   forwardedAccessHeader,
   type NodeOperationRequest,

@@ -1,5 +1,5 @@
-import type { KubeletLink } from "../../api/kubelet_link.ts";
 import { StatusError } from "../../kinds/meta/status_error.ts";
+import type { KubeletLink } from "../../wherry_api/node/kubelet_link.ts";
 import type { NodeOperationRequest } from "../../wherry_api/storage/node_operations.ts";
 
 /** One transport to one node. Every implementation passes contract.test.ts. */

@@ -1,6 +1,5 @@
 /** Connects a server to the other nodes. See ../../rpc/DESIGN.md. */
 import type { ApiHandler } from "../../api/http/app.ts";
-import type { KubeletDirectory, KubeletLink } from "../../api/kubelet_link.ts";
 import type { VolumeService } from "../../api/volume_service.ts";
 import type { Env } from "../../env/env.ts";
 import type { HttpClient, HttpHandler } from "../../env/http.ts";
@@ -11,6 +10,7 @@ import { nodeCaller } from "../../rpc/caller.ts";
 import { CallCredentials } from "../../rpc/credentials.ts";
 import { NodeOperations } from "../../rpc/handlers.ts";
 import type { NodeCaller } from "../../rpc/operation.ts";
+import type { KubeletDirectory, KubeletLink } from "../../wherry_api/node/kubelet_link.ts";
 import type { AgentTunnels } from "../agent_hub/tunnels.ts";
 import type { AgentVolumeCalls } from "../agent_hub/volume_calls.ts";
 import type { Servers } from "../members/membership.ts";

@@ -1,6 +1,7 @@
 /** Chooses the transport to a node. Every call that a server makes to a node passes through here. */
-import type { KubeletLink } from "../../api/kubelet_link.ts";
+
 import { upgradeOperation } from "../../upgrade/node_protocol.ts";
+import type { KubeletLink } from "../../wherry_api/node/kubelet_link.ts";
 import type { NodeOperationRequest } from "../../wherry_api/storage/node_operations.ts";
 import { type NodeLink, type ServerAddress, unreachable } from "./node_link.ts";
 

@@ -1,6 +1,5 @@
 /** The transport to other servers, and through them to their agents. server_routes.ts is the other side. */
 import { rpcVersionHeader } from "../../api/cluster_service.ts";
-import type { KubeletLink } from "../../api/kubelet_link.ts";
 import type { Env } from "../../env/env.ts";
 import { type HttpClient, readBodyText } from "../../env/http.ts";
 import { describeError } from "../../env/log.ts";
@@ -8,6 +7,7 @@ import { readStatus } from "../../kinds/meta/read_status.ts";
 import { StatusError } from "../../kinds/meta/status_error.ts";
 import { Tunnel } from "../../protocols/tunnel/tunnel.ts";
 import type { CallCredentials } from "../../rpc/credentials.ts";
+import type { KubeletLink } from "../../wherry_api/node/kubelet_link.ts";
 import { tunnelProtocol } from "../tunnel/agent_protocol.ts";
 import { type KubeletStreamHeader, tunnelKubelet } from "../tunnel/kubelet_stream.ts";
 import { operationBody } from "../tunnel/operation_stream.ts";

@@ -7,7 +7,7 @@ import type { WebSocketConnection } from "../../../env/http.ts";
 import { describeError } from "../../../env/log.ts";
 import type { StatusError } from "../../../kinds/meta/status_error.ts";
 import { isRecord } from "../../../lib/record.ts";
-import type { ContainerStream } from "../../kubelet_link.ts";
+import type { ContainerStream } from "../../../wherry_api/node/kubelet_link.ts";
 import { stringAt } from "../codec/json_value.ts";
 
 export const channelProtocols: readonly string[] = ["v5.channel.k8s.io", "v4.channel.k8s.io"];

@@ -1,6 +1,6 @@
 import { badRequest, StatusError } from "../../../kinds/meta/status_error.ts";
+import type { KubeletLink, PodRef } from "../../../wherry_api/node/kubelet_link.ts";
 import { authorize } from "../../authorization.ts";
-import type { KubeletLink, PodRef } from "../../kubelet_link.ts";
 import { arrayAt, recordAt, stringAt } from "../codec/json_value.ts";
 import type { HttpOptions } from "../options.ts";
 import type { ResourceRequest } from "../resource_routes.ts";

@@ -5,7 +5,7 @@
 import type { WebSocketConnection } from "../../../env/http.ts";
 import { describeError } from "../../../env/log.ts";
 import { SpdySession, type SpdyStream } from "../../../protocols/spdy/session.ts";
-import type { ByteStream } from "../../kubelet_link.ts";
+import type { ByteStream } from "../../../wherry_api/node/kubelet_link.ts";
 
 export const tunnelProtocol = "SPDY/3.1+portforward.k8s.io";
 /** The stream protocol for plain SPDY. */

@@ -5,7 +5,7 @@ import type { WebSocketConnection } from "../../../env/http.ts";
 import { dictionary, EmptyHeaderWriter, HeaderReader } from "../../../protocols/spdy/headers.ts";
 import { Inflate, InflateError } from "../../../protocols/spdy/inflate.ts";
 import { SpdyError, SpdySession } from "../../../protocols/spdy/session.ts";
-import type { ByteStream } from "../../kubelet_link.ts";
+import type { ByteStream } from "../../../wherry_api/node/kubelet_link.ts";
 import { until } from "../http.test_support.ts";
 import { EchoProcess } from "./echo_process.test_support.ts";
 import { servePortChannels, serveTunnel } from "./port_forward.ts";

@@ -6,7 +6,7 @@ import type { ProtocolSwitch, RawConnection } from "../../../env/http.ts";
 import { describeError } from "../../../env/log.ts";
 import { badRequest, StatusError } from "../../../kinds/meta/status_error.ts";
 import { SpdySession, type SpdyStream } from "../../../protocols/spdy/session.ts";
-import type { ContainerStream } from "../../kubelet_link.ts";
+import type { ContainerStream } from "../../../wherry_api/node/kubelet_link.ts";
 import { type ChannelOptions, exitStatus, failedStatus, terminalSize } from "./channel_stream.ts";
 
 const encoder = new TextEncoder();
