@@ -1,7 +1,4 @@
-/**
- * Logs, exec, attach and port-forward for the pods on this node, as the API server requests them. The types mirror
- * wherry_api/node/kubelet_link.ts, which src/node may not import.
- */
+/** Logs, exec, attach and port-forward for the pods on this node, as the API server requests them. */
 
 import { abortAfter, type Clock } from "../env/clock.ts";
 import type { ContainerStatus } from "../kinds/core/pod/status.ts";
@@ -10,6 +7,7 @@ import type { Pod } from "../kinds/core/pod.ts";
 import type { Observed } from "../kinds/kind.ts";
 import { badRequest, notFound, StatusError } from "../kinds/meta/status_error.ts";
 import type { DeepReadonly } from "../kinds/schema.ts";
+import type { AttachRequest, ExecRequest, LogRequest } from "../wherry_api/node/kubelet_link.ts";
 import type { AttachGate } from "./container/attach_gate.ts";
 import type { PodIdentity } from "./container/names.ts";
 import {
@@ -35,32 +33,6 @@ export interface LinkOptions extends KubeletApiSources {
   localUid(uid: string): string;
   /** Finds a pod of this node by its UID. */
   pod(uid: string): Observed<Pod> | undefined;
-}
-
-export interface PodLogRequest {
-  readonly pod: PodIdentity;
-  readonly container: string;
-  readonly follow: boolean;
-  readonly previous: boolean;
-  readonly timestamps: boolean;
-  readonly tailLines?: number;
-  readonly limitBytes?: number;
-  readonly sinceSeconds?: number;
-  readonly sinceTime?: string;
-  readonly stream?: "All" | "Stdout" | "Stderr";
-}
-
-export interface PodAttachRequest {
-  readonly pod: PodIdentity;
-  readonly container: string;
-  readonly stdin: boolean;
-  readonly stdout: boolean;
-  readonly stderr: boolean;
-  readonly tty: boolean;
-}
-
-export interface PodExecRequest extends PodAttachRequest {
-  readonly command: readonly string[];
 }
 
 const dialTimeoutMs = 10_000;
@@ -127,7 +99,7 @@ export class PodLink {
     return instances.find((instance) => id === `docker://${instance.id}`);
   }
 
-  async logs(request: PodLogRequest, signal: AbortSignal): Promise<AsyncIterable<Uint8Array>> {
+  async logs(request: LogRequest, signal: AbortSignal): Promise<AsyncIterable<Uint8Array>> {
     const { container, previous } = request;
     const pod = this.#local(request.pod);
     const instances = this.#instances(pod, container).filter(({ state }) => state !== "created");
@@ -162,7 +134,7 @@ export class PodLink {
     }
   }
 
-  async exec(request: PodExecRequest): Promise<RuntimeStream> {
+  async exec(request: ExecRequest): Promise<RuntimeStream> {
     const { id } = this.#running(this.#local(request.pod), request.container);
     try {
       const { command, stdin, tty } = request;
@@ -172,7 +144,7 @@ export class PodLink {
     }
   }
 
-  async attach(request: PodAttachRequest): Promise<RuntimeStream> {
+  async attach(request: AttachRequest): Promise<RuntimeStream> {
     const { runtime, attachGate } = this.#options;
     const { container, stdin, tty } = request;
     const pod = this.#local(request.pod);
