@@ -7,7 +7,7 @@ import { appliersOf, isGitManager } from "../../deploy/record/managers.ts";
 import { appliedByAnnotation } from "../../deploy/record/membership.ts";
 import { namespaceKind } from "../../kinds/core/namespace.ts";
 import type { AnyKind } from "../../kinds/kind.ts";
-import { composeProjectLabel } from "../../kinds/meta/compose_label.ts";
+import { composeProjectLabel } from "../../wherry_api/deploy/compose_label.ts";
 import type { Cli } from "../cli.ts";
 import { discoverCustomKinds } from "../client/custom_kinds.ts";
 import { UsageError } from "../errors.ts";

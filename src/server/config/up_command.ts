@@ -10,7 +10,7 @@ import { labelFlags } from "./label_flags.ts";
 import { networkFlags } from "./network_flags.ts";
 import { nodeFlags } from "./node_flags.ts";
 import { restoreFlags } from "./restore_flags.ts";
-import { configSetting, logSettings, port, type ServerCommand, serverSetting } from "./settings.ts";
+import { configSetting, logSettings, type ServerCommand, serverSetting } from "./settings.ts";
 import { disableUpgradeSetting } from "./upgrade_flags.ts";
 
 export const upCommand: ServerCommand = {
