@@ -1,4 +1,4 @@
-/** CEL's types as the checker sees them. Compare them with `sameType`, print them with `typeText`. */
+/** CEL's types as the checker sees them. Print them with `typeText`. */
 export type Type =
   | { readonly kind: SimpleKind }
   | ListType
@@ -93,10 +93,6 @@ export function typeText(type: Type): string {
     default:
       return type.kind;
   }
-}
-
-export function sameType(a: Type, b: Type): boolean {
-  return a === b || typeText(a) === typeText(b);
 }
 
 /**

@@ -241,9 +241,6 @@ export function isStoredVersion({ apiVersion, versions }: AnyKind): boolean {
   return versions === undefined || (versions.controllerVersion ?? versions.storedVersion) === apiVersion;
 }
 
-/** The object type of a kind: `ObjectOf<typeof podKind>`. */
-export type ObjectOf<K> = K extends Kind<infer T> ? T : never;
-
 export function apiVersionOf(group: string, version: string): string {
   return group === "" ? version : `${group}/${version}`;
 }

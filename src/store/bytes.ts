@@ -94,10 +94,6 @@ export class ByteWriter {
     this.length += count;
   }
 
-  setU32(at: number, value: number): void {
-    this.#view.setUint32(at, value, true);
-  }
-
   /** A view of what was written so far; valid until the next write. */
   view(): Uint8Array {
     return this.#bytes.subarray(0, this.length);

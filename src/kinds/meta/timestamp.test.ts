@@ -5,7 +5,6 @@ import {
   canonicalTime,
   durationMs,
   durationText,
-  formatMicroTime,
   formatTime,
   TimeError,
   timeMs,
@@ -31,8 +30,9 @@ describe("a time", () => {
     fc.assert(
       fc.property(fc.integer({ min: 0, max: 4_000_000_000_000 }), (ms) => {
         expect(timeMs(formatTime(ms))).toBe(Math.floor(ms / 1000) * 1000);
-        expect(timeMs(formatMicroTime(ms))).toBe(ms);
-        expect(canonicalMicroTime(formatMicroTime(ms))).toBe(formatMicroTime(ms));
+        const micro = new Date(ms).toISOString().replace("Z", "000Z");
+        expect(timeMs(micro)).toBe(ms);
+        expect(canonicalMicroTime(micro)).toBe(micro);
       }),
     );
   });

@@ -44,10 +44,3 @@ export class BackOff {
 
 /** Docker's restart back-off: the delay is at most a minute, and is reset if the container ran for ten seconds. */
 export const dockerBackOff = () => new BackOff(1000, 60_000, 10_000);
-
-/** Formats whole seconds like Go's `Duration.String`: "1m20s". */
-export function goSeconds(milliseconds: number): string {
-  const seconds = Math.round(milliseconds / 1000);
-  const minutes = Math.floor(seconds / 60);
-  return minutes > 0 ? `${minutes}m${seconds % 60}s` : `${seconds}s`;
-}

@@ -1,6 +1,7 @@
 import { describe, expect, test } from "bun:test";
+import { BlockList } from "node:net";
 import fc from "fast-check";
-import { contains, gatewayOf, macOf, nextAddress } from "./ip_pool.ts";
+import { gatewayOf, macOf, nextAddress } from "./ip_pool.ts";
 
 describe("pod IPs", () => {
   test("start after the gateway, continue after the last one assigned, and wrap around", () => {
@@ -16,10 +17,12 @@ describe("pod IPs", () => {
       fc.property(fc.integer({ min: 24, max: 30 }), fc.integer({ min: 0, max: 255 }), (prefix, last) => {
         const cidr = `10.42.0.0/${prefix}`;
         const taken = new Set<string>();
+        const network = new BlockList();
+        network.addSubnet(cidr.split("/")[0] ?? "", prefix);
         let address = nextAddress(cidr, taken, `10.42.0.${last}/${prefix}`);
         while (address !== undefined) {
           expect(taken.has(address)).toBe(false);
-          expect(contains(cidr, address.split("/")[0] ?? "")).toBe(true);
+          expect(network.check(address.split("/")[0] ?? "")).toBe(true);
           taken.add(address);
           address = nextAddress(cidr, taken, address);
         }

@@ -29,13 +29,6 @@ export function gatewayOf(podCidr: string): string {
   return formatIpv4(parseNetwork(podCidr).first + 1);
 }
 
-/** Whether the IP is inside the CIDR. */
-export function contains(cidr: string, address: string): boolean {
-  const { first, size } = parseNetwork(cidr);
-  const value = parseAddress(address);
-  return value !== undefined && value >= first && value < first + size;
-}
-
 /**
  * The next free IP after `last`, wrapping around. Both have a prefix length ("10.42.0.7/24"), as in a sandbox's label.
  * Undefined if all are taken. The network, gateway and broadcast addresses are never returned.

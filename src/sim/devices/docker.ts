@@ -53,7 +53,6 @@ export class SimDocker implements SimDaemon {
   /** The /etc/passwd and /etc/group that every image contains. */
   accounts: ImageAccounts = { passwd: "root:x:0:0::/root:/bin/sh\n", group: "root:x:0:\n" };
   #available = true;
-  #registryAvailable = true;
   #slowness = 1;
   /** Injected failures by verb. `share` is the probability, from 0 to 1, that a call fails. */
   readonly #faults = new Map<
@@ -175,10 +174,6 @@ export class SimDocker implements SimDaemon {
     this.#slowness = factor;
   }
 
-  setRegistryAvailable(available: boolean): void {
-    this.#registryAvailable = available;
-  }
-
   // The SimDaemon interface
 
   async begin(verb: Verb, fromMs: number, toMs: number): Promise<void> {
@@ -227,8 +222,6 @@ export class SimDocker implements SimDaemon {
   }
 
   pull(name: string): void {
-    if (!this.#registryAvailable)
-      throw new RuntimeError("RegistryUnavailable", `Cannot pull the image "${name}": dial tcp: i/o timeout`);
     if (!this.#registry.has(name))
       throw new RuntimeError("ImageNotFound", `Cannot pull the image "${name}": manifest unknown`);
     this.addImage(name, true);

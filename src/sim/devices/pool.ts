@@ -18,7 +18,6 @@ import {
   PoolError,
   type PoolSpace,
   type Snapshot,
-  snapshotPrefixes,
   type VolumeUsage,
 } from "../../volumes/pool/pool.ts";
 import type { SimPodFiles } from "./host.ts";
@@ -80,13 +79,6 @@ export class SimPool implements Pool {
   read(volume: string, snapshot?: string): Contents | undefined {
     const path = snapshot === undefined ? this.dataPath(volume) : this.snapshotPath(volume, snapshot);
     return this.#files.directories.has(path) ? this.#contents(path) : undefined;
-  }
-
-  /** Marks a standby's copies as damaged, as a scrub does if it cannot read them. */
-  damageCopies(volume: string): void {
-    for (const { name } of this.#list(volume))
-      if (name.startsWith(snapshotPrefixes.replication))
-        this.#put(`${this.#snapshotDirectory(volume, name)}/damaged`, "");
   }
 
   cutPower(): void {

@@ -142,11 +142,6 @@ export class SnapshotDecoder {
     this.#keep = options.versions === "keep";
   }
 
-  /** The offset up to which all frames are intact. */
-  get intactBytes(): number {
-    return this.#offset;
-  }
-
   /** The contents of the first frame, or undefined until it has been decoded. */
   get state(): SnapshotState | undefined {
     return this.#state;

@@ -2,8 +2,6 @@ import type { Clock } from "../../env/clock.ts";
 
 /** The buckets of etcd_disk_wal_fsync_duration_seconds: powers of two from 1 ms to 8.192 s. */
 const boundsMs = Array.from({ length: 14 }, (_, at) => 2 ** at);
-/** The number of recent syncs used for quantiles. */
-const windowLength = 512;
 
 /**
  * Measures the latency of WAL syncs, for metrics and for detecting a slow disk. It only records; callers act on the
@@ -11,8 +9,6 @@ const windowLength = 512;
  */
 export class SyncMeter {
   readonly #clock: Clock;
-  readonly #window: number[] = [];
-  #windowAt = 0;
   readonly #counts: number[] = [...boundsMs, 0].map(() => 0);
   #startedMs: number | undefined;
   count = 0;
@@ -34,8 +30,6 @@ export class SyncMeter {
     this.count++;
     this.bytes += bytes;
     this.totalMs += tookMs;
-    this.#window[this.#windowAt] = tookMs;
-    this.#windowAt = (this.#windowAt + 1) % windowLength;
     const bucket = boundsMs.findIndex((bound) => tookMs <= bound);
     const at = bucket < 0 ? boundsMs.length : bucket;
     this.#counts[at] = (this.#counts[at] ?? 0) + 1;
@@ -44,12 +38,6 @@ export class SyncMeter {
   /** How long the current sync has been running, or 0 if there is none. */
   get inFlightMs(): number {
     return this.#startedMs === undefined ? 0 : this.#clock.monotonicMs() - this.#startedMs;
-  }
-
-  /** A quantile (0 to 1) of the last 512 sync durations, or 0 if there are none. */
-  quantileMs(quantile: number): number {
-    const sorted = [...this.#window].sort((a, b) => a - b);
-    return sorted[Math.min(sorted.length - 1, Math.floor(sorted.length * quantile))] ?? 0;
   }
 
   /** Cumulative counts, as in a Prometheus histogram. The last bucket is +Inf. */

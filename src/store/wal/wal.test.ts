@@ -105,7 +105,6 @@ describe("The log", () => {
     }
     expect(syncs.count - before).toBe(20);
     expect(syncs.bytes).toBeGreaterThan(20 * 600);
-    expect(syncs.quantileMs(0.99)).toBe(3);
     expect(syncs.inFlightMs).toBe(0);
     disk.syncMs = [5000, 5000];
     const hanging = wal.append({ hardState: hardState(21), entries: [] });
@@ -114,7 +113,6 @@ describe("The log", () => {
     await clock.advance(5000);
     await hanging;
     expect(syncs.inFlightMs).toBe(0);
-    expect(syncs.quantileMs(1)).toBe(5000);
     expect(syncs.buckets().find(({ uptoMs }) => uptoMs === 4)?.count).toBe(20);
     expect(syncs.buckets().at(-1)).toEqual({ uptoMs: Number.POSITIVE_INFINITY, count: 21 });
     await wal.close();

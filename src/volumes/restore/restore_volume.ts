@@ -43,7 +43,7 @@ import {
   targetOf,
   type Volume,
 } from "./placement.ts";
-import { type RestoredMember, restoreGroup, type StagedMember } from "./restore_group.ts";
+import type { StagedMember } from "./restore_group.ts";
 
 export const restoreOperation = "restore";
 
@@ -82,16 +82,6 @@ export function find<T extends KubeObject>(
     if (isNotFound(error)) return undefined;
     throw error;
   });
-}
-
-/** If it rejects before the commit, the volume's data is unchanged. After that, the volume stays held. */
-export async function restoreVolume(
-  cluster: VolumeCluster,
-  request: VolumeRestore,
-  listener: RestoreListener,
-): Promise<RestoredMember> {
-  const [restored = { bytes: 0 }] = await restoreGroup([() => stageVolume(cluster, request, listener)]);
-  return restored;
 }
 
 /** Rejects if the volume has a hold that this restore cannot finish, or a pod that must not be stopped. */

@@ -101,10 +101,6 @@ export function entriesOf(object: StoredObject): Entries {
   return object.metadata.managedFields as Entries;
 }
 
-export function ownedOf(object: StoredObject): readonly Owned[] {
-  return readEntries(entriesOf(object)) ?? [];
-}
-
 /** Whether the update is a no-op. New timestamps in managedFields do not count as a change. */
 export function isUnchanged(desired: ApiObject, old: StoredObject): boolean {
   const now = desired.metadata.managedFields;

@@ -34,10 +34,6 @@ export class WatchChecker<T extends KubeObject> {
     this.#seen = seen;
   }
 
-  get lastVersion(): bigint {
-    return this.#last;
-  }
-
   async run(signal: AbortSignal): Promise<void> {
     let mustList = true;
     while (!signal.aborted) {
