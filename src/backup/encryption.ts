@@ -2,6 +2,7 @@
  * Backups are compressed with gzip and encrypted in the age format (age-encryption.org/v1), so `age -d FILE | tar xz`
  * also extracts them. The library is loaded on first use.
  */
+import { bodyChunks } from "../env/http.ts";
 import { describeError } from "../env/log.ts";
 import { BackupError } from "./backup_error.ts";
 
@@ -50,7 +51,7 @@ export async function encryptBackup(
           { cause },
         );
       }
-  return chunks(await encrypter.encrypt(streamOf(plain).pipeThrough(new CompressionStream("gzip"))));
+  return bodyChunks(await encrypter.encrypt(streamOf(plain).pipeThrough(new CompressionStream("gzip"))));
 }
 
 /**
@@ -84,7 +85,7 @@ export async function decryptBackup(
   } catch (cause) {
     throw decryptionError(name, decryption, describeError(cause));
   }
-  return readVerified(name, streamOf(chunks(plain)).pipeThrough(new DecompressionStream("gzip")));
+  return readVerified(name, streamOf(bodyChunks(plain)).pipeThrough(new DecompressionStream("gzip")));
 }
 
 function decryptionError(name: string, decryption: Decryption, reason: string): BackupError {
@@ -101,22 +102,9 @@ function decryptionError(name: string, decryption: Decryption, reason: string): 
 
 async function* readVerified(name: string, plain: ReadableStream<Uint8Array>): AsyncGenerator<Uint8Array> {
   try {
-    yield* chunks(plain);
+    yield* bodyChunks(plain);
   } catch (cause) {
     throw new BackupError(`${name} is damaged or truncated: use another copy of the backup (${describeError(cause)})`);
-  }
-}
-
-async function* chunks(stream: ReadableStream<Uint8Array>): AsyncGenerator<Uint8Array> {
-  const reader = stream.getReader();
-  try {
-    for (;;) {
-      const { done, value } = await reader.read();
-      if (done) return;
-      yield value;
-    }
-  } finally {
-    await reader.cancel().catch(() => undefined);
   }
 }
 

@@ -5,7 +5,7 @@ import type { Observed } from "../../kinds/kind.ts";
 import { selectorString } from "../../kinds/meta/label_selector.ts";
 import { revisionAnnotation, revisionsOf } from "../rollout/workload.ts";
 import { eventLines } from "./events.ts";
-import { annotationLines, formatRfc1123, pairLines } from "./lines.ts";
+import { annotationLines, conditionReasonLines, formatRfc1123, pairLines } from "./lines.ts";
 import { podTemplateLines } from "./pod_template.ts";
 import type { DescribeTarget } from "./target.ts";
 
@@ -35,14 +35,8 @@ export async function describeDeployment({ api, namespace, name, nowMs }: Descri
       : []),
     "Pod Template:",
     ...podTemplateLines(spec.template, "  "),
+    ...conditionReasonLines(status.conditions),
   ];
-  if ((status.conditions?.length ?? 0) > 0)
-    lines.push(
-      "Conditions:",
-      "  Type\tStatus\tReason",
-      "  ----\t------\t------",
-      ...(status.conditions ?? []).map(({ type, status: state, reason }) => `  ${type} \t${state}\t${reason ?? ""}`),
-    );
   const revisions = await revisionsOf({ api, namespace: metadata.namespace ?? "" }, deployment);
   const current = revisions.find(({ number }) => String(number) === metadata.annotations?.[revisionAnnotation]);
   const old = revisions.filter((revision) => revision !== current).map(({ replicaSet }) => replicaSet);

@@ -47,3 +47,12 @@ export function controlledBy(metadata: {
   const owner = metadata.ownerReferences?.find(({ controller }) => controller === true);
   return owner === undefined ? [] : [`Controlled By:\t${owner.kind}/${owner.name}`];
 }
+
+/** The table of a Deployment's or a ReplicaSet's conditions. Empty if it has none. */
+export function conditionReasonLines(
+  conditions: readonly { readonly type: string; readonly status: string; readonly reason?: string }[] | undefined,
+): string[] {
+  if (!conditions?.length) return [];
+  const rows = conditions.map(({ type, status, reason }) => `  ${type} \t${status}\t${reason ?? ""}`);
+  return ["Conditions:", "  Type\tStatus\tReason", "  ----\t------\t------", ...rows];
+}

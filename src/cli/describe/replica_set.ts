@@ -2,7 +2,7 @@ import { readObject } from "../../client/rest/object.ts";
 import { replicaSetKind } from "../../kinds/apps/replica_set.ts";
 import { selectorString } from "../../kinds/meta/label_selector.ts";
 import { eventLines } from "./events.ts";
-import { annotationLines, controlledBy, pairLines } from "./lines.ts";
+import { annotationLines, conditionReasonLines, controlledBy, pairLines } from "./lines.ts";
 import { podStatusesLine } from "./owned_pods.ts";
 import { podTemplateLines } from "./pod_template.ts";
 import type { DescribeTarget } from "./target.ts";
@@ -22,14 +22,8 @@ export async function describeReplicaSet(subject: DescribeTarget): Promise<strin
     await podStatusesLine(subject, labelSelector, metadata.uid),
     "Pod Template:",
     ...podTemplateLines(spec.template, "  "),
+    ...conditionReasonLines(status.conditions),
   ];
-  if ((status.conditions?.length ?? 0) > 0)
-    lines.push(
-      "Conditions:",
-      "  Type\tStatus\tReason",
-      "  ----\t------\t------",
-      ...(status.conditions ?? []).map(({ type, status: state, reason }) => `  ${type} \t${state}\t${reason ?? ""}`),
-    );
   const involvedObject = { kind: "ReplicaSet", namespace: metadata.namespace, name, uids: [metadata.uid] };
   return [...lines, ...(await eventLines(api, involvedObject, nowMs))];
 }

@@ -20,6 +20,7 @@ import { type StorageClass, storageClassKind } from "../../kinds/storage/storage
 import { volumeAnnotations } from "../../kinds/storage/volume_annotations.ts";
 import {
   deletableHostPath,
+  isReleased,
   localPathFinalizer,
   localPathLocation,
   localPathProvisioner,
@@ -278,11 +279,6 @@ const classOf = ({ metadata, spec }: Claim) =>
   metadata.annotations?.[storageClassAnnotation] ?? spec.storageClassName ?? "";
 
 const isOurs = ({ provisioner }: Observed<StorageClass>) => provisioner === localPathProvisioner;
-
-/** Whether the volume is released, or is being deleted while unbound. */
-function isReleased({ metadata, status }: Volume): boolean {
-  return status.phase === "Released" || (metadata.deletionTimestamp !== undefined && status.phase !== "Bound");
-}
 
 function unsupportedReason({ spec }: Claim, { parameters = {} }: Observed<StorageClass>): string | undefined {
   const modes = spec.accessModes ?? [];

@@ -1,4 +1,5 @@
 /** Unpacks, inspects, copies and replaces one executable. */
+
 import { execFile, spawn } from "node:child_process";
 import { once } from "node:events";
 import { constants, createReadStream, createWriteStream } from "node:fs";
@@ -10,6 +11,7 @@ import { z } from "zod";
 import { elfHeaderBytes, executableArchitecture, processArchitecture } from "../../env/architecture.ts";
 import { describeError } from "../../env/log.ts";
 import { realDisk } from "../../env/real/fs/disk.ts";
+import { syncPath } from "../../env/real/fs/sync_path.ts";
 import { loadLibc } from "../../env/real/net/libc.ts";
 import { isOlderRelease, releaseOf } from "../../lib/version.ts";
 import { firstUpgradableRelease } from "../node_protocol.ts";
@@ -65,7 +67,7 @@ export async function unpack(archive: string, path: string): Promise<void> {
     await extract(archive, output.fd).finished.finally(() => output.close());
   }
   await chmod(path, 0o755);
-  await sync(path);
+  await syncPath(path);
   const [found, needed] = [await architectureOfFile(path), processArchitecture()];
   if (found !== undefined && found !== needed)
     throw new Error(
@@ -110,7 +112,7 @@ export async function isSameFile(...paths: [string, string]): Promise<boolean> {
 /** Creates `to` durably, as a hard link if that is possible. `from` may be /proc/self/exe. */
 export async function keepCopy(from: string, to: string): Promise<void> {
   await link(from, to).catch(() => copy(from, to));
-  await sync(to);
+  await syncPath(to);
   await realDisk.syncDirectory(dirname(to));
 }
 
@@ -126,7 +128,7 @@ export async function replace(executable: string, source: string, beforeRename =
     await rm(temporary, { force: true });
     await copy(source, temporary);
     await copyAttributes(executable, temporary);
-    await sync(temporary);
+    await syncPath(temporary);
     await beforeRename();
     await rename(temporary, executable);
     await realDisk.syncDirectory(dirname(executable));
@@ -160,8 +162,3 @@ export async function copyAttributes(from: string, to: string): Promise<void> {
 
 const copy = (from: string, to: string) =>
   pipeline(createReadStream(from, { highWaterMark: 1 << 20 }), createWriteStream(to, { flags: "wx", mode: 0o700 }));
-
-export async function sync(path: string): Promise<void> {
-  const file = await open(path, "r");
-  await file.sync().finally(() => file.close());
-}

@@ -5,20 +5,12 @@ import { mkdir, readdir, readFile, rename, rm, statfs } from "node:fs/promises";
 import { dirname, join } from "node:path";
 import { z } from "zod";
 import { realDisk } from "../../env/real/fs/disk.ts";
+import { syncPath } from "../../env/real/fs/sync_path.ts";
 import { type EarlierVersion, readRecord, updateRecord } from "../../installation/record.ts";
 import { formatBytes } from "../../lib/byte_size.ts";
 import { NodeStatus } from "../node_protocol.ts";
 import { type ArchiveChunk, type ArchiveInfo, chunkBytes, UpgradeBackup } from "../status.ts";
-import {
-  architectureIn,
-  copyAttributes,
-  isSameFile,
-  keepCopy,
-  replace,
-  sync,
-  unpack,
-  versionOf,
-} from "./executable.ts";
+import { architectureIn, copyAttributes, isSameFile, keepCopy, replace, unpack, versionOf } from "./executable.ts";
 
 const Attempt = NodeStatus.shape.attempt
   .unwrap()
@@ -103,7 +95,7 @@ export class UpgradeFiles {
     if (actual !== sha256)
       throw new Error(`the archive is damaged: its SHA-256 checksum is ${actual}, not ${sha256}; upload it again`);
     // Other nodes are sent this file, also after a power cut.
-    await sync(archive);
+    await syncPath(archive);
     await realDisk.syncDirectory(this.#archives);
     await unpack(archive, this.next);
   }

@@ -1,4 +1,5 @@
 /** Creates, expands and deletes the replicated volumes that this node holds. */
+
 import type { Client } from "../../client/client.ts";
 import { runController } from "../../client/controller.ts";
 import type { EventRecorder } from "../../client/events.ts";
@@ -25,6 +26,7 @@ import {
 } from "../../kinds/storage/replicated.ts";
 import { storageClassKind } from "../../kinds/storage/storage_class.ts";
 import { volumeAnnotations } from "../../kinds/storage/volume_annotations.ts";
+import { isReleased } from "../../wherry_api/storage/local_path.ts";
 import { trashPoolVolume } from "../trash/pool_volumes.ts";
 import type { Trash } from "../trash/trash.ts";
 import { bytesOf, limitOf, whyUnsupported } from "./claim_checks.ts";
@@ -202,10 +204,6 @@ function findVolume(client: Client, name: string): Promise<Volume | undefined> {
 function isPendingHere({ metadata: { annotations, deletionTimestamp }, spec }: Claim, nodeName: string): boolean {
   const isOurs = annotations?.[volumeAnnotations.provisioner] === replicatedDriver;
   return isOurs && annotations?.[volumeAnnotations.selectedNode] === nodeName && !spec.volumeName && !deletionTimestamp;
-}
-
-function isReleased({ metadata, status }: Volume): boolean {
-  return status.phase === "Released" || (metadata.deletionTimestamp !== undefined && status.phase !== "Bound");
 }
 
 function isBeingDeleted(volume: Volume): boolean {

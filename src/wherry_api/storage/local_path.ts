@@ -82,3 +82,8 @@ export function localPathLocation({
   if (nodeName === undefined || !local?.path.endsWith(`/${directory}`)) return undefined;
   return { nodeName, path: local.path };
 }
+
+/** Whether the volume is released, or is being deleted while unbound. */
+export function isReleased({ metadata, status }: Observed<PersistentVolume>): boolean {
+  return status.phase === "Released" || (metadata.deletionTimestamp !== undefined && status.phase !== "Bound");
+}

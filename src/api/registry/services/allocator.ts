@@ -1,5 +1,6 @@
 import { type Clock, rfc3339 } from "../../../env/clock.ts";
 import { type Random, uuid } from "../../../env/random.ts";
+import { usesNodePorts } from "../../../kinds/core/service/defaults.ts";
 import type { ServicePort, ServiceSpec } from "../../../kinds/core/service/spec.ts";
 import { Service } from "../../../kinds/core/service.ts";
 import { checkMessage } from "../../../kinds/machinery/check.ts";
@@ -121,7 +122,7 @@ export class ServiceAllocator implements Claims {
     const spec = specOf(object);
     const errors = unservedFamilies(spec, old && specOf(old));
     if (errors.length === 0 && needsAddress(spec)) await this.#allocateAddress(spec, held, errors, compare);
-    if (needsPorts(spec)) await this.#allocatePorts(spec, held, errors);
+    if (usesNodePorts(spec)) await this.#allocatePorts(spec, held, errors);
     if (errors.length > 0) throw invalid({ group: "", kind: "Service" }, object.metadata.name ?? "", errors);
     object.spec = spec;
     return claimsOf(spec);
@@ -257,10 +258,6 @@ function specOf(object: { readonly [field: string]: unknown }): ServiceSpec {
 
 function needsAddress(spec: Spec): boolean {
   return spec.type !== "ExternalName" && spec.clusterIP !== "None";
-}
-
-function needsPorts(spec: Spec): boolean {
-  return spec.type === "NodePort" || (spec.type === "LoadBalancer" && spec.allocateLoadBalancerNodePorts !== false);
 }
 
 /** Service ports with the same number and different protocols, as DNS uses, share one node port. */

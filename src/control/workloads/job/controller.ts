@@ -14,6 +14,7 @@ import { claim, claimable, enforceClaims } from "../../ownership.ts";
 import { PodControl } from "../../pod_control.ts";
 import type { ObservedPod } from "../../pod_state.ts";
 import { same } from "../../same.ts";
+import { waitForAll } from "../wait_for_all.ts";
 import { failuresInARow, type PodFailure } from "./back_off.ts";
 import { isFinished } from "./conditions.ts";
 import { type JobPlan, planJob } from "./plan.ts";
@@ -85,7 +86,7 @@ export function runJobController(context: ControlContext, signal: AbortSignal): 
       await client.updateStatus(jobKind, copy);
     }
     for (const { type, reason, message } of record.events) events.report(job, type, reason, message);
-    await all(record.release.map(release));
+    await waitForAll(record.release.map(release));
     if (error !== undefined) throw error;
     return { requeueAfterMs: plan.requeueAfterMs };
   };
@@ -115,9 +116,9 @@ export function runJobController(context: ControlContext, signal: AbortSignal): 
 
   const execute = async (job: Observed<Job>, plan: JobPlan): Promise<{ created: number; error?: unknown }> => {
     try {
-      await all(plan.track.map((pod) => track(client, pod)));
-      await all(plan.terminate.map((pod) => control.delete(job, pod)));
-      await all(
+      await waitForAll(plan.track.map((pod) => track(client, pod)));
+      await waitForAll(plan.terminate.map((pod) => control.delete(job, pod)));
+      await waitForAll(
         plan.dismiss.map(async (pod) => {
           if (isTracked(pod)) await release(pod);
           await control.delete(job, pod);
@@ -136,10 +137,4 @@ export function runJobController(context: ControlContext, signal: AbortSignal): 
 /** Whether this controller manages the Job, according to `spec.managedBy`. */
 export function isOurs({ spec }: Observed<Job>): boolean {
   return spec.managedBy === undefined || spec.managedBy === "kubernetes.io/job-controller";
-}
-
-/** Waits for all, then rejects with the first failure if there is one. */
-async function all(work: readonly Promise<unknown>[]): Promise<void> {
-  const failed = (await Promise.allSettled(work)).find((result) => result.status === "rejected");
-  if (failed !== undefined) throw failed.reason;
 }

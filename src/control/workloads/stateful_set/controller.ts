@@ -16,6 +16,7 @@ import { byControllerUid, claim, claimable, controllerUids, enforceClaims, setOw
 import type { ObservedPod } from "../../pod_state.ts";
 import { same } from "../../same.ts";
 import { applyRevisionStep, excessRevisions, planRevision, type Revision, revisionHashLabel } from "../revisions.ts";
+import { waitForAll } from "../wait_for_all.ts";
 import { claimOwners, claimsOf, isLeftOver, type ObservedSet } from "./claims.ts";
 import { planStatefulSet, type StatefulSetPlan } from "./plan.ts";
 import { ordinalOf, statefulSetPod } from "./pod.ts";
@@ -100,12 +101,12 @@ export function runStatefulSetController(context: ControlContext, signal: AbortS
           metadata: { uid: pod.metadata.uid, labels },
         });
       for (let at = 0, batch = 1; at < plan.create.length; at += batch, batch *= 2)
-        await allSettled(
+        await waitForAll(
           plan.create.slice(at, at + batch).map(async ({ ordinal, revision }) => {
             if (!(await createPod(key, set, ordinal, revision))) waits = true;
           }),
         );
-      await allSettled(plan.remove.map((pod) => deletePod(set, pod)));
+      await waitForAll(plan.remove.map((pod) => deletePod(set, pod)));
     } finally {
       if (!same(plan.status, set.status))
         await client.updateStatus(statefulSetKind, { ...editable(set), status: plan.status });
@@ -194,10 +195,4 @@ export function runStatefulSetController(context: ControlContext, signal: AbortS
 
   const synced = [sets.synced, pods.synced, revisions.synced, claims.synced];
   return runController({ ...context, name: "statefulset-controller", queue, synced, workers: 5, reconcile }, signal);
-}
-
-/** Waits for all promises, then throws the first error. */
-async function allSettled(work: readonly Promise<unknown>[]): Promise<void> {
-  const failed = (await Promise.allSettled(work)).find((result) => result.status === "rejected");
-  if (failed !== undefined) throw failed.reason;
 }

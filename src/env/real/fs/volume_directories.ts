@@ -1,19 +1,11 @@
 /** The directories of local volumes. Implements the interface in node/local_path/storage_directories.ts. */
-import { chmod, mkdir, open, readdir, rename, rmdir, stat, statfs } from "node:fs/promises";
-import { dirname } from "node:path";
 
+import { chmod, mkdir, readdir, rename, rmdir, stat, statfs } from "node:fs/promises";
+import { dirname } from "node:path";
 import { mountPoints, mountsBelow, runCommand } from "./mounts.ts";
+import { syncPath } from "./sync_path.ts";
 
 const codeOf = (error: unknown) => (error instanceof Error && "code" in error ? error.code : undefined);
-
-async function syncDirectory(path: string): Promise<void> {
-  const directory = await open(path, "r");
-  try {
-    await directory.sync();
-  } finally {
-    await directory.close();
-  }
-}
 
 export const realVolumeDirectories = {
   async create(path: string): Promise<void> {
@@ -29,7 +21,7 @@ export const realVolumeDirectories = {
     // Sync each parent, up to the first one that already existed.
     const top = first === undefined ? parent : dirname(first);
     for (let directory = parent; directory.length >= top.length; directory = dirname(directory)) {
-      await syncDirectory(directory);
+      await syncPath(directory);
       if (directory === "/") break;
     }
   },
@@ -39,7 +31,7 @@ export const realVolumeDirectories = {
     if (mounted !== undefined) throw new Error(`Cannot remove ${path}: something is mounted at ${mounted}`);
     // Use a child process, because removing a large tree would occupy the threads that the store's writes need.
     await runCommand("rm", ["-rf", "--one-file-system", "--", path]);
-    await syncDirectory(dirname(path)).catch((error: unknown) => {
+    await syncPath(dirname(path)).catch((error: unknown) => {
       if (codeOf(error) !== "ENOENT") throw error;
     });
   },
@@ -48,7 +40,7 @@ export const realVolumeDirectories = {
     const [mounted] = await mountsBelow(from);
     if (mounted !== undefined) throw new Error(`Cannot move ${from}: something is mounted at ${mounted}`);
     await rename(from, to);
-    for (const directory of new Set([dirname(to), dirname(from)])) await syncDirectory(directory);
+    for (const directory of new Set([dirname(to), dirname(from)])) await syncPath(directory);
   },
 
   async removeEmpty(path: string): Promise<boolean> {

@@ -115,7 +115,7 @@ function dropUnusedFields(spec: ServiceSpec, before: Spec): void {
   if (!usesNodePorts(spec)) dropNodePorts(spec, before);
 }
 
-function usesNodePorts(spec: Spec): boolean {
+export function usesNodePorts(spec: Spec): boolean {
   return spec.type === "NodePort" || (spec.type === "LoadBalancer" && spec.allocateLoadBalancerNodePorts !== false);
 }
 

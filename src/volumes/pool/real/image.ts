@@ -2,9 +2,9 @@
 import { mkdir, rename, rm, stat, statfs, truncate, writeFile } from "node:fs/promises";
 import { basename, dirname } from "node:path";
 import { mount } from "../../../env/real/fs/mounts.ts";
+import { syncPath } from "../../../env/real/fs/sync_path.ts";
 import { PoolError } from "../pool.ts";
 import { btrfs, execute, run, syncFileSystem } from "./btrfs.ts";
-import { syncPath } from "./files.ts";
 
 const mebibyte = 2 ** 20;
 const shrinkLimitMs = 45_000;

@@ -1,8 +1,9 @@
 import { isUtf8 } from "node:buffer";
-import { chmod, chown, link, lstat, mkdir, open, readdir, rename, rmdir, utimes } from "node:fs/promises";
+import { chmod, chown, link, lstat, mkdir, readdir, rename, rmdir, utimes } from "node:fs/promises";
 import { dirname } from "node:path";
 import { isMountPoint, mountsBelow, runCommand } from "../../../env/real/fs/mounts.ts";
 import { resolvePath } from "../../../env/real/fs/resolve_path.ts";
+import { syncPath } from "../../../env/real/fs/sync_path.ts";
 import { realVolumeDirectories } from "../../../env/real/fs/volume_directories.ts";
 import type { RestoreFiles } from "../files.ts";
 
@@ -33,15 +34,6 @@ async function copyAttributes(from: string, to: string): Promise<void> {
   await utimes(encodePath(to), atime, mtime);
 }
 
-async function syncDirectory(path: string): Promise<void> {
-  const directory = await open(path, "r");
-  try {
-    await directory.sync();
-  } finally {
-    await directory.close();
-  }
-}
-
 /** Long operations run in child processes, because they would block threads that the store needs. */
 export const realRestoreFiles: RestoreFiles = {
   async kindOf(path) {
@@ -65,7 +57,7 @@ export const realRestoreFiles: RestoreFiles = {
 
   async rename(from, to) {
     await rename(from, to);
-    for (const directory of new Set([dirname(to), dirname(from)])) await syncDirectory(directory);
+    for (const directory of new Set([dirname(to), dirname(from)])) await syncPath(directory);
   },
 
   move: (from, to) => runCommand("mv", ["--no-target-directory", "--", from, to]),
