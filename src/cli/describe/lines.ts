@@ -50,7 +50,9 @@ export function controlledBy(metadata: {
 
 /** The table of a Deployment's or a ReplicaSet's conditions. Empty if it has none. */
 export function conditionReasonLines(
-  conditions: readonly { readonly type: string; readonly status: string; readonly reason?: string }[] | undefined,
+  conditions:
+    | readonly { readonly type: string; readonly status: string; readonly reason?: string | undefined }[]
+    | undefined,
 ): string[] {
   if (!conditions?.length) return [];
   const rows = conditions.map(({ type, status, reason }) => `  ${type} \t${status}\t${reason ?? ""}`);
