@@ -3,12 +3,10 @@ import { accessFilters } from "./annotations/access.ts";
 import { Annotations } from "./annotations/reader.ts";
 import { ingressRoutes } from "./ingress_routes.ts";
 import { ingressSettings } from "./nginx_annotations.ts";
-import { clusterOf, ingressOf, responseFor, routeFor, stored } from "./objects.test_support.ts";
+import { clusterOf, ingressOf, nginxAnnotations, responseFor, routeFor, stored } from "./objects.test_support.ts";
 
 const ingressWith = (values: Readonly<Record<string, string>>, className?: string) => {
-  const annotations = Object.fromEntries(
-    Object.entries(values).map(([name, value]) => [`nginx.ingress.kubernetes.io/${name}`, value]),
-  );
+  const annotations = nginxAnnotations(values);
   return ingressOf("web", { annotations, paths: [{ to: "web" }], ...(className && { className }) });
 };
 const settingsOf = (values: Readonly<Record<string, string>>) => {

@@ -5,10 +5,12 @@ import { join } from "node:path";
 import type { Secret } from "../kinds/core/secret.ts";
 import type { Service } from "../kinds/core/service.ts";
 import type { EndpointSlice } from "../kinds/discovery/endpoint_slice.ts";
+import type { GatewayClass } from "../kinds/gateway/gateway_class.ts";
 import type { KubeObject, Observed } from "../kinds/kind.ts";
 import type { Ingress } from "../kinds/networking/ingress.ts";
 import type { IngressClass } from "../kinds/networking/ingress_class.ts";
 import { matchesHost } from "./certificates.ts";
+import { ownGatewayClass } from "./gateway/gateway_objects.ts";
 import type { HttpHost, HttpRoute } from "./http_state.ts";
 import type { IngressObjects } from "./ingress_routes.ts";
 
@@ -50,6 +52,10 @@ export interface IngressSpecs {
   readonly annotations?: Readonly<Record<string, string>>;
   readonly tls?: readonly { readonly hosts?: string[]; readonly secretName: string }[];
 }
+
+/** Adds the prefix of ingress-nginx to each key. */
+export const nginxAnnotations = (values: Readonly<Record<string, string>>): Record<string, string> =>
+  Object.fromEntries(Object.entries(values).map(([key, value]) => [`nginx.ingress.kubernetes.io/${key}`, value]));
 
 export function ingressOf(name: string, specs: IngressSpecs): Observed<Ingress> {
   const { paths = [], defaultBackend, className, annotations, tls } = specs;
@@ -138,3 +144,13 @@ export function certificateSecret(name: string, host: string): Observed<Secret> 
     rmSync(directory, { recursive: true });
   }
 }
+
+/** Wherry's GatewayClass, and no other objects of the Gateway API. Each namespace has the label "name". */
+export const gatewayDefaults = () => ({
+  gatewayClasses: [stored<GatewayClass>(structuredClone(ownGatewayClass))],
+  gateways: [],
+  httpRoutes: [],
+  grpcRoutes: [],
+  grants: [],
+  namespaceLabels: (name: string) => ({ name }),
+});

@@ -1,7 +1,7 @@
 import { expect, test } from "bun:test";
 import type { Secret } from "../../kinds/core/secret.ts";
 import { ingressRoutes } from "../ingress_routes.ts";
-import { clusterOf, ingressOf, responseFor, routeFor, stored } from "../objects.test_support.ts";
+import { clusterOf, ingressOf, nginxAnnotations, responseFor, routeFor, stored } from "../objects.test_support.ts";
 
 type Texts = Readonly<Record<string, string>>;
 
@@ -16,8 +16,7 @@ const secrets = [
 ];
 
 function served(annotations: Texts) {
-  const all = Object.entries(annotations).map(([name, value]) => [`nginx.ingress.kubernetes.io/${name}`, value]);
-  const ingress = ingressOf("web", { annotations: Object.fromEntries(all), paths: [{ to: "web" }] });
+  const ingress = ingressOf("web", { annotations: nginxAnnotations(annotations), paths: [{ to: "web" }] });
   const { secure, findings } = ingressRoutes(clusterOf([ingress], { secrets }), 0);
   return {
     response: responseFor(secure, "x", "/"),

@@ -1,13 +1,19 @@
 import { expect, test } from "bun:test";
 import type { Gateway, GatewayListener } from "../../kinds/gateway/gateway.ts";
-import type { GatewayClass } from "../../kinds/gateway/gateway_class.ts";
 import type { GRPCRoute, GrpcRouteRule } from "../../kinds/gateway/grpc_route.ts";
 import type { HTTPRoute, HttpRouteRule } from "../../kinds/gateway/http_route.ts";
 import type { ReferenceGrant } from "../../kinds/gateway/reference_grant.ts";
 import type { ParentRef } from "../../kinds/gateway/route.ts";
 import type { HttpListener } from "../http_state.ts";
-import { certificateSecret, clusterOf, responseFor, routeFor, stored } from "../objects.test_support.ts";
-import { type GatewayCondition, type GatewayObjects, ownGatewayClass } from "./gateway_objects.ts";
+import {
+  certificateSecret,
+  clusterOf,
+  gatewayDefaults,
+  responseFor,
+  routeFor,
+  stored,
+} from "../objects.test_support.ts";
+import type { GatewayCondition, GatewayObjects } from "./gateway_objects.ts";
 import { type GatewayRoutes, gatewayRoutes } from "./gateway_routes.ts";
 
 const gatewayOf = (name: string, ...listeners: Partial<GatewayListener>[]) =>
@@ -40,12 +46,8 @@ const to = (name: string, path = "/", overrides: Partial<HttpRouteRule> = {}): H
 function translate(objects: Partial<GatewayObjects>): GatewayRoutes {
   return gatewayRoutes({
     ...clusterOf([]),
-    gatewayClasses: [stored<GatewayClass>(structuredClone(ownGatewayClass))],
+    ...gatewayDefaults(),
     gateways: [gatewayOf("edge", {})],
-    httpRoutes: [],
-    grpcRoutes: [],
-    grants: [],
-    namespaceLabels: (name) => ({ name }),
     ...objects,
   });
 }

@@ -4,17 +4,23 @@ import type { Namespace } from "../../kinds/core/namespace.ts";
 import type { Service } from "../../kinds/core/service.ts";
 import type { BackendTLSPolicy } from "../../kinds/gateway/backend_tls_policy.ts";
 import type { Gateway, GatewayListener } from "../../kinds/gateway/gateway.ts";
-import type { GatewayClass } from "../../kinds/gateway/gateway_class.ts";
 import type { HTTPRoute } from "../../kinds/gateway/http_route.ts";
 import type { ListenerSet } from "../../kinds/gateway/listener_set.ts";
 import type { ReferenceGrant } from "../../kinds/gateway/reference_grant.ts";
 import type { BackendRef, ParentRef } from "../../kinds/gateway/route.ts";
 import type { StreamRoute } from "../../kinds/gateway/stream_routes.ts";
 import { formatHostRecord, hostRecordAnnotation } from "../../wherry_api/networking/host_record.ts";
-import { certificateSecret, clusterOf, responseFor, routeFor, stored } from "../objects.test_support.ts";
+import {
+  certificateSecret,
+  clusterOf,
+  gatewayDefaults,
+  responseFor,
+  routeFor,
+  stored,
+} from "../objects.test_support.ts";
 import { gatewayClaims } from "../owners/host_claims.ts";
 import { HostOwners, markerNamespace } from "../owners/host_owners.ts";
-import { type GatewayCondition, type GatewayObjects, ownGatewayClass } from "./gateway_objects.ts";
+import type { GatewayCondition, GatewayObjects } from "./gateway_objects.ts";
 import { type GatewayRoutes, gatewayRoutes } from "./gateway_routes.ts";
 import { gatewayServiceName } from "./gateway_service.ts";
 
@@ -55,12 +61,7 @@ const https = { port: 443, protocol: "HTTPS", tls: { certificateRefs: [{ name: "
 function translate(objects: Partial<GatewayObjects>, ingressHosts: string[] = []): GatewayRoutes {
   const all: GatewayObjects = {
     ...clusterOf([]),
-    gatewayClasses: [stored<GatewayClass>(structuredClone(ownGatewayClass))],
-    gateways: [],
-    httpRoutes: [],
-    grpcRoutes: [],
-    grants: [],
-    namespaceLabels: (name) => ({ name }),
+    ...gatewayDefaults(),
     secret: () => secret,
     configMap: (_namespace, name) => (name === "ca" ? ca : undefined),
     ...objects,
@@ -289,12 +290,9 @@ test("with an address pool, routes without hostnames claim no paths of the nodes
   const claimsOf = (hasAddressPool: boolean) =>
     gatewayClaims({
       hasAddressPool,
-      gatewayClasses: [stored<GatewayClass>(structuredClone(ownGatewayClass))],
+      ...gatewayDefaults(),
       gateways: [gatewayOf("shop", [{}])],
       httpRoutes: [routeOf("shop", "web")],
-      grpcRoutes: [],
-      grants: [],
-      namespaceLabels: () => ({}),
     }).filter(({ host }) => host !== "");
   expect([claimsOf(true).length, claimsOf(false).length]).toEqual([0, 1]);
 });

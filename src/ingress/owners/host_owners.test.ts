@@ -2,7 +2,6 @@ import { describe, expect, test } from "bun:test";
 import type { Namespace } from "../../kinds/core/namespace.ts";
 import type { Secret } from "../../kinds/core/secret.ts";
 import type { Gateway } from "../../kinds/gateway/gateway.ts";
-import type { GatewayClass } from "../../kinds/gateway/gateway_class.ts";
 import type { HTTPRoute } from "../../kinds/gateway/http_route.ts";
 import type { Observed } from "../../kinds/kind.ts";
 import type { Ingress } from "../../kinds/networking/ingress.ts";
@@ -12,15 +11,16 @@ import {
   shareHostsAnnotation,
 } from "../../wherry_api/networking/host_record.ts";
 import { tlsAnnotation } from "../../wherry_api/networking/tls_annotation.ts";
-import { ownGatewayClass } from "../gateway/gateway_objects.ts";
 import { gatewayRoutes } from "../gateway/gateway_routes.ts";
 import { ingressRoutes } from "../ingress_routes.ts";
 import { mergedState } from "../merged_state.ts";
 import {
   certificateSecret,
   clusterOf,
+  gatewayDefaults,
   type IngressSpecs,
   ingressOf,
+  nginxAnnotations,
   responseFor,
   routeFor,
   stored,
@@ -30,10 +30,8 @@ import { HostOwners } from "./host_owners.ts";
 import { maxRoutes } from "./namespace_limits.ts";
 
 const host = "shop.example.com";
-const nginx = (values: Record<string, string>) =>
-  Object.fromEntries(Object.entries(values).map(([key, value]) => [`nginx.ingress.kubernetes.io/${key}`, value]));
 const share = (value: string) => ({ [shareHostsAnnotation]: value });
-const canary = nginx({ canary: "true", "canary-weight": "100" });
+const canary = nginxAnnotations({ canary: "true", "canary-weight": "100" });
 
 /** Each namespace's Service has the namespace's name. */
 class Cluster {
@@ -100,12 +98,9 @@ class Cluster {
     const { gateways, httpRoutes, secrets } = this;
     const objects = {
       ...clusterOf([...this.ingresses.values()], { secrets }),
-      gatewayClasses: [stored<GatewayClass>(structuredClone(ownGatewayClass))],
+      ...gatewayDefaults(),
       gateways,
       httpRoutes,
-      grpcRoutes: [],
-      grants: [],
-      namespaceLabels: () => ({}),
     };
     const owners = new HostOwners([...ingressClaims(objects), ...gatewayClaims(objects)], this.namespaces);
     const [ingresses, gatewayResult] = [ingressRoutes(objects, Date.now(), owners), gatewayRoutes(objects, owners)];
@@ -155,12 +150,14 @@ describe("an older object of another namespace does not change the owner's route
     "a free path": (c) => c.put("thief", [`${host}/free`]),
     "an ACME solver": (c) => c.put("thief", [`${host}/.well-known/acme-challenge/x`]),
     "a canary": (c) => c.put("thief", [`${host}/app`], { annotations: canary }),
-    "client certificates": (c) => c.put("thief", [`${host}/x`], { annotations: nginx({ "auth-tls-secret": "none" }) }),
-    "a server snippet": (c) => c.put("thief", [`${host}/x`], { annotations: nginx({ "server-snippet": "deny all;" }) }),
-    "app-root": (c) => c.put("thief", [`${host}/x`], { annotations: nginx({ "app-root": "/x" }) }),
-    "use-regex": (c) => c.put("thief", [`${host}/x.*`], { annotations: nginx({ "use-regex": "true" }) }),
+    "client certificates": (c) =>
+      c.put("thief", [`${host}/x`], { annotations: nginxAnnotations({ "auth-tls-secret": "none" }) }),
+    "a server snippet": (c) =>
+      c.put("thief", [`${host}/x`], { annotations: nginxAnnotations({ "server-snippet": "deny all;" }) }),
+    "app-root": (c) => c.put("thief", [`${host}/x`], { annotations: nginxAnnotations({ "app-root": "/x" }) }),
+    "use-regex": (c) => c.put("thief", [`${host}/x.*`], { annotations: nginxAnnotations({ "use-regex": "true" }) }),
     "the owner's alias": (c) =>
-      c.put("thief", [`www.${host}/`], { annotations: nginx({ "from-to-www-redirect": "true" }) }),
+      c.put("thief", [`www.${host}/`], { annotations: nginxAnnotations({ "from-to-www-redirect": "true" }) }),
     "a wildcard": (c) => c.put("thief", ["*.example.com/"], { annotations: share("*") }),
     "a rule without a host": (c) => c.put("thief", ["/"]),
     "a default backend": (c) => c.put("thief", [], { defaultBackend: "thief" }),
@@ -177,7 +174,7 @@ describe("an older object of another namespace does not change the owner's route
   test.each(Object.keys(attempts))("%s", (name) => {
     const cluster = new Cluster();
     cluster.secrets.push(...certificates.secrets);
-    const annotations = nginx({ "from-to-www-redirect": "true", "ssl-redirect": "false" });
+    const annotations = nginxAnnotations({ "from-to-www-redirect": "true", "ssl-redirect": "false" });
     cluster.put("shop", [`${host}/app`], { annotations, ...tls("*.example.com") }).record();
     const served = () => {
       const { state } = cluster.translate();
@@ -213,10 +210,13 @@ test("the owner allows and revokes guests, and its paths come first", () => {
 
 test("a guest's host-wide annotations stay in its namespace, and the owner's apply to the guest", () => {
   const responses = { [`${host}/`]: "shop", [`${host}/blog`]: "503" };
-  for (const annotations of [nginx({ "auth-tls-secret": "none" }), nginx({ "server-snippet": "deny all;" })]) {
+  for (const annotations of [
+    nginxAnnotations({ "auth-tls-secret": "none" }),
+    nginxAnnotations({ "server-snippet": "deny all;" }),
+  ]) {
     const cluster = new Cluster().put("shop", [`${host}/`], { annotations: share("*") }).record();
     cluster
-      .put("blog", [`${host}/blog`], { annotations: { ...annotations, ...nginx({ "app-root": "/blog" }) } })
+      .put("blog", [`${host}/blog`], { annotations: { ...annotations, ...nginxAnnotations({ "app-root": "/blog" }) } })
       .expect(responses);
     cluster.put("blog", [`${host}/blog`]).put("shop", [`${host}/`], { annotations: { ...annotations, ...share("*") } });
     cluster.expect({ ...responses, [`${host}/`]: "503" });
@@ -349,7 +349,7 @@ test("a namespace's route limit drops only its own largest Ingresses, and expose
   const cluster = new Cluster().put("shop", [`${host}/`]).put("thief", ["thief.test/"]);
   cluster.put("thief", [...many(101, (at) => `h${at}.test/`), ...many(100, (at) => `/p${at}`)], {}, "product");
   cluster.expect({ [`${host}/`]: "shop", "thief.test/": "thief", "h1.test/": "404" });
-  const annotations = nginx({ "whitelist-source-range": "192.0.2.0/24" });
+  const annotations = nginxAnnotations({ "whitelist-source-range": "192.0.2.0/24" });
   cluster.put(
     "thief",
     many(maxRoutes, (at) => `thief.test/admin${at}`),
@@ -367,7 +367,7 @@ test("paths without a host belong to the first namespace, by their first segment
   const cluster = new Cluster().put("shop", ["/app"]).record();
   cluster
     .put("thief", ["/app", "/app/login", "/own"])
-    .put("thief", ["/a.p/cart"], { annotations: nginx({ "use-regex": "true" }) }, "regex");
+    .put("thief", ["/a.p/cart"], { annotations: nginxAnnotations({ "use-regex": "true" }) }, "regex");
   cluster.expect({ "any/app": "shop", "any/app/login": "shop", "any/app/cart": "shop", "any/own": "thief" });
   cluster.put("blog", ["/"]).record().put("infra", ["/login"]).expect({ "any/login": "blog", "any/app": "shop" });
   cluster.put("blog", ["/"], { annotations: share("infra") }).expect({ "any/login": "infra" });

@@ -1,6 +1,13 @@
 /** Ingresses with annotations, served by a real ingress proxy in front of local backends. */
+
 import { ingressRoutes } from "../../../../ingress/ingress_routes.ts";
-import { clusterOf, ingressOf, type PathSpec, stored } from "../../../../ingress/objects.test_support.ts";
+import {
+  clusterOf,
+  ingressOf,
+  nginxAnnotations,
+  type PathSpec,
+  stored,
+} from "../../../../ingress/objects.test_support.ts";
 import type { ConfigMap } from "../../../../kinds/core/config_map.ts";
 import type { Secret } from "../../../../kinds/core/secret.ts";
 import type { EndpointSlice } from "../../../../kinds/discovery/endpoint_slice.ts";
@@ -14,8 +21,10 @@ export const basic = (credentials: string) => ({
 
 /** An Ingress with the given annotations of ingress-nginx. By default it sends "app.test" to the Service "app". */
 export function annotated(name: string, annotations: Texts, path: Partial<PathSpec> = {}) {
-  const all = Object.entries(annotations).map(([key, value]) => [`nginx.ingress.kubernetes.io/${key}`, value]);
-  return ingressOf(name, { annotations: Object.fromEntries(all), paths: [{ host: "app.test", to: "app", ...path }] });
+  return ingressOf(name, {
+    annotations: nginxAnnotations(annotations),
+    paths: [{ host: "app.test", to: "app", ...path }],
+  });
 }
 
 export class AccessBench extends HttpBench {

@@ -1,9 +1,16 @@
 /** Ingresses served by a real ingress proxy, in front of backends that echo each request. */
+
 import { createHash } from "node:crypto";
 import { once } from "node:events";
 import net from "node:net";
 import { ingressRoutes } from "../../../../ingress/ingress_routes.ts";
-import { clusterOf, type IngressSpecs, ingressOf, stored } from "../../../../ingress/objects.test_support.ts";
+import {
+  clusterOf,
+  type IngressSpecs,
+  ingressOf,
+  nginxAnnotations,
+  stored,
+} from "../../../../ingress/objects.test_support.ts";
 import type { EndpointSlice } from "../../../../kinds/discovery/endpoint_slice.ts";
 import { checkHttp } from "../../control/http_validation.ts";
 import { address, HttpBench } from "../ingress_proxy.test_support.ts";
@@ -33,9 +40,8 @@ export const credentials = { authorization: `Basic ${btoa("ann:secret")}` };
 
 /** Annotations are given without the prefix of ingress-nginx. Paths are on `host` unless they name another. */
 export function nginxIngress(name: string, annotations: Readonly<Record<string, string>>, specs: IngressSpecs) {
-  const prefixed = Object.entries(annotations).map(([key, value]) => [`nginx.ingress.kubernetes.io/${key}`, value]);
   const paths = (specs.paths ?? []).map((path) => ({ host, ...path }));
-  return ingressOf(name, { className: "nginx", annotations: Object.fromEntries(prefixed), ...specs, paths });
+  return ingressOf(name, { className: "nginx", annotations: nginxAnnotations(annotations), ...specs, paths });
 }
 
 export class IngressBench {
