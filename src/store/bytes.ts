@@ -196,3 +196,10 @@ export class ByteReader {
     return from;
   }
 }
+
+/** Decodes an enumeration from its index. Throws RangeError. */
+export function pick<T>(from: readonly T[], at: number): T {
+  const value = from[at];
+  if (value === undefined) throw new RangeError(`${at} is not one of the ${from.length} known kinds`);
+  return value;
+}

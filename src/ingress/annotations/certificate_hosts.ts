@@ -10,6 +10,7 @@ import { isChallengePath } from "../managed_tls.ts";
 import { type HostOwners, namespaceOfRoute } from "../owners/host_owners.ts";
 import { describeIngress, type Report } from "../report.ts";
 import { clientCertificateFilter } from "./client_certificates.ts";
+import { hostsOf } from "./closed_hosts.ts";
 import { closed, closedReason } from "./closing.ts";
 import type { AnnotationContext } from "./context.ts";
 import { Annotations } from "./reader.ts";
@@ -130,7 +131,3 @@ function withFilter(route: HttpRoute, filter: HttpFilter): HttpRoute {
 
 const settingsOf = (filter: HttpFilter): string => JSON.stringify({ ...filter, createdAt: undefined });
 const isSame = (a: HttpFilter, b: HttpFilter): boolean => a.type === b.type && settingsOf(a) === settingsOf(b);
-
-function hostsOf({ spec: { rules = [] } }: Observed<Ingress>): string[] {
-  return rules.length === 0 ? [""] : [...new Set(rules.map(({ host = "" }) => host.toLowerCase()))];
-}

@@ -100,6 +100,6 @@ function hostWideGuards({ metadata: { annotations = {} } }: Observed<Ingress>): 
   });
 }
 
-function hostsOf({ spec: { rules = [] } }: Observed<Ingress>): string[] {
+export function hostsOf({ spec: { rules = [] } }: Observed<Ingress>): string[] {
   return rules.length === 0 ? [""] : [...new Set(rules.map(({ host = "" }) => host.toLowerCase()))];
 }

@@ -1,4 +1,4 @@
-import { ByteReader, ByteWriter } from "../bytes.ts";
+import { ByteReader, ByteWriter, pick } from "../bytes.ts";
 import { type MemberChange, readMember, writeMember } from "../membership/members.ts";
 import { type AlarmChange, alarmKinds } from "../mvcc/alarms.ts";
 import type { Compare, KeyRange, Operation, RangeRequest, TxnRequest } from "../store.ts";
@@ -178,12 +178,6 @@ function readCommand(reader: ByteReader, type: (typeof kinds)[number]): Command 
     case "alarm":
       return { type, raised: reader.u8() !== 0, alarm: pick(alarmKinds, reader.u8()), member: reader.u64() };
   }
-}
-
-function pick<T>(from: readonly T[], at: number): T {
-  const value = from[at];
-  if (value === undefined) throw new RangeError(`${at} is not one of the ${from.length} known kinds`);
-  return value;
 }
 
 function writeTxn(writer: ByteWriter, request: TxnRequest): void {

@@ -1,5 +1,5 @@
 import type { ConfState, Entry, Message, SnapshotMeta } from "../../raft/types.ts";
-import { ByteReader, ByteWriter } from "../bytes.ts";
+import { ByteReader, ByteWriter, pick } from "../bytes.ts";
 import type { Member } from "../cluster.ts";
 import { readMember, writeMember } from "../membership/members.ts";
 import { StoreError, storeErrorCodes } from "../store.ts";
@@ -276,12 +276,6 @@ export function decodeFrame(bytes: Uint8Array): PeerFrame {
     case "members":
       return { kind, index: reader.varint(), members: readMembers(reader) };
   }
-}
-
-function pick<T>(from: readonly T[], at: number): T {
-  const value = from[at];
-  if (value === undefined) throw new RangeError(`${at} is not one of the ${from.length} known kinds`);
-  return value;
 }
 
 function writeMembers(writer: ByteWriter, members: readonly Member[]): void {
