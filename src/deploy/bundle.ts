@@ -15,7 +15,7 @@ import { DeployError } from "./context.ts";
 import { definedResources } from "./definitions.ts";
 import { locationOf } from "./location.ts";
 import { keyOf, type Manifest, refOf } from "./manifest.ts";
-import type { DeployInput, Reader, ReadObject, ReadResult } from "./read/input.ts";
+import type { Reader, ReadObject, ReadResult } from "./read/input.ts";
 import { withoutMembership } from "./record/membership.ts";
 import type { Owner } from "./record/record.ts";
 
@@ -55,14 +55,6 @@ export const prerequisiteKinds: readonly string[] = [
 
 /** Loads the parser only when it is used. */
 export const readInThisProcess: Reader = async (input) => (await import("./read/read.ts")).readInput(input);
-
-/** Rejects with DeployError if the files cannot be deployed. A server must pass `read`. */
-export async function loadBundle(
-  { api, read = readInThisProcess }: { readonly api: RestClient; readonly read?: Reader | undefined },
-  input: DeployInput,
-): Promise<Bundle> {
-  return resolveBundle(api, await read(input), input.namespace);
-}
 
 /**
  * Gives the objects their kinds and namespaces. `chosen` is the namespace that the user asked for. Without it, manifests

@@ -43,7 +43,7 @@ test.each([
   ["ETIMEDOUT", "the connection timed out"],
   ["EHOSTUNREACH", "there is no route to it"],
 ])("%s is explained without the runtime's text", (code, text) => {
-  const access = { server: "https://api.test", tls: {}, token: undefined, namespace: undefined, contextName: "" };
+  const access = { server: "https://api.test", tls: {}, token: undefined, namespace: undefined };
   const message = formatError(connectionFailure(access, new Error("raw", { cause: { code } })));
   expect(message).toStartWith(`Unable to connect to the server api.test: ${text}`);
   expect(message).not.toContain("raw");

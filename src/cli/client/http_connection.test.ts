@@ -26,7 +26,7 @@ function manualClock() {
   };
 }
 
-const access = { server: "https://boat:6443", tls: {}, token: undefined, namespace: undefined, contextName: "boat" };
+const access = { server: "https://boat:6443", tls: {}, token: undefined, namespace: undefined };
 
 function connection(fetch: HttpClient["fetch"], clock: Clock, as?: Impersonation) {
   return httpConnection({

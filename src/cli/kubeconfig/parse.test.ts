@@ -30,7 +30,6 @@ test("resolves the current context's server, CA, token and namespace", async () 
     tls: { caPem: ca },
     token: "t",
     namespace: "harbour",
-    contextName: "one",
   });
 });
 

@@ -9,7 +9,6 @@ export interface ClusterAccess {
   readonly tls: ClientTls;
   readonly token: string | undefined;
   readonly namespace: string | undefined;
-  readonly contextName: string;
 }
 
 const named = <Shape extends z.core.$ZodLooseShape>(shape: Shape) =>
@@ -148,7 +147,6 @@ export async function clusterAccess({ path, content, overrides, readText }: Kube
     },
     token: isPlainHttp ? undefined : token,
     namespace: chosen.namespace,
-    contextName,
   };
 }
 

@@ -10,7 +10,7 @@ import { SimulatedNode } from "../../sim/node.ts";
 import { type Simulation, simulate } from "../../sim/simulation.ts";
 import { composeProjectLabel } from "../../wherry_api/deploy/compose_label.ts";
 import { type ApplyBundleOptions, applyBundle } from "../apply.ts";
-import { loadBundle } from "../bundle.ts";
+import { readInThisProcess, resolveBundle } from "../bundle.ts";
 import type { DeployContext } from "../context.ts";
 import { preview } from "../preview.ts";
 import { applyRemoval } from "../remove.ts";
@@ -44,8 +44,10 @@ async function startCluster(sim: Simulation) {
     clock,
     report: (event) => void events.push("text" in event ? event.text : `${event.action} ${event.object.name}`),
   });
-  const load = (text: string) =>
-    loadBundle({ api }, { files: new Map([["app.yaml", { bytes: Buffer.from(text) }]]), namespace: "shop" });
+  const load = async (text: string) => {
+    const files = new Map([["app.yaml", { bytes: Buffer.from(text) }]]);
+    return resolveBundle(api, await readInThisProcess({ files, namespace: "shop" }), "shop");
+  };
   const begin = async (text: string, options: ApplyBundleOptions = {}, client = api) =>
     applyBundle(contextOf(client), { ...(await load(text)), name: "shop" }, options);
   const list = async (path: string) => listItems(await run(api.json({ method: "GET", path })));

@@ -8,7 +8,7 @@ import { matchesLabels, parseLabelSelector } from "../../kinds/meta/label_select
 import { StatusError } from "../../kinds/meta/status_error.ts";
 import { fieldOf } from "../../lib/record.ts";
 import { composeProjectLabel, imageVolumeKey } from "../../wherry_api/deploy/compose_label.ts";
-import { type Bundle, composeBundle, loadBundle } from "../bundle.ts";
+import { type Bundle, composeBundle, readInThisProcess, resolveBundle } from "../bundle.ts";
 import { keyOf } from "../manifest.ts";
 import { lastAppliedAnnotation, withLastApplied } from "../patch/last_applied.ts";
 import { appliedByAnnotation, missingMembership } from "../record/membership.ts";
@@ -147,9 +147,9 @@ export class Cluster {
     return { ...plan, record: plan.record && { ...plan.record, objects } };
   }
 
-  #manifests({ manifests = [], namespace = "shop" }: Version): Promise<Bundle> {
+  async #manifests({ manifests = [], namespace = "shop" }: Version): Promise<Bundle> {
     const files = new Map([["app.yaml", { bytes: Buffer.from(manifests.join("\n---\n")) }]]);
-    return loadBundle({ api: this.api }, { files, namespace });
+    return resolveBundle(this.api, await readInThisProcess({ files, namespace }), namespace);
   }
 }
 

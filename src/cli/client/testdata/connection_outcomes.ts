@@ -34,7 +34,7 @@ const tcpServer = (respond: (socket: Socket) => void) =>
 
 async function outcomes(server: string, tls: ClientTls): Promise<Record<string, string>> {
   const api = httpConnection({
-    access: { server, tls, token: undefined, namespace: undefined, contextName: "" },
+    access: { server, tls, token: undefined, namespace: undefined },
     httpClient: realHttpClient,
     webSocketClient: commandWebSocketClient,
     httpRelay: commandHttpRelay,

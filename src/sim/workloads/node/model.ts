@@ -42,12 +42,6 @@ export class Model {
     return this.#known.get(key) ?? { possible: [undefined], version: 0n };
   }
 
-  /** The key's value, if only one is possible. */
-  certain(key: string): { readonly mark: Mark } | undefined {
-    const { possible } = this.#stateOf(key);
-    return possible.length === 1 ? { mark: possible[0] } : undefined;
-  }
-
   keys(): string[] {
     return [...this.#known.keys()];
   }
