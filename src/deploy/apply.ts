@@ -26,12 +26,17 @@ export interface ApplyBundleOptions extends PreviewOptions, ExecuteOptions {
 }
 
 export interface ApplyResult {
-  /** All steps have succeeded, and no host or port is taken. For a Compose project, no service failed to start either. */
+  /**
+   * All steps have succeeded, and no host or port is taken. For a Compose project, no service failed to start either.
+   */
   readonly isOk: boolean;
-  /** They were also reported as events. */
+  /** The errors, which were also reported as events. */
   readonly errors: readonly string[];
   readonly preview: Preview;
-  /** With the UIDs, and after a failure with what is still there. Undefined for unnamed manifests. */
+  /**
+   * The stored record, with UIDs. After a failure, it also lists the objects that remain. Undefined for unnamed
+   * manifests.
+   */
   readonly record: DeploymentRecord | undefined;
 }
 
@@ -64,7 +69,8 @@ export async function applyBundle(
       ? await run(context, first, [])
       : await withNamespaces(context, bundle, first.preview, (created, keep) =>
           withLock(context, first.plan.record?.id, async (locked) => {
-            // Another deploy may have had the lock, and admission policies cannot judge an object in a missing namespace.
+            // Another deploy may have had the lock, and admission policies cannot judge an object in a missing
+            // namespace.
             const isFinal = first.plan.record === undefined && created.length === 0 && !options.onPreviewed;
             const last = isFinal ? first : approved(await checkBundle(locked, bundle, options), options.digest);
             keep();
@@ -118,7 +124,7 @@ async function needsRecreation(checked: CheckedPlan, { mustRecreate }: PreviewOp
   return false;
 }
 
-/** The last check found the namespaces that this apply has created. */
+/** Reports the namespaces that this apply created as new, although the last check found them already existing. */
 function withCreated(last: Preview, first: Preview, created: readonly Manifest[]): Preview {
   const keys = created.map((one) => keyOf(refOf(one)));
   const changes = [

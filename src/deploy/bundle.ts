@@ -20,13 +20,13 @@ import { withoutMembership } from "./record/membership.ts";
 import type { Owner } from "./record/record.ts";
 
 export interface Bundle {
-  /** Of the objects that name none. */
+  /** The namespace of the objects that do not specify one. */
   readonly namespace: string;
   /** In the order in which they are applied. */
   readonly manifests: readonly Manifest[];
   /** The value of the project label. Undefined unless the objects are a Compose project. */
   readonly project?: string | undefined;
-  /** Of a set of manifests. Without it, they have no record. */
+  /** The name of a set of manifests. Unnamed manifests have no record. */
   readonly name?: string | undefined;
   /** The generated variables that the files were read with. An apply stores them (generated_values.ts). */
   readonly generated?: Readonly<Record<string, string>> | undefined;
@@ -34,7 +34,7 @@ export interface Bundle {
   readonly owner?: Owner | undefined;
   /** The project's exact name (default: `project`). */
   readonly projectName?: string | undefined;
-  /** These three are as in `Composed`, and empty for manifests. */
+  /** This and the next two fields are as in `Composed`. They are empty for manifests. */
   readonly services: readonly ServiceInfo[];
   readonly declared: readonly string[];
   readonly generalNotes?: readonly string[] | undefined;
@@ -57,8 +57,8 @@ export const prerequisiteKinds: readonly string[] = [
 export const readInThisProcess: Reader = async (input) => (await import("./read/read.ts")).readInput(input);
 
 /**
- * Gives the objects their kinds and namespaces. `chosen` is the namespace that the user asked for. Without it, manifests
- * that name no namespace go to `fallback`.
+ * Gives the objects their kinds and namespaces. `chosen` is the namespace that the user asked for. Without it,
+ * manifests that name no namespace go to `fallback`.
  */
 export async function resolveBundle(
   api: RestClient,

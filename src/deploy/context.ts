@@ -3,7 +3,7 @@ import type { Clock } from "../env/clock.ts";
 import type { ObjectRef } from "./manifest.ts";
 import type { Hazard } from "./plan/hazard.ts";
 
-/** All effects of the engine. It has the rights of `api` and no others. */
+/** All effects that a deploy uses. A deploy has only the permissions of `api`. */
 export interface DeployContext {
   readonly api: RestClient;
   readonly clock: Clock;
@@ -31,7 +31,7 @@ export class DeployError extends Error {
 
 /** The plan has hazards that the caller has not confirmed. The message also lists any other problems. */
 export class HazardError extends DeployError {
-  /** Only the unconfirmed ones. */
+  /** Only the unconfirmed hazards. */
   readonly hazards: readonly Hazard[];
 
   constructor(message: string, hazards: readonly Hazard[]) {

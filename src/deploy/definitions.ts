@@ -19,7 +19,7 @@ const Definition = z.object({
 const Status = z.object({ conditions: z.array(z.object({ type: z.string(), status: z.string() })) });
 const [pollMs, attempts] = [200, 150];
 
-/** What discovery will list after the object is applied. Empty unless it is a definition. */
+/** The resources that discovery will list after the object is applied. Empty unless the object is a CRD. */
 export function definedResources({ object }: { readonly object: AnyObject }): DiscoveredGroup[] {
   const { data } = Definition.safeParse(object);
   if (data === undefined) return [];

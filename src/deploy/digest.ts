@@ -6,8 +6,8 @@ import type { Observed, Plan } from "./plan/plan.ts";
 import type { Change } from "./preview_types.ts";
 
 /**
- * Identifies what a user saw in a preview: the files, the hazards, and each object that would be written with the values
- * that it would lose. It leaves out the status, and the values that the server allocates in each dry run.
+ * Identifies what a user saw in a preview: the files, the hazards, and each object that would be written with the
+ * values that it would lose. It leaves out the status, and the values that the server allocates in each dry run.
  */
 export function digestOf({ objects }: Observed, { steps, hazards }: Plan, changes: readonly Change[]): string {
   const live = new Map(objects.map((one) => [keyOf(refOf(one)), one.object.metadata]));

@@ -61,7 +61,7 @@ export function liveObject({ objects }: Observed, target: Target): AnyObject | u
   return objects.find((one) => one.name === target.name && keyOf(refOf(one)) === key)?.object;
 }
 
-/** The older versions of a service's environment Secret come and go without being reported. */
+/** Older versions of a service's environment Secret are created and deleted without being reported. */
 export const isHidden = (object: AnyObject | undefined): boolean =>
   object?.metadata?.labels?.[environmentLabel] !== undefined;
 
@@ -70,7 +70,7 @@ export function checkPlan(context: DeployContext, subject: Subject, options: Pre
   return new DryRun(context, subject, options).run();
 }
 
-/** What the check of one step has found. */
+/** The result of checking one step. */
 interface Finding {
   readonly change?: Change;
   readonly decision?: Decision;
@@ -141,7 +141,7 @@ class DryRun {
     return found;
   }
 
-  /** The last step for an object says what becomes of it. */
+  /** The last step for an object determines its reported change. */
   #changesOf(findings: readonly Finding[]): Change[] {
     const { observed, plan, bundle } = this.#subject;
     const changes = new Map(

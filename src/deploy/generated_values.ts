@@ -19,7 +19,7 @@ import { generatedValuesLabel, generatedValuesSecret } from "./route/protocol.ts
 type Values = Readonly<Record<string, string>>;
 
 export interface ProjectName {
-  /** Exact. */
+  /** The exact name, not the normalised label value. */
   readonly name: string;
   readonly namespace: string;
 }

@@ -49,7 +49,7 @@ export function keyOf({ apiVersion, kind, namespace = "", name }: ObjectRef): st
 
 /** The spec of a pod, or of a workload's pod template. */
 export function podSpecOf(object: AnyObject): DeepReadonly<PodSpec> | undefined {
-  // Sound: objects of these kinds were checked by the server against the published types.
+  // Safe cast: objects of these kinds were checked by the server against the published types.
   if (object.kind === "Pod") return object.spec as DeepReadonly<PodSpec>;
   const spec = object.spec as { readonly template?: { readonly spec?: DeepReadonly<PodSpec> } } | undefined;
   return spec?.template?.spec;

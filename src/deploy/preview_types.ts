@@ -1,4 +1,4 @@
-/** What a preview takes and returns. */
+/** The input and output types of a preview. */
 import type { FieldChange } from "./field_diff.ts";
 import type { Manifest, ObjectRef } from "./manifest.ts";
 import type { Hazard } from "./plan/hazard.ts";
@@ -28,7 +28,7 @@ export interface Preview {
 }
 
 export interface PreviewOptions extends PlanOptions {
-  /** Of an earlier preview. An apply is rejected if its own differs. */
+  /** The digest of an earlier preview. The apply is rejected if its own digest differs. */
   readonly digest?: string | undefined;
   /** Whether a workload's pods must be re-created even if it is unchanged, for example after its image was rebuilt. */
   readonly mustRecreate?: ((manifest: Manifest) => boolean | Promise<boolean>) | undefined;

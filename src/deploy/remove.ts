@@ -36,7 +36,9 @@ export async function applyRemoval(
   });
 }
 
-/** A database needs its password even after the project is gone: a host's directory stays, and a claim is in the trash. */
+/**
+ * A database needs its password even after the project is gone: a host's directory stays, and a claim is in the trash.
+ */
 function mayHaveData({ observed: { record } }: CheckedPlan): boolean {
   // An earlier removal has deleted the record, and has kept the values on purpose.
   if (record === undefined) return true;

@@ -48,7 +48,7 @@ async function* statesOf(
       reached = true;
       yield object;
       if (signal.aborted) return;
-      // Of what is not there yet, a watch without a version begins with what has come meanwhile.
+      // If the object does not exist yet, a watch without a resourceVersion still reports one that was just created.
       const resourceVersion = object?.metadata?.resourceVersion;
       const request = {
         method: "GET",
@@ -57,7 +57,7 @@ async function* statesOf(
       } as const;
       for await (const event of watchEvents(api, request, signal))
         if (event.type !== "BOOKMARK") yield event.type === "DELETED" ? undefined : anyObject(event.object);
-      // The server ended the watch: see what happened meanwhile, and watch again.
+      // The server closed the watch, so read the object again and start a new watch.
     } catch (error) {
       const refused = error instanceof StatusError;
       if (signal.aborted && !refused) return;
@@ -67,7 +67,7 @@ async function* statesOf(
   } while (!signal.aborted);
 }
 
-/** Resolves when that very object (not one of the same name) is gone. Rejects after `timeoutMs`. */
+/** Resolves when the object with this UID is gone. Rejects after `timeoutMs`. */
 export async function waitForDeletion(context: Waiter, target: Target, uid: string, timeoutMs: number): Promise<void> {
   const isGone = (object: AnyObject | undefined) =>
     object === undefined || (uid !== "" && object.metadata?.uid !== uid);

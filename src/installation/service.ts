@@ -8,7 +8,7 @@ export interface ServiceKind {
   readonly command: string;
   readonly defaultDataDir: string;
   readonly environmentFile: string;
-  /** Contains the data directory of the node that this service runs, and so leads to that node's record. */
+  /** The file that contains the data directory of this service's node, where the node's record is stored. */
   readonly pointer: string;
 }
 

@@ -1,4 +1,4 @@
-/** Ties a node to the host's service, and unties it. DESIGN.md has the rules. */
+/** Associates a node with the host's service, and removes that association. DESIGN.md has the rules. */
 import type { Disk } from "../env/disk.ts";
 import { agentStateFile } from "../wherry_api/cluster/agent_state.ts";
 import { type DiskReader, readText } from "./files.ts";

@@ -8,7 +8,7 @@ import type { InventoryInput } from "./inventory.ts";
 import type { Item } from "./item.ts";
 
 export const itemStatusObject = { namespace: "kube-system", name: "wherry-backup-items" };
-/** Of the ConfigMap's data: `ItemStatuses` as JSON. */
+/** The key in the ConfigMap's data. Its value is `ItemStatuses` as JSON. */
 export const itemStatusKey = "items.json";
 
 /** By item ID. `title` is recorded because only a backup finds out which images are local. */

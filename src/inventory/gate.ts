@@ -1,9 +1,9 @@
-/** The one check that comes before Wherry deletes or overwrites a copy of a workload's data. */
+/** The check that runs before Wherry deletes or overwrites any copy of a workload's data. */
 
 export interface DataCopy {
-  /** The instant whose data it has, in milliseconds since 1970. */
+  /** The point in time of the copy's data, in milliseconds since 1970. */
   readonly timeMs: number;
-  /** Whether it is complete, and of one instant. */
+  /** Whether the copy is complete and consistent. */
   readonly isGood: boolean;
 }
 
@@ -11,7 +11,7 @@ export interface Destruction {
   readonly target: DataCopy;
   /** The other copies of the same data that are known to exist afterwards. */
   readonly remaining: readonly DataCopy[];
-  /** The data that takes the target's place. `descends` is true only if it is known to have grown from the target. */
+  /** The data that replaces the target. `descends` is true only if that data is known to be derived from the target. */
   readonly replacement?: (DataCopy & { readonly descends: boolean }) | undefined;
   /** True if a user asked for exactly this data to be deleted, by deleting its claim or purging it. */
   readonly isReleased?: boolean | undefined;

@@ -20,11 +20,11 @@ interface Mount {
   readonly workload: Workload;
   readonly path: string;
   readonly type: string;
-  /** What an annotation may call it. */
+  /** The names by which an annotation can refer to it. */
   readonly names: readonly string[];
 }
 
-/** Pod Security judges pods, not templates, so any user could otherwise have root read and write any directory. */
+/** Pod Security checks only pods, so a template could otherwise make root read and write any directory. */
 function mayMountHostPaths({ pod, namespace }: Workload, namespaces: readonly Observed<Namespace>[]): boolean {
   if (pod !== undefined) return true;
   const found = namespaces.find(({ metadata }) => metadata.name === namespace);

@@ -1,4 +1,4 @@
-/** Lists everything that workloads keep. Backups, restores, replication and the reports all start from this list. */
+/** Lists all persistent state of workloads. Backups, restores, replication and the reports all start from this list. */
 import type { Namespace } from "../kinds/core/namespace.ts";
 import type { PersistentVolume } from "../kinds/core/persistent_volume.ts";
 import type { Observed } from "../kinds/kind.ts";

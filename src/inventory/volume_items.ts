@@ -18,7 +18,9 @@ import type { Workload } from "./workloads.ts";
 type Volume = Observed<PersistentVolume>;
 type Claim = Observed<PersistentVolumeClaim>;
 
-/** Only an administrator or the binder writes `claimRef`. Any user can write a claim's `volumeName`, so it is no proof. */
+/**
+ * Only an administrator or the binder writes `claimRef`. Any user can write a claim's `volumeName`, so it is no proof.
+ */
 export function isOwner({ metadata }: Claim, { spec: { claimRef } }: Volume): boolean {
   if (claimRef?.namespace !== metadata.namespace || claimRef?.name !== metadata.name) return false;
   return claimRef.uid === metadata.uid;

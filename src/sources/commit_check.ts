@@ -29,7 +29,7 @@ export function requireNoProblems({ problems, hazards }: Preview, switches: read
   throw new SourceError(isDenied ? "Forbidden" : "Invalid", [...switches.map(hazardText), ...real].join("\n"));
 }
 
-/** `wayOn` tells how to confirm the hazards. */
+/** `nextStep` explains how to confirm the hazards. */
 export function requireConfirmed(hazards: readonly Hazard[], allow: readonly string[], wayOn: string): void {
   const open = hazards.filter(({ id }) => !allow.includes(id));
   if (open.length === 0) return;

@@ -1,4 +1,4 @@
-/** How the cluster differs from the applied commit. Pure. */
+/** Finds the differences between the cluster and the applied commit. Pure. */
 import type { AnyObject } from "../client/rest/object.ts";
 import type { Bundle } from "../deploy/bundle.ts";
 import { stoppedBy } from "../deploy/execute/stopped.ts";
@@ -45,7 +45,7 @@ export function driftOf(
   return { drift: drift.slice(0, 100), removed: left.map(({ object }) => plainObject(object)) };
 }
 
-/** A setting that keeps the workload from running what Git says. A patch compares only the fields that Git sets. */
+/** A setting that overrides the version in Git. A patch misses it, because it compares only fields that Git sets. */
 function overrideOf(
   sourceName: string,
   manifest: Manifest,
@@ -87,7 +87,7 @@ function overrideOf(
         const message = `its variable ${shadow.name} was set in the cluster, and overrides the value in Git`;
         return { field: field(`env[${shadow.name}]`), message, command: unset };
       }
-      // A pod's own containers cannot be edited, so admission has added what they have.
+      // A pod's containers cannot be edited, so any extra settings come from admission.
       const keys = manifest.kind.kind === "Pod" ? [] : (["command", "args"] as const);
       const added = keys.find((key) => container[key]?.length && inGit[key] === undefined);
       if (added !== undefined) {

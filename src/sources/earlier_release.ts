@@ -1,4 +1,4 @@
-/** Takes up what a source has applied under an earlier release, which kept no records. */
+/** Adopts the objects that a source applied under an earlier release, which kept no records. */
 import type { Bundle } from "../deploy/bundle.ts";
 import { keyOf } from "../deploy/manifest.ts";
 import { recordRunning, runningProject } from "../deploy/record/adopt.ts";
@@ -26,8 +26,8 @@ export async function withCreatedUids({ api, manager }: Attempt, objects: Invent
 }
 
 /**
- * Writes a record without the repository, for a source that is paused or whose newest commit is not applied. Resolves to
- * the name of the Compose project that runs, if there is one.
+ * Writes a record without the repository, for a source that is paused or whose newest commit is not applied. Resolves
+ * to the name of the Compose project that runs, if there is one.
  */
 export async function recordWithoutCommit(
   attempt: Attempt,

@@ -10,7 +10,7 @@ test.each([
   [["Failed", "Running"], 0],
 ])("an unfinished Job with the pods %j has %d open rollouts", async (phases, count) => {
   const ref = { apiVersion: "batch/v1", kind: "Job", namespace: "shop", name: "j" };
-  // Sound: only the pods' phases are read.
+  // Safe cast: only the pods' phases are read.
   const health = { pods: phases.map((phase) => ({ status: { phase } })) } as unknown as LiveWorkload["health"];
   const jobs = [{ object: ref, uid: "1" }];
   const { rollouts } = await checkExpiringJobs(new Cluster().api, jobs, [{ ref, object: {}, health }], 0);

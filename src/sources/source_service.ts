@@ -1,4 +1,4 @@
-/** What users can do with sources. Every method authorizes its caller, and rejects with StatusError or SourceError. */
+/** The operations on sources. Every method authorizes its caller, and rejects with StatusError or SourceError. */
 import { preview } from "../deploy/preview.ts";
 import { nameSuffix } from "../env/random.ts";
 import { secretKind } from "../kinds/core/secret.ts";

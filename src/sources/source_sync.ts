@@ -62,7 +62,7 @@ export class SourceSync {
   /** The last poll stopped before it had checked everything, so only the next poll can clear its error. */
   #hasPollFailed = false;
   #hasRecord = false;
-  /** What an earlier release has applied is taken up once. */
+  /** The objects that an earlier release applied are adopted only once. */
   #isTakenUp = false;
   /** The Compose project that was found running then. */
   #earlierProject: string | undefined;
@@ -176,7 +176,7 @@ export class SourceSync {
     return loaded;
   }
 
-  /** Takes up a commit that an earlier leader or release has applied. Only its record is written. */
+  /** Adopts a commit that an earlier leader or release has applied. Only its record is written. */
   async #adopt(source: StoredSource, attempt: Attempt, loaded: LoadedCommit): Promise<void> {
     this.#current = loaded;
     if (this.#hasRecord) return;

@@ -1,4 +1,4 @@
-/** Tells whether a project was stopped after an apply had begun, so that repeating the apply does not undo that. */
+/** Detects whether a project was stopped after an apply began, so that repeating the apply does not undo the stop. */
 import type { RestClient } from "../client/rest/api_connection.ts";
 import type { Bundle } from "../deploy/bundle.ts";
 import { notedImages } from "../deploy/execute/pinned_images.ts";

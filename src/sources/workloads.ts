@@ -50,7 +50,7 @@ export async function readWorkloads(
     ]).catch((error: unknown) => (isForbidden(error) ? undefined : Promise.reject(error)));
     const [pods = [], replicaSets = []] = parts ?? [];
     const of = (kind: string) => own.filter(({ ref }) => ref.kind === kind).map(({ object }) => object);
-    // Sound: each object was read from the path of its kind.
+    // Safe cast: each object was read from the path of its kind.
     const lists = {
       deployments: of("Deployment"),
       statefulSets: of("StatefulSet"),

@@ -5,7 +5,7 @@ import type { NodeProgress, Upgrade } from "./status.ts";
 
 export type UpgradeNode = Pick<NodeProgress, "name" | "role">;
 
-/** What the service and the coordinator need from the server that they run on. */
+/** The dependencies of the upgrade service and the coordinator, which their server provides. */
 export interface UpgradeCluster {
   readonly nodeName: string;
   readonly client: Client;

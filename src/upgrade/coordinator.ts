@@ -11,7 +11,7 @@ import { chunkBytes, isRunning, type NodeProgress, soakWithinMs, type Upgrade } 
 const pollMs = 500;
 /** The soak of a version that is known to work. */
 const settleMs = 2000;
-/** For a node to shut down twice, in addition to the timeout for each of its two starts. */
+/** The time for a node to shut down twice. It is added to the timeout of each of the node's two starts. */
 const shutdownMs = 60_000;
 
 /** Ends the upgrade. Other errors are retried until the step's deadline. */
@@ -210,7 +210,7 @@ class Step {
         await cluster.call(node, { type: "try", id, version: node.to, timeoutMs: this.#timeoutMs + soakMs });
         throw new Error("it is restarting");
       }
-      // Until the node runs the version that it was sent, its crashes are those of the version that it leaves.
+      // Until the node runs the new version, any crashes belong to the old one.
       rejectIfFailed(id, version === node.to ? status : { ...status, crashes: 0 });
       if (version !== node.to || !isReady || !cluster.isConnected(node)) throw new Error("it is not ready");
       readySinceMs = sinceMs;

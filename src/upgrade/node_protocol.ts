@@ -12,7 +12,9 @@ export const NodeRequest = z.discriminatedUnion("type", [
   /** Verifies and unpacks the archive. Without an archive, stages the previous executable. */
   z.object({ type: z.literal("stage"), archive: ArchiveInfo.optional() }),
   z.object({ type: z.literal("try"), id: z.string(), version: z.string(), timeoutMs: z.number() }),
-  /** Earlier releases do not soak, and omit `isSoaked`. The node then ignores the request until it has soaked itself. */
+  /**
+   * Earlier releases do not soak, and omit `isSoaked`. The node then ignores the request until it has soaked itself.
+   */
   z.object({
     type: z.literal("confirm"),
     id: z.string(),

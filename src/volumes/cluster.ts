@@ -6,14 +6,14 @@ import { nodeCaller } from "../rpc/caller.ts";
 import type { NodeCaller } from "../rpc/operation.ts";
 import { nodeOperationPath } from "../wherry_api/storage/node_operations.ts";
 
-/** What code needs to coordinate work on volumes. The CLI, a server and the console can each provide it. */
+/** The dependencies for coordinating work on volumes. The CLI, a server and the console can each provide them. */
 export interface VolumeCluster {
   readonly client: Client;
   readonly caller: NodeCaller;
   readonly clock: Clock;
 }
 
-/** The cluster as the user of `api` may use it. */
+/** A view of the cluster with the permissions of `api`. */
 export function connectedCluster(api: RestClient, clock: Clock): VolumeCluster {
   const caller = nodeCaller(
     ({ nodeName, operation, body, signal }) =>

@@ -1,4 +1,4 @@
-/** Which certificates Ingresses request, and when each must be issued. Pure. */
+/** Decides which certificates Ingresses request, and when each must be issued. Pure. */
 
 import { certificateIn, matchesHost, type ServedCertificate } from "../../ingress/certificates.ts";
 import { tlsModeOf, tlsOf, tlsRetryAnnotation } from "../../ingress/managed_tls.ts";
@@ -172,7 +172,7 @@ const isPrivate = (address: string) =>
   /^(10\.|127\.|169\.254\.|192\.168\.|172\.(1[6-9]|2\d|3[01])\.|100\.(6[4-9]|[7-9]\d|1[01]\d|12[0-7])\.)/.test(address);
 
 /**
- * Why the host's DNS records `found` would not bring the CA to the nodes at `ours`. Nodes do not report their IPv6
+ * Why the host's DNS records (`found`) do not point to the nodes' addresses (`ours`). Nodes do not report their IPv6
  * addresses, so AAAA records are checked by a request instead (acme/http_challenges.ts).
  */
 export function dnsProblem(host: string, found: readonly string[], ours: readonly string[]): string | undefined {

@@ -159,8 +159,8 @@ export function unusedPortServices(
 }
 
 /**
- * The Services that `gateways` got while there was an address pool. Without a pool, they would get the nodes' addresses,
- * which exposes a private Gateway and gives a shared port to one Gateway alone.
+ * The Services that `gateways` got while there was an address pool. Without a pool, they would get the nodes'
+ * addresses, which exposes a private Gateway and gives a shared port to one Gateway alone.
  */
 export function poolServices(
   services: readonly Observed<Service>[],
@@ -212,7 +212,7 @@ async function ensureObject<T extends KubeObject>(
     });
     if (present !== undefined) {
       const next = changed(present);
-      // Sound: `changed` returns a modified copy of the same object.
+      // Safe cast: `changed` returns a modified copy of the same object.
       return next === undefined ? present : client.update(kind, editable(next) as NoInfer<T>);
     }
     try {

@@ -30,7 +30,7 @@ export async function writeGatewayStatuses(
 ): Promise<void> {
   const write = async <T extends KubeObject>(kind: Kind<T>, object: Observed<T>, status: unknown) => {
     if (status === undefined || same((object as { readonly status?: unknown }).status, status)) return;
-    // Sound: this is the observed object with a new status.
+    // Safe cast: this is the observed object with a new status.
     const changed = { ...editable(object), status } as unknown as T;
     await failures.attempt(() => client.updateStatus(kind, changed));
   };

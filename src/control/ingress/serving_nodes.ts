@@ -26,8 +26,9 @@ export function servingAddresses(nodes: readonly Observed<Node>[]): string[] {
 }
 
 /**
- * The nodes that serve Gateways without TCP, UDP and TLS listeners, client certificates and BackendTLSPolicies. These
- * came with Kubernetes 1.37, which also tells development builds of one release apart. Sorted.
+ * The nodes that serve Gateways but do not support TCP, UDP and TLS listeners, client certificates or
+ * BackendTLSPolicies, sorted. These features were added together with Kubernetes 1.37, so that version identifies them
+ * even in development builds.
  */
 export function outdatedNodes(nodes: readonly Observed<Node>[]): string[] {
   const isOutdated = ({ status: { nodeInfo, conditions } }: Observed<Node>) =>

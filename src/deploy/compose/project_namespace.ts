@@ -33,7 +33,7 @@ export async function projectNameIn(api: RestClient, namespace: string, name: st
   return exactName(api, namespace, name, await labelledObjects(api, namespace, name));
 }
 
-/** After `down`, only its record is left of a project whose data is in a host's directories. */
+/** If a project keeps its data in host directories, only its record remains after `down`. */
 export async function recordedNamespace(
   api: RestClient,
   name: string,

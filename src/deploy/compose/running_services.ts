@@ -10,7 +10,7 @@ import { LiveObjects } from "../record/live_objects.ts";
 import { servicesOf } from "../record/services.ts";
 import { findProjectNamespace } from "./project_namespace.ts";
 
-/** Their object names, including those of stopped services. `project` is the exact name. */
+/** Returns the services' object names, including those of stopped services. `project` is the exact name. */
 export async function runningServices(api: RestClient, project: string, namespace: string): Promise<string[]> {
   const live = new LiveObjects(api);
   const labelSelector = `${composeProjectLabel}=${objectName(project)}`;
@@ -18,7 +18,9 @@ export async function runningServices(api: RestClient, project: string, namespac
   return live.objects.flatMap((workload) => servicesOf(workload, [])).map(({ name }) => name);
 }
 
-/** A reader that reads a project again if one of its inactive guests runs. `namespace` is the one that the user chose. */
+/**
+ * A reader that reads a project again if one of its inactive guests runs. `namespace` is the one that the user chose.
+ */
 export function keepingGuests(api: RestClient, reader: Reader, namespace: string | undefined): Reader {
   return async (input) => {
     const first = await reader(input);

@@ -69,7 +69,8 @@ async function waitForCondition(
   const isEnd = condition === "service_completed_successfully";
   let [isFailed, isAnnounced] = [false, false];
   const isKnown = await waitForObject(context, needed, Math.max(1000, untilMs - clock.monotonicMs()), async (live) => {
-    // A dependency that shares a pod with a later service does not exist yet. One that was deleted meanwhile has failed.
+    // A dependency that shares a pod with a later service does not exist yet. One that was deleted meanwhile has
+    // failed.
     isFailed = live === undefined ? isAnnounced : hasFailed(live);
     if (live === undefined || isFailed || isMet(live, isEnd)) return true;
     if (!isAnnounced)

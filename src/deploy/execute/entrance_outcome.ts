@@ -1,4 +1,4 @@
-/** Checks that the cluster serves an Ingress's hosts and a Service's ports. Others may own them. */
+/** Checks that the cluster serves an Ingress's hosts and a Service's ports, which may have other owners. */
 import { type RestClient, resourcePath } from "../../client/rest/api_connection.ts";
 import { findObject, readList, readObject } from "../../client/rest/object.ts";
 import { eventKind } from "../../kinds/core/event.ts";
@@ -26,7 +26,7 @@ export async function entranceOutcome(api: RestClient, ref: ObjectRef): Promise<
   return (await check?.(api, ref).catch(undefinedIfHidden)) ?? "ok";
 }
 
-/** The Namespace's record shows at once that a host is granted. Only an event names the owner of one that is not. */
+/** The Namespace's record shows immediately that a host is granted. If it is not, only an event names its owner. */
 async function hostsOutcome(api: RestClient, { namespace = "", name }: ObjectRef): Promise<Outcome> {
   const [ingress, own] = await Promise.all([
     findObject(api, resourcePath(ingressKind, namespace, name)),

@@ -52,7 +52,7 @@ async function startCluster(sim: Simulation) {
     applyBundle(contextOf(client), { ...(await load(text)), name: "shop" }, options);
   const list = async (path: string) => listItems(await run(api.json({ method: "GET", path })));
   const containers = () => [...node.engine.containers.values()].filter(({ config }) => config.pod.namespace === "shop");
-  /** The most containers with a mount at /data that have run at once. */
+  /** The maximum number of containers with a mount at /data that have run at once. */
   let writers = 0;
   /** The last argument of each container that has started, in order. */
   const starts: string[] = [];
@@ -135,7 +135,7 @@ test("a deploy that is killed after any write is completed by the next, with one
       });
       const attempt = cluster.begin(versions[1] ?? "", { prunes: true }, dying).then(() => false);
       isKilled = await cluster.run(Promise.race([killed.promise, attempt]));
-      // The next deploy goes on or goes back, in turn.
+      // The next deploy alternates between the new and the old version.
       for (const at of limit % 2 === 0 ? [1, 0] : [0]) {
         const { errors, record } = await cluster.up(versions[at] ?? "", { prunes: true });
         expect([limit, errors]).toEqual([limit, []]);

@@ -58,7 +58,10 @@ const statusesOf = ({ status }: Observed<Pod>) => [
   ...(status.containerStatuses ?? []),
 ];
 
-/** A node sets both conditions alike. If it stops responding, only Ready is cleared, and the rest of the status is stale. */
+/**
+ * A node sets both conditions alike. If it stops responding, only Ready is cleared, and the rest of the status is
+ * stale.
+ */
 export function isOnLostNode({ spec, status }: Observed<Pod>): boolean {
   const holds = (type: string) => status.conditions?.some((one) => one.type === type && one.status === "True");
   return holds("ContainersReady") === true && !holds("Ready") && !spec.readinessGates?.length;

@@ -1,4 +1,4 @@
-/** Keeps a project on the release that ran: a new pod would get whatever image a pull has put under the same tag. */
+/** Pins a project to the images that it ran. Otherwise, a new pod would use whatever image has the same tag now. */
 import { z } from "zod";
 import { query } from "../../client/rest/api_connection.ts";
 import type { AnyObject } from "../../client/rest/object.ts";
@@ -37,7 +37,7 @@ export const inspectThroughApi =
     }
   };
 
-/** What `stop` has noted on a workload that is still stopped. */
+/** The images that `stop` recorded on a workload that is still stopped. */
 export function notedImages(workload: AnyObject): LastImages | undefined {
   const text = workload.metadata?.annotations?.[lastImagesAnnotation];
   try {
@@ -47,7 +47,7 @@ export function notedImages(workload: AnyObject): LastImages | undefined {
   }
 }
 
-/** Any change after the stop makes its note void. */
+/** Any change after the stop invalidates the recorded images. */
 function imagesBeforeStop({ object }: LiveObject): LastImages["containers"] {
   const noted = notedImages(object);
   return noted !== undefined && Number(object.metadata?.generation ?? 0) <= noted.generation + 1

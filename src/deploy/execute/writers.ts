@@ -1,4 +1,4 @@
-/** Keeps a workload from starting while a pod that is on its way out can still write to the workload's data. */
+/** Keeps a workload from starting while a terminating pod can still write to the workload's data. */
 import { resourcePath } from "../../client/rest/api_connection.ts";
 import { type AnyObject, findObject, readAnyList } from "../../client/rest/object.ts";
 import { sleep } from "../../env/clock.ts";

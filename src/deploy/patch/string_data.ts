@@ -7,8 +7,8 @@ const keysAt = (object: unknown, field: string) => {
 };
 
 /**
- * The server moves a Secret's `stringData` into `data`, so a three-way patch does not remove a key that left it. Returns
- * `patch` with those removals.
+ * The server moves a Secret's `stringData` into `data`, so a three-way patch does not remove a key that left it.
+ * Returns `patch` with those removals.
  */
 export function withRemovedStringData(
   patch: unknown,

@@ -1,4 +1,4 @@
-/** The running version beside the new one, which every hazard and every step is derived from. */
+/** Compares the running version with the new one. All hazards and steps are derived from this comparison. */
 import { canonicalJson } from "../../lib/json/fields.ts";
 import type { Bundle } from "../bundle.ts";
 import type { Manifest } from "../manifest.ts";
@@ -11,7 +11,7 @@ import type { LiveObject, Observed, PlanOptions } from "./plan.ts";
 export interface ServiceChange {
   readonly manifest: Manifest;
   readonly next: RecordedService;
-  /** The service that it continues. That one has another name if it was renamed. */
+  /** The running service that `next` replaces. It has another name if the service was renamed. */
   readonly before: RecordedService | undefined;
   readonly isRenamed: boolean;
 }
@@ -23,9 +23,9 @@ export interface Comparison {
   readonly options: PlanOptions;
   /** The manifests to apply. */
   readonly selected: readonly Manifest[];
-  /** Of all manifests. */
+  /** The services of all manifests. */
   readonly services: readonly ServiceChange[];
-  /** Of the selected manifests. */
+  /** The services of the selected manifests. */
   readonly changes: readonly ServiceChange[];
   readonly liveOf: (manifest: Manifest) => LiveObject | undefined;
 }
@@ -65,7 +65,7 @@ export function nextServices({ manifests, services }: Bundle, { objects }: Obser
   );
 }
 
-/** Pairs each service of the files with the one that it continues. */
+/** Pairs each service in the files with the running service that it replaces. */
 export function serviceChanges(observed: Observed, bundle: Bundle): ServiceChange[] {
   const { record, objects } = observed;
   const keys = new Set(bundle.manifests.map(targetKey));

@@ -1,4 +1,4 @@
-/** What applying a Service or an Ingress would open and close. Pure. */
+/** Determines which ports and routes applying a Service or an Ingress would open and close. Pure. */
 import type { AnyObject } from "../../client/rest/object.ts";
 import { fieldOf, isRecord } from "../../lib/record.ts";
 import { closedTarget, portsOf, routesOf } from "../record/exposure.ts";
@@ -24,8 +24,8 @@ export const closesSomething = (next: AnyObject, live: AnyObject): boolean =>
   listedIn(live).some((one) => !listedIn(next).includes(one));
 
 /**
- * `next` with only those ports and routes open that `live` has open. Deleting the object instead would lose the login or
- * the allow-list that a user has added to it.
+ * Returns `next` with only the ports and routes open that are open in `live`. Deleting the object instead would lose
+ * any login or allow-list that a user has added to it.
  */
 export function withoutOpenings(next: AnyObject, live: AnyObject): AnyObject {
   const opens = (fields: object) => opensSomething(withSpec(next, fields), live);

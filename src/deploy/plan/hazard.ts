@@ -15,10 +15,10 @@ export type HazardKind =
   | "in-use";
 
 export interface Hazard {
-  /** What a user confirms, such as "data:db:/data". It starts with the kind, and needs no quotes in a shell. */
+  /** The ID that a user confirms, such as "data:db:/data". It starts with the kind, and needs no quotes in a shell. */
   readonly id: string;
   readonly kind: HazardKind;
-  /** What would be lost. It names the data, and never contains a secret value. */
+  /** Describes the loss. It names the data, and never contains a secret value. */
   readonly message: string;
   /** How to avoid the loss. Each entry point adds its own way to confirm it. */
   readonly remedy: string;

@@ -1,4 +1,4 @@
-/** What the planner takes and returns. See "The plan" in ../DESIGN.md. */
+/** The planner's input and output types. See "The plan" in ../DESIGN.md. */
 import type { AnyObject } from "../../client/rest/object.ts";
 import type { Mount } from "../../compose/mounts.ts";
 import type { Manifest, ObjectRef, Target } from "../manifest.ts";
@@ -10,7 +10,7 @@ export interface LiveObject extends Target {
   readonly object: AnyObject;
 }
 
-/** What the cluster has, as far as the caller may read it. */
+/** The state of the cluster, as far as the caller may read it. */
 export interface Observed {
   /** Stored, or derived from the objects of an earlier release. Undefined for a new or unnamed deployment. */
   readonly record: DeploymentRecord | undefined;
@@ -32,8 +32,8 @@ export type Step =
   /** Gets the workload's images onto its node while the old version still runs. A failure ends the deploy. */
   | { readonly type: "pull"; readonly manifest: Manifest }
   /**
-   * Applies a Service or an Ingress that replaces a port or a route, with the new one still closed. A later `apply` step
-   * opens it. If the workloads that it publishes are up to date, that step runs instead of this one.
+   * Applies a Service or an Ingress that replaces a port or a route, with the new one still closed. A later `apply`
+   * step opens it. If the workloads that it publishes are up to date, that step runs instead of this one.
    */
   | { readonly type: "close"; readonly manifest: Manifest }
   /**
@@ -85,7 +85,7 @@ export interface PlanOptions {
   readonly previous?: readonly RecordedObject[] | undefined;
 }
 
-/** What to remove, as JSON: `down`, `delete -f` and the console's deletes. */
+/** A removal request as JSON, from `down`, `delete -f` or the console. */
 export interface RemovalRequest {
   readonly namespace: string;
   /** The Compose project's exact name. Without it, `workloads` are apps of any origin. */

@@ -146,7 +146,7 @@ function declarationsOf({ request, record }: Scope, claim: LiveObject): Mount[] 
   );
 }
 
-/** A volume outlives its workload, so the record and the files also say whose it is. */
+/** A volume outlives its workload, so the record and the files are also used to find its owner. */
 function isRequested(scope: Scope, claim: LiveObject): boolean {
   const { request, record, project, workloads } = scope;
   if (workloads.some(({ object }) => uses(object, claim.object))) return true;

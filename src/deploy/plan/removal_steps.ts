@@ -1,4 +1,4 @@
-/** Decides which of some objects may be deleted, and in which order. Every deletion of the engine passes here. */
+/** Decides which candidate objects may be deleted, and in which order. Every deletion of a deploy goes through here. */
 import type { AnyObject } from "../../client/rest/object.ts";
 import { fieldOf } from "../../lib/record.ts";
 import { environmentLabel } from "../../wherry_api/deploy/compose_label.ts";

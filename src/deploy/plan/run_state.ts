@@ -13,7 +13,7 @@ import { dataOf, dependenciesOf, isOwnedBy, podTemplateOf } from "./usage.ts";
 
 export interface RunRequest {
   readonly namespace: string;
-  /** Exact. */
+  /** The exact name, not the normalised label value. */
   readonly project: string;
   /** "resume" starts only what was stopped. "start" also runs the services that have exited again. */
   readonly action: "stop" | "resume" | "start" | "restart";
@@ -25,7 +25,7 @@ export interface RunRequest {
 }
 
 export interface RunningImage {
-  /** Of the container. */
+  /** The container's name. */
   readonly name: string;
   readonly node: unknown;
   readonly id: string;

@@ -10,7 +10,9 @@ import { backendNames, selects } from "./usage.ts";
 
 export type Deletion = Extract<Step, { readonly type: "delete" }>;
 
-/** `removals` are the deletions that `removalSteps` allows, and `inTheWay` hold data or a port that is needed. */
+/**
+ * `removals` are the deletions that `removalSteps` allows. `blocking` are the objects that hold needed data or ports.
+ */
 export function orderedSteps(
   comparison: Comparison,
   { superseded, closed, policies, orphans }: Leftovers,
@@ -19,7 +21,7 @@ export function orderedSteps(
 ): Step[] {
   const { bundle, selected } = comparison;
   const pruned = removals.map(({ target }) => target).filter((one) => orphans.includes(one));
-  // Compose removes orphans first. Other orphans outlast a failed deploy, unless they are in the way.
+  // Compose removes orphans first. Other orphans survive a failed deploy, unless they block it.
   const isLikeCompose = bundle.project !== undefined && bundle.owner?.type !== "source";
   const early = [
     ...new Set([

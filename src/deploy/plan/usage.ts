@@ -1,4 +1,4 @@
-/** Which objects a workload uses, is selected by or owns. It works on manifests and on live objects. */
+/** Finds the objects that a workload uses, is selected by or owns. It works on manifests and on live objects. */
 import type { AnyObject } from "../../client/rest/object.ts";
 import { dependsOnAnnotation } from "../../compose/context.ts";
 import { podReferences } from "../../kinds/core/pod/references.ts";
@@ -30,7 +30,7 @@ export function podTemplateOf(object: AnyObject): PodTemplate | undefined {
   const kind = object.kind ?? "";
   const template = Object.hasOwn(templatePaths, kind) ? fieldOf(object, ...(templatePaths[kind] ?? [])) : undefined;
   const [labels, spec] = [fieldOf(template, "metadata", "labels") ?? {}, fieldOf(template, "spec")];
-  // Sound: the server validates these kinds, and rejects a manifest that has other types.
+  // Safe cast: the server validates these kinds, and rejects a manifest that has other types.
   return Array.isArray(fieldOf(spec, "containers")) ? ({ labels, spec } as PodTemplate) : undefined;
 }
 
@@ -115,7 +115,7 @@ export function selects(object: AnyObject, workload: AnyObject): boolean {
   const labels = isNear(object, workload) ? podTemplateOf(workload)?.labels : undefined;
   if (labels === undefined) return false;
   const field = (...path: readonly string[]) => fieldOf(object, "spec", ...path);
-  // Sound: as in podTemplateOf.
+  // Safe cast: see `podTemplateOf`.
   switch (object.kind) {
     case "Service": {
       const selector = (field("selector") ?? {}) as PodTemplate["labels"];

@@ -43,7 +43,7 @@ export function generatedValues(
       const words = label.match(/[a-z0-9]+/g) ?? ["app"];
       const host = `${words.join("-").slice(0, 50)}-${nameSuffix(random, 8)}.${address}.sslip.io`;
       values[name] = name.startsWith("SERVICE_URL_") ? `http://${host}` : host;
-      // Only a form with another port needs a hostname of its own.
+      // Only a form of the variable with another port needs a separate hostname.
       if (!variables.some((other) => hasOtherPort(name, other.name))) storedDomains.push(domainId(name));
     }
   }

@@ -1,4 +1,4 @@
-/** What the reader takes and returns. The result is JSON, because a server reads in a child process. */
+/** The reader's input and output types. The result is JSON, because a server reads files in a child process. */
 import type { AnyObject } from "../../client/rest/object.ts";
 import type { ServiceInfo } from "../../compose/mounts.ts";
 
@@ -56,7 +56,7 @@ export interface ReadResult {
   readonly project?: string | undefined;
   /** Undefined if no files could be selected. */
   readonly type?: InputType | undefined;
-  /** These three are as in `Composed`, and undefined for manifests. */
+  /** This and the next two fields are as in `Composed`. They are undefined for manifests. */
   readonly services?: readonly ServiceInfo[] | undefined;
   readonly declared?: readonly string[] | undefined;
   readonly generalNotes?: readonly string[] | undefined;
@@ -85,7 +85,7 @@ export const limits = {
   files: 5000,
   treeBytes: 16 << 20,
   objects: 500,
-  /** Of all objects as JSON, after aliases and variables are expanded. */
+  /** The total size of all objects as JSON, after aliases and variables are expanded. */
   objectBytes: 4 << 20,
   depth: 100,
 } as const;

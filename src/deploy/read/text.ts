@@ -12,7 +12,9 @@ export function textOf(path: string, bytes: Uint8Array): string {
   }
 }
 
-/** Decides by the text, because a Compose file may have more aliases than a manifest, and an override has no services. */
+/**
+ * Decides by the text, because a Compose file may have more aliases than a manifest, and an override has no services.
+ */
 export function looksComposed(text: string): boolean {
   return (
     /^(services|include|volumes|networks|configs|secrets):/m.test(text) && !/^["']?(apiVersion|kind)\b/m.test(text)

@@ -7,7 +7,9 @@ const maxVariables = 500;
 const reference = /\$\$|\$\{([A-Za-z_]\w*)(?::?([-+?])([^}$]*))?|\$([A-Za-z_]\w*)/g;
 const builtIn = ["COMPOSE_PROJECT_NAME", "PWD"];
 
-/** The variables that Compose files substitute or pass on, in the order of their first use. Invalid YAML is tolerated. */
+/**
+ * The variables that Compose files substitute or pass on, in the order of their first use. Invalid YAML is tolerated.
+ */
 export function variablesIn(texts: readonly string[], envFile: string): Variable[] {
   const inEnvFile = new Set(Array.from(envFile.matchAll(/^[ \t]*(?:export )?(\w+)[ \t]*[=:]/gm), ([, name]) => name));
   const found = new Map<string, Variable>();

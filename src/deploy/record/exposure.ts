@@ -1,4 +1,4 @@
-/** The ports, routes and restrictions that objects stand for, in the form that a record stores. */
+/** The ports, routes and restrictions that objects define, in the form that a record stores. */
 import type { AnyObject } from "../../client/rest/object.ts";
 
 import { fieldOf, isRecord } from "../../lib/record.ts";
@@ -37,7 +37,9 @@ export function routesOf(object: AnyObject): string[] {
 /** Whether an allow-list admits every address. */
 export const admitsAll = (ranges: string): boolean => /(^|[\s,])0\.0\.0\.0\/0/.test(ranges);
 
-/** The annotations of ingress-nginx, Traefik and HAProxy that limit access. Those of one kind can replace each other. */
+/**
+ * The annotations of ingress-nginx, Traefik and HAProxy that limit access. Those of one kind can replace each other.
+ */
 const accessAnnotations: Readonly<Record<string, RegExp>> = {
   login: /\/(auth-type|auth-url)$/,
   "client-certificate": /\/auth-tls-secret$/,

@@ -1,4 +1,4 @@
-/** What an object's managedFields reveal about the tools that have applied it. */
+/** Uses an object's managedFields to find the tools that have applied it. */
 import type { AnyObject } from "../../client/rest/object.ts";
 import { fieldOf } from "../../lib/record.ts";
 import { lastAppliedAnnotation } from "../patch/last_applied.ts";

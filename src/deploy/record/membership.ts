@@ -1,6 +1,6 @@
 /**
- * Whether a live object says that it belongs to a deployment. The editors of a record's namespace can list any object
- * in it, so an entry counts only if the object agrees.
+ * Checks whether a live object is marked as belonging to a deployment. The editors of a record's namespace can list any
+ * object in it, so an entry counts only if the object has the mark.
  */
 import type { AnyObject } from "../../client/rest/object.ts";
 import { objectName } from "../../compose/names.ts";

@@ -175,7 +175,7 @@ async function isRemovedSource(api: RestClient, owner: Owner): Promise<boolean> 
   );
 }
 
-/** Those of the objects that exist, and that the caller may read. */
+/** Reads the given objects, and skips those that are missing or that the caller may not read. */
 export async function observeObjects(api: RestClient, objects: readonly ObjectRef[]): Promise<LiveObject[]> {
   const live = new LiveObjects(api);
   await live.get(await targetsOf(api, objects));

@@ -6,9 +6,9 @@ export { recordKey, recordLabel } from "./keys.ts";
 
 export const DeploymentId = z.object({
   type: z.enum(["compose", "manifests"]),
-  /** Exact: my_app and my-app are different deployments. */
+  /** The exact name: my_app and my-app are different deployments. */
   name: z.string(),
-  /** Of its record. Manifests may have objects in other namespaces too. */
+  /** The namespace of the record. Manifests may have objects in other namespaces too. */
   namespace: z.string(),
 });
 export type DeploymentId = z.infer<typeof DeploymentId>;
@@ -51,7 +51,7 @@ export type RecordedData = z.infer<typeof RecordedData>;
 export const RecordedService = z.object({
   name: z.string(),
   workload: z.string(),
-  /** Of its workload. */
+  /** The workload's namespace. */
   namespace: z.optional(z.string()),
   image: z.string(),
   mounts: z.array(RecordedMount),
@@ -59,7 +59,7 @@ export const RecordedService = z.object({
   ports: z.array(z.string()),
   /** Such as "shop.example.com/admin". */
   routes: z.array(z.string()),
-  /** What limits access to it, such as "policy:db-networks" or "route:shop.example.com/admin:auth". */
+  /** The access restrictions, such as "policy:db-networks" or "route:shop.example.com/admin:auth". */
   restrictions: z.array(z.string()),
   /** The names of the variables that have a value. The values are never recorded. */
   variables: z.array(z.string()),

@@ -8,7 +8,9 @@ import type { DeploymentId } from "./record.ts";
 import { undefinedIfHidden } from "./store.ts";
 import { projectOf, targetKey } from "./workloads.ts";
 
-/** Marks applied objects again, because `kubectl replace` drops the annotation. `applied` must come from a trusted list. */
+/**
+ * Marks applied objects again, because `kubectl replace` drops the annotation. `applied` must come from a trusted list.
+ */
 export async function restoreMembership(
   { api, manager }: Pick<DeployContext, "api" | "manager">,
   id: DeploymentId | undefined,

@@ -1,6 +1,6 @@
 /**
- * The messages of POST /wherry/v1/deploy/{inspect,preview,apply,preview-removal,remove,stop,start,follow}. The console imports
- * this file, so it has only types and constants.
+ * The messages of POST /wherry/v1/deploy/{inspect,preview,apply,preview-removal,remove,stop,start,follow}. The console
+ * imports this file, so it has only types and constants.
  */
 import type { DeployEvent } from "../context.ts";
 import type { Hazard } from "../plan/hazard.ts";
@@ -41,7 +41,7 @@ export interface DeployRequest {
   readonly namespace?: string | undefined;
   /** The IDs of the confirmed hazards. This and the following fields are not saved. */
   readonly allow?: readonly string[] | undefined;
-  /** Of the preview that the user saw. */
+  /** The digest of the preview that the user saw. */
   readonly digest?: string | undefined;
   /** Also removes what has left the files, except volumes. */
   readonly prune?: boolean | undefined;

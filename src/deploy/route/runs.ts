@@ -9,7 +9,7 @@ import type { ApplyEvent } from "./protocol.ts";
 const keepAliveMs = 15_000;
 const maxFinishedRuns = 50;
 
-/** It never waits for a client. Its last event is "done". */
+/** A run never waits for a client. Its last event is "done". */
 export type Work = (send: (event: ApplyEvent) => void) => Promise<void>;
 
 export class Run {

@@ -118,7 +118,8 @@ export async function keepCopy(from: string, to: string): Promise<void> {
 
 /**
  * Replaces `executable` atomically and durably with a copy of `source`. It must be a copy, because a hard link would
- * have the SELinux label of the data directory, which systemd may not execute. `beforeRename` runs once the copy exists.
+ * have the SELinux label of the data directory, which systemd may not execute. `beforeRename` runs once the copy
+ * exists.
  */
 export async function replace(executable: string, source: string, beforeRename = async () => {}): Promise<void> {
   // Nodes that share an executable must not share the temporary file.

@@ -1,4 +1,6 @@
-/** The files of an upgrade in `DATA-DIR/upgrade`: the archives, the staged and previous executables, and the attempt. */
+/**
+ * The files of an upgrade in `DATA-DIR/upgrade`: the archives, the staged and previous executables, and the attempt.
+ */
 import { createHash } from "node:crypto";
 import { createReadStream, existsSync } from "node:fs";
 import { mkdir, readdir, readFile, rename, rm, statfs } from "node:fs/promises";

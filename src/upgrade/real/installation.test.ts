@@ -296,7 +296,7 @@ test("one host is rolled back without the API, once, even if its executable is b
   await expect(rollBackLocally(dataDir(), noLock)).rejects.toThrow("there is nothing to roll back");
 });
 
-/** What a release without the installation record leaves after it has installed 0.3.0. */
+/** The files that a release without the installation record leaves after it has installed 0.3.0. */
 function upgradeByEarlierRelease(from: string): void {
   const files = join(dataDir(), "upgrade");
   for (const name of ["previous", "next"]) mkdirSync(join(files, name), { recursive: true });

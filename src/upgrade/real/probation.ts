@@ -18,7 +18,7 @@ const crashLimit = 3;
 const marginMs = 5000;
 const readyTimeoutMs = 180_000;
 
-/** What the process does next: start the node, execute the installed file, or exit. */
+/** The process's next action: start the node, execute the installed file, or exit. */
 export type Next = "start" | "execute" | "exit";
 
 const State = z.object({

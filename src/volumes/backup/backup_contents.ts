@@ -1,4 +1,4 @@
-/** What one backup contains of each item, according to its snapshots and its manifest. */
+/** The state of each item in one backup, according to the backup's snapshots and manifest. */
 import { claimItemId } from "../../inventory/item.ts";
 import type { DataManifest, ManifestItem } from "./manifest.ts";
 import { isConsistent, type LabelledSnapshot, type SnapshotLabel } from "./tags.ts";

@@ -27,7 +27,10 @@ export class CommandBudget {
     return this.#usedMs < this.#limitMs ? undefined : `was not run, because ${this.#describeLimit()}`;
   }
 
-  /** Counts the time until the returned function is called. `onTimeout` receives the end of a sentence about the command. */
+  /**
+   * Counts the time until the returned function is called. `onTimeout` receives the end of a sentence about the
+   * command.
+   */
   start({ timeoutMs }: PodSettings, onTimeout: (reason: string) => void): () => void {
     const isOwnTimeout = this.#usedMs + timeoutMs < this.#limitMs;
     const reason = isOwnTimeout

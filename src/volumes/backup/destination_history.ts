@@ -1,5 +1,5 @@
 /**
- * What the cluster remembers about each backup destination. The record outlives the schedule, so that backups which
+ * The cluster's record of each backup destination. The record outlives the schedule, so that backups which
  * have vanished are noticed, and so that a schedule which is turned on again continues with its retention policy.
  */
 import { z } from "zod";

@@ -55,7 +55,7 @@ export const earlierBackupOperation: Operation<EarlierRequest, EarlierResult[], 
 
 const volumesOf = ({ groups }: Jobs) => groups.flatMap(({ members }) => members.filter((job) => job.kind === "volume"));
 
-/** What an earlier release calls each job, by item. */
+/** The name that an earlier release uses for each job, by item. */
 export function earlierNames(jobs: Jobs): Map<string, Pick<EarlierResult, "kind" | "name" | "claim">> {
   return new Map<string, Pick<EarlierResult, "kind" | "name" | "claim">>([
     ...volumesOf(jobs).map(({ item, volume, claim }) => [item, { kind: "volume", name: volume, claim }] as const),

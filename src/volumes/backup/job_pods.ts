@@ -1,4 +1,6 @@
-/** Finds the pods that can write to a job's data. A node does this itself, because pods are replaced during a backup. */
+/**
+ * Finds the pods that can write to a job's data. A node does this itself, because pods are replaced during a backup.
+ */
 import { writableMounts } from "../../inventory/host_path_items.ts";
 import { workloadOfPod } from "../../inventory/workloads.ts";
 import type { Pod } from "../../kinds/core/pod.ts";

@@ -1,4 +1,4 @@
-/** What a schedule does after its backup: reads part of the repository back, then deletes what has expired. */
+/** Runs after each scheduled backup: reads part of the repository back, then deletes the expired backups. */
 import type { Destination } from "../../backup/destination.ts";
 import { manifestFileName } from "../../backup/names.ts";
 import { isManaged, type PruneResult, prune, type Retention } from "../../backup/prune.ts";

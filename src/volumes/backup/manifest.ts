@@ -1,6 +1,7 @@
 /**
  * A backup's manifest lists what the backup should contain, and what it does contain. It is written last, beside the
- * archive. It is encrypted with the repository's password, which both the cluster and the owner of the backup's key have.
+ * archive. It is encrypted with the repository's password, which both the cluster and the owner of the backup's key
+ * have.
  */
 import { createCipheriv, createDecipheriv, createHmac } from "node:crypto";
 import { z } from "zod";
@@ -24,7 +25,7 @@ const ManifestItem = z.object({
   claim: z.object({ name: z.string(), uid: z.string() }).optional(),
   /** True for a generic ephemeral volume, whose data is meant to be deleted with its pod. */
   isEphemeral: z.boolean().optional(),
-  /** On the node. */
+  /** The path on the node. */
   path: z.string().optional(),
   excludes: z.array(z.string()),
   /** The ID may be abbreviated. */
@@ -43,7 +44,7 @@ export const DataManifest = z.object({
   version: z.literal(1),
   /** The archive's file name. */
   backup: z.string(),
-  /** Of the namespace kube-system, as in the archive. */
+  /** The UID of the namespace kube-system, as in the archive. */
   clusterUid: z.string(),
   /** RFC 3339. */
   created: z.string(),

@@ -173,9 +173,9 @@ export class NodeBackup {
   }
 
   /**
-   * Each namespace works through its own jobs, and they take turns at restic. Streams come last: a dump occupies
-   * restic for as long as its command runs, and a stream that came first would need an extra run of `restic unlock`.
-   * Streams do not wait for the groups of another namespace whose commands are slow.
+   * Each namespace runs its own jobs, and the namespaces share restic through a queue. Streams come last: a dump
+   * occupies restic for as long as its command runs, and a stream that came first would need an extra run of `restic
+   * unlock`. Streams do not wait for the groups of another namespace whose commands are slow.
    */
   async #saveAll(request: SaveRequest, run: NodeRun, finish: (results: JobResult[]) => void): Promise<void> {
     const effects = this.#effects;

@@ -1,4 +1,4 @@
-/** What the jobs of one backup share on a node. */
+/** The state that the jobs of one backup share on a node. */
 import type { CommandBudget } from "./command_budget.ts";
 import type { Transfer } from "./operations.ts";
 import type { ResticRepository } from "./restic.ts";
@@ -21,7 +21,7 @@ export interface NodeRun {
   report(progress: Transfer): void;
 }
 
-/** What one group or dump works with. */
+/** The context of one group or dump. */
 export interface JobRun extends NodeRun {
   readonly slot: ResticSlot;
   /** For pre and dump commands. */
@@ -30,7 +30,9 @@ export interface JobRun extends NodeRun {
   readonly postBudget: CommandBudget;
 }
 
-/** Forgets snapshots whose tags claim too much. This cannot wait, because the backup may be interrupted. */
+/**
+ * Forgets snapshots whose tags overstate their consistency. This cannot wait, because the backup may be interrupted.
+ */
 export async function discard({ repository, superseded }: NodeRun, ids: readonly string[]): Promise<void> {
   await repository.forget(ids).catch(() => superseded.push(...ids));
 }

@@ -1,4 +1,4 @@
-/** What a backup did with each item, and the rule that a group is good only as a whole. */
+/** The outcome of each item in a backup. A group counts as saved only if all of its members are. */
 import type { Item } from "../../inventory/item.ts";
 import type { ManifestItem } from "./manifest.ts";
 import type { JobResult } from "./operations.ts";

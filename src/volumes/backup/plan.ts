@@ -6,7 +6,7 @@ import { imageVolumeOf } from "../../wherry_api/storage/image_volumes.ts";
 import type { Jobs, StorageJob } from "./operations.ts";
 import type { Gap } from "./outcome.ts";
 
-/** What the administrator has chosen, with `backup now` or for the schedule. */
+/** The administrator's options, from `backup now` or from the schedule. */
 export interface BackupSettings {
   /** Absent in a schedule of an earlier release, which saves none. */
   readonly bindMounts?: boolean | undefined;
@@ -61,7 +61,7 @@ function storageJob(item: Item, statuses: ItemStatuses): StorageJob {
     claim: spec.claimRef?.name ? `${spec.claimRef.namespace}/${spec.claimRef.name}` : undefined,
     path,
     service: image && { namespace: image.namespace, project: image.project, service: image.service },
-    // Wherry's own directories are no mount points.
+    // Wherry's own directories are not mount points.
     mustHaveFiles: hadData && metadata.annotations?.[volumeAnnotations.provisionedBy] === undefined,
   };
 }

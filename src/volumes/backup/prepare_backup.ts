@@ -1,4 +1,6 @@
-/** Finds out what a backup should contain, and which nodes can save it. The CLI, the console and the schedule use it. */
+/**
+ * Finds out what a backup should contain, and which nodes can save it. The CLI, the console and the schedule use it.
+ */
 import type { Encryption } from "../../backup/encryption.ts";
 import type { ItemStatuses } from "../../inventory/backup_status.ts";
 import { mountAnnotationProblems } from "../../inventory/host_path_items.ts";

@@ -32,7 +32,7 @@ export async function readItemStatuses(client: Client): Promise<ItemStatuses> {
   return parseItemStatuses((await client.get(configMapKind, itemStatusObject).catch(absent))?.data);
 }
 
-/** Undefined if the backup says nothing about the item, as when one backup is taken with --no-bind-mounts. */
+/** Undefined if the backup has no result for the item, for example because of --no-bind-mounts. */
 function resultOf({ item, saved, gap }: Outcome): VolumeBackupStatus["lastAttempt"]["result"] | undefined {
   if (gap === undefined) return "good";
   if (gap.cause === "failed") return saved === undefined ? "failed" : "inconsistent";

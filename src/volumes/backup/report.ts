@@ -12,7 +12,7 @@ export interface VolumeBackupReport {
   readonly items: readonly Outcome[];
   /** Failures that belong to no item, such as a post command's. */
   readonly problems: readonly string[];
-  /** What may be wrong, but does not fail the backup. */
+  /** Possible problems that do not fail the backup. */
   readonly warnings: readonly string[];
 }
 

@@ -1,4 +1,4 @@
-/** What the real and the simulated restic both do. The tests share one repository, and run in order. */
+/** The tests that the real and the simulated restic both pass. They share one repository, and run in order. */
 import { expect, test } from "bun:test";
 import type { Restic, Snapshot } from "./restic.ts";
 

@@ -164,7 +164,7 @@ function retainedOf(series: Series, backups: readonly Backup[], policy: Retentio
   return good.slice(1).flatMap(({ name }) => (retained.has(name) ? [name] : []));
 }
 
-/** The backups that the gate does not let go. */
+/** The backups that the gate (inventory/gate.ts) does not allow to be deleted. */
 function lastCopiesOf(
   series: Series,
   backups: readonly Backup[],
@@ -219,9 +219,9 @@ function whyUnknown({ name, hasKeyFile }: Backup, { files, manifests, snapshots 
 }
 
 /**
- * The IDs of the snapshots that may be forgotten, of those whose archives are named in `expired`. A leader of an earlier
- * release, or a user, may have deleted an archive that was needed, so the gate applies again. `snapshots` is sorted
- * oldest first.
+ * The IDs of the snapshots that may be forgotten, of those whose archives are named in `expired`. A leader of an
+ * earlier release, or a user, may have deleted an archive that was needed, so the gate applies again. `snapshots` is
+ * sorted oldest first.
  */
 export function expiredSnapshots(
   snapshots: readonly Snapshot[],

@@ -1,4 +1,4 @@
-/** What a restic snapshot contains, and which archive it belongs to. Both are recorded as `KEY=VALUE` tags. */
+/** The `KEY=VALUE` tags that record a restic snapshot's contents and its archive. */
 import { z } from "zod";
 import type { Snapshot } from "./restic.ts";
 

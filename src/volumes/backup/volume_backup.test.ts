@@ -87,7 +87,7 @@ class Site {
   isDamaged = false;
   nested: string[] = [];
   duringPass = async (_consistency: string) => {};
-  /** The most restic commands that have run at once. */
+  /** The maximum number of restic commands that have run at once. */
   mostRestics = 0;
   #restics = 0;
   #nextId = 0;
@@ -253,7 +253,7 @@ class Site {
     return (await readManifest(directoryDestination(this.disk, "/backups"), backup, password))?.items ?? unused();
   }
 
-  /** Lets a second pass at a time until `condition` holds. */
+  /** Advances the clock by one second at a time until `condition` holds. */
   async until(condition: () => boolean | Promise<boolean>): Promise<void> {
     for (; !(await condition()); await Bun.sleep(1)) if (this.steps.length > 0) this.clock.advance(1000);
   }

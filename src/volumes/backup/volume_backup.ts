@@ -209,7 +209,7 @@ export class VolumeBackup {
     for (const finished of members) onProgress?.({ finished });
   }
 
-  /** An item that has failed because it no longer exists is no failure. */
+  /** An item that failed because it no longer exists does not count as a failure. */
   async #skipDeleted(members: readonly Outcome[]): Promise<readonly Outcome[]> {
     const mayBeDeleted = (member: Outcome) =>
       hasFailed(member) && member.item.kind !== "image" && member.needsSetup === undefined;

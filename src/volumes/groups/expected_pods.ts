@@ -1,4 +1,4 @@
-/** Finds the pods that are not on a node yet, but that their replicated volumes are taking there. Pure. */
+/** Finds the pods that are not on a node yet, but will follow their replicated volumes to it. Pure. */
 import { type Workload, type WorkloadObjects, workloadsOf } from "../../inventory/workloads.ts";
 import type { Node } from "../../kinds/core/node.ts";
 import type { PersistentVolume } from "../../kinds/core/persistent_volume.ts";
@@ -14,7 +14,7 @@ export interface ClusterObjects extends WorkloadObjects {
 }
 
 export interface ExpectedPod extends Workload {
-  /** The claims that come along. */
+  /** The claims that move with the pod. */
   readonly moving: readonly string[];
 }
 
@@ -35,8 +35,8 @@ function isLeaving({ holder, state, armed, failoverBlocked }: ReplicaRecord, nod
 }
 
 /**
- * The pods that get their place on the node before the group with the `own` volumes does, in that order. The order
- * depends only on the records, so groups that leave a node at the same moment do not all count on the same free space.
+ * The pods that are placed on the node before the group with the `own` volumes, in order. The order depends only on the
+ * records, so groups that leave a node at the same moment do not all count on the same free capacity.
  */
 export function expectedPods(objects: ClusterObjects, own: readonly Volume[], nodeName: string): ExpectedPod[] {
   const { nodes, volumes } = objects;

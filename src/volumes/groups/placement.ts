@@ -1,4 +1,6 @@
-/** Asks the scheduler's own plugins whether a group's workloads could run on a node, if their volumes were there. */
+/**
+ * Runs the scheduler's plugins to check whether a group's workloads could run on a node if their volumes were there.
+ */
 import type { Client } from "../../client/client.ts";
 import { syncedOrAborted } from "../../client/controller.ts";
 import type { Informer } from "../../client/informer.ts";
@@ -128,7 +130,7 @@ export class Placement {
     const identity = { uid: `${namespace}/${name}`, resourceVersion: "", creationTimestamp: "" };
     const metadata = { ...identity, ...pod?.metadata, namespace, name: podName, labels, annotations };
     const { nodeName: _, ...unscheduled } = spec;
-    // Sound: the filters read only the metadata and the spec.
+    // Safe cast: the filters read only the metadata and the spec.
     return {
       apiVersion: "v1",
       kind: "Pod",
@@ -139,7 +141,7 @@ export class Placement {
   }
 }
 
-/** A terminating pod and its replacement need only one place. */
+/** A terminating pod and its replacement count as one pod. */
 function withoutReplaced<T extends Workload>(workloads: readonly T[]): T[] {
   const isTerminating = ({ pod }: Workload) => pod?.metadata.deletionTimestamp !== undefined;
   return workloads.filter(

@@ -70,8 +70,8 @@ const overlaps = (a: string, b: string): boolean =>
   a === b || (a.startsWith("/") && b.startsWith("/") && (isWithin(a, b) || isWithin(b, a)));
 
 /**
- * A path that backups leave out is often a media library that different programs share. It therefore conflicts only if a
- * writer has a dump command, as a database does, or if both run the same image.
+ * A path that backups leave out is often a media library that different programs share. It therefore conflicts only if
+ * a writer has a dump command, as a database does, or if both run the same image.
  */
 function areInConflict(a: Writer, b: Writer): boolean {
   if (!overlaps(a.data, b.data) || (a.node && b.node && a.node !== b.node)) return false;

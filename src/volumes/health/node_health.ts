@@ -1,4 +1,4 @@
-/** What a node knows about its ability to protect volumes. `wherry doctor`, `wherry status` and alerts request it. */
+/** A node's report on its ability to protect volumes. `wherry doctor`, `wherry status` and alerts request it. */
 import { z } from "zod";
 import { abortAfter, type Clock } from "../../env/clock.ts";
 import { describeError } from "../../env/log.ts";
@@ -17,7 +17,7 @@ const NodeHealth = z.object({
   /** Both are absent on a node that never had a pool. */
   poolSpace: z.object({ totalBytes: z.number(), freeBytes: z.number() }).optional(),
   poolProblem: z.object({ isFull: z.boolean(), message: z.string() }).optional(),
-  /** What the last scrub could not read. */
+  /** The damage that the last scrub found. */
   poolDamage: z
     .object({ volumes: z.array(z.object({ volume: z.string(), part: z.string(), file: z.string() })).readonly() })
     .optional(),

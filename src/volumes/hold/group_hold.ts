@@ -52,7 +52,9 @@ export async function takeGroupHold(api: Api, members: readonly Omit<HeldMember,
   return taken.map(({ volumeName }) => volumeName);
 }
 
-/** Call this only when all members are finished, or all are unchanged. A pod waits until its last volume is released. */
+/**
+ * Call this only when all members are finished, or all are unchanged. A pod waits until its last volume is released.
+ */
 export async function releaseGroup(api: Api, volumeNames: readonly string[], operation: string): Promise<void> {
   for (const volumeName of volumeNames) await releaseHold(api, volumeName, operation);
 }

@@ -85,7 +85,8 @@ export function stopPods(cluster: VolumeCluster, volumeName: string, options: St
 
 /**
  * Deletes the pods of held volumes and waits until they are gone. Their replacements wait for the release. A pod
- * without a controller is first saved in the hold of one of its volumes. Rejects with 504 if the pods do not stop in time.
+ * without a controller is first saved in the hold of one of its volumes. Rejects with 504 if the pods do not stop in
+ * time.
  */
 export async function stopGroupPods(
   cluster: VolumeCluster,

@@ -1,4 +1,4 @@
-/** Asks the pools how old their copies are. The reports use the same rounds as a promotion. */
+/** Queries the pools for the age of their copies. The reports use the same rounds as a promotion. */
 import type { PersistentVolume } from "../../kinds/core/persistent_volume.ts";
 import type { Observed } from "../../kinds/kind.ts";
 import { copyAgeMs, type ReplicaRecord, replicaRecordOf, stallMs } from "../../kinds/storage/replicated.ts";
@@ -9,12 +9,12 @@ type Volume = Observed<PersistentVolume>;
 
 const timeoutMs = 3000;
 
-/** What a node other than the holder has of a volume. */
+/** The copy of a volume on a node other than the holder. */
 export interface OtherCopy {
   readonly volume: string;
-  /** Of its newest round that is complete for the volume's group. Absent if it has none. */
+  /** The age of the newest round that is complete for the volume's group. Absent if there is none. */
   readonly ageMs?: number | undefined;
-  /** Of this volume's own newest copy, which may be from another instant than the rest of its group. */
+  /** The age of this volume's newest copy, which may differ from that of the rest of its group. */
   readonly ownAgeMs?: number | undefined;
   /** Data from the node's time as the holder, which it cannot set aside. */
   readonly stranded?: { readonly path: string; readonly reason: string } | undefined;
@@ -44,8 +44,8 @@ export async function standbyAgeMs(reader: StatusReader, volume: Volume): Promis
 }
 
 /**
- * What the node has of the volumes whose holder is not among `readyNodes`, and of those that it lost in a failover. The
- * record does not say where those copies are. Undefined if the node does not respond.
+ * The node's copies of the volumes whose holder is not among `readyNodes`, and of the volumes that it lost in a
+ * failover. The record does not list those copies. Undefined if the node does not respond.
  */
 export async function readOtherCopies(
   reader: StatusReader,

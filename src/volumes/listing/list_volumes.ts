@@ -1,4 +1,4 @@
-/** Collects the volumes with their sizes. A node that does not respond costs only its sizes. */
+/** Lists the volumes with their sizes. If a node does not respond, only its sizes are missing. */
 import { abortAfter } from "../../env/clock.ts";
 import { describeError } from "../../env/log.ts";
 import { nodeOfVolume } from "../../inventory/volume_items.ts";

@@ -1,4 +1,4 @@
-/** What `wherry volume list` shows about a volume: where it is, and how well it is protected. */
+/** The rows of `wherry volume list`: where each volume is, and how well it is protected. */
 import { nodeOfVolume } from "../../inventory/volume_items.ts";
 import type { PersistentVolume } from "../../kinds/core/persistent_volume.ts";
 import type { Observed } from "../../kinds/kind.ts";

@@ -2,7 +2,7 @@
 
 export type Bytes = AsyncIterable<Uint8Array>;
 
-/** What a directory contains. Equal digests mean equal names, types, sizes, owners, modes, times and link targets. */
+/** A directory's contents. Equal digests mean equal names, types, sizes, owners, modes, times and link targets. */
 export interface DirectorySummary {
   readonly entries: number;
   readonly digest: string;

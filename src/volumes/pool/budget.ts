@@ -1,6 +1,6 @@
 /**
- * Who gets a pool's space: first the kubelet's eviction thresholds and the node's own volumes, then copies. Pure, and
- * shared by the real and the simulated pool. DESIGN.md explains the rules.
+ * Divides a pool's space by priority: first the kubelet's eviction thresholds and the node's own volumes, then copies.
+ * Pure, and shared by the real and the simulated pool. DESIGN.md explains the rules.
  */
 import { formatBytes } from "../../lib/byte_size.ts";
 import { amountOf, type Threshold } from "../../node/eviction/thresholds.ts";
@@ -25,9 +25,12 @@ export interface BudgetInput {
   readonly volumes: readonly LiveVolume[];
   /** Undefined for a pool of a fixed size. */
   readonly disk?: ImageDisk | undefined;
-  /** The least free space that an image maintains. Several other amounts scale with it. */
+  /** The minimum free space that an image maintains. Several other amounts scale with it. */
   readonly headroomBytes: number;
-  /** What the streams in progress have written. It does not make the pool nearly full, because they can be stopped. */
+  /**
+   * The bytes that streams in progress have written. They do not count towards "nearly full", because a stream can be
+   * stopped.
+   */
   readonly incomingBytes?: number;
 }
 
@@ -51,7 +54,7 @@ export function growableBytes(disk: ImageDisk): number {
   return Math.max(0, Math.floor((disk.availableBytes - diskFloorBytes(disk)) / mebibyte) * mebibyte);
 }
 
-/** How much the disk lacks to keep this share of its margin. */
+/** The space that the disk needs to regain this fraction of its margin. */
 function diskDeficitBytes(disk: ImageDisk, marginShare: number): number {
   const { evictionBytes, marginBytes } = limitsOf(disk);
   return Math.max(0, evictionBytes + marginShare * marginBytes - disk.availableBytes);

@@ -1,4 +1,4 @@
-/** Which claims the `replicated` provisioner accepts, and their sizes in bytes. */
+/** Validates claims for the `replicated` provisioner, and computes their sizes in bytes. */
 import type { PersistentVolume } from "../../kinds/core/persistent_volume.ts";
 import type { PersistentVolumeClaim } from "../../kinds/core/persistent_volume_claim.ts";
 import type { Observed } from "../../kinds/kind.ts";

@@ -44,7 +44,7 @@ export interface Budget {
   readonly availableBytes: number;
   /** The part of it that is kept for `volumes`. */
   readonly reserveBytes: number;
-  /** What copies may still write. */
+  /** The space that copies may still use. */
   readonly copyBytes: number;
   /** Whether `volumes` or the kubelet need space that copies have. */
   readonly isShort: boolean;
@@ -59,7 +59,7 @@ export interface EvictionLimits {
   dockerRootDir(): Promise<string | undefined>;
 }
 
-/** What the last scrub could not read, and that has not been replaced since. */
+/** The damage that the last scrub found, unless it has been replaced since. */
 export interface PoolDamage {
   /** Empty if the damage is elsewhere: in other snapshots, in the trash or in the file system's own structures. */
   readonly volumes: readonly { readonly volume: string; readonly part: "data" | "copy"; readonly file: string }[];
@@ -75,7 +75,9 @@ export interface Pool {
 
   /** Sets the limits that an image keeps its distance from. */
   setEvictionLimits(limits: EvictionLimits): void;
-  /** Grows an image that is running out of space, and returns the result. Rejects with "NoSpace" if it is nearly full. */
+  /**
+   * Grows an image that is running out of space, and returns the result. Rejects with "NoSpace" if it is nearly full.
+   */
   ensureHeadroom(): Promise<PoolSpace>;
   budget(): Promise<Budget>;
   /** Gives an image's free space back if the pool has emptied or its disk is short. It takes about a minute at most. */
@@ -99,7 +101,9 @@ export interface Pool {
   hasData(volume: string): Promise<boolean>;
   /** Writes beyond the limit fail with EDQUOT. Snapshots do not count towards it. */
   setLimit(volume: string, limitBytes: number): Promise<void>;
-  /** Adjusts the quota so that partly overwritten extents do not count towards the size. Cheap if little has changed. */
+  /**
+   * Adjusts the quota so that partly overwritten extents do not count towards the size. Cheap if little has changed.
+   */
   fitQuota(volume: string, sizeBytes: number): Promise<void>;
   /** May lag behind the latest writes by 30 s. */
   usage(volume: string): Promise<VolumeUsage>;
@@ -110,7 +114,9 @@ export interface Pool {
   /** Permanently deletes a volume's directory that the trash has moved to `path`, and waits until its space is free. */
   removeTrashed(path: string): Promise<void>;
 
-  /** Takes a snapshot of the data, including writes that were not synced. Rejects with "Exists" if the name is taken. */
+  /**
+   * Takes a snapshot of the data, including writes that were not synced. Rejects with "Exists" if the name is taken.
+   */
   snapshot(volume: string, name: string): Promise<Snapshot>;
   /** Complete snapshots only, oldest first. Empty for an unknown volume, and on a node that never had a pool. */
   snapshots(volume: string): Promise<Snapshot[]>;
@@ -129,8 +135,8 @@ export interface Pool {
   hasChangedSince(volume: string, snapshot: string): Promise<boolean>;
 
   /**
-   * The snapshot as a stream: complete, or as an increment on `parent`, which the receiver must also have. The iteration
-   * throws on any failure, so a stream that ends is complete.
+   * The snapshot as a stream: complete, or as an increment on `parent`, which the receiver must also have. The
+   * iteration throws on any failure, so a stream that ends is complete.
    */
   send(volume: string, snapshot: string, parent: string | undefined, signal: AbortSignal): AsyncIterable<Uint8Array>;
   /**
@@ -141,13 +147,13 @@ export interface Pool {
   receive(volume: string, snapshot: string, stream: AsyncIterable<Uint8Array>, signal: AbortSignal): Promise<Snapshot>;
 
   /**
-   * Replaces the data with a writable clone of a snapshot. Existing data is first kept as the snapshot `keepAs`; if that
-   * name is taken by a snapshot with other contents, it rejects with "Exists". No pod may be using the volume.
+   * Replaces the data with a writable clone of a snapshot. Existing data is first kept as the snapshot `keepAs`; if
+   * that name is taken by a snapshot with other contents, it rejects with "Exists". No pod may be using the volume.
    */
   clone(volume: string, snapshot: string, options: { keepAs: string; limitBytes: number }): Promise<void>;
   /**
-   * Turns the data into the snapshot `keepAs`, as `clone` does, so that nothing is left to mount. It does nothing if there
-   * is no data. Both reject with "Nested" rather than lose the files of a nested subvolume.
+   * Turns the data into the snapshot `keepAs`, as `clone` does, so that nothing is left to mount. It does nothing if
+   * there is no data. Both reject with "Nested" rather than lose the files of a nested subvolume.
    */
   retire(volume: string, keepAs: string): Promise<void>;
 
@@ -191,7 +197,9 @@ export class PoolError extends Error {
   }
 }
 
-/** Names of volumes and snapshots become file names and arguments, so they are limited to those of Kubernetes objects. */
+/**
+ * Names of volumes and snapshots become file names and arguments, so they are limited to those of Kubernetes objects.
+ */
 export function checkPoolName(name: string): string {
   if (/^[a-z0-9][a-z0-9.-]{0,252}$/.test(name)) return name;
   const rule = "use lower-case letters, digits, dots and dashes, and start with a letter or digit";

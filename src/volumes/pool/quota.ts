@@ -9,9 +9,9 @@ const leastAllowanceCapBytes = 32 * 2 ** 20;
 
 export interface QuotaInput {
   readonly sizeBytes: number;
-  /** What btrfs counts. */
+  /** The usage according to btrfs. */
   readonly referencedBytes: number;
-  /** What du(1) counts. */
+  /** The usage according to du(1). */
   readonly fileBytes: number;
 }
 

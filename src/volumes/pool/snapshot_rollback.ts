@@ -1,6 +1,7 @@
 /**
  * Rolls a group of volumes back to one instant. The group stays held from before the first volume is replaced until all
- * have the snapshot's data, or all have their own again. The hold names the volumes and the snapshots of their own data.
+ * have the snapshot's data, or all have their own again. The hold names the volumes and the snapshots of their own
+ * data.
  */
 import { describeError } from "../../env/log.ts";
 import { StatusError } from "../../kinds/meta/status_error.ts";

@@ -26,7 +26,7 @@ export interface CreatedSnapshot extends VisibleSnapshot {
   readonly nodeName: string;
   /** The other claims that have a snapshot of the same instant. */
   readonly along: readonly string[];
-  /** What the workload also uses, and the snapshot lacks. */
+  /** The workload's other data, which the snapshot does not include. */
   readonly outsiders: readonly string[];
   /** False if the snapshot had just been taken with another claim. */
   readonly isNew: boolean;

@@ -1,4 +1,4 @@
-/** Lists what every node has of the replicated volumes, including data that a promotion has set aside. */
+/** Lists every node's copies of the replicated volumes, including data that a promotion has set aside. */
 import { abortAfter } from "../../env/clock.ts";
 import { describeError } from "../../env/log.ts";
 import { nodeKind } from "../../kinds/core/node.ts";

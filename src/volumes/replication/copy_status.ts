@@ -1,4 +1,4 @@
-/** Queries nodes for what they have of a replicated volume. */
+/** Queries nodes for their data and copies of a replicated volume. */
 import { abortAfter, type Clock } from "../../env/clock.ts";
 import { isForbidden } from "../../kinds/meta/status_error.ts";
 import type { NodeCaller } from "../../rpc/operation.ts";

@@ -7,7 +7,7 @@ import type { Pool, Snapshot } from "../pool/pool.ts";
 import type { Trash } from "../trash/trash.ts";
 import type { SnapshotOrder } from "./group_snapshot.ts";
 
-/** What replication needs on a node. */
+/** The dependencies of replication on a node. */
 export interface NodeContext {
   readonly nodeName: string;
   readonly client: Client;

@@ -52,7 +52,7 @@ export class NodeReplicas {
   readonly #receiver: Receiver;
   /** By volume. The volumes of a group share one. */
   readonly #senders = new Map<string, Sender>();
-  /** The end of each volume's line of tasks. */
+  /** The last task in each volume's queue. */
   readonly #lastTask = new Map<string, Promise<unknown>>();
   /** Aborted when the roles change, so that a transfer from or to a dead node does not delay a promotion. */
   readonly #transfers = new Map<string, AbortController>();

@@ -1,4 +1,4 @@
-/** What the leader knows about a group, and the plans that `plan.ts` returns. */
+/** The leader's view of a group, and the plans that `plan.ts` returns. */
 import type { ReplicaRecord, ReplicationParameters } from "../../kinds/storage/replicated.ts";
 import type { CopyStatus } from "./operations.ts";
 import type { Change } from "./promotion.ts";
@@ -23,7 +23,7 @@ export interface MemberState extends Change {
   /** For messages. */
   readonly title: string;
   readonly parameters: ReplicationParameters;
-  /** How long this leader has seen this very record, by its monotonic clock. */
+  /** How long this leader has seen the record unchanged, by its monotonic clock. */
   readonly unchangedForMs: number;
   /** Whether a pod that is not terminating uses the volume on the holder. */
   readonly isInUse: boolean;

@@ -20,7 +20,7 @@ export const CopyStatus = z.object({
   ageMs: z.number().optional(),
   /** Data that a promotion or a rollback has set aside. */
   kept: z.array(z.object({ name: z.string(), createdAtMs: z.number(), path: z.string() })),
-  /** What the node's data descends from. Absent if its release keeps neither lineages nor complete rounds. */
+  /** The lineage of the node's data. Absent if the node's release keeps neither lineages nor complete rounds. */
   lineage: Lineage.optional(),
   /** A file that a scrub could not read, and the path of the data or copy that has it. `copies` omits such a copy. */
   damage: z.object({ file: z.string(), path: z.string() }).optional(),
@@ -29,7 +29,7 @@ export const CopyStatus = z.object({
 });
 export type CopyStatus = z.infer<typeof CopyStatus>;
 
-/** What a node has of a volume. It writes nothing. */
+/** Returns the status of a volume on a node. It writes nothing. */
 export const copyStatus: Operation<{ volume: string }, CopyStatus> = {
   name: "replica-status",
   allowed: "admins",
@@ -53,7 +53,7 @@ const SyncRequest = z.object({
   parent: Name.optional(),
   /** How long ago the volume was equal to the snapshot. A duration, so that the two clocks need not agree. */
   ageMs: z.number().nonnegative(),
-  /** What the snapshot descends from. */
+  /** The snapshot's lineage. */
   lineage: Lineage.optional(),
   /** An earlier copy that the standby still needs, because it is part of the group's last complete round. */
   retain: Name.optional(),

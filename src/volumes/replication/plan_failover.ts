@@ -99,7 +99,7 @@ function planFailover(holding: Holding, standby: string, silentForMs: number, is
   const round = newestRound(statuses);
   if (round === undefined) return behind(`node ${standby} has no copies of ${titlesOf(held)} from one instant`);
 
-  // The age of an idle volume's copy says nothing if the standby has restarted.
+  // The age of an idle volume's copy is meaningless if the standby has restarted.
   const isIdle = held.every(({ record }, at) => record.idleCopy === round.snapshots[at]);
   const lossMs = isIdle ? 0 : round.ageMs - silentForMs;
   const maxLossMs = Math.min(...held.map(({ parameters }) => parameters.maxLossMs));

@@ -1,4 +1,4 @@
-/** A promotion that a person requests: first the facts to decide on, then the request. */
+/** A manual promotion: first gathers the information for the user's decision, then makes the request. */
 import { nodeKind } from "../../kinds/core/node.ts";
 import type { PersistentVolume } from "../../kinds/core/persistent_volume.ts";
 import type { Observed } from "../../kinds/kind.ts";
@@ -99,7 +99,10 @@ export async function preparePromotion(
   };
 }
 
-/** A script that promotes a workload's volumes one by one finds the later ones taken along for this long. */
+/**
+ * For this long after a promotion, requests for the group's other volumes succeed, because a script may promote them
+ * one by one.
+ */
 const takenAlongMs = 10 * 60_000;
 
 /** The node to which a recent promotion of its group has already brought the volume, if that node is running. */

@@ -69,7 +69,9 @@ export interface Sources {
   readonly isOneInstant: boolean;
 }
 
-/** What each volume would continue from on a node, given that node's statuses and the kept snapshot that was chosen. */
+/**
+ * The snapshot that each volume would continue from on a node, given that node's statuses and the chosen kept snapshot.
+ */
 export function sourcesOn(statuses: readonly CopyStatus[], chosen: string | undefined): Sources {
   const round = newestRound(statuses);
   const sources = statuses.map((status, at): Source | undefined => {

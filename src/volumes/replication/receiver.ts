@@ -1,4 +1,4 @@
-/** The standby's side: stores the holder's snapshots, and knows how old they are. */
+/** The standby's side: stores the holder's snapshots, and tracks their age. */
 import { StatusError } from "../../kinds/meta/status_error.ts";
 import type { ReplicaRecord } from "../../kinds/storage/replicated.ts";
 import { PoolError, snapshotPrefixes } from "../pool/pool.ts";
@@ -22,7 +22,10 @@ function isAncestor(copy: Copy, { lineage, parent, snapshot }: SyncRequest, wasP
 
 export class Receiver {
   readonly #context: NodeContext;
-  /** The monotonic time at which each volume was equal to each copy, by ID. In memory, so that an idle volume writes nothing. */
+  /**
+   * The monotonic time at which each volume was equal to each copy, by ID. In memory, so that an idle volume writes
+   * nothing.
+   */
   readonly #confirmed = new Map<string, ReadonlyMap<string, number>>();
 
   constructor(context: NodeContext) {

@@ -28,7 +28,7 @@ const rolesOf = (members: readonly Member[]) =>
 
 export class Sender {
   readonly #context: NodeContext;
-  /** As they were when the sender began. */
+  /** The members at the time the sender started. */
   readonly #members: readonly Member[];
   readonly #standby: string;
   readonly #isHeld: () => boolean;

@@ -40,8 +40,8 @@ function describe({ state, holder, standby, reason, requested }: ReplicaRecord):
 }
 
 /**
- * Resolves to the record once a later epoch than `epoch` is usable. Rejects if `failure` returns a reason, or if a state
- * lasts too long. The request stays in the record when this stops waiting.
+ * Resolves to the record once a later epoch than `epoch` is usable. Rejects if `failure` returns a reason, or if a
+ * state lasts too long. The request stays in the record when this stops waiting.
  */
 export async function waitForNextEpoch(
   { client, clock }: RecordReader,
@@ -95,9 +95,9 @@ async function moveObstacle(
 }
 
 /**
- * Makes `toNode` the holder of the volume and of the other replicated volumes of its group. If it is not the standby, it
- * first becomes the standby and receives a full copy while the pods keep running. Then the pods are deleted, and their
- * controllers re-create them on `toNode`. Resolves to false if it already held all of them.
+ * Makes `toNode` the holder of the volume and of the other replicated volumes of its group. If it is not the standby,
+ * it first becomes the standby and receives a full copy while the pods keep running. Then the pods are deleted, and
+ * their controllers re-create them on `toNode`. Resolves to false if it already held all of them.
  */
 export async function switchOver(
   reader: RecordReader,

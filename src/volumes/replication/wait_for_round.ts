@@ -48,9 +48,9 @@ export interface ReplacedVolume {
 }
 
 /**
- * Call it after `operation` has replaced the data of a volume on `holder`, and has released its holds. Until the standby
- * has the result, a failover brings the old data back. Rejects if that may have happened, and otherwise resolves as
- * `waitForRound` does.
+ * Call it after `operation` has replaced the data of a volume on `holder`, and has released its holds. Until the
+ * standby has the result, a failover brings the old data back. Rejects if that may have happened, and otherwise
+ * resolves as `waitForRound` does.
  */
 export async function waitForReplacement(
   cluster: Pick<VolumeCluster, "client" | "caller" | "clock">,

@@ -67,7 +67,7 @@ export class NotYet extends Error {}
 /** A volume or a path that the cluster restore is still responsible for, on the group's node. */
 interface Member {
   readonly pending: PendingVolume | PendingPath;
-  /** As it will be on the group's node. Absent for a path. */
+  /** The volume as it will be on the group's node. Absent for a path. */
   readonly volume?: Volume;
   /** True if the node has data, or has survived with the empty directory of an item that no backup has. */
   readonly hasData: boolean;
@@ -229,7 +229,9 @@ async function checkLaterDirectories(context: GroupContext, members: readonly Me
 const isUnsavedSurvivor = ({ snapshot, oldNode }: Member["pending"], { isSameHost }: Takeover, nodeName: string) =>
   snapshot === undefined && isSameHost && nodeName === oldNode;
 
-/** A pod that was created after the backup is not in the API, and writes to its data until the kubelet has stopped it. */
+/**
+ * A pod that was created after the backup is not in the API, and writes to its data until the kubelet has stopped it.
+ */
 async function checkNoOrphans({ caller, signal }: GroupContext, nodeName: string): Promise<void> {
   // Orphans are reported for any path. A node of an earlier release does not have the operation.
   const use = await caller.call(nodeName, hostPathUse, { path: "/dev/null" }, { signal }).catch((error: unknown) => {
@@ -330,7 +332,7 @@ async function claimPaths(
   return true;
 }
 
-/** An empty snapshot says nothing about the instant, because its directory looks missing whether it survived or not. */
+/** An empty snapshot is ignored here, because its directory looks missing whether it survived or not. */
 function refuseMixing(kept: readonly Member[], restored: readonly Member[], nodeName: string): void {
   const present = kept.filter(({ pending }) => pending.snapshot !== undefined);
   const absent = restored.filter(({ pending }) => pending.bytes !== 0);

@@ -1,4 +1,4 @@
-/** Asks the scheduler where a cluster restore may put a group of which no node has data. */
+/** Uses the scheduler to decide where a cluster restore may put a group for which no node has data. */
 import { groupsOf, takeInventory } from "../../inventory/inventory.ts";
 import { nodeKind, type Taint } from "../../kinds/core/node.ts";
 import { controlPlaneLabel } from "../../kinds/core/node_labels.ts";

@@ -5,7 +5,7 @@ import type { VolumeCluster } from "../cluster.ts";
 import type { Manifests } from "./contents.ts";
 import type { RestoreProgress } from "./operations.ts";
 
-/** What a restore into a running cluster needs. The CLI reports to a terminal, and a server to the console. */
+/** The dependencies of a restore into a running cluster. The CLI reports to a terminal, and a server to the console. */
 export interface RestoreContext extends VolumeCluster {
   readonly random: Random;
   print(line: string): Promise<void>;
@@ -21,7 +21,7 @@ export interface RestoreSource {
   readonly backup: Backup;
   /** Undefined if neither this backup nor an earlier one has volume data, or if the user declined it. */
   readonly repository: Repository | undefined;
-  /** Of this backup and the earlier ones. Backups of earlier releases have none. */
+  /** The manifests of this backup and the earlier ones. Backups of earlier releases have none. */
   readonly manifests?: Manifests | undefined;
   /** True if the archive has no key file. That is an error if it turns out to have volume data. */
   readonly lacksKeyFile?: boolean | undefined;

@@ -1,4 +1,6 @@
-/** The objects of a namespace that is restored under a new name. A copy never writes to the original's storage. Pure. */
+/**
+ * The objects of a namespace that is restored under a new name. A copy never writes to the original's storage. Pure.
+ */
 import { type AnyRecord, type RestorableObject, withoutAllocatedAddresses } from "../../backup/restored_objects.ts";
 import type { PodSpec } from "../../kinds/core/pod/spec.ts";
 import { isRecord } from "../../lib/record.ts";

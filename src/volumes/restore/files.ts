@@ -1,4 +1,4 @@
-/** What a restore needs from the node's disk. No method follows a symbolic link in the last part of a path. */
+/** The file operations that a restore needs on a node. No method follows a symbolic link in the last part of a path. */
 export interface RestoreFiles {
   kindOf(path: string): Promise<"directory" | "symlink" | "other" | undefined>;
   /** Empty if the directory does not exist. */
@@ -14,7 +14,9 @@ export interface RestoreFiles {
   remove(path: string): Promise<void>;
   /** Atomic and durable. */
   rename(from: string, to: string): Promise<void>;
-  /** Like `rename`, but copies if it must, as into a project quota or another subvolume. It is not atomic or durable. */
+  /**
+   * Like `rename`, but copies if it must, as into a project quota or another subvolume. It is not atomic or durable.
+   */
   move(from: string, to: string): Promise<void>;
   /** Gives the directory `to` the entries, owner, mode and times of `from`, and removes `from` and its empty parent. */
   moveContents(from: string, to: string): Promise<void>;

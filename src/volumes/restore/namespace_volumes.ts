@@ -209,7 +209,7 @@ export class VolumeRestore {
     return isBound;
   }
 
-  /** A server that restarts meanwhile is asked again. */
+  /** The request is retried if the server restarts meanwhile. */
   async #becomesBound(name: string): Promise<boolean> {
     const { client, clock } = this.#context;
     for (const endMs = clock.monotonicMs() + bindTimeoutMs; clock.monotonicMs() < endMs; await sleep(clock, pollMs))

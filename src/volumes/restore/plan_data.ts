@@ -45,12 +45,12 @@ import { find, type RestoreListener, restoreHoldOf } from "./restore_volume.ts";
 import { formerUserOf } from "./unused_data.ts";
 
 export interface DataRequest extends DataOptions {
-  /** In the backup. */
+  /** The namespace's name in the backup. */
   readonly namespace: string;
   readonly revision?: number | undefined;
   /** Restore only this claim, with its group. It may also be a volume's name, or a path on the host. */
   readonly claim?: string | undefined;
-  /** Of the claim if one is given, and otherwise of the namespace. */
+  /** The new name of the claim if one is given, and otherwise of the namespace. */
   readonly newName?: string | undefined;
 }
 
@@ -75,7 +75,7 @@ export interface DataPlan {
   readonly nodes: NodeChooser;
 }
 
-/** What a namespace's restore knows about the claims in the backup, by their names. */
+/** The state of the backup's claims during a namespace restore, by name. */
 export interface SavedClaims {
   readonly restorable: ReadonlySet<string>;
   /** The claim is missing, and will be bound to a volume that still has its data. */

@@ -10,7 +10,7 @@ export const hostNameLabel = "kubernetes.io/hostname";
 function mapSpecs(value: unknown, change: (spec: PodSpec) => PodSpec): unknown {
   if (Array.isArray(value)) return value.map((each) => mapSpecs(each, change));
   if (!isRecord(value) || Object.getPrototypeOf(value) !== Object.prototype) return value;
-  // Sound for built-in kinds. A custom resource embeds the same schema.
+  // The cast is safe for built-in kinds. A custom resource embeds the same schema.
   if (Array.isArray(value.containers)) return change(value as unknown as PodSpec);
   return Object.fromEntries(Object.entries(value).map(([key, each]) => [key, mapSpecs(each, change)]));
 }

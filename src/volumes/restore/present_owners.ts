@@ -55,7 +55,7 @@ export async function whyOtherUsers(
 ): Promise<string | undefined> {
   const ofKind = ({ plural, apiVersion }: { readonly plural: string; readonly apiVersion: string }) =>
     saved.filter((each) => each.plural === plural && each.object.apiVersion === apiVersion);
-  // Sound: the objects came from the API.
+  // Safe cast: the objects came from the API.
   const before = ofKind(roleBindingKind).map(({ object }) => object as unknown as Observed<RoleBinding>);
   // A caller that cannot list RoleBindings cannot restore them either.
   const present = await visibleOrUndefined(client.listAll(roleBindingKind, { namespace }));

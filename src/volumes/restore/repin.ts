@@ -1,4 +1,6 @@
-/** Ties workloads that name a replaced node to the node that takes its place, as Compose services with bind mounts do. */
+/**
+ * Ties workloads that name a replaced node to the node that takes its place, as Compose services with bind mounts do.
+ */
 import { z } from "zod";
 import type { Client, ObjectName } from "../../client/client.ts";
 import type { WorkloadObjects } from "../../inventory/workloads.ts";

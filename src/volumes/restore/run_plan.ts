@@ -1,4 +1,4 @@
-/** Shows a plan for volumes and paths, and carries it out one group at a time. */
+/** Shows a plan for volumes and paths, and executes it one group at a time. */
 import type { Backup } from "../../backup/archive.ts";
 import type { Client } from "../../client/client.ts";
 import { namespaceKind } from "../../kinds/core/namespace.ts";
@@ -39,7 +39,7 @@ export async function readOrigin(client: Client, { manifest: { clusterUid, creat
   return { otherCluster: running === clusterUid ? undefined : clusterUid, text };
 }
 
-/** The members that the user should hear about. A host path that is saved only on request is not expected back. */
+/** The members to report to the user. A host path that is saved only on request is not expected to be restored. */
 export function shownMembers({ groups, request }: DataPlan): ReadyMember[] {
   return groups
     .flat()
@@ -55,7 +55,7 @@ export function describePlan(plan: DataPlan): string[] {
     const label = labelOf(member);
     if (action === "keep") return [`${label} keeps the data that it has. To replace it, add --in-place`];
     if (data === undefined) {
-      // What becomes of a claim without data is reported when it is bound.
+      // The outcome for a claim without data is reported when the claim is bound.
       if (!request.inPlace && claimName !== undefined && !missing?.isElsewhere) return [];
       return [`WARNING: the backup has NO DATA for ${label}, because ${missing?.reason}`];
     }
@@ -142,7 +142,7 @@ async function prepareRun(context: RestoreContext, data: DataRestore, plan: Data
 
 type GroupRun = Awaited<ReturnType<typeof prepareRun>>;
 
-/** A path has one stage at a time, and that stage may lie in a path above it. */
+/** A path has one stage at a time, and that stage may be inside a parent path. */
 const sharePath = (one: GroupRun, other: GroupRun) =>
   one.paths.some((a) => other.paths.some((b) => isWithin(a, b) || isWithin(b, a)));
 

@@ -14,7 +14,7 @@ import { podKind } from "../../kinds/core/pod.ts";
 import type { Kind, KubeObject, Observed } from "../../kinds/kind.ts";
 
 export function objectsOfKind<T extends KubeObject>(objects: readonly BackedUpObject[], kind: Kind<T>): Observed<T>[] {
-  // Sound: stored objects were validated against their kinds' schemas.
+  // Safe cast: stored objects were validated against their kinds' schemas.
   return objects.flatMap(({ plural, object }) =>
     plural === kind.plural && object.apiVersion === kind.apiVersion ? [object as unknown as Observed<T>] : [],
   );

@@ -1,4 +1,4 @@
-/** What the stages of volumes and of host paths have in common on a node. */
+/** Helpers that a node uses for staging both volumes and host paths. */
 import { type Clock, sleep } from "../../env/clock.ts";
 import { StatusError } from "../../kinds/meta/status_error.ts";
 import { abortedWith } from "../../lib/abort.ts";

@@ -1,4 +1,7 @@
-/** A script undeletes a group's claims one by one. The first command brings all of them back, and the others succeed. */
+/**
+ * Supports scripts that undelete a group's claims one by one: the first command restores all of them, and the later
+ * commands succeed without changes.
+ */
 import { persistentVolumeKind } from "../../kinds/core/persistent_volume.ts";
 import { persistentVolumeClaimKind } from "../../kinds/core/persistent_volume_claim.ts";
 import { holdOf } from "../../kinds/storage/volume_hold.ts";

@@ -71,7 +71,7 @@ export type DataPlan =
       readonly action: "recover";
       readonly volume: PersistentVolume & { readonly metadata: { readonly name: string } };
       readonly recovery: Recovery | undefined;
-      /** What other nodes have of a replicated volume. */
+      /** The other nodes' copies of a replicated volume. */
       readonly parts: readonly Recovery[];
       readonly spare?: Spare | undefined;
     }
@@ -222,7 +222,7 @@ function recover(state: ClaimState, entry: NodeEntry, parts: readonly NodeEntry[
   return { action: "recover", volume, recovery: { nodeName, id, path }, parts: [] };
 }
 
-/** Continues a replicated volume from what another node than its holder has. Undefined if there is nothing. */
+/** Recovers a replicated volume from a copy on a node other than its holder. Undefined if there is no copy. */
 function planSpare(state: ClaimState, parts: readonly NodeEntry[], context: PlanContext): DataPlan | undefined {
   const { trash, nowMs, partial } = context;
   const old = parts[0]?.volume ?? state.oldVolume;
@@ -341,7 +341,7 @@ export function claimFor({ volume }: NodeEntry): Claim {
   const metadata = { namespace: claimRef?.namespace, name: claimRef?.name, uid: claimRef?.uid, ...marks };
   const resources = { requests: { storage: capacity?.storage } };
   const spec = { accessModes, resources, storageClassName, volumeMode, volumeName: volume.metadata.name };
-  // Sound: only these fields of the claim are used.
+  // Safe cast: only these fields of the claim are used.
   return { apiVersion: "v1", kind: "PersistentVolumeClaim", metadata, spec, status: {} } as unknown as Claim;
 }
 

@@ -17,7 +17,7 @@ interface Context {
 export function kindOf({ plural, object: { apiVersion, kind } }: KeptObject): AnyKind {
   const [version, group = ""] = String(apiVersion).split("/").reverse();
   const namespaced = !(plural === "namespaces" && group === "");
-  // Sound: the client needs only these fields, and custom resources have no definition here.
+  // Safe cast: the client needs only these fields, and custom resources have no definition here.
   return { group, version, plural, apiVersion, kind, namespaced } as unknown as AnyKind;
 }
 

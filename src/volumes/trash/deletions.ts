@@ -1,4 +1,4 @@
-/** What can be undeleted: joins the objects that the cluster kept with the trash of each node. */
+/** Lists the deletions that can be undone, by joining the objects that the cluster kept with each node's trash. */
 
 import { describeError } from "../../env/log.ts";
 import type { KeepReason } from "../../inventory/gate.ts";

@@ -66,7 +66,7 @@ function successorsOf({ oldVolume, deletion }: Wanted, { items, workloads }: Pre
     (originOf(volume)?.createdAtMs ?? createdAtMsOf(volume)) < deletion.deletedAtMs - 1000 &&
     (originOf(volume)?.deletedAtMs ?? Number.POSITIVE_INFINITY) > createdAtMsOf(oldVolume);
   const rank = (item: Item) => (imageOf(item.volume)?.slot === image.slot ? 0 : isPeer(item) ? 2 : 1);
-  // Running pods use every volume, so one more would lie beside them until a restart.
+  // Running pods use every existing volume, so an additional one would stay unused until a restart.
   return same.filter((item) => (pods > 0 && same.length >= pods) || !isPeer(item)).sort((a, b) => rank(a) - rank(b));
 }
 

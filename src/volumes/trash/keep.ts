@@ -1,4 +1,6 @@
-/** Puts a trash entry before the gate (inventory/gate.ts): may it expire, and how early may it be purged? Pure. */
+/**
+ * Uses the gate (inventory/gate.ts) to decide whether a trash entry may expire, and how early it may be purged. Pure.
+ */
 import { type Destruction, type KeepReason, whyKeep } from "../../inventory/gate.ts";
 import { backupStatusOf } from "../../wherry_api/storage/volume_backup.ts";
 import { replacedOf } from "./marks.ts";
@@ -12,7 +14,7 @@ export interface Evidence {
 
 type HolderState = "has the data" | "responds" | "lost";
 
-/** What another node than the holder had of a deleted replicated volume: a standby's copy, or snapshots. */
+/** A non-holder's part of a deleted replicated volume: a standby's copy, or snapshots. */
 export const isPart = ({ reason, storage }: TrashEntry): boolean => reason === "replaced" && storage === poolStorage;
 
 /** Identifies the data: the UID of its deleted claim, which all parts share, or else the entry's ID. */
@@ -25,7 +27,7 @@ export function holderStateOf(part: TrashEntry, onHolder: readonly TrashEntry[] 
   return onHolder.some((each) => !isPart(each) && dataKeyOf(each) === dataKeyOf(part)) ? "has the data" : "responds";
 }
 
-/** An undelete replaces a volume by deleting its claim, so that entry has these facts in an annotation. */
+/** An undelete replaces a volume by deleting its claim, so that entry has this information in an annotation. */
 export function displacementOf(entry: TrashEntry): Pick<TrashEntry, "replacement" | "group"> {
   return (entry.reason === "deleted" || isPart(entry) ? replacedOf(entry.volume) : undefined) ?? entry;
 }

@@ -26,7 +26,7 @@ const Summary = z.object({
   objectCount: z.number(),
   /** The claims that had a volume. */
   claims: z.array(z.object({ name: z.string(), uid: z.string(), volumeName: z.string() })),
-  /** What could not be kept, and why. */
+  /** The objects that could not be kept, and why. */
   omitted: z.array(z.string()),
   /** These two are the trash entry's, if an undelete wrote this record so that it can be repeated. */
   group: z.string().optional(),

@@ -54,7 +54,7 @@ const purgingPathOf = ({ path }: TrashEntry) => `${path}.purging`;
 const codeOf = (error: unknown) => (isRecord(error) ? error.code : undefined);
 const encode = (value: unknown) => new TextEncoder().encode(`${JSON.stringify(value)}\n`);
 
-/** Sound: a host path's entry is never bound, so only the name is read. */
+/** Safe cast: a host path's entry is never bound, so only the name is read. */
 const placeholderFor = (path: string) =>
   ({ metadata: { name: nameOf(path) }, spec: {}, status: {} }) as TrashEntry["volume"];
 

@@ -34,7 +34,7 @@ const HostPath = z.object({
   keep: z.array(z.string()).readonly().optional(),
 });
 
-/** What the directory of a replicated volume contains. */
+/** The contents of a replicated volume's directory. */
 const PoolContents = z.object({
   /** The names of the intact standby copies, oldest first. */
   copies: z.array(z.string()),

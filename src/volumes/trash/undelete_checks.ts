@@ -14,7 +14,7 @@ export const isConflict = ({ current, plan }: PlannedClaim): boolean =>
   (plan.action === "recover" || plan.action === "rebind") &&
   current.spec.volumeName !== plan.volume.metadata.name;
 
-/** What cannot come back. */
+/** Describes the data and objects that cannot be restored. */
 export function problemsOf({ claims, sources: [{ deletion, isWhole }] }: UndeletePlan): string[] {
   return [
     ...claims.flatMap(({ claim, plan }) => ("why" in plan ? [`claim ${claim.metadata.name}: ${plan.why}`] : [])),
@@ -79,7 +79,7 @@ function describeUnrelated(names: readonly string[]): string[] {
 /** The claims that a workload uses beside one that continues from an older copy, unless they do so too. */
 function mixedWithSpares({ claims, present, sources }: UndeletePlan): string[] {
   const objects = sources.flatMap((source) => source.objects);
-  // Sound: the objects came from the API.
+  // Safe cast: the objects came from the API.
   const all = (plural: string) => objects.filter((each) => each.plural === plural).map(({ object }) => object as never);
   const timeOf = (name: string) => {
     const plan = claims.find(({ claim }) => claim.metadata.name === name)?.plan;

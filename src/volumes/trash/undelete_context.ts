@@ -1,4 +1,4 @@
-/** What the parts of an undelete share: the request, the output, and waiting with a time limit. */
+/** The context that the parts of an undelete share: the request, the output, and waiting with a timeout. */
 import { sleep } from "../../env/clock.ts";
 import { isNotFound } from "../../kinds/meta/status_error.ts";
 import type { VolumeCluster } from "../cluster.ts";

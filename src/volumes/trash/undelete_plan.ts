@@ -92,7 +92,7 @@ export async function planUndelete(context: UndeleteContext, request: UndeleteRe
       plan.action === "wait" ? `claim ${claim.metadata.name}: ${plan.why}` : [],
     )[0];
   });
-  // Sound: `waitWhile` checks at least once.
+  // Safe cast: `waitWhile` checks at least once.
   return plan as UndeletePlan;
 }
 
@@ -180,7 +180,7 @@ async function readSource(
   const objects = contents.objects.filter(
     (each) => isWhole || (isClaim(each) && metadataOf(each.object).name === claimName),
   );
-  // Sound: the volumes came from the API.
+  // Safe cast: the volumes came from the API.
   const volumes = contents.volumes as unknown as Volume[];
   const wanted = claimsIn(objects)
     .filter(({ spec }) => spec.volumeName)

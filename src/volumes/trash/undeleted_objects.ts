@@ -7,13 +7,13 @@ import { isRecord } from "../../lib/record.ts";
 export type KeptObject = RestorableObject;
 export type Claim = Observed<PersistentVolumeClaim>;
 
-/** Sound: the objects came from the API, which validated their metadata. */
+/** Safe cast: the objects came from the API, which validated their metadata. */
 export const metadataOf = (object: KeptObject["object"]) => object.metadata as Claim["metadata"];
 
 export const isClaim = ({ plural, object }: KeptObject) =>
   plural === "persistentvolumeclaims" && object.apiVersion === "v1";
 
-/** Sound: the API validated the claims. */
+/** Safe cast: the API validated the claims. */
 export const claimsIn = (objects: readonly KeptObject[]) =>
   objects.filter(isClaim).map(({ object }) => object as unknown as Claim);
 

@@ -169,7 +169,7 @@ export class AcmeIssuer {
     return 0;
   }
 
-  /** `records` has the hosts without a problem. */
+  /** `records` contains the DNS records of the hosts that have no problem. */
   async #checkDns(spec: CertificateSpec) {
     const ours = [...new Set(this.#challenges.nodes().flatMap(({ allAddresses }) => allAddresses))].sort();
     const records = new Map<string, readonly string[]>();

@@ -1,4 +1,4 @@
-/** The responses of an ACME server (RFC 8555, 7.1; RFC 9773), as far as they are used. */
+/** Schemas for the parts of an ACME server's responses that Wherry uses (RFC 8555, 7.1; RFC 9773). */
 import { z } from "zod";
 
 const url = z.url({ protocol: /^https?$/ });
@@ -53,7 +53,7 @@ interface AcmeErrorDetails {
 /** The CA rejected a request or an order. */
 export class AcmeError extends Error {
   override readonly name = "AcmeError";
-  /** "rateLimited", "unauthorized"; "" if the CA sent no problem document. */
+  /** The problem type, such as "rateLimited" or "unauthorized". Empty if the CA sent no problem document. */
   readonly type: string;
   readonly status: number | undefined;
   readonly retryAfterMs: number | undefined;

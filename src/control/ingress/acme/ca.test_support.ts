@@ -156,7 +156,7 @@ export async function startTestCa(
     handle(request, response).catch((error: unknown) => response.writeHead(500).end(String(error)));
   });
   await new Promise<void>((resolve) => server.listen(0, "127.0.0.1", resolve));
-  // Sound: it listens on a TCP port.
+  // Safe cast: it listens on a TCP port.
   base = `http://127.0.0.1:${(server.address() as AddressInfo).port}`;
   const ca: TestCa = {
     directoryUrl: `${base}/directory`,

@@ -7,7 +7,7 @@ import { type AcmeSession, parseResponse } from "./acme_session.ts";
 export interface RenewalAdvice {
   /** "unknown": the CA did not issue the certificate. "failed": the request failed. */
   readonly result: "window" | "unsupported" | "unknown" | "failed";
-  /** A point in the CA's window; infinite without a window. */
+  /** A time within the CA's suggested window, or Infinity if there is no window. */
   readonly renewAtMs: number;
   readonly nextCheckMs: number;
 }

@@ -1,4 +1,7 @@
-/** A value would become blank. Removing a variable or a key from a Compose file or a manifest is an ordinary edit. */
+/**
+ * Detects values that would become blank. Removing a variable or a key from the files is an ordinary edit, not a
+ * hazard.
+ */
 
 import { isHiddenArgument } from "../../../compose/context.ts";
 import { domainId, generatorOf } from "../../../compose/coolify.ts";
@@ -107,7 +110,7 @@ function blankVariables(
         `Set ${name} again`,
       ),
     ),
-    // One missing variable is one question, whatever it is substituted into.
+    // A missing variable is one hazard, however many values it is substituted into.
     ...blank
       .filter((name) => lost.length === 0 || keyReferenceOf(entryOf(container, name)) === undefined)
       .map((name) =>

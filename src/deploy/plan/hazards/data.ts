@@ -1,4 +1,4 @@
-/** A path would get other or empty data. */
+/** Detects mount paths that would get different or empty data. */
 import { objectName } from "../../../compose/names.ts";
 import { type RecordedMount, type RecordedService, titleOfRecord } from "../../record/record.ts";
 import { isSameBacking } from "../../record/services.ts";
@@ -86,8 +86,9 @@ function lostMount(comparison: Comparison, change: ServiceChange, old: RecordedM
     isMissing(comparison, isMoved ? { ...change, next: before } : change, old.backing.name)
   )
     return undefined;
-  // A new service may only resemble a removed one. A service that has always had the data, such as a backup, is no
-  // evidence of that if it only reads the data, or if the new service has the removed one's image.
+  // The resemblance between a new service and a removed one may be a coincidence. An existing service that also mounts
+  // the data, such as a backup job, does not prove that if it only reads the data, or if the new service has the
+  // removed one's image.
   const isOnOld = ({ backing }: RecordedMount) => isSameBacking(backing, old.backing);
   const isStillMounted = services.some((one) => {
     const own = isOutOfReach(old, before, one.next) ? undefined : one.next.mounts.find(isOnOld);

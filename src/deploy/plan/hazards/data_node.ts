@@ -1,5 +1,4 @@
-/** A workload would be tied to one node while its data is on another, so it would stop and never start again. */
-
+/** Detects a workload that would be tied to one node while its data is on another, so that it could never start. */
 import { volumeAnnotations } from "../../../kinds/storage/volume_annotations.ts";
 import { fieldOf } from "../../../lib/record.ts";
 import { imageVolumeOf } from "../../../wherry_api/storage/image_volumes.ts";
@@ -13,7 +12,9 @@ import { podTemplateOf, uses } from "../usage.ts";
 const requiredNode = (workload: LiveObject | undefined) =>
   workload && podTemplateOf(workload.object)?.spec.nodeSelector?.[hostnameLabel];
 
-/** Undefined unless the claim is local to a node. Few users may read PersistentVolumes, so a pod or the claim shows it. */
+/**
+ * Undefined unless the claim is local to a node. Few users may read PersistentVolumes, so a pod or the claim shows it.
+ */
 function nodeOf({ object: claim }: LiveObject, objects: readonly LiveObject[]): unknown {
   if (claim.metadata?.annotations?.[volumeAnnotations.provisioner] !== localPathProvisioner)
     return imageVolumeOf(claim)?.node;

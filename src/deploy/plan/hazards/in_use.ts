@@ -1,5 +1,5 @@
 /**
- * A workload would lose a setting that it needs to start. Whole objects that are in use are kept without a question
+ * Detects a workload that would lose a setting that it needs to start. Objects that are in use are kept automatically
  * (../removal_steps.ts), so this is about keys, and about a project's external secrets and configs.
  */
 import { fieldOf } from "../../../lib/record.ts";

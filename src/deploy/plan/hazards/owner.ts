@@ -1,4 +1,4 @@
-/** An object of another owner would be taken. */
+/** Detects objects that would be taken from another owner. */
 import { shortName } from "../../../client/rest/object.ts";
 import { goJson } from "../../../lib/json/go_json.ts";
 import { keyOf, type Manifest } from "../../manifest.ts";

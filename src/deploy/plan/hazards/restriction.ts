@@ -1,4 +1,4 @@
-/** A policy, an allow-list or a login would be removed from something that stays reachable. */
+/** Detects a policy, an allow-list or a login that would be removed from a service that stays reachable. */
 import { fieldOf, isRecord } from "../../../lib/record.ts";
 import { keyOf, type Manifest } from "../../manifest.ts";
 import { lastApplied } from "../../patch/last_applied.ts";

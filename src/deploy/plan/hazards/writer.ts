@@ -1,4 +1,4 @@
-/** Data would get a second writer. The services of one file may share a volume, as under Compose. */
+/** Detects data that would get a second writer. The services of one file may share a volume, as under Compose. */
 
 import { stoppedKey } from "../../../wherry_api/deploy/compose_label.ts";
 import type { Manifest } from "../../manifest.ts";
@@ -81,7 +81,9 @@ interface Conflict {
   readonly mount: RecordedMount | undefined;
 }
 
-/** The running workloads that write to data which an applied workload newly gets, and that are not meant to share it. */
+/**
+ * The running workloads that write to data which an applied workload newly gets, and that are not meant to share it.
+ */
 function conflicts(comparison: Comparison, { superseded, orphans }: Leftovers): Conflict[] {
   const { observed, bundle, selected, liveOf } = comparison;
   // The console's Start resumes all stopped apps of manifests. For a project, see `withoutReplaced`.

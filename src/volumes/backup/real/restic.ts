@@ -119,7 +119,7 @@ class OpenRepository implements ResticRepository {
   readonly #holes = new Map<string, Holes>();
   readonly #connection: Connection;
   #version: Promise<string> | undefined;
-  /** True once a backup has succeeded, which shows that no stale lock is in the way. */
+  /** True once a backup has succeeded, which shows that there is no stale lock. */
   #hasBackedUp = false;
 
   constructor(connection: Connection) {

@@ -25,7 +25,9 @@ export interface SparseFile {
 
 const Match = z.object({ path: z.string(), parent_tree: z.string() });
 
-/** Reads the output of `restic find --json --blob`: one line, with an object for each reference, that can be very long. */
+/**
+ * Reads the output of `restic find --json --blob`: one line, with an object for each reference, that can be very long.
+ */
 export async function readSparseFiles(output: AsyncIterable<Uint8Array>): Promise<SparseFile[]> {
   const counts = new Map<string, number>();
   const decoder = new TextDecoder();

@@ -158,7 +158,7 @@ describe.skipIf(!canRun)("the btrfs pool (needs root) (needs btrfs)", () => {
     await execute("fallocate", "-l", "100M", join(disk, "logs"));
     await pool.shrink();
     expect(available()).toBeGreaterThan(240 * mebibyte);
-    // As after a crash between the resize and the cut.
+    // This simulates a crash between resizing the file system and truncating the image.
     await btrfs("filesystem", "resize", "-4M", pool.root);
     await unmountAll(pool.root);
     const { totalBytes } = await node("shared").pool.ensureHeadroom();

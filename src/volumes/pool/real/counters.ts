@@ -29,7 +29,7 @@ export class Counters {
     return (await this.#sum("allocation/data/bytes_may_use", "allocation/data/bytes_reserved")) ?? 0;
   }
 
-  /** What counts towards a subvolume's quota. Undefined before Linux 5.9. */
+  /** The bytes that count towards a subvolume's quota. Undefined before Linux 5.9. */
   referencedBytes(subvolume: number): Promise<number | undefined> {
     return this.#sum(`qgroups/0_${subvolume}/referenced`, `qgroups/0_${subvolume}/rsv_data`);
   }

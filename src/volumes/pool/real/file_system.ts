@@ -17,7 +17,7 @@ const zfsMagic = 0x2fc12fc1;
 const smallestImageBytes = 256 * 2 ** 20;
 
 export interface PoolOptions extends PoolLocation {
-  /** The least free space that an image maintains (default: 1 GiB). A new image has twice this size if it fits. */
+  /** The minimum free space that an image maintains (default: 1 GiB). A new image has twice this size if it fits. */
   readonly headroomBytes?: number;
 }
 

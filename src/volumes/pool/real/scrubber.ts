@@ -56,7 +56,7 @@ export class Scrubber {
     });
   }
 
-  /** What the last scrub found in the volume, unless that part has been replaced since. */
+  /** The damage that the last scrub found in the volume, unless that part has been replaced since. */
   async #damageOf(volume: string): Promise<Damage | undefined> {
     const damage = (await readScrubRecord(this.#subvolumes.root))?.damaged.find((each) => each.volume === volume);
     const path = damage && (await this.#subvolumes.pathOf(volume, damage.part));

@@ -1,4 +1,4 @@
-/** Finds the files that a restore leaves alone, because its backup was told to exclude them. */
+/** Finds the files that a restore leaves alone, because its backup excluded them. */
 import type { RestoreFiles } from "../files.ts";
 
 /** A pattern's segments. Undefined stands for "**". */
@@ -30,7 +30,7 @@ function compile(pattern: string): Pattern {
   );
 }
 
-/** What remains of the pattern below an entry of this name. An empty remainder means that the entry matches. */
+/** The rest of the pattern below an entry of this name. An empty remainder means that the entry matches. */
 function advance(pattern: Pattern, name: string): Pattern[] {
   const [first, ...rest] = pattern;
   if (first !== undefined) return first.test(name) ? [rest] : [];

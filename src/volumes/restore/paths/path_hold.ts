@@ -14,7 +14,7 @@ import { hostPathUse } from "./operations.ts";
 
 export interface NodePath {
   readonly nodeName: string;
-  /** As it is in the pods' specs. */
+  /** The path as it appears in the pods' specs. */
   readonly path: string;
 }
 
