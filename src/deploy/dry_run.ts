@@ -71,7 +71,7 @@ export function checkPlan(context: DeployContext, subject: Subject, options: Pre
 }
 
 /** The result of checking one step. */
-interface Finding {
+interface StepResult {
   readonly change?: Change;
   readonly decision?: Decision;
   readonly problems?: readonly string[];
@@ -101,17 +101,17 @@ class DryRun {
     const isMissing = implicit !== undefined && (await this.#isMissing(implicit));
     const steps: readonly Step[] = isMissing ? [{ type: "apply", manifest: implicit }, ...plan.steps] : plan.steps;
     const found = await this.#checkAll(steps);
-    const findings = steps.map((step) => found.get(step) ?? {});
+    const results = steps.map((step) => found.get(step) ?? {});
     const applied = plan.steps.flatMap((step) => (step.type === "apply" ? [step.manifest] : []));
     const rights = [...this.#rights, ...(project === undefined ? [] : observationRights(applied))];
     const unconfirmed = plan.hazards.filter(({ id }) => !this.#options.allow?.includes(id));
     const problems = [
       ...plan.problems,
       ...unconfirmed.map(hazardText),
-      ...findings.flatMap((one) => one.problems ?? []),
+      ...results.flatMap((one) => one.problems ?? []),
       ...(await missingRights(this.#context.api, rights)),
     ];
-    const changes = this.#changesOf(findings);
+    const changes = this.#changesOf(results);
     const decisions = new Map<Step, Decision>();
     for (const [step, { decision }] of found) if (decision !== undefined) decisions.set(step, decision);
     const general = observed.record === undefined ? (bundle?.generalNotes ?? []) : [];
@@ -129,8 +129,8 @@ class DryRun {
     return { observed, plan, preview, decisions, unconfirmed, isProject: project !== undefined, isIdle };
   }
 
-  async #checkAll(steps: readonly Step[]): Promise<Map<Step, Finding>> {
-    const found = new Map<Step, Finding>();
+  async #checkAll(steps: readonly Step[]): Promise<Map<Step, StepResult>> {
+    const found = new Map<Step, StepResult>();
     const isFirst = (step: Step) => step.type === "apply" && prerequisiteKinds.includes(step.manifest.kind.kind);
     for (const step of steps.filter(isFirst)) found.set(step, await this.#check(step));
     const queue = steps.filter((step) => !isFirst(step));
@@ -142,11 +142,9 @@ class DryRun {
   }
 
   /** The last step for an object determines its reported change. */
-  #changesOf(findings: readonly Finding[]): Change[] {
+  #changesOf(results: readonly StepResult[]): Change[] {
     const { observed, plan, bundle } = this.#subject;
-    const changes = new Map(
-      findings.flatMap(({ change }) => (change ? [[keyOf(change.object), change] as const] : [])),
-    );
+    const changes = new Map(results.flatMap(({ change }) => (change ? [[keyOf(change.object), change] as const] : [])));
     const hidden = observed.objects.filter(({ object }) => isHidden(object)).map((one) => keyOf(refOf(one)));
     for (const { object } of bundle === undefined ? [] : plan.kept)
       if (!changes.has(keyOf(object)) && !hidden.includes(keyOf(object)))
@@ -155,7 +153,7 @@ class DryRun {
   }
 
   /** Turns a rejection into a problem. */
-  async #check(step: Step): Promise<Finding> {
+  async #check(step: Step): Promise<StepResult> {
     try {
       if (step.type === "apply") return await this.#checkApply(step);
       if (step.type === "delete") return await this.#checkDelete(step.target);
@@ -187,7 +185,7 @@ class DryRun {
     );
   }
 
-  async #checkDelete(target: LiveObject): Promise<Finding> {
+  async #checkDelete(target: LiveObject): Promise<StepResult> {
     const { namespace, object } = target;
     await deleteObject(this.#context.api, target, { isDry: true }).catch((error: unknown) => {
       if (!isNotFound(error)) throw error;
@@ -199,7 +197,7 @@ class DryRun {
     return isHidden(object) ? {} : { change: { object: refOf(target), action: "delete", fields: [] } };
   }
 
-  async #checkApply(step: Extract<Step, { type: "apply" }>): Promise<Finding> {
+  async #checkApply(step: Extract<Step, { type: "apply" }>): Promise<StepResult> {
     const { manifest } = step;
     const { observed, plan } = this.#subject;
     const live = liveObject(observed, manifest);
@@ -233,7 +231,7 @@ class DryRun {
       }
     }
     if (isPrerequisite) this.#pending.push(manifest);
-    return finding(manifest, "create", fieldChanges(undefined, manifest.object));
+    return resultOf(manifest, "create", fieldChanges(undefined, manifest.object));
   }
 
   #mustReplace({ kind, object }: Manifest, live: AnyObject, mustRecreate: boolean): boolean {
@@ -251,7 +249,7 @@ class DryRun {
     before: AnyObject,
     after: AnyObject,
     how: { readonly mustRestart: boolean; readonly mustWrite: boolean },
-  ): Promise<Finding> {
+  ): Promise<StepResult> {
     const { project, bundle, plan } = this.#subject;
     if (before.metadata?.deletionTimestamp !== undefined)
       throw new DeployError("it is being deleted. Deploy again after it is gone");
@@ -266,17 +264,17 @@ class DryRun {
     const mustWrite =
       how.mustWrite || joins || fields.length > 0 || !equalJson(lastApplied(before), lastApplied(after));
     return {
-      ...finding(manifest, fields.length === 0 ? "unchanged" : "change", fields),
+      ...resultOf(manifest, fields.length === 0 ? "unchanged" : "change", fields),
       decision: { action: mustWrite || mustRestart ? "change" : "unchanged", mustRestart },
     };
   }
 
-  async #checkReplacement(manifest: Manifest, live: AnyObject): Promise<Finding> {
+  async #checkReplacement(manifest: Manifest, live: AnyObject): Promise<StepResult> {
     await this.#checkDelete({ ...manifest, object: live });
     await createObject(this.#context.api, manifest, this.#dryRun(manifest)).catch((error: unknown) => {
       if (!isAlreadyExists(error)) throw error;
     });
-    return finding(manifest, "replace", fieldChanges(anyObject(lastApplied(live)), manifest.object));
+    return resultOf(manifest, "replace", fieldChanges(anyObject(lastApplied(live)), manifest.object));
   }
 
   #dryRun({ kind, name }: Target) {
@@ -302,6 +300,6 @@ class DryRun {
   }
 }
 
-function finding(target: Target, action: Decision["action"], fields: readonly FieldChange[]): Finding {
+function resultOf(target: Target, action: Decision["action"], fields: readonly FieldChange[]): StepResult {
   return { change: { object: refOf(target), action, fields }, decision: { action } };
 }

@@ -36,7 +36,7 @@ export interface Applied {
   readonly object: AnyObject;
   /** Undefined if the object was created. */
   readonly before?: AnyObject;
-  readonly word: "created" | "configured" | "unchanged";
+  readonly operation: "created" | "configured" | "unchanged";
 }
 
 /** Names the step that failed. kubectl prints it before the server's message. */
@@ -65,11 +65,11 @@ export async function applyObject(
     const isKnown = attempt === 1 && options.live?.apiVersion === kind.apiVersion;
     const before = isKnown ? options.live : await findObject(api, path);
     if (before === undefined) {
-      if (dryRun === "client") return { object: modified, word: "created" };
+      if (dryRun === "client") return { object: modified, operation: "created" };
       const created = await createObject(api, manifest, options).catch((cause: unknown) => {
         throw new ApplyFailed(`error when creating "${source}"`, cause);
       });
-      return { object: created, word: "created" };
+      return { object: created, operation: "created" };
     }
     const original = lastApplied(before);
     if (original === undefined && warn === undefined)
@@ -80,11 +80,11 @@ export async function applyObject(
     const base = options.resetsVariables ? withSwitchedVariables(original, before) : original;
     const patch = threeWayPatch(base, modified, before, kind.schema);
     const body = options.prunesStringData ? withRemovedStringData(patch, original, modified, before) : patch;
-    if (body === undefined) return { object: before, before, word: "unchanged" };
-    if (dryRun === "client") return { object: before, before, word: "configured" };
+    if (body === undefined) return { object: before, before, operation: "unchanged" };
+    if (dryRun === "client") return { object: before, before, operation: "configured" };
     try {
       const patched = await api.json({ method: "PATCH", path, contentType: patchType(kind), body, ...write(options) });
-      return { object: anyObject(patched), before, word: "configured" };
+      return { object: anyObject(patched), before, operation: "configured" };
     } catch (error) {
       if (!isConflict(error) || attempt >= attempts || object.metadata?.resourceVersion !== undefined) throw error;
     }

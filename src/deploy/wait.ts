@@ -18,16 +18,17 @@ export async function waitForObject(
   timeoutMs: number,
   seen: (object: AnyObject | undefined) => boolean | Promise<boolean>,
 ): Promise<boolean> {
-  const ending = new AbortController();
-  const signal = context.signal === undefined ? ending.signal : AbortSignal.any([ending.signal, context.signal]);
-  const timer = Number.isFinite(timeoutMs) ? context.clock.schedule(timeoutMs, () => ending.abort()) : undefined;
+  const controller = new AbortController();
+  const signal =
+    context.signal === undefined ? controller.signal : AbortSignal.any([controller.signal, context.signal]);
+  const timer = Number.isFinite(timeoutMs) ? context.clock.schedule(timeoutMs, () => controller.abort()) : undefined;
   try {
     for await (const object of statesOf(context, target, signal)) if (await seen(object)) return true;
     context.signal?.throwIfAborted();
     return false;
   } finally {
     timer?.cancel();
-    ending.abort();
+    controller.abort();
   }
 }
 
@@ -59,10 +60,10 @@ async function* statesOf(
         if (event.type !== "BOOKMARK") yield event.type === "DELETED" ? undefined : anyObject(event.object);
       // The server closed the watch, so read the object again and start a new watch.
     } catch (error) {
-      const refused = error instanceof StatusError;
-      if (signal.aborted && !refused) return;
-      if (refused ? error.code < 500 && error.code !== 410 : !reached) throw error;
-      if (!refused || error.code !== 410) await sleep(context.clock, 1000, signal);
+      const isRejected = error instanceof StatusError;
+      if (signal.aborted && !isRejected) return;
+      if (isRejected ? error.code < 500 && error.code !== 410 : !reached) throw error;
+      if (!isRejected || error.code !== 410) await sleep(context.clock, 1000, signal);
     }
   } while (!signal.aborted);
 }

@@ -34,7 +34,7 @@ type Metadata = DeepReadonly<ObjectMeta>;
 
 export interface ClusterApp {
   /** The resource name in commands, such as "deployment". */
-  readonly word: string;
+  readonly typeName: string;
   readonly kind: string;
   readonly namespace: string;
   readonly name: string;
@@ -119,7 +119,7 @@ export function clusterApps(objects: ClusterObjects, nowMs: number, checks: Rout
       });
       return {
         ...own,
-        word: kind.toLowerCase(),
+        typeName: kind.toLowerCase(),
         namespace,
         name,
         uid: metadata.uid ?? "",

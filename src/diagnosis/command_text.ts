@@ -11,6 +11,6 @@ export function quoted(arg: string): string {
   return /^[\w@%+=:,./-]+$/.test(arg) ? arg : `'${arg.replaceAll("'", "'\\''")}'`;
 }
 
-export function target({ word, name }: Pick<Subject, "word" | "name">): string {
-  return `${word}/${name}`;
+export function target({ typeName, name }: Pick<Subject, "typeName" | "name">): string {
+  return `${typeName}/${name}`;
 }

@@ -33,7 +33,7 @@ const volume = (phase = "Bound") => ({
 });
 
 function examine(given: object) {
-  const subject = { kind: "Deployment", word: "deployment", name: "db", namespace: "shop" };
+  const subject = { kind: "Deployment", typeName: "deployment", name: "db", namespace: "shop" };
   const state = {
     nowMs: Date.parse(at(9)),
     subject,

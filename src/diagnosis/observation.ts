@@ -52,7 +52,7 @@ export interface Observation {
 export interface Subject {
   readonly kind: string;
   /** The resource name in commands, such as "deployment" or "pod". */
-  readonly word: string;
+  readonly typeName: string;
   readonly name: string;
   /** Undefined for a node. */
   readonly namespace: string | undefined;

@@ -53,7 +53,7 @@ function overrideOf(
   { object, rollout }: LiveWorkload,
 ): Override | undefined {
   const target = `${manifest.kind.singular}/${manifest.name}`;
-  const run = (...words: readonly string[]) => command(words, manifest.namespace);
+  const run = (...args: readonly string[]) => command(args, manifest.namespace);
   const sync = command(["source", "sync", sourceName]);
   const wanted = (...path: readonly string[]) => fieldOf(manifest.object, "spec", ...path);
   const actual = (...path: readonly string[]) => fieldOf(object, "spec", ...path);

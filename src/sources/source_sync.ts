@@ -212,8 +212,8 @@ export class SourceSync {
     const checked = await preview(attempt, bundle, options);
     const switches = switchHazards(deployment ?? earlierDeployment(this.#earlierProject, bundle), bundle);
     requireNoProblems(checked, switches);
-    const wayOn = `Nothing was changed. To accept that, run: wherry source approve ${name} ${shortCommit(commit)}`;
-    requireConfirmed([...switches, ...checked.hazards], allow, wayOn);
+    const nextStep = `Nothing was changed. To accept that, run: wherry source approve ${name} ${shortCommit(commit)}`;
+    requireConfirmed([...switches, ...checked.hazards], allow, nextStep);
     const onChecked = async () => {
       // A stop may have had the lock since the first check.
       if (isRetry) await requireNoNewStop(attempt.api, bundle, unfinished.stops);
@@ -226,7 +226,7 @@ export class SourceSync {
     };
     const holder = sourceHolder(name, shortCommit(commit));
     const result = await applyBundle({ ...attempt, holder }, bundle, { ...options, onChecked }).catch((cause) => {
-      if (cause instanceof HazardError) requireConfirmed(cause.hazards, [], wayOn);
+      if (cause instanceof HazardError) requireConfirmed(cause.hazards, [], nextStep);
       // Admission rejected it in a new namespace. Each retry would create and delete that namespace.
       if (cause instanceof DeployError && createsNamespace(checked))
         this.#newest = { revision, loaded: { commit, error: new SourceError("Invalid", cause.message) } };

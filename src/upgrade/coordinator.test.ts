@@ -35,7 +35,7 @@ class FakeCluster {
   readonly timesMs: Record<string, number> = {};
   readonly nodes: FakeNode[];
   upgrade: Upgrade | undefined;
-  mostDown = 0;
+  maxDown = 0;
   backups = 0;
   onBackup = (): unknown => undefined;
   #leader = "s1";
@@ -130,7 +130,7 @@ class FakeCluster {
 
   #restart(node: FakeNode, change: Partial<NodeStatus>): void {
     node.isDown = true;
-    this.mostDown = Math.max(this.mostDown, this.nodes.filter(({ isDown }) => isDown).length);
+    this.maxDown = Math.max(this.maxDown, this.nodes.filter(({ isDown }) => isDown).length);
     if (node.fault === "vanishes") return;
     void sleep(this.#sim.clock, 2000).then(() => {
       node.status = { ...node.status, ...change };
@@ -149,7 +149,7 @@ const failureOf = (work: Promise<unknown>) => work.then(() => "no failure", Stri
 
 scenario("nodes restart one at a time, and the leader last", ["a1", "s1", "s2", "w1"], async (cluster) => {
   expect((await cluster.run({ archive })).phase).toBe("succeeded");
-  expect([cluster.restarts, cluster.mostDown, cluster.backups]).toEqual([["s2", "w1", "a1", "s1"], 1, 1]);
+  expect([cluster.restarts, cluster.maxDown, cluster.backups]).toEqual([["s2", "w1", "a1", "s1"], 1, 1]);
   expect(cluster.versions()).toEqual([next, next, next, next]);
 });
 
@@ -161,7 +161,7 @@ scenario("a single server upgrades itself", ["s1"], async (cluster) => {
 scenario("each new leader continues, and no node restarts twice", ["s1", "s2", "s3"], async (cluster, sim) => {
   for (let at = 1; at <= 8; at++) sim.clock.schedule(at * 3100, () => cluster.elect(`s${(at % 3) + 1}`));
   expect((await cluster.run({ archive })).phase).toBe("succeeded");
-  expect([cluster.restarts.sort(), cluster.mostDown]).toEqual([["s1", "s2", "s3"], 1]);
+  expect([cluster.restarts.sort(), cluster.maxDown]).toEqual([["s1", "s2", "s3"], 1]);
 });
 
 scenario("a failed upgrade stops, and can be continued", ["s1", "s2", "s3"], async (cluster) => {

@@ -54,7 +54,7 @@ export async function applyProject(cli: Cli, deployment: Deployment, options: Pr
     for (const text of checked?.notes ?? []) await cli.warn(`note: ${text}`);
     for (const manifest of bundle.manifests.filter(only)) {
       const action = checked?.changes.find(({ object }) => keyOf(object) === keyOf(refOf(manifest)))?.action;
-      if (action === "replace") await options.show({ object: manifest.object, word: "configured" });
+      if (action === "replace") await options.show({ object: manifest.object, operation: "configured" });
       else await options.show(await options.write(manifest));
     }
     return true;
@@ -89,7 +89,7 @@ export async function applyProject(cli: Cli, deployment: Deployment, options: Pr
   const report = (event: DeployEvent) => {
     if (event.type !== "object") return context.report(event);
     const applied = written.get(keyOf(event.object));
-    return applied && event.action !== "deleted" ? options.show({ ...applied, word: event.action }) : undefined;
+    return applied && event.action !== "deleted" ? options.show({ ...applied, operation: event.action }) : undefined;
   };
   const mustRecreate = (manifest: Manifest) => outdated.has(manifest.name) || isRebuilt(built, manifest);
   const result = await withHazardHints(

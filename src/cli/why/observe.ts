@@ -93,7 +93,7 @@ export async function observe(cli: Cli, { kind, object }: DiagnosisTarget): Prom
   ]);
   return {
     nowMs: cli.env.clock.now(),
-    subject: { kind: kind.kind, word: kind.singular, name, namespace },
+    subject: { kind: kind.kind, typeName: kind.singular, name, namespace },
     workload,
     pods,
     events,

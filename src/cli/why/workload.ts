@@ -78,7 +78,7 @@ export async function workloadView(
   return {
     rollout: rolloutOf(type, object, own, cli.env.clock.now()),
     kind: type,
-    word: kind.singular,
+    typeName: kind.singular,
     name: object.metadata?.name ?? "",
     namespace: session.namespace,
     uid,

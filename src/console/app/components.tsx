@@ -26,12 +26,12 @@ export function Health({ health }: { readonly health: AppHealth }) {
 }
 
 /** Like `Health`, but distinguishes a degraded app from one that is down, and a completed app from a stopped one. */
-export function AppStatus({ app: { health, status, word } }: { readonly app: App }) {
+export function AppStatus({ app: { health, status, typeName } }: { readonly app: App }) {
   const { tone, icon } = status.state === "degraded" ? degradedStyle : healthStyles[health];
   return (
     <Badge tone={tone}>
       <Icon name={status.state === "completed" ? "check" : icon} />
-      {strings.states[word === "cronjob" && status.state === "stopped" ? "idle" : status.state]}
+      {strings.states[typeName === "cronjob" && status.state === "stopped" ? "idle" : status.state]}
     </Badge>
   );
 }

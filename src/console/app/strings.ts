@@ -102,8 +102,8 @@ export const strings = {
     all: "Apps",
     pod: "Pod",
     shell: "Shell",
-    summary: (word: string, namespace: string, images: readonly string[]) =>
-      `${images.join(", ")} · ${word} in ${namespace}`,
+    summary: (typeName: string, namespace: string, images: readonly string[]) =>
+      `${images.join(", ")} · ${typeName} in ${namespace}`,
     open: "Open app",
     also: (summary: string) => `Also: ${summary}`,
     allLogs: "Show the full log",

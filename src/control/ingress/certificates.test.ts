@@ -104,7 +104,7 @@ test.concurrent("a rate limit backs off for as long as the CA requests, and a CA
   ca.busyOrders = 3;
   await cluster.addIngress("busy", [other]);
   expect(minutesUntilRetry(await cluster.event("busy CertificateFailed"))).toBeLessThan(1);
-  ca.refuse = { type: "rateLimited", detail: "too many certificates", retryAfter: "7200" };
+  ca.rejectWith = { type: "rateLimited", detail: "too many certificates", retryAfter: "7200" };
   await cluster.addIngress("web", [host]);
   const event = await cluster.event("web CertificateRefused");
   expect(event).toContain("too many certificates");

@@ -32,10 +32,10 @@ test("a Gateway and its routes get their statuses, and the entries of other cont
     const gateway = async () => (await client.get(gatewayKind, where)).status;
     const route = async () => (await client.get(httpRouteKind, where)).status;
     await clock.advance(2000);
-    const said = (found: readonly { type: string; status: string }[] = []) =>
+    const summarize = (found: readonly { type: string; status: string }[] = []) =>
       found.map((one) => `${one.type} ${one.status}`);
     const before = await clock.complete(gateway(), 100);
-    expect(said(before?.conditions)).toEqual(["Accepted True", "Programmed False", "ResolvedRefs True"]);
+    expect(summarize(before?.conditions)).toEqual(["Accepted True", "Programmed False", "ResolvedRefs True"]);
     expect(before?.listeners?.map(({ attachedRoutes }) => attachedRoutes)).toEqual([1]);
     await client.create(nodeKind, {
       metadata: { name: "a" },
@@ -46,7 +46,7 @@ test("a Gateway and its routes get their statuses, and the entries of other cont
     });
     await clock.advance(2000);
     const after = await clock.complete(gateway(), 100);
-    expect(said(after?.conditions)).toEqual(["Accepted True", "Programmed True", "ResolvedRefs True"]);
+    expect(summarize(after?.conditions)).toEqual(["Accepted True", "Programmed True", "ResolvedRefs True"]);
     expect(after?.addresses).toEqual([{ type: "IPAddress", value: "192.0.2.1" }]);
     const parents = (await clock.complete(route(), 100))?.parents ?? [];
     expect(parents.map(({ controllerName }) => controllerName)).toEqual([

@@ -24,17 +24,17 @@ type Conditions = readonly DeepReadonly<Condition>[];
  * Builds conditions with their lastTransitionTime. Conditions of other types, from other controllers, are preserved.
  */
 function conditionsOf(
-  findings: readonly GatewayCondition[],
+  desired: readonly GatewayCondition[],
   before: Conditions,
   generation: number | bigint,
   nowMs: number,
 ): DeepReadonly<Condition>[] {
-  const ours = findings.map((finding) => {
-    const old = before.find(({ type }) => type === finding.type);
-    const lastTransitionTime = old?.status === finding.status ? old.lastTransitionTime : rfc3339(nowMs);
-    return { ...finding, lastTransitionTime, observedGeneration: Number(generation) };
+  const ours = desired.map((condition) => {
+    const old = before.find(({ type }) => type === condition.type);
+    const lastTransitionTime = old?.status === condition.status ? old.lastTransitionTime : rfc3339(nowMs);
+    return { ...condition, lastTransitionTime, observedGeneration: Number(generation) };
   });
-  return [...ours, ...before.filter(({ type }) => !findings.some((finding) => finding.type === type))];
+  return [...ours, ...before.filter(({ type }) => !desired.some((condition) => condition.type === type))];
 }
 
 /** Sorted, as the Gateway API requires. `bun run gateway-conformance` tests exactly these. */
@@ -95,10 +95,10 @@ export function classStatus(
   nowMs: number,
 ): DeepReadonly<GatewayClass["status"]> {
   const remark = spec.parametersRef && "parametersRef is not supported and has no effect";
-  const findings = [withRemark(trueCondition("Accepted", "Accepted", "Wherry serves Gateways of this class"), remark)];
+  const desired = [withRemark(trueCondition("Accepted", "Accepted", "Wherry serves Gateways of this class"), remark)];
   return {
     ...status,
-    conditions: conditionsOf(findings, status?.conditions ?? [], metadata.generation ?? 0, nowMs),
+    conditions: conditionsOf(desired, status?.conditions ?? [], metadata.generation ?? 0, nowMs),
     supportedFeatures: features.map((name) => ({ name })),
   };
 }
@@ -123,23 +123,23 @@ function listenerStatuses(
   generation: number | bigint,
   nowMs: number,
 ) {
-  return listeners.map(({ conditions: findings, ...listener }) => {
+  return listeners.map(({ conditions: desired, ...listener }) => {
     const old = before?.find(({ name }) => name === listener.name);
-    return { ...listener, conditions: conditionsOf(findings, old?.conditions ?? [], generation, nowMs) };
+    return { ...listener, conditions: conditionsOf(desired, old?.conditions ?? [], generation, nowMs) };
   });
 }
 
 export function gatewayStatus(
-  { gateway, conditions: findings, listeners, sets }: GatewayReport,
+  { gateway, conditions: desired, listeners, sets }: GatewayReport,
   addresses: readonly string[],
   nowMs: number,
 ): DeepReadonly<Gateway["status"]> {
   const { metadata, status } = gateway;
   const generation = metadata.generation ?? 0;
   const problem = addressProblem(gateway, addresses);
-  const all = findings.map((one) => (one.type === "Programmed" && one.reason !== "Invalid" ? (problem ?? one) : one));
+  const all = desired.map((one) => (one.type === "Programmed" && one.reason !== "Invalid" ? (problem ?? one) : one));
   const isCurrent = ({ type }: DeepReadonly<Condition>) =>
-    type !== insecureValidation || isTrue({ conditions: findings }, type);
+    type !== insecureValidation || isTrue({ conditions: desired }, type);
   return {
     ...status,
     // The CRD allows at most 16 addresses.
@@ -154,14 +154,14 @@ export function gatewayStatus(
 }
 
 export function listenerSetStatus(
-  { set, conditions: findings, listeners }: GatewayReport["sets"][number],
+  { set, conditions: desired, listeners }: GatewayReport["sets"][number],
   nowMs: number,
 ): DeepReadonly<ListenerSet["status"]> {
   const { metadata, status } = set;
   const generation = metadata.generation ?? 0;
   return {
     ...status,
-    conditions: conditionsOf(findings, status?.conditions ?? [], generation, nowMs),
+    conditions: conditionsOf(desired, status?.conditions ?? [], generation, nowMs),
     listeners: listenerStatuses(listeners, status?.listeners, generation, nowMs),
   };
 }
@@ -175,10 +175,10 @@ export function routeStatus(
 ): DeepReadonly<Route<unknown>["status"]> | undefined {
   const before = route.status?.parents ?? [];
   if (parents.length === 0 && !before.some(isOurs)) return undefined;
-  const ours = parents.map(({ parentRef, conditions: findings }) => {
+  const ours = parents.map(({ parentRef, conditions: desired }) => {
     const key = keyOf(parentRef);
     const old = before.find((one) => isOurs(one) && keyOf(one.parentRef) === key);
-    const conditions = conditionsOf(findings, old?.conditions ?? [], route.metadata.generation ?? 0, nowMs);
+    const conditions = conditionsOf(desired, old?.conditions ?? [], route.metadata.generation ?? 0, nowMs);
     return { parentRef, controllerName: gatewayController, conditions };
   });
   return { ...route.status, parents: [...before.filter((one) => !isOurs(one)), ...ours] };
@@ -191,7 +191,7 @@ export function policyStatus(
 ): DeepReadonly<BackendTLSPolicy["status"]> | undefined {
   const before = policy.status?.ancestors ?? [];
   if (ancestors.length === 0 && !before.some(isOurs)) return undefined;
-  const ours = ancestors.map(({ gateway: { metadata }, conditions: findings }) => {
+  const ours = ancestors.map(({ gateway: { metadata }, conditions: desired }) => {
     const ancestorRef = {
       group: gatewayGroup,
       kind: "Gateway",
@@ -199,7 +199,7 @@ export function policyStatus(
       name: metadata.name,
     };
     const old = before.find((one) => isOurs(one) && keyOf(one.ancestorRef) === keyOf(ancestorRef));
-    const conditions = conditionsOf(findings, old?.conditions ?? [], policy.metadata.generation ?? 0, nowMs);
+    const conditions = conditionsOf(desired, old?.conditions ?? [], policy.metadata.generation ?? 0, nowMs);
     return { ancestorRef, controllerName: gatewayController, conditions };
   });
   return { ...policy.status, ancestors: [...before.filter((one) => !isOurs(one)), ...ours] };

@@ -42,7 +42,7 @@ export class IngressStatusWriter {
 
   /** Resolves to the delay before the next reconcile, if one is needed. */
   async update(
-    { served, rejected: refused, findings }: IngressRoutes,
+    { served, rejected, findings }: IngressRoutes,
     all: readonly Observed<Ingress>[],
     { addresses, portProblems }: { readonly addresses: readonly string[]; readonly portProblems: readonly string[] },
     failures: Failures,
@@ -63,7 +63,7 @@ export class IngressStatusWriter {
     const uids = new Set(served.map(({ metadata }) => metadata.uid));
     for (const ingress of served) {
       this.#managed.add(ingress.metadata.uid);
-      const listed = refused.has(ingress.metadata.uid) ? [] : listedAddresses(ingress, addresses);
+      const listed = rejected.has(ingress.metadata.uid) ? [] : listedAddresses(ingress, addresses);
       await failures.attempt(() => this.#write(ingress, listed));
     }
     for (const ingress of all)

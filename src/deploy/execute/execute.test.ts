@@ -248,7 +248,7 @@ test("stopped services are resumed in order, and a changed Job does not run its 
   });
 });
 
-test("deploys of one project take turns, and a stuck one is stopped by the next", async () => {
+test("deploys of one project run one at a time, and a stuck one is stopped by the next", async () => {
   await simulate(7, async (sim) => {
     const cluster = await startCluster(sim);
     await cluster.up(project({ db }));

@@ -167,14 +167,14 @@ class Execution {
     if (hasPods && action !== "unchanged") await waitForOldWriters(context, manifest, live);
     const applied =
       action === "unchanged" && live !== undefined && this.#options.write === undefined
-        ? ({ object: live, before: live, word: "unchanged" } as const)
+        ? ({ object: live, before: live, operation: "unchanged" } as const)
         : await this.#write(manifest, action === "create" || action === "replace");
     this.#applied.set(keyOfStep(step), applied.object.metadata?.uid);
     const isStarted = await this.#run(manifest, applied, mustRestart === true);
     await context.report({
       type: "object",
       object: refOf(manifest),
-      action: isStarted ? "configured" : wordOf(applied),
+      action: isStarted ? "configured" : operationOf(applied),
     });
     if (manifest.kind.kind === "CustomResourceDefinition") await waitUntilEstablished(context, manifest);
   }
@@ -196,7 +196,7 @@ class Execution {
         (await createObject(api, manifest, options).catch((error: unknown) =>
           isAlreadyExists(error) ? undefined : Promise.reject(error),
         ));
-      if (created) return { object: created, word: "created" };
+      if (created) return { object: created, operation: "created" };
       const present = await findObject(api, resourcePath(manifest.kind, manifest.namespace, manifest.name));
       const projectOf = ({ metadata }: AnyObject) => metadata?.labels?.[composeProjectLabel];
       if (present !== undefined && projectOf(present) !== projectOf(manifest.object))
@@ -257,9 +257,9 @@ class Execution {
 }
 
 /** A patch can be empty after the server has normalised it, for example for `stringData` or `cpu: 0.5`. */
-function wordOf({ word, before, object }: Applied): Applied["word"] {
+function operationOf({ operation, before, object }: Applied): Applied["operation"] {
   const isSame = before !== undefined && before.metadata?.resourceVersion === object.metadata?.resourceVersion;
-  return isSame ? "unchanged" : word;
+  return isSame ? "unchanged" : operation;
 }
 
 /** The credentials for a new image may be new too. */

@@ -9,13 +9,13 @@ import { threeWayPatch } from "./three_way_patch.ts";
 describe("the three-way patch", () => {
   const configMap = (data: Record<string, string>) => ({ data });
 
-  test("nothing changed is no patch", () => {
+  test("no patch is produced if nothing changed", () => {
     expect(
       threeWayPatch(configMap({ a: "1" }), configMap({ a: "1" }), configMap({ a: "1" }), configMapKind.schema),
     ).toBe(undefined);
   });
 
-  test("what is new or different is set, what was applied and is no longer is taken away, what others set stays", () => {
+  test("new and changed fields are set, dropped fields are removed, and fields of other managers are kept", () => {
     const patch = threeWayPatch(
       configMap({ gone: "1", same: "1", other: "1" }),
       configMap({ same: "1", other: "2", fresh: "1" }),
@@ -25,11 +25,11 @@ describe("the three-way patch", () => {
     expect(patch).toEqual({ data: { other: "2", fresh: "1", gone: null } });
   });
 
-  test("what somebody else took away already is not taken away again", () => {
+  test("a field that another client already removed is not removed again", () => {
     expect(threeWayPatch(configMap({ gone: "1" }), configMap({}), configMap({}), configMapKind.schema)).toBe(undefined);
   });
 
-  test("containers are merged by name: changed, added, removed, and those of others kept", () => {
+  test("containers are merged by name, and those of other managers are kept", () => {
     const spec = (containers: object[]) => ({ spec: { containers } });
     const patch = threeWayPatch(
       spec([
@@ -59,8 +59,8 @@ describe("the three-way patch", () => {
     });
   });
 
-  test("a list without a merge key is replaced whole", () => {
-    const args = (...words: string[]) => ({ spec: { containers: [{ name: "a", args: words }] } });
+  test("a list without a merge key is replaced entirely", () => {
+    const args = (...values: string[]) => ({ spec: { containers: [{ name: "a", args: values }] } });
     const patch = threeWayPatch(args("x"), args("x", "y"), args("x"), podKind.schema);
     expect(patch?.spec).toMatchObject({ containers: [{ name: "a", args: ["x", "y"] }] });
   });
@@ -82,7 +82,7 @@ describe("the three-way patch", () => {
     });
   });
 
-  test("a strategy that changes its type drops what belonged to the other one", () => {
+  test("changing a strategy's type drops the fields of the old type", () => {
     const patch = threeWayPatch(
       undefined,
       { spec: { strategy: { type: "Recreate" } } },
@@ -92,7 +92,7 @@ describe("the three-way patch", () => {
     expect(patch).toEqual({ spec: { strategy: { type: "Recreate", $retainKeys: ["type"] } } });
   });
 
-  test("items of a keyed list whose key is inline are compared by it", () => {
+  test("list items with an inline merge key are matched by that key", () => {
     const secrets = (...names: string[]) => ({ secrets: names.map((name) => ({ name })) });
     expect(threeWayPatch(secrets("a"), secrets("a"), secrets("a", "theirs"), serviceAccountKind.schema)).toBe(
       undefined,
@@ -108,13 +108,13 @@ describe("the last-applied annotation", () => {
     data: { b: "<1>", a: "2" },
   };
 
-  test("is byte for byte what kubectl writes, so that either tool goes on where the other stopped", () => {
+  test("matches kubectl's byte for byte, so that both tools can apply the same object", () => {
     expect(withLastApplied(object).metadata?.annotations?.[lastAppliedAnnotation]).toBe(
       '{"apiVersion":"v1","data":{"a":"2","b":"\\u003c1\\u003e"},"kind":"ConfigMap","metadata":{"annotations":{},"name":"x","namespace":"default"}}\n',
     );
   });
 
-  test("never holds itself, and reads back as what was applied", () => {
+  test("never contains itself, and parses back to the applied object", () => {
     const twice = withLastApplied(withLastApplied(object));
     expect(twice).toEqual(withLastApplied(object));
     expect(lastApplied(twice)).toEqual({ ...object, metadata: { ...object.metadata, annotations: {} } });

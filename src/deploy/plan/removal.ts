@@ -33,7 +33,7 @@ interface Scope {
   /** The workloads to remove. */
   readonly workloads: readonly LiveObject[];
   /** No workload of the project remains. */
-  readonly isWhole: boolean;
+  readonly isEntireProject: boolean;
 }
 
 export function planRemoval(observed: Observed, request: RemovalRequest): Plan {
@@ -62,8 +62,8 @@ function scopeOf({ objects: all, record }: Observed, request: RemovalRequest): S
   const named = request.workloads?.map((one) => keyOf({ ...one, namespace: request.namespace }));
   const eligible = project === undefined ? objects.filter(({ object }) => podTemplateOf(object)) : ofProject;
   const workloads = named === undefined ? ofProject : eligible.filter((one) => named.includes(keyOf(refOf(one))));
-  const isWhole = project !== undefined && workloads.length === ofProject.length;
-  return { request, record, objects, project, workloads, isWhole };
+  const isEntireProject = project !== undefined && workloads.length === ofProject.length;
+  return { request, record, objects, project, workloads, isEntireProject };
 }
 
 interface Selection {
@@ -72,7 +72,7 @@ interface Selection {
 }
 
 /** The routes, Services, policies and settings that were created for the workloads. */
-function attachedObjects({ request, objects, project, workloads, isWhole }: Scope): Selection {
+function attachedObjects({ request, objects, project, workloads, isEntireProject }: Scope): Selection {
   const isAttached = (one: LiveObject, workload: LiveObject) => {
     const { object } = one;
     if (labelOf(object, valuesLabel) === labelValueOf(workload.name)) return true;
@@ -85,7 +85,7 @@ function attachedObjects({ request, objects, project, workloads, isWhole }: Scop
   const attached = ofKinds(objects, "Ingress", "Service", "NetworkPolicy", "ConfigMap", "Secret").filter(
     (one) =>
       workloads.some((workload) => isAttached(one, workload)) ||
-      (isWhole && (projectOf(one) === project || (request.forgets === true && isSavedFiles(one)))),
+      (isEntireProject && (projectOf(one) === project || (request.forgets === true && isSavedFiles(one)))),
   );
   // `down` keeps a route that a user added. Deleting the app removes it, unless it also routes to another app.
   if (project !== undefined && !request.forgets) return { deleted: attached, kept: [] };

@@ -17,7 +17,7 @@ export function orderedSteps(
   comparison: Comparison,
   { superseded, closed, policies, orphans }: Leftovers,
   removals: readonly Deletion[],
-  inTheWay: readonly LiveObject[],
+  blocking: readonly LiveObject[],
 ): Step[] {
   const { bundle, selected } = comparison;
   const pruned = removals.map(({ target }) => target).filter((one) => orphans.includes(one));
@@ -27,7 +27,7 @@ export function orderedSteps(
     ...new Set([
       ...[...closed, ...pruned].filter(isEntrance),
       ...superseded,
-      ...inTheWay,
+      ...blocking,
       ...(isLikeCompose ? pruned.filter(isTopWorkload) : []),
     ]),
   ];

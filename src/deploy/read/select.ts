@@ -81,15 +81,15 @@ function selectDirectory(files: FileTree, directory: string, only: InputType | u
     return { type: "manifests", paths: manifests, notes };
   }
   const composed = skipped.filter((path) => isCompose(looseText(files, path)));
-  const place = directory === "" ? "the files" : directory;
+  const location = directory === "" ? "the files" : directory;
   if (only === "manifests" || (only === "compose" && composed.length === 0))
     throw new DeployError(
-      `there is no ${only === "compose" ? "Compose file" : "manifest"} in ${place}, but this deployment ${typeTexts[only]}. Restore its files, or deploy the new ones separately`,
+      `there is no ${only === "compose" ? "Compose file" : "manifest"} in ${location}, but this deployment ${typeTexts[only]}. Restore its files, or deploy the new ones separately`,
     );
   if (composed.length === 1) return { type: "compose", paths: composed, notes: [] };
   throw new DeployError(
     composed.length > 1
       ? `there are several Compose files (${composed.slice(0, 5).join(", ")}): name the one to deploy`
-      : `there is no Compose file and no manifest in ${place}`,
+      : `there is no Compose file and no manifest in ${location}`,
   );
 }

@@ -49,7 +49,7 @@ test("a record cannot block the deploys of an object that it does not have", asy
   expect((await cluster.plan({ ...bank, manifests: [secret("a: b")], prunes: true })).kept).toEqual([]);
 });
 
-test("the files cannot say which deployment an object belongs to", async () => {
+test("the files cannot set which deployment an object belongs to", async () => {
   const text = secret("a: b").replace("metadata: {", `metadata: {annotations: {${appliedByAnnotation}: other}, `);
   expect(JSON.stringify((await new Cluster().bundle({ manifests: [text] })).manifests[0]?.object)).not.toContain(
     "other",

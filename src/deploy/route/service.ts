@@ -200,7 +200,7 @@ export class DeployService {
 
   /** Takes a slot, which the returned function releases. It must be called exactly once. */
   #admit({ name, api }: Caller, timeoutMs: number) {
-    const { clock, signal: ending } = this.#options;
+    const { clock, signal: stopSignal } = this.#options;
     const callers = this.#callers;
     if (callers.length >= maxRequests || callers.filter((other) => other === name).length >= maxRequestsOfUser)
       throw new StatusError(429, "TooManyRequests", "too many deployments are in progress. Try again in a moment", {
@@ -213,12 +213,12 @@ export class DeployService {
         stop.abort(new StatusError(504, "Timeout", `${cause}. Try again: applied objects are not changed twice`));
       const stopping = stopWith("the server is stopping");
       const timer = clock.schedule(timeoutMs, stopWith(`the request did not finish within ${timeoutMs / 1000} s`));
-      ending.addEventListener("abort", stopping);
+      stopSignal.addEventListener("abort", stopping);
       try {
         return await work({ api: paced(api, clock, stop.signal), clock, report: () => undefined, signal: stop.signal });
       } finally {
         timer.cancel();
-        ending.removeEventListener("abort", stopping);
+        stopSignal.removeEventListener("abort", stopping);
         callers.splice(callers.indexOf(name), 1);
       }
     };

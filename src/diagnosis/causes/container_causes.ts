@@ -103,7 +103,7 @@ function rollbackRemedy({ workload }: Observation, differs: (image: string | und
 function imageCause(observation: Observation, pod: Observed<Pod>, { name }: Status, message: string): Cause {
   const image = [...(pod.spec.initContainers ?? []), ...pod.spec.containers].find((one) => one.name === name)?.image;
   const { workload } = observation;
-  const owner = workload ?? { word: "pod", name: pod.metadata.name, namespace: pod.metadata.namespace };
+  const owner = workload ?? { typeName: "pod", name: pod.metadata.name, namespace: pod.metadata.namespace };
   const event = observation.events.find(
     ({ involvedObject, reason, message: text = "" }) =>
       involvedObject.name === pod.metadata.name && reason === "Failed" && text.startsWith("Failed to pull"),
@@ -224,7 +224,7 @@ function memoryCause(observation: Observation, pod: Observed<Pod>, status: Statu
   };
 }
 
-const podSubject = ({ metadata }: Observed<Pod>) => ({ word: "pod", name: metadata.name });
+const podSubject = ({ metadata }: Observed<Pod>) => ({ typeName: "pod", name: metadata.name });
 const times = (count: number) => (count === 1 ? "once" : `${count} times`);
 
 function fullDisk(observation: Observation, pod: Observed<Pod>, status: Status): Cause | undefined {

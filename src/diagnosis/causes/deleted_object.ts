@@ -15,7 +15,7 @@ export function diagnoseDeleted(
   const observation: Observation = {
     ...nothing,
     nowMs,
-    subject: { kind: "", word: "", name, namespace },
+    subject: { kind: "", typeName: "", name, namespace },
     workload: undefined,
     past,
     lastLogLines: [],

@@ -33,7 +33,7 @@ function shop({ container, spec, status, containerStatus, events = [], observati
   };
   const workload = {
     kind: "Deployment",
-    word: "deployment",
+    typeName: "deployment",
     name: "shop",
     namespace: "default",
     uid: "u",
@@ -52,7 +52,7 @@ function shop({ container, spec, status, containerStatus, events = [], observati
   const node = { metadata: { name: "n1" }, spec: {}, status: { conditions: [{ type: "Ready", status: "True" }] } };
   return {
     nowMs,
-    subject: { kind: "Deployment", word: "deployment", name: "shop", namespace: "default" },
+    subject: { kind: "Deployment", typeName: "deployment", name: "shop", namespace: "default" },
     workload,
     // The casts are safe, because the diagnosis reads no other fields.
     pods: [pod as unknown as Observed<Pod>],

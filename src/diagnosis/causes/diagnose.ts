@@ -60,7 +60,7 @@ export function diagnose(given: Observation): Diagnosis {
   const hasNoProblem = found.length === 0 && worst === undefined && isHealthy;
   const ofSource = sourceCauses(observation.sources ?? [], workload ?? subject);
   return {
-    subject: `${subject.word}/${subject.name}`,
+    subject: `${subject.typeName}/${subject.name}`,
     namespace: subject.namespace,
     state: health === undefined ? nodeState(observation, ready, active) : appState(health, subject.kind),
     healthy: hasNoProblem && ofSource.length === 0,
@@ -131,7 +131,7 @@ function unknown({ subject, workload }: Observation, worst: Observed<Pod> | unde
       summary: `the Job failed: ${health.reason}`,
       remedy: {
         text: "Check its settings and events",
-        command: command(["describe", `${subject.word}/${subject.name}`], subject.namespace),
+        command: command(["describe", `${subject.typeName}/${subject.name}`], subject.namespace),
       },
     };
   const name = worst?.metadata.name;

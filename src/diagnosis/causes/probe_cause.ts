@@ -32,7 +32,7 @@ export function probeCause(observation: Observation, pod: Observed<Pod>, status:
   const probe = container[probes[probeType]];
   if (probe === undefined) return undefined;
   const { wrongPort, text } = portOf(container, probe, output);
-  const owner = observation.workload ?? { word: "pod", name: pod.metadata.name };
+  const owner = observation.workload ?? { typeName: "pod", name: pod.metadata.name };
   return {
     id: wrongPort === undefined ? "FailingProbe" : "WrongPort",
     summary:

@@ -39,7 +39,7 @@ export function creationCauses(observation: Observation): Cause[] {
       evidence: message,
       remedy: {
         text: "Fix the rejected settings in the pod template",
-        command: command(["edit", `${workload.word}/${workload.name}`], workload.namespace),
+        command: command(["edit", `${workload.typeName}/${workload.name}`], workload.namespace),
       },
     },
   ];
@@ -82,7 +82,7 @@ export function schedulingCauses(observation: Observation): Cause[] {
           }
         : {
             text: "Change the pods' scheduling constraints",
-            command: command(["edit", `${owner.word}/${owner.name}`], owner.namespace),
+            command: command(["edit", `${owner.typeName}/${owner.name}`], owner.namespace),
           };
   const what =
     lacking === undefined

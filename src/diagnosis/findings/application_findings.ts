@@ -20,7 +20,7 @@ export interface Applications {
 }
 
 interface WorkloadStatus {
-  readonly word: string;
+  readonly typeName: string;
   readonly metadata: { readonly namespace?: string | undefined; readonly name: string };
   readonly labels: Readonly<Record<string, string>> | undefined;
   readonly wanted: number;
@@ -31,21 +31,21 @@ interface WorkloadStatus {
 export function applicationFindings(all: Applications): Finding[] {
   const workloads: WorkloadStatus[] = [
     ...all.deployments.map(({ metadata, spec, status }) => ({
-      word: "deployment",
+      typeName: "deployment",
       metadata,
       labels: spec.selector.matchLabels,
       wanted: spec.replicas ?? 1,
       ready: status.readyReplicas ?? 0,
     })),
     ...all.statefulSets.map(({ metadata, spec, status }) => ({
-      word: "statefulset",
+      typeName: "statefulset",
       metadata,
       labels: spec.selector?.matchLabels,
       wanted: spec.replicas ?? 1,
       ready: status.readyReplicas ?? 0,
     })),
     ...all.daemonSets.map(({ metadata, spec, status }) => ({
-      word: "daemonset",
+      typeName: "daemonset",
       metadata,
       labels: spec.selector?.matchLabels,
       wanted: status.desiredNumberScheduled ?? 0,
@@ -60,7 +60,7 @@ export function applicationFindings(all: Applications): Finding[] {
 }
 
 function workloadFindings(
-  { word, metadata, labels, wanted, ready }: WorkloadStatus,
+  { typeName, metadata, labels, wanted, ready }: WorkloadStatus,
   pods: readonly Observed<Pod>[],
 ): Finding[] {
   if (ready >= wanted) return [];
@@ -77,7 +77,7 @@ function workloadFindings(
       severity: isDown ? "high" : "medium",
       finding: `${namespace}/${name} ${isDown ? "is down" : "is degraded"}: ${ready} of ${wanted} pods ready${why}`,
       risk: isDown ? "clients cannot reach the app" : "the app has less capacity, and another failure may take it down",
-      command: command(["why", `${word}/${name}`], namespace),
+      command: command(["why", `${typeName}/${name}`], namespace),
       autoFixable: false,
     },
   ];

@@ -37,7 +37,7 @@ const outcomes = {
   failed: { id: "JobFailed", severity: "medium", verb: "failed", risk: "its work was not completed" },
 } as const;
 
-function appFindings({ word, namespace, name, status: { state, reason } }: ClusterApp): Finding[] {
+function appFindings({ typeName, namespace, name, status: { state, reason } }: ClusterApp): Finding[] {
   if (!hasProblem(state)) return [];
   const { verb, ...outcome } = outcomes[state];
   return [
@@ -45,7 +45,7 @@ function appFindings({ word, namespace, name, status: { state, reason } }: Clust
       ...outcome,
       about: `${namespace}/${name}`,
       finding: `${namespace}/${name} ${verb}: ${reason}`,
-      command: command(["why", `${word}/${name}`], namespace),
+      command: command(["why", `${typeName}/${name}`], namespace),
       autoFixable: false,
     },
   ];

@@ -19,7 +19,7 @@ test.each([
 ])("the findings and the causes agree about a source with %s", (_, status, findings, affected) => {
   const source = { name: "shop", state: "", status: { drift: [], ...status, objects: [web, db] } };
   expect(sourceFindings([source]).map(({ severity, id }) => `${severity} ${id}`)).toEqual([...findings]);
-  const hasCause = (name: string) => sourceCauses([source], { ...web, word: "deployment", name }).length > 0;
+  const hasCause = (name: string) => sourceCauses([source], { ...web, typeName: "deployment", name }).length > 0;
   expect(["web", "db", "other"].filter(hasCause)).toEqual([...affected]);
   expect(sourceFindings([{ ...source, state: "Paused" }])).toEqual([]);
 });

@@ -77,7 +77,7 @@ import { type NodeSetup, readNodeSetup } from "./node_setup.ts";
  * settings and data directory would fail again, and 1 for any other failure.
  */
 export async function up(argv: readonly string[], version: string): Promise<number> {
-  const say = (line: string) => void process.stderr.write(`${line}\n`);
+  const print = (line: string) => void process.stderr.write(`${line}\n`);
   if (argv.includes("--help") || argv.includes("-h")) {
     process.stdout.write(serverHelp(upCommand, process.stdout.columns));
     return 0;
@@ -97,17 +97,17 @@ export async function up(argv: readonly string[], version: string): Promise<numb
     const host = { disk: realDisk, executable: process.execPath, resolve: resolvePath };
     setup = await readNodeSetup({ ...host, kind: nodeService, command: upCommand, sources: ownSources });
     sources = { ...ownSources, inherited: setup.inherited };
-    config = await waitForAddress(() => readConfig(sources), realClock, say);
+    config = await waitForAddress(() => readConfig(sources), realClock, print);
     const warning = await protectExistingEntries(realDisk, config.dataDir);
-    if (warning !== undefined) say(`warning: ${warning}`);
+    if (warning !== undefined) print(`warning: ${warning}`);
   } catch (error) {
     if (!(error instanceof ConfigError || error instanceof UnusableDirectory)) throw error;
-    say(`error: ${error.message}`);
+    print(`error: ${error.message}`);
     return 2;
   }
   const obstacle = await setup.whyNotStart(config);
   if (obstacle !== undefined) {
-    say(`error: ${obstacle}`);
+    print(`error: ${obstacle}`);
     // Not 2, so that systemd tries again: the disk may be mounted late.
     return 1;
   }
@@ -115,7 +115,7 @@ export async function up(argv: readonly string[], version: string): Promise<numb
   const installation = installationOfProcess({
     dataDir: config.dataDir,
     version,
-    say,
+    print,
     lock: lockDataDirectory,
     forbidden: (isCompiled) => whyNoUpgrade(config, isCompiled),
   });
@@ -138,7 +138,7 @@ export async function up(argv: readonly string[], version: string): Promise<numb
   } catch (error) {
     await unlock();
     if (!(error instanceof DataDirectoryInUse || error instanceof NetworkInUse)) throw error;
-    say(`error: ${error.message}`);
+    print(`error: ${error.message}`);
     return 1;
   }
 
@@ -150,10 +150,10 @@ export async function up(argv: readonly string[], version: string): Promise<numb
     }
     const defaults = await readRestoredSettings(env.disk, config.dataDir);
     if (defaults !== undefined)
-      config = await waitForAddress(() => readConfig({ ...sources, defaults }), realClock, say);
+      config = await waitForAddress(() => readConfig({ ...sources, defaults }), realClock, print);
   } catch (error) {
     await unlock();
-    say(`error: ${describeError(error)}`);
+    print(`error: ${describeError(error)}`);
     return codeOf(error);
   }
 
@@ -316,7 +316,7 @@ export async function up(argv: readonly string[], version: string): Promise<numb
       currentConfig = { ...currentConfig, nodeIp: next };
     }
   } catch (error) {
-    say(`error: ${describeError(error)}`);
+    print(`error: ${describeError(error)}`);
     return codeOf(error);
   } finally {
     await server?.stop();

@@ -30,7 +30,7 @@ import { type NodeSetup, readNodeSetup } from "./node_setup.ts";
 
 /** Runs a witness until SIGTERM or SIGINT. Resolves with the exit code, as `up` does. */
 export async function witness(argv: readonly string[], version: string): Promise<number> {
-  const say = (line: string) => void process.stderr.write(`${line}\n`);
+  const print = (line: string) => void process.stderr.write(`${line}\n`);
   if (argv.includes("--help") || argv.includes("-h")) {
     process.stdout.write(serverHelp(witnessCommand, process.stdout.columns));
     return 0;
@@ -50,21 +50,21 @@ export async function witness(argv: readonly string[], version: string): Promise
     setup = await readNodeSetup({ ...host, kind: witnessService, command: witnessCommand, sources: ownSources });
     const sources = { ...ownSources, inherited: setup.inherited };
     settings = givenSettings(witnessCommand, sources);
-    config = await waitForAddress(() => readWitnessConfig(sources), realClock, say);
+    config = await waitForAddress(() => readWitnessConfig(sources), realClock, print);
     await rejectAgentDirectory(realDisk, config.dataDir, "witness");
     const isMember = await containsWitness(realDisk, `${config.dataDir}/witness`);
     const warning = isMember ? await checkLaterStart(config, realDisk) : undefined;
     for (const line of [warning, await protectExistingEntries(realDisk, config.dataDir)])
-      if (line !== undefined) say(`warning: ${line}`);
+      if (line !== undefined) print(`warning: ${line}`);
   } catch (error) {
     if (!(error instanceof ConfigError || error instanceof UnusableDirectory)) throw error;
-    say(`error: ${error.message}`);
+    print(`error: ${error.message}`);
     return 2;
   }
   const installation = installationOfProcess({
     dataDir: config.dataDir,
     version,
-    say,
+    print,
     lock: lockDataDirectory,
     forbidden: (isCompiled) => whyNoUpgrade(config, isCompiled),
   });
@@ -75,7 +75,7 @@ export async function witness(argv: readonly string[], version: string): Promise
     unlock = await lockDataDirectory(config.dataDir);
   } catch (error) {
     if (!(error instanceof DataDirectoryInUse)) throw error;
-    say(`error: ${error.message}`);
+    print(`error: ${error.message}`);
     return 1;
   }
 
@@ -98,7 +98,7 @@ export async function witness(argv: readonly string[], version: string): Promise
   let running: Witness | undefined;
   const leave = () => {
     const reason = (running && memberCloned(running, config.dataDir)) ?? witnessRemoved(config.dataDir);
-    say(`error: ${reason.message}`);
+    print(`error: ${reason.message}`);
     exit.resolve(2);
   };
   const start = async (): Promise<Witness> => {
@@ -150,7 +150,7 @@ export async function witness(argv: readonly string[], version: string): Promise
     process.stdout.write(`ready witness=${config.name} port=${running.port}\n`);
     return await exit.promise;
   } catch (error) {
-    say(`error: ${describeError(error)}`);
+    print(`error: ${describeError(error)}`);
     return 1;
   } finally {
     await running?.close();

@@ -34,7 +34,7 @@ import { rollBackLocally } from "./rollback.ts";
 let directory: string;
 let executable: string;
 let executed: string[];
-let said: string[];
+let printed: string[];
 const dataDir = () => join(directory, "data");
 const attemptFile = () => join(dataDir(), "upgrade", "attempt.json");
 
@@ -46,7 +46,7 @@ const oldScript = () => script("0.2.0", confirms());
 beforeEach(() => {
   directory = realpathSync(mkdtempSync(join(tmpdir(), "wherry-installation-")));
   executable = join(directory, "wherry");
-  [executed, said] = [[], []];
+  [executed, printed] = [[], []];
   mkdirSync(dataDir());
   writeFileSync(executable, oldScript(), { mode: 0o755 });
 });
@@ -64,7 +64,7 @@ async function boot(version: string, options: Partial<InstallationOptions> = {})
     uptimeMs: () => 0,
     clock: realClock,
     blocker: async () => undefined,
-    say: (line) => said.push(line),
+    print: (line) => printed.push(line),
     lock: async () => async () => {},
     execute: (path) => executed.push(path),
     ...options,
@@ -152,7 +152,7 @@ test("an executable that is too old for the data directory does not start", asyn
   await requireVersion(realDisk, dataDir(), { release: "0.3.0", format: "new-things" });
   await requireVersion(realDisk, dataDir(), { release: "0.2.0", format: "older-things" });
   expect((await boot("0.2.0")).exitCode).toBe(2);
-  expect(said.join()).toContain("the data uses new-things, which requires 0.3.0 or later");
+  expect(printed.join()).toContain("the data uses new-things, which requires 0.3.0 or later");
   expect((await boot("0.3.0")).exitCode).toBeUndefined();
 });
 
@@ -254,7 +254,7 @@ describe("a version on probation", () => {
     await upgrade(body);
     await run(4);
     expectNewVersion();
-    expect(said.join()).toContain("0.2.0 exited with code 1 too");
+    expect(printed.join()).toContain("0.2.0 exited with code 1 too");
   });
 
   test.each([
@@ -282,7 +282,7 @@ describe("a version on probation", () => {
     await requireVersion(realDisk, dataDir(), { release: "0.3.0", format: "new-things" });
     await run(4);
     expectNewVersion();
-    expect([existsSync(`${directory}/ran`), said.join()]).toEqual([false, expect.stringContaining("new-things")]);
+    expect([existsSync(`${directory}/ran`), printed.join()]).toEqual([false, expect.stringContaining("new-things")]);
     await expect(rollBackLocally(dataDir(), noLock)).rejects.toThrow("0.2.0 is too old");
   });
 });

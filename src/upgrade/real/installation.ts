@@ -28,7 +28,7 @@ export interface InstallationOptions {
   /** Resolves to the reason why the executable must not be replaced, if there is one. */
   readonly blocker: () => Promise<string | undefined>;
   readonly clock: Clock;
-  readonly say: (line: string) => void;
+  readonly print: (line: string) => void;
   /** Locks a directory against other processes, and resolves to the function that unlocks it. */
   readonly lock: (directory: string) => Promise<() => Promise<void>>;
   /** Replaces this process, keeping its ID. */
@@ -72,10 +72,10 @@ export class NodeInstallation implements Installation {
    * if the node must not start.
    */
   async beforeStart(): Promise<number | undefined> {
-    const { dataDir, version, executable, say } = this.#options;
+    const { dataDir, version, executable, print } = this.#options;
     const tooOld = await whyTooOld(realDisk, dataDir, version);
     if (tooOld !== undefined) {
-      say(`error: ${tooOld}`);
+      print(`error: ${tooOld}`);
       return 2;
     }
     const attempt = await this.#files.attempt();
@@ -123,13 +123,13 @@ export class NodeInstallation implements Installation {
   }
 
   async #continue(attempt: Attempt): Promise<Next> {
-    const { version, executable, args, clock, say } = this.#options;
+    const { version, executable, args, clock, print } = this.#options;
     const files = this.#files;
     if (attempt.version === version) {
       const isUntried = attempt.phase === "requested";
       await files
         .completeInstallation(executable, version, isUntried)
-        .catch((error: unknown) => say(`warning: cannot complete the installation: ${describeError(error)}`));
+        .catch((error: unknown) => print(`warning: cannot complete the installation: ${describeError(error)}`));
       await this.#probation.begin();
       await this.#finish({ ...attempt, phase: "installed", isUntried });
       return "start";
@@ -140,7 +140,7 @@ export class NodeInstallation implements Installation {
       if ((await files.staged())?.version !== attempt.version) throw new Error("the staged executable is missing");
       if (attempt.phase === "requested") {
         await files.saveAttempt({ ...attempt, phase: "trying" });
-        say(`trying Wherry ${attempt.version}; if it does not become healthy, ${version} starts again`);
+        print(`trying Wherry ${attempt.version}; if it does not become healthy, ${version} starts again`);
         const result = await runTrial(files.next, args, attempt.timeoutMs, clock);
         isInterrupted = result.isInterrupted;
         if ((await files.attempt())?.phase !== "confirmed")
@@ -149,10 +149,10 @@ export class NodeInstallation implements Installation {
       await files.install(executable, version).catch((error: unknown) => {
         throw new Error(`cannot replace ${executable}: ${describeError(error)}`);
       });
-      say(`installed Wherry ${attempt.version} as ${executable}`);
+      print(`installed Wherry ${attempt.version} as ${executable}`);
       return isInterrupted ? "exit" : "execute";
     } catch (error) {
-      say(`the upgrade failed, so this node stays on Wherry ${version}: ${describeError(error)}`);
+      print(`the upgrade failed, so this node stays on Wherry ${version}: ${describeError(error)}`);
       await this.#finish({ ...attempt, phase: "failed", error: describeError(error) });
       return isInterrupted ? "exit" : "start";
     }

@@ -44,7 +44,7 @@ export interface ProbationOptions {
   readonly blocker: () => Promise<string | undefined>;
   readonly lock: (directory: string) => Promise<() => Promise<void>>;
   readonly clock: Clock;
-  readonly say: (line: string) => void;
+  readonly print: (line: string) => void;
 }
 
 /** No method rejects, because a node must also start on a full disk. */
@@ -116,21 +116,21 @@ export class Probation {
   }
 
   async #rollBack(state: State): Promise<Next> {
-    const { dataDir, version, executable, args, clock, say } = this.#options;
+    const { dataDir, version, executable, args, clock, print } = this.#options;
     const { crashes } = state;
     const reason = `version ${version} crashed ${crashes.length} times soon after it started`;
     try {
       const blocker = await this.#options.blocker();
       if (blocker !== undefined) throw new Error(blocker);
       const previous = await stagePrevious(this.#files, dataDir, version);
-      say(`${reason}; trying the previous version, ${previous}`);
+      print(`${reason}; trying the previous version, ${previous}`);
       const provingMs = Math.max(...crashes.map(({ afterMs }) => afterMs)) + marginMs;
       const result = await runTrial(this.#files.next, args, readyTimeoutMs, clock, provingMs);
       if (result.isInterrupted) return "exit";
       if (!result.isProven) throw new Error(`${previous} ${result.outcome} too, so the cause is not the new version`);
       if (crashes.at(-1)?.wasReady === false && state.previousStarts !== true) {
         // A port or a disk may have become available just before the trial.
-        say(`Wherry ${previous} starts; trying ${version} once more`);
+        print(`Wherry ${previous} starts; trying ${version} once more`);
         await this.#files.discard();
         await this.#save({ version, crashes: crashes.slice(1 - crashLimit), previousStarts: true });
         return "start";
@@ -138,17 +138,17 @@ export class Probation {
       // The trial can take ten minutes, in which a user may have installed a fix.
       const installed = await versionOf(executable).catch(() => version);
       if (installed !== version && installed !== previous) {
-        say(`${reason}, but ${installed} was installed meanwhile; starting it`);
+        print(`${reason}, but ${installed} was installed meanwhile; starting it`);
         await this.#files.discard();
         await this.#end();
         return "execute";
       }
       await installPrevious(this.#files, { dataDir, version, executable, reason });
-      say(`rolled back to Wherry ${previous}, because ${reason}`);
+      print(`rolled back to Wherry ${previous}, because ${reason}`);
       await this.#end();
       return "execute";
     } catch (error) {
-      say(`${reason}, but it is not rolled back: ${describeError(error)}`);
+      print(`${reason}, but it is not rolled back: ${describeError(error)}`);
       await this.#files.discard().catch(() => undefined);
       await this.#save({ version, crashes: [] });
       return "start";

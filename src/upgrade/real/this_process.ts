@@ -5,7 +5,7 @@ import { realClock } from "../../env/real/clock.ts";
 import { whyIrreplaceable } from "./executable.ts";
 import { type InstallationOptions, NodeInstallation } from "./installation.ts";
 
-interface ProcessOptions extends Pick<InstallationOptions, "dataDir" | "version" | "say" | "lock"> {
+interface ProcessOptions extends Pick<InstallationOptions, "dataDir" | "version" | "print" | "lock"> {
   /** Why the settings forbid an upgrade, if they do. */
   readonly forbidden: (isCompiled: boolean) => string | undefined;
 }

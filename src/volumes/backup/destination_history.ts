@@ -25,7 +25,7 @@ import { repositoryName } from "./repository.ts";
 export const historyObject = { namespace: "kube-system", name: "wherry-backup-destinations" };
 const historyKey = "destinations.json";
 /** Scripts may back up to a new directory each day. */
-const mostRecords = 100;
+const maxRecords = 100;
 
 /** Where the read-back check continues, and why it failed. */
 const CheckProgress = BackupState.pick({ checkedPart: true, checkProblem: true });
@@ -74,7 +74,7 @@ export async function updateRecord(client: Client, to: string, change: Omit<Dest
     const record = { to, ...before, ...change };
     if (JSON.stringify(record) === JSON.stringify(before ?? { to })) return;
     const others = records.filter((other) => other !== before);
-    const data = { [historyKey]: JSON.stringify([record, ...others].slice(0, mostRecords)) };
+    const data = { [historyKey]: JSON.stringify([record, ...others].slice(0, maxRecords)) };
     try {
       if (object === undefined) await client.create(configMapKind, { metadata: historyObject, data });
       else await client.update(configMapKind, { ...editable(object), data });

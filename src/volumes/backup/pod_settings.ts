@@ -38,10 +38,10 @@ export function podSettings(pod: Observed<Pod>): PodSettings {
   const { uid, annotations = {} } = pod.metadata;
   const invalid = (key: string, advice: string) =>
     new BackupError(`the annotation ${key} of pod ${podName(pod)} is invalid: ${advice}`);
-  const duration = (key: string, defaultMs: number, leastMs: number) => {
+  const duration = (key: string, defaultMs: number, minMs: number) => {
     const text = annotations[key];
     const value = text === undefined ? defaultMs : text === "0" ? 0 : durationMs(text);
-    if (value !== undefined && value >= leastMs && value <= 24 * 3_600_000) return value;
+    if (value !== undefined && value >= minMs && value <= 24 * 3_600_000) return value;
     throw invalid(key, `use a duration of up to 24h, such as "30s", not ${JSON.stringify(text)}`);
   };
   // The value is not repeated in an error, because a command may contain a password.

@@ -67,7 +67,7 @@ export interface ScheduleActions {
 }
 
 /** A released backup is deleted by the next run, so only the latest releases matter. */
-const mostReleased = 1000;
+const maxReleased = 1000;
 
 /** Replaces `before`, whose backups the new schedule goes on pruning. The leader then starts a backup at once. */
 export async function setSchedule(
@@ -78,7 +78,7 @@ export async function setSchedule(
 ): Promise<BackupSchedule> {
   const set = rfc3339(clock.now());
   const continued = before !== undefined && isSameDestination(before.to, settings.to) ? before : undefined;
-  const released = [...new Set([...(continued?.released ?? []), ...release])].slice(-mostReleased);
+  const released = [...new Set([...(continued?.released ?? []), ...release])].slice(-maxReleased);
   const schedule: BackupSchedule = {
     ...settings,
     version: 1,

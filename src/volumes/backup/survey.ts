@@ -37,13 +37,13 @@ const surveyTimeoutMs = 60_000;
 export async function surveyNode(options: SurveyOptions, name: string, images: string[]): Promise<SurveyedNode> {
   const { clock, signal, nodeWaitMs = 0 } = options;
   for (const deadlineMs = clock.monotonicMs() + nodeWaitMs; ; await sleep(clock, 5000, signal)) {
-    const whole = await survey(options, name, images);
-    if (whole.obstacle?.needsSetup !== false) return whole;
+    const full = await survey(options, name, images);
+    if (full.obstacle?.needsSetup !== false) return full;
     // On a node of an earlier release, one image can fail the request. The volumes must not depend on it.
-    const plain = images.length === 0 ? whole : await survey(options, name, []);
+    const plain = images.length === 0 ? full : await survey(options, name, []);
     if (plain.obstacle?.needsSetup === false && clock.monotonicMs() < deadlineMs) continue;
-    const again = plain.found === undefined ? whole : await survey(options, name, images);
-    return again.found === undefined ? { ...plain, imageProblem: whole.obstacle.problem } : again;
+    const again = plain.found === undefined ? full : await survey(options, name, images);
+    return again.found === undefined ? { ...plain, imageProblem: full.obstacle.problem } : again;
   }
 }
 

@@ -88,7 +88,7 @@ class Site {
   nested: string[] = [];
   duringPass = async (_consistency: string) => {};
   /** The maximum number of restic commands that have run at once. */
-  mostRestics = 0;
+  maxRestics = 0;
   #restics = 0;
   #nextId = 0;
 
@@ -178,7 +178,7 @@ class Site {
   };
 
   async #asRestic(work: () => Promise<unknown>): Promise<void> {
-    this.mostRestics = Math.max(this.mostRestics, ++this.#restics);
+    this.maxRestics = Math.max(this.maxRestics, ++this.#restics);
     await work().finally(() => this.#restics--);
   }
 
@@ -402,7 +402,7 @@ scenario("a node that does not see the destination leaves nothing but the archiv
   expect(await site.disk.list("/backups")).toEqual([report.backup]);
 });
 
-scenario("no member of a group is good if another has failed, and a deleted claim is no failure", async (site) => {
+scenario("no member of a group is good if another has failed, and a deleted claim is not a failure", async (site) => {
   await site.addVolume("data");
   await site.addVolume("wal");
   await site.addPod(["data", "wal"]);
@@ -548,7 +548,7 @@ for (const node of ["n1", "n2"])
         expect.stringContaining("--command-limit"),
       ]);
       expect(site.steps.filter((step) => step === `run ${text}`)).toHaveLength(1);
-      if (node === "n1") expect(site.mostRestics).toBe(text === "large hang" ? 2 : 1);
+      if (node === "n1") expect(site.maxRestics).toBe(text === "large hang" ? 2 : 1);
     });
 
 scenario("a node of an earlier release saves volumes and dumps, and fails its paths", async (site) => {

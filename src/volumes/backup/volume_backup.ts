@@ -123,7 +123,7 @@ export class VolumeBackup {
       await writeKeyFile(destination, backup, repository.password, encryption);
     } catch (error) {
       this.#noteFailure("write the key file")(error);
-      return this.#failRest([...work.values()].flat(), describeError(error));
+      return this.#failRemaining([...work.values()].flat(), describeError(error));
     }
     const { commandLimitMs, dumpLimitBytes } = settings;
     const running: Promise<boolean>[] = [];
@@ -158,7 +158,7 @@ export class VolumeBackup {
       this.#finishNode(node, items, result);
     } catch (error) {
       if (error instanceof StatusError && error.code === 501) return false;
-      if (!signal.aborted) this.#failRest(items, describeError(error));
+      if (!signal.aborted) this.#failRemaining(items, describeError(error));
     }
     return true;
   }
@@ -172,7 +172,7 @@ export class VolumeBackup {
 
   #finishNode(node: string, items: readonly Item[], { results, problems, superseded }: SaveResult): void {
     this.#accept(items, results);
-    this.#failRest(items, `node ${node} did not report it: back up again`);
+    this.#failRemaining(items, `node ${node} did not report it: back up again`);
     this.#problems.push(...problems);
     this.#superseded.push(...superseded);
     if (superseded.length > 0) this.#forgetOn = node;
@@ -185,7 +185,7 @@ export class VolumeBackup {
     }
   }
 
-  #failRest(items: readonly Item[], reason: string): void {
+  #failRemaining(items: readonly Item[], reason: string): void {
     for (const item of items) this.#settle(leftOut(item, { cause: "failed", reason }));
   }
 

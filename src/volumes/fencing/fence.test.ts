@@ -132,7 +132,7 @@ armedTest("a holder that is cut off freezes after 15 s, and thaws when it return
   expect([world.state(), world.host.resets]).toEqual(["running", 0]);
 });
 
-armedTest("a slow response is good for 15 s from the request", async (world) => {
+armedTest("a slow response is valid for 15 s from the request", async (world) => {
   let requestedAtMs: number | undefined;
   world.host.send = async (call) => {
     requestedAtMs = world.clock.monotonicMs();

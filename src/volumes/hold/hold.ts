@@ -60,7 +60,7 @@ export async function holdVolume(
 /** Rejects with 409 if `stopPods` would refuse. Use it to fail before a long preparation. */
 export async function checkStoppable(client: Client, volumeName: string, force = false): Promise<void> {
   const volume = await client.get(persistentVolumeKind, { name: volumeName });
-  refuseObstacles(volume, await podsOfVolume(client, volume), force);
+  rejectIfBlocked(volume, await podsOfVolume(client, volume), force);
 }
 
 /** Resumes a hold with the same operation and data. Rejects with 409 if the volume has any other hold. */
@@ -101,7 +101,7 @@ export async function stopGroupPods(
     // A pod that is assigned after this list was read finds the hold when its volumes are set up.
     const volume = await client.get(persistentVolumeKind, { name: member.volumeName });
     const pods = await podsOfVolume(client, volume);
-    refuseObstacles(volume, pods, options.force ?? false);
+    rejectIfBlocked(volume, pods, options.force ?? false);
     users.push({ ...member, pods: pods.filter(({ metadata }) => !seen.has(metadata.uid)) });
     for (const { metadata } of pods) seen.add(metadata.uid);
   }
@@ -132,7 +132,7 @@ export async function releaseHold({ client, clock }: Api, volumeName: string, op
   await updateHold(client, volumeName, (current) => void own(current));
 }
 
-function refuseObstacles({ metadata, spec }: Volume, pods: readonly Observed<Pod>[], force: boolean): void {
+function rejectIfBlocked({ metadata, spec }: Volume, pods: readonly Observed<Pod>[], force: boolean): void {
   const [obstacle] = pods.flatMap((pod) => stopObstacle(pod, spec.claimRef?.name ?? "", force) ?? []);
   if (obstacle !== undefined)
     throw new StatusError(409, "VolumeInUse", `cannot stop the pods of volume "${metadata.name}": ${obstacle}`);

@@ -10,7 +10,7 @@ import { localPathLocation } from "../../wherry_api/storage/local_path.ts";
 import type { VolumeCluster } from "../cluster.ts";
 import { whyNotPlaceable } from "../groups/placement.ts";
 import { checkStoppable, heldError, holdVolume, releaseHold } from "../hold/hold.ts";
-import { existingNode, pinnedNodeOf, readGroup, refusal, volumeArguments } from "./move_checks.ts";
+import { existingNode, pinnedNodeOf, readGroup, rejection, volumeArguments } from "./move_checks.ts";
 import { locationOf } from "./move_record.ts";
 import { inspectDirectory } from "./operations.ts";
 import { findNode, lastSegment, relocate } from "./relocate.ts";
@@ -38,14 +38,14 @@ export async function adoptDirectory(
   const volume = await client.get(persistentVolumeKind, { name: volumeName });
   const [oldNode, oldPath] = [nodeOfVolume(volume), volume.spec.local?.path];
   if (oldPath === undefined || volume.spec.volumeMode === "Block")
-    throw refusal(`volume "${volumeName}" is not a local directory, so it cannot adopt one`);
+    throw rejection(`volume "${volumeName}" is not a local directory, so it cannot adopt one`);
   const dockerVolume = imageVolumeOf(volume)?.dockerVolume;
   if (
     dockerVolume !== undefined &&
     options.path !== undefined &&
     !options.path.replace(/\/+$/, "").endsWith(`/${dockerVolume}/_data`)
   )
-    throw refusal(
+    throw rejection(
       `volume "${volumeName}" is the Docker volume ${dockerVolume}, so it can adopt only that volume's directory`,
     );
   const hold = holdOf(volume);
@@ -56,7 +56,7 @@ export async function adoptDirectory(
   await checkUnshared(cluster, volumeName, nodeName, path);
   const remaining = oldNode === undefined ? undefined : await findNode(client, oldNode);
   if (remaining?.status.conditions?.some(({ type, status }) => type === "Ready" && status === "Unknown"))
-    throw refusal(
+    throw rejection(
       `the volume's node "${oldNode}" is unreachable, and may still run its pods. If that node is powered off or was renamed, run "wherry delete node ${oldNode}" first`,
     );
 
@@ -110,7 +110,7 @@ async function checkGroup(cluster: VolumeCluster, volume: Volume, nodeName: stri
       locationOf(volume)?.nodeName === pinned &&
       lastSegment(path) !== lastSegment(volume.spec.local?.path ?? "");
     if (isSplitting && (await hasData(cluster, volume)))
-      throw refusal(`${uses} on node "${pinned}", so they could not start. First move all of them: ${command}`);
+      throw rejection(`${uses} on node "${pinned}", so they could not start. First move all of them: ${command}`);
     warnings.push(`${uses} on node ${pinned}, and stay Pending${command ? ` until you run "${command}"` : ""}`);
   }
   return warnings;
@@ -132,14 +132,14 @@ async function chooseDirectory(
 ): Promise<string> {
   const path = given?.replace(/\/+$/, "");
   if (path !== undefined && (!/^(\/[^/]+)+$/.test(path) || /\/\.\.?(\/|$)/.test(path)))
-    throw refusal(`the path "${given}" must be absolute, below /, and without "." or ".."`);
+    throw rejection(`the path "${given}" must be absolute, below /, and without "." or ".."`);
   // Without a path, the node describes the directory in its own storage directory.
   const candidates = path !== undefined ? [path] : localPathLocation(volume) ? [oldPath, undefined] : [oldPath];
   const found = await Promise.all(
     candidates.map((each) => caller.call(nodeName, inspectDirectory, { volumeName: volume.metadata.name, path: each })),
   );
   if (found.some(({ containsStorage }) => containsStorage))
-    throw refusal(
+    throw rejection(
       `${path ?? oldPath} contains all volumes of node "${nodeName}". Give the directory of this one volume`,
     );
   const pathsWith = (wanted: string) => [
@@ -147,25 +147,25 @@ async function chooseDirectory(
   ];
   const [[withData, another], [empty]] = [pathsWith("data"), pathsWith("empty")];
   if (another !== undefined)
-    throw refusal(`node "${nodeName}" has both ${withData} and ${another}: choose one with --path`);
+    throw rejection(`node "${nodeName}" has both ${withData} and ${another}: choose one with --path`);
   if (withData !== undefined) return withData;
   if (empty !== undefined && allowEmpty) return empty;
   if (empty !== undefined)
-    throw refusal(
+    throw rejection(
       `${empty} on node "${nodeName}" is empty. Check that its disk is mounted, or add --allow-empty to start without data`,
     );
   const tried = [...new Set(found.map((one) => one.path))].join(" or ");
-  throw refusal(`node "${nodeName}" has no directory ${tried}. Give the directory that has the data with --path`);
+  throw rejection(`node "${nodeName}" has no directory ${tried}. Give the directory that has the data with --path`);
 }
 
 /** Two volumes in one directory would overwrite, and delete, each other's data. */
 async function checkUnshared({ client }: VolumeCluster, volumeName: string, nodeName: string, path: string) {
   if (path.split("/").includes(".trash"))
-    throw refusal(`${path} is in the trash, where it will expire. Use "wherry undelete", or move it elsewhere first`);
+    throw rejection(`${path} is in the trash, where it will expire. Use "wherry undelete", or move it elsewhere first`);
   for (const other of (await client.listAll(persistentVolumeKind)).items) {
     const theirs = other.spec.local?.path;
     if (other.metadata.name === volumeName || theirs === undefined || nodeOfVolume(other) !== nodeName) continue;
     if (`${theirs}/`.startsWith(`${path}/`) || path.startsWith(`${theirs}/`))
-      throw refusal(`${path} overlaps ${theirs}, the directory of volume "${other.metadata.name}". Choose another`);
+      throw rejection(`${path} overlaps ${theirs}, the directory of volume "${other.metadata.name}". Choose another`);
   }
 }

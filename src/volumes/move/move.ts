@@ -20,7 +20,7 @@ import type { VolumeCluster } from "../cluster.ts";
 import { releaseGroup, takeGroupHold } from "../hold/group_hold.ts";
 import { checkStoppable, heldError, stopGroupPods, updateHold } from "../hold/hold.ts";
 import { cancelSwitchover, prepareStandby, switchOver } from "../replication/switchover.ts";
-import { checkDirectories, checkGroupFits, readGroup, refusal, volumeArguments } from "./move_checks.ts";
+import { checkDirectories, checkGroupFits, readGroup, rejection, volumeArguments } from "./move_checks.ts";
 import { locationOf, type MoveRecord, moveRecordOf } from "./move_record.ts";
 import { copyLive, copyRest, discardCopy } from "./operations.ts";
 import { relocate } from "./relocate.ts";
@@ -51,7 +51,7 @@ export async function moveVolume(
   const { report, force } = options;
   const { volume, group, members } = await readMembers(client, volumeName);
   if (!isReplicated(volume) && locationOf(volume) === undefined)
-    throw refusal(
+    throw rejection(
       `volume "${volumeName}" is neither a local-path nor a replicated volume. If it is a local volume that you created, copy its directory yourself and run "wherry volume adopt"`,
     );
   for (const member of members) {
@@ -78,7 +78,7 @@ export async function moveVolume(
 
   for (const member of [...unheld, ...replicated]) {
     const { name, deletionTimestamp } = member.metadata;
-    if (deletionTimestamp !== undefined) throw refusal(`volume "${name}" is being deleted`);
+    if (deletionTimestamp !== undefined) throw rejection(`volume "${name}" is being deleted`);
     const hold = holdOf(member);
     if (hold !== undefined) throw heldError(name, hold);
     await checkStoppable(client, name, force);
@@ -138,7 +138,7 @@ async function readMembers(client: Client, volumeName: string) {
   }
   const members = items.filter(({ metadata }) => names.has(metadata.name));
   const volume = members.find(({ metadata }) => metadata.name === volumeName);
-  if (volume === undefined) throw refusal(`volume "${volumeName}" no longer exists`);
+  if (volume === undefined) throw rejection(`volume "${volumeName}" no longer exists`);
   return { volume, group, members };
 }
 
@@ -161,7 +161,7 @@ async function hold(cluster: VolumeCluster, moving: readonly Required<Omit<Movin
     const now = locationOf(await cluster.client.get(persistentVolumeKind, { name: volumeName }));
     if (now?.nodeName === from && now.path === fromPath) continue;
     await releaseGroup(cluster, namesOf(moving), "move");
-    throw refusal(`another command relocated volume "${volumeName}" during the copy; run this command again`);
+    throw rejection(`another command relocated volume "${volumeName}" during the copy; run this command again`);
   }
 }
 
@@ -230,7 +230,7 @@ export async function cancelMove(cluster: VolumeCluster, volumeName: string, opt
   const isSwitched = (name: string) =>
     members.some((member) => member.metadata.name === name && (nodeOfVolume(member) ?? first.to) === first.to);
   const tooLate = () =>
-    refusal(
+    rejection(
       `volume "${volumeName}" is already on node "${first.to}": finish the move with "${members.map(holdOf).find(Boolean)?.finish}"`,
     );
   const planned = first.volumes?.split(",") ?? namesOf(moving);
@@ -243,7 +243,7 @@ export async function cancelMove(cluster: VolumeCluster, volumeName: string, opt
     await updateHold(client, name, (hold, latest) => {
       const move = moveRecordOf(latest);
       if (hold === undefined || move === undefined)
-        throw refusal(`another command changed the hold on volume "${name}"`);
+        throw rejection(`another command changed the hold on volume "${name}"`);
       if (move.cancelled) return hold;
       if (name === ordered[0]?.volumeName && !isSwitched(name) && nodeOfVolume(latest) === move.to) throw tooLate();
       const { cancel = hold.finish, ...rest } = hold;

@@ -23,7 +23,7 @@ type Volume = Observed<PersistentVolume>;
 /** The target keeps this much free, so that the copy does not fill the disk under the store and other pods. */
 const reserveBytes = 200e6;
 
-export const refusal = (message: string): Error => new Error(message);
+export const rejection = (message: string): Error => new Error(message);
 
 /** The volume as the arguments of a command: "data -n shop", or "pv/NAME" if it has no claim. */
 export function volumeArguments({ metadata, spec: { claimRef }, status }: Volume): string {
@@ -32,7 +32,7 @@ export function volumeArguments({ metadata, spec: { claimRef }, status }: Volume
 
 export async function existingNode(client: Client, name: string): Promise<Observed<Node>> {
   const node = await findNode(client, name);
-  if (node === undefined) throw refusal(`there is no node "${name}"; "wherry get nodes" lists the nodes`);
+  if (node === undefined) throw rejection(`there is no node "${name}"; "wherry get nodes" lists the nodes`);
   return node;
 }
 
@@ -62,13 +62,13 @@ export async function checkGroupFits(
       volume === undefined
         ? "Turn it into a named volume or a claim first"
         : `Copy its directory, and run "wherry volume adopt ${volumeArguments(volume)} --node ${nodeName}" first`;
-    throw refusal(`the same pods also use ${title} on node "${pinned}", which Wherry cannot move. ${advice}`);
+    throw rejection(`the same pods also use ${title} on node "${pinned}", which Wherry cannot move. ${advice}`);
   }
   if (group.workloads.length === 0) return;
   if (node.spec.unschedulable)
-    throw refusal(`node "${nodeName}" is cordoned, so no pod could start there: run "wherry uncordon ${nodeName}"`);
+    throw rejection(`node "${nodeName}" is cordoned, so no pod could start there: run "wherry uncordon ${nodeName}"`);
   const reason = (await whyNotPlaceable(cluster, group, [nodeName])).get(nodeName);
-  if (reason !== undefined) throw refusal(`${reason}. Change that first, or choose another node`);
+  if (reason !== undefined) throw rejection(`${reason}. Change that first, or choose another node`);
 }
 
 export interface Transfer {
@@ -97,19 +97,19 @@ export async function checkDirectories(
     ]);
     const usedBytes = sizes[volumeName];
     if (usedBytes === undefined)
-      throw refusal(
+      throw rejection(
         `the directory ${fromPath} is missing or unreadable on node "${from}". If the data is elsewhere, use "wherry volume adopt"`,
       );
     const isImageVolume = imageVolumeOf(volume) !== undefined;
     if (target.state !== "missing" && !(isImageVolume && target.state === "empty"))
-      throw refusal(
+      throw rejection(
         `${target.path} already exists on node "${to}". Rename it there, or use it as the volume's data with "wherry volume adopt"`,
       );
     const base = isImageVolume ? "docker" : parentOf(target.path);
     const bytes = (needed.get(base) ?? 0) + usedBytes;
     needed.set(base, bytes);
     if (target.freeBytes < bytes + reserveBytes)
-      throw refusal(
+      throw rejection(
         `node "${to}" has ${formatBytes(target.freeBytes)} free for ${target.path}, but the move needs ` +
           `${formatBytes(bytes)} and a reserve of ${formatBytes(reserveBytes)}. Free some space there, or choose another node`,
       );

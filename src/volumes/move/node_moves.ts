@@ -59,7 +59,7 @@ const reportEveryMs = 500;
 /** A first pass that no second pass follows is forgotten after this time. */
 const abandonAfterMs = 3_600_000;
 
-const refusal = (message: string) => new StatusError(409, "MoveRefused", message);
+const rejection = (message: string) => new StatusError(409, "MoveRefused", message);
 
 /** Beside the directory. For an image volume it is in Docker's root, because Docker owns everything in `volumes`. */
 function stagingOf(path: string, volume: Volume): string {
@@ -118,7 +118,7 @@ export class NodeMoves {
   #locationOf(volume: Volume) {
     const location = locationOf(volume);
     if (location === undefined)
-      throw refusal(`volume "${volume.metadata.name}" is neither a local-path volume nor an image volume`);
+      throw rejection(`volume "${volume.metadata.name}" is neither a local-path volume nor an image volume`);
     return location;
   }
 
@@ -136,7 +136,7 @@ export class NodeMoves {
   /** Docker reports a volume's directory only if the volume exists, so a missing one is created for a moment. */
   async #dockerPath(name: string): Promise<string> {
     const { docker, directories, nodeName } = this.#options;
-    if (docker === undefined) throw refusal(`node "${nodeName}" has no Docker volumes`);
+    if (docker === undefined) throw rejection(`node "${nodeName}" has no Docker volumes`);
     const isNew = !(await docker.exists(name));
     const path = await docker.ensure(name);
     // Docker adopts any data that it finds in a new volume's directory.
@@ -157,9 +157,9 @@ export class NodeMoves {
 
   async #sourcePath(volumeName: string): Promise<string> {
     const { nodeName, path } = this.#locationOf(await this.#volume(volumeName));
-    if (nodeName !== this.#options.nodeName) throw refusal(`volume "${volumeName}" is now on node "${nodeName}"`);
+    if (nodeName !== this.#options.nodeName) throw rejection(`volume "${volumeName}" is now on node "${nodeName}"`);
     if ((await this.#options.files.kindOf(path)) === "directory") return path;
-    throw refusal(`the directory ${path} of volume "${volumeName}" is missing on node "${nodeName}"`);
+    throw rejection(`the directory ${path} of volume "${volumeName}" is missing on node "${nodeName}"`);
   }
 
   async *#read({ volumeName, id, part }: Attempt & { readonly part: Part }, signal: AbortSignal): Bytes {
@@ -178,7 +178,7 @@ export class NodeMoves {
     } else if (part === "all") {
       forget();
       yield* copies.archive(path, false, signal);
-    } else if (known?.id !== id) throw refusal("the source no longer has the state of the first pass");
+    } else if (known?.id !== id) throw rejection("the source no longer has the state of the first pass");
     else if (part === "unchanged") yield* known.baseline.unchanged(signal);
     else {
       forget();
@@ -252,7 +252,7 @@ export class NodeMoves {
     const volume = await this.#volume(volumeName);
     const move = moveRecordOf(volume);
     if (move?.to !== nodeName || move.cancelled || move.toPath !== (await this.#ownPath(volume)))
-      throw refusal(`volume "${volumeName}" is not held for a move to node "${nodeName}"`);
+      throw rejection(`volume "${volumeName}" is not held for a move to node "${nodeName}"`);
     const staging = stagingOf(move.toPath, volume);
     const { download, copied } = this.#downloader(move.from, attempt, context);
     const verify = async (path: string) => {
@@ -261,7 +261,7 @@ export class NodeMoves {
         copies.summarize(path, signal),
       ]);
       if (theirs.digest === ours.digest) return;
-      throw refusal(
+      throw rejection(
         `the copy ${path} on node "${nodeName}" (${ours.entries} entries) differs from the volume (${theirs.entries} ` +
           "entries). Check that no process on the host writes to the volume, and that both file systems support owners and modes",
       );
@@ -317,7 +317,7 @@ export class NodeMoves {
     // The trash may be turned off, so this could delete the data: confirm that the other node has it.
     const { state } = await caller.call(current.nodeName, inspectDirectory, { volumeName, path: current.path });
     if (state !== "data" && state !== "empty")
-      throw refusal(`the directory ${current.path} is missing on node "${current.nodeName}", so this copy is kept`);
+      throw rejection(`the directory ${current.path} is missing on node "${current.nodeName}", so this copy is kept`);
     const group = isSource && move.id !== undefined ? `move-${move.id}` : undefined;
     const path = isSource ? move.fromPath : move.toPath;
     // An undelete binds the data where it is, not where the volume went.

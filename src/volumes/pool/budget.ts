@@ -67,7 +67,7 @@ const wantedFreeBytes = ({ space, headroomBytes }: BudgetInput) =>
   Math.max(headroomBytes, (space.totalBytes - space.freeBytes) / 5);
 
 /** btrfs needs this much to move a chunk while volumes are being written. */
-const leastFreeBytes = ({ space, headroomBytes }: BudgetInput) =>
+const minFreeBytes = ({ space, headroomBytes }: BudgetInput) =>
   Math.max(headroomBytes / 4, Math.min(1.25 * headroomBytes, space.totalBytes / 8));
 
 /** Copies stop this far short of the reserve, so that a copy that was just received is not released again. */
@@ -86,7 +86,7 @@ export function planBudget(input: BudgetInput): Budget {
   // Sizes are limits and may add up to more than the disk, so the reserve only has to last until copies are released.
   const reserveBytes = Math.min(demandBytes, Math.max(headroomBytes, capacityBytes / 20), capacityBytes / 2);
   const deficitBytes = disk === undefined ? 0 : diskDeficitBytes(disk, urgentMarginShare);
-  const unmetDeficitBytes = deficitBytes - Math.max(0, space.freeBytes - leastFreeBytes(input));
+  const unmetDeficitBytes = deficitBytes - Math.max(0, space.freeBytes - minFreeBytes(input));
   const lowBytes = Math.max(capacityBytes / 10, Math.min(headroomBytes, capacityBytes / 4));
   return {
     volumes,
@@ -94,7 +94,7 @@ export function planBudget(input: BudgetInput): Budget {
     reserveBytes,
     copyBytes: deficitBytes > 0 ? 0 : Math.max(0, availableBytes - reserveBytes - copyMarginBytes(input, reserveBytes)),
     isShort: availableBytes < reserveBytes || unmetDeficitBytes > 0,
-    leastReleaseBytes: Math.max(copyMarginBytes(input, 0) / 32, reserveBytes / 16, deficitBytes / 16),
+    minReleaseBytes: Math.max(copyMarginBytes(input, 0) / 32, reserveBytes / 16, deficitBytes / 16),
     isNearlyFull: availableBytes + incomingBytes < lowBytes,
   };
 }
@@ -124,7 +124,7 @@ export function planShrink(input: BudgetInput): { bytes: number; isUrgent: boole
   // Until an eviction is close, enough stays free for copying to continue.
   const { reserveBytes } = planBudget(input);
   const isClose = diskDeficitBytes(disk, urgentMarginShare) > 0;
-  const keptBytes = leastFreeBytes(input) + (isClose ? 0 : reserveBytes + copyMarginBytes(input, reserveBytes));
+  const keptBytes = minFreeBytes(input) + (isClose ? 0 : reserveBytes + copyMarginBytes(input, reserveBytes));
   const bytes = Math.max(surplusBytes, Math.min(diskDeficitBytes(disk, 1), space.freeBytes - keptBytes));
   return bytes >= 16 * mebibyte ? { bytes: inMebibytes(bytes), isUrgent: true } : undefined;
 }

@@ -25,14 +25,14 @@ interface Candidate {
 }
 
 /** A younger snapshot may be about to be sent. */
-const leastAgeMs = 30_000;
+const minAgeMs = 30_000;
 
 /** No change of the holder is in progress, and the pools agree with the record. */
 const isSettled = ({ state, requested }: ReplicaRecord) =>
   requested === undefined && ["Alone", "Copying", "Protected", "Behind"].includes(state);
 
 /** Releases the snapshots of one volume, and resolves to whether it found any. */
-export async function releaseCopy(options: ReleaseOptions, leastBytes: number): Promise<boolean> {
+export async function releaseCopy(options: ReleaseOptions, minBytes: number): Promise<boolean> {
   const { pool, volumes, nodeName, log } = options;
   const candidates: Candidate[] = [];
   const skip = (volume: string) => (error: unknown) =>
@@ -49,7 +49,7 @@ export async function releaseCopy(options: ReleaseOptions, leastBytes: number): 
   candidates.sort((one, other) => Number(isOwn(other)) - Number(isOwn(one)) || other.bytes - one.bytes);
   for (const candidate of candidates) {
     const release = isOwn(candidate) ? releaseOwn : releaseStandby;
-    if (await release(options, candidate, leastBytes).catch(skip(candidate.volume))) return true;
+    if (await release(options, candidate, minBytes).catch(skip(candidate.volume))) return true;
   }
   return false;
 }
@@ -64,22 +64,22 @@ async function candidateOf({ pool, nodeName }: ReleaseOptions, volume: string, r
 }
 
 /** While copying has stalled, the holder's snapshots pin everything that its pods have overwritten since. */
-async function releaseOwn({ pool, clock, log }: ReleaseOptions, candidate: Candidate, leastBytes: number) {
+async function releaseOwn({ pool, clock, log }: ReleaseOptions, candidate: Candidate, minBytes: number) {
   const { volume, record, copies, bytes } = candidate;
   if (record.state === "Protected" && record.copiedAt === undefined) return false;
   // The oldest is the parent of the next increment. What it pins is only known once it shares nothing with later ones.
-  const victim = copies.length > 1 || bytes >= leastBytes ? copies.at(-1) : undefined;
-  if (victim === undefined || clock.now() - victim.takenAtMs < leastAgeMs) return false;
+  const victim = copies.length > 1 || bytes >= minBytes ? copies.at(-1) : undefined;
+  if (victim === undefined || clock.now() - victim.takenAtMs < minAgeMs) return false;
   await pool.deleteSnapshot(volume, victim.name);
   if (copies.length === 1)
     log.warn("deleted a volume's replication snapshot to free space; its next copy will be a full one", { volume });
   return true;
 }
 
-async function releaseStandby(options: ReleaseOptions, candidate: Candidate, leastBytes: number): Promise<boolean> {
+async function releaseStandby(options: ReleaseOptions, candidate: Candidate, minBytes: number): Promise<boolean> {
   const { client, clock, pool, log, nodeName } = options;
   const { volume, record, copies, bytes } = candidate;
-  if (bytes < leastBytes) return false;
+  if (bytes < minBytes) return false;
   // The holder must be alive and have this very snapshot, intact. Otherwise the copy may have data that only it has.
   const holder = await readCopyStatus(options, record.holder, volume);
   const isRedundant = holder.damage === undefined && holder.copies.some(({ id }) => id === copies.at(-1)?.id);

@@ -109,7 +109,7 @@ export class PoolMaintenance {
     if (!volumes.hasSynced || !(await pool.budget()).isShort) return false;
     await pool.freeDeleted();
     const budget = await pool.budget();
-    const hasReleased = budget.isShort && (await releaseCopy(this.#options, budget.leastReleaseBytes));
+    const hasReleased = budget.isShort && (await releaseCopy(this.#options, budget.minReleaseBytes));
     if (hasReleased) await pool.freeDeleted();
     else if (budget.isShort) this.#releaseAtMs = clock.monotonicMs() + retryAfterMs;
     return hasReleased;

@@ -49,7 +49,7 @@ export interface Budget {
   /** Whether `volumes` or the kubelet need space that copies have. */
   readonly isShort: boolean;
   /** Releasing a smaller copy would cost its protection without ending the shortage. */
-  readonly leastReleaseBytes: number;
+  readonly minReleaseBytes: number;
   readonly isNearlyFull: boolean;
 }
 

@@ -154,7 +154,7 @@ export function poolContract(
     expect(await b.read("staged", "second")).toEqual({ restored: "two" });
   });
 
-  test("a snapshot's size tells what deleting it would free", async () => {
+  test("a snapshot's size shows how much deleting it would free", async () => {
     const { a } = await volumeWithSnapshot("pinned");
     await a.write("pinned", "large", "x".repeat(2 * mebibyte));
     await a.pool.snapshot("pinned", "second");

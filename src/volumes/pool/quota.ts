@@ -5,7 +5,7 @@
 
 /** Partly overwritten extents may take this many times the volume's size before they count towards it. */
 const largestOverheadShare = 2;
-const leastAllowanceCapBytes = 32 * 2 ** 20;
+const minAllowanceCapBytes = 32 * 2 ** 20;
 
 export interface QuotaInput {
   readonly sizeBytes: number;
@@ -24,7 +24,7 @@ export function planQuota(input: QuotaInput): { quotaBytes: number; overheadByte
   if (!needsSlack(sizeBytes, referencedBytes)) return { quotaBytes: sizeBytes, overheadBytes: 0 };
   const overheadBytes = Math.max(0, Math.min(referencedBytes - fileBytes, largestOverheadShare * sizeBytes));
   // For overwrites until the next measurement. It ends at the size, so that files cannot keep growing into it.
-  const allowanceCapBytes = Math.max(leastAllowanceCapBytes, sizeBytes / 10);
+  const allowanceCapBytes = Math.max(minAllowanceCapBytes, sizeBytes / 10);
   const allowanceBytes = Math.max(0, Math.min(fileBytes / 2, sizeBytes - fileBytes, allowanceCapBytes));
   // Above its quota, a volume could not even truncate a file.
   const quotaBytes = Math.max(sizeBytes + overheadBytes + allowanceBytes, referencedBytes);

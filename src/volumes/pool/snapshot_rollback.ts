@@ -105,7 +105,7 @@ async function chooseMembers(
   { allowMixed = false }: RollbackOptions,
 ): Promise<SnapshotMember[]> {
   const { holder } = named.record;
-  const refuse = (problem: string) => conflict(`cannot roll back claim "${claim.name}": ${problem}`);
+  const rejection = (problem: string) => conflict(`cannot roll back claim "${claim.name}": ${problem}`);
   const found = await findSnapshots(cluster, claim, name);
   const snapshot = found.find(({ nodeName }) => nodeName === holder);
   if (snapshot === undefined) {
@@ -113,12 +113,12 @@ async function chooseMembers(
       named.hold?.operation === operation
         ? `Run "wherry volume rollback ${claim.name} --cancel -n ${claim.namespace}", and move`
         : "Move";
-    throw refuse(
+    throw rejection(
       `the snapshot is on node ${found[0]?.nodeName}, but node ${holder} holds the volume. ${first} the volume there first`,
     );
   }
   const problem = [named, ...others].map(({ record }) => whyNotMountable(record, holder)).find(Boolean);
-  if (problem !== undefined) throw refuse(problem);
+  if (problem !== undefined) throw rejection(problem);
   const along = await membersWith(cluster, others, snapshot);
   const left = [
     ...others
@@ -127,13 +127,13 @@ async function chooseMembers(
     ...outsiders,
   ];
   if (left.length > 0 && !allowMixed)
-    throw refuse(
+    throw rejection(
       `its pods also use ${left.join(" and ")}, without a snapshot of the same instant. They would start on data from different times, which can corrupt a database. Restore a backup instead, or add --allow-mixed`,
     );
   const former = neighbours.filter((member) => member !== named && !others.includes(member));
   const [partner] = allowMixed ? [] : await takenWith(cluster, holder, former, snapshot);
   if (partner !== undefined)
-    throw refuse(
+    throw rejection(
       `the snapshot was taken together with claim "${partner.claimName}", but no workload uses both now, so that claim would keep its later data. Create the workload first, or add --allow-mixed`,
     );
   return [named, ...along];

@@ -141,7 +141,7 @@ export async function bringBackGroup(context: GroupContext, group: PendingGroup)
   const restored = members.filter((member) => !isKept(member) && member.pending.snapshot !== undefined);
   if (takeover.isSameHost) await checkLaterDirectories(context, members, nodeName);
   for (const member of kept) await member.adopt();
-  refuseMixing(kept, restored, nodeName);
+  rejectIfMixed(kept, restored, nodeName);
   if (nodeName !== home) {
     // The pods in the backup are assigned to the node that the data has left.
     const held = volumes.map(({ current }) => ({ volumeName: current.metadata.name, nodeName: undefined }));
@@ -333,7 +333,7 @@ async function claimPaths(
 }
 
 /** An empty snapshot is ignored here, because its directory looks missing whether it survived or not. */
-function refuseMixing(kept: readonly Member[], restored: readonly Member[], nodeName: string): void {
+function rejectIfMixed(kept: readonly Member[], restored: readonly Member[], nodeName: string): void {
   const present = kept.filter(({ pending }) => pending.snapshot !== undefined);
   const absent = restored.filter(({ pending }) => pending.bytes !== 0);
   if (present.length === 0 || absent.length === 0) return;

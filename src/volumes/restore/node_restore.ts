@@ -41,7 +41,7 @@ interface Stage {
   readonly excludes: readonly string[];
 }
 
-const refused = (message: string) => new StatusError(409, "RestoreFailed", message);
+const rejection = (message: string) => new StatusError(409, "RestoreFailed", message);
 
 export class NodeRestore {
   readonly #options: NodeRestoreOptions;
@@ -86,9 +86,9 @@ export class NodeRestore {
         await withProgress(this.#options, directory, bytes, context, (onProgress) =>
           repository.restore(snapshot, output, { path, onProgress: ({ doneBytes }) => onProgress(doneBytes) }),
         );
-        if ((await files.kindOf(root)) !== "directory") throw refused(`snapshot ${snapshot.id} is not a directory`);
+        if ((await files.kindOf(root)) !== "directory") throw rejection(`snapshot ${snapshot.id} is not a directory`);
         if (path !== undefined && (await findInnerPath(files, root, path)) !== path)
-          throw refused(`the backup does not contain ${path}`);
+          throw rejection(`the backup does not contain ${path}`);
         // A conflict is found now, before another member of the group is committed.
         if (excludes.length > 0)
           await planExcluded(files, { live: this.#dataOf(target), staged: root, excludes, path });
@@ -108,11 +108,11 @@ export class NodeRestore {
     return this.#alone(volume, async () => {
       const stage = this.#stages.get(volume);
       if (stage?.id !== request.stageId)
-        throw refused(
+        throw rejection(
           `node ${nodeName} no longer has the restored data of volume ${volume}, because it was restarted or another restore began. Run the restore again`,
         );
       if (await isInUse(stage.target))
-        throw refused(`a pod on node ${nodeName} is using volume ${volume}: stop it first`);
+        throw rejection(`a pod on node ${nodeName} is using volume ${volume}: stop it first`);
       this.#stages.delete(volume);
       const { directory } = stage.target;
       try {
@@ -190,7 +190,7 @@ export class NodeRestore {
   async #commitToPool(stage: Stage, { path, epoch, target, runId }: CommitRequest): Promise<Committed> {
     const { files, clock, pool } = this.#options;
     const { volume, limitBytes } = target;
-    if (limitBytes === undefined) throw refused(`volume ${volume} has no capacity`);
+    if (limitBytes === undefined) throw rejection(`volume ${volume} has no capacity`);
     const time = new Date(clock.now()).toISOString().replace(/\D/g, "").slice(0, 14);
     // The members of a group share the name, so that a rollback finds them all. A repeated commit needs another one.
     const shared = `${snapshotPrefixes.kept}restore-${runId}`;
@@ -203,7 +203,9 @@ export class NodeRestore {
     } else {
       const [nested] = await pool.nestedSubvolumes(volume);
       if (nested !== undefined)
-        throw refused(`volume ${volume} contains the btrfs subvolume ${nested}, whose files a snapshot would not keep`);
+        throw rejection(
+          `volume ${volume} contains the btrfs subvolume ${nested}, whose files a snapshot would not keep`,
+        );
       await pool.snapshot(volume, keepAs);
       await replacePath(files, { from: stage.root, to: pool.dataPath(volume), path });
     }
@@ -223,13 +225,13 @@ export class NodeRestore {
     const { volume, directory, limitBytes = Number.POSITIVE_INFINITY } = target;
     if (directory === undefined) {
       if (bytes > limitBytes)
-        throw refused(
+        throw rejection(
           `the backup has ${formatBytes(bytes)}, but volume ${volume} is limited to ${formatBytes(limitBytes)}. Enlarge its claim first`,
         );
       return this.#options.pool.stage(volume, bytes);
     }
     if (await files.isMountPoint(directory))
-      throw refused(
+      throw rejection(
         `${directory} on node ${nodeName} is a mount point, so it cannot be replaced in one step. Restore with --new-name, and copy the files`,
       );
     const stage = stageDirectory(volume, directory);
@@ -250,7 +252,8 @@ export class NodeRestore {
   }
 
   async #alone<T>(volume: string, work: () => Promise<T>): Promise<T> {
-    if (this.#busy.has(volume)) throw refused(`another restore of volume ${volume} is running: wait until it finishes`);
+    if (this.#busy.has(volume))
+      throw rejection(`another restore of volume ${volume} is running: wait until it finishes`);
     this.#busy.add(volume);
     try {
       return await work();

@@ -106,9 +106,9 @@ function mixError(written: readonly PlannedMember[], blocking: readonly PlannedM
     (member) =>
       `${labelOf(member)} has no data in the backup, because ${member.missing?.reason ?? "it was not in use then"}. `,
   );
-  const way =
+  const nextStep =
     lacking.length === 0 ? "To restore all of them, add --in-place" : "Use another backup, or restore with --new-name";
   return new BackupError(
-    `a workload uses ${listOf(written)} together with ${listOf(blocking)}, and would start on data of different times, so nothing was restored. ${causes.join("")}${way}. If they need not match, add --allow-mixed`,
+    `a workload uses ${listOf(written)} together with ${listOf(blocking)}, and would start on data of different times, so nothing was restored. ${causes.join("")}${nextStep}. If they need not match, add --allow-mixed`,
   );
 }

@@ -56,7 +56,7 @@ export interface PreparedClaim {
 
 interface Placement extends Pick<VolumeRestore, "volume" | "nodeName" | "epoch"> {
   /** Whether the volume still needs a directory on the node. */
-  readonly needsPlace?: boolean;
+  readonly needsDirectory?: boolean;
 }
 
 /** Makes every check that needs no data, and changes nothing. */
@@ -79,9 +79,11 @@ export async function prepareClaim(cluster: VolumeCluster, request: ClaimRestore
   return {
     nodeName: known?.nodeName ?? request.nodeName,
     async stage(settings, listener) {
-      const { needsPlace, ...placement } =
+      const { needsDirectory, ...placement } =
         known ?? placeNew(request, claim, volumeName || (await findVolumeName(cluster, request)));
-      const volume = needsPlace ? await placeVolume(cluster, placement.volume, placement.nodeName) : placement.volume;
+      const volume = needsDirectory
+        ? await placeVolume(cluster, placement.volume, placement.nodeName)
+        : placement.volume;
       const staged = await stageVolume(cluster, { ...settings, ...placement, volume, snapshot, path }, listener);
       const commit = async () => {
         const committed = await staged.commit();
@@ -124,14 +126,14 @@ async function placeExisting(cluster: VolumeCluster, request: ClaimRestore, volu
   }
   const problem = record && whyNotMountable(record, nodeName);
   if (problem !== undefined) throw new BackupError(`volume ${name} cannot be restored now, because ${problem}`);
-  return { volume, nodeName, needsPlace: isMoved || imageVolumeOf(volume) !== undefined };
+  return { volume, nodeName, needsDirectory: isMoved || imageVolumeOf(volume) !== undefined };
 }
 
 function placeNew(request: ClaimRestore, claim: Claim | undefined, volumeName: string): Placement {
   const { into, volume: old, nodeName, isDetached, slot } = request;
   const identity = { volumeName, namespace: into.namespace, claimName: into.name, claimUid: claim?.metadata.uid };
   const volume = renamed(old, { ...identity, isDetached, slot });
-  return { volume, nodeName, needsPlace: true, epoch: isReplicated(old) ? 1 : undefined };
+  return { volume, nodeName, needsDirectory: true, epoch: isReplicated(old) ? 1 : undefined };
 }
 
 /**

@@ -80,7 +80,8 @@ export async function undelete(context: UndeleteContext, request: UndeleteReques
     );
   if (!isCreated || problems.length > 0) return false;
   await markBroughtAlong(context, available, request);
-  for (const { deletion, isWhole } of sources.toReversed()) if (isWhole) await removeKept(client, deletion.id);
+  for (const { deletion, isEntireDeletion } of sources.toReversed())
+    if (isEntireDeletion) await removeKept(client, deletion.id);
   return true;
 }
 

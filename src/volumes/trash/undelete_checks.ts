@@ -15,10 +15,10 @@ export const isConflict = ({ current, plan }: PlannedClaim): boolean =>
   current.spec.volumeName !== plan.volume.metadata.name;
 
 /** Describes the data and objects that cannot be restored. */
-export function problemsOf({ claims, sources: [{ deletion, isWhole }] }: UndeletePlan): string[] {
+export function problemsOf({ claims, sources: [{ deletion, isEntireDeletion }] }: UndeletePlan): string[] {
   return [
     ...claims.flatMap(({ claim, plan }) => ("why" in plan ? [`claim ${claim.metadata.name}: ${plan.why}`] : [])),
-    ...(isWhole ? (deletion.kept?.omitted ?? []) : []).map((what) => `not kept: ${what}`),
+    ...(isEntireDeletion ? (deletion.kept?.omitted ?? []) : []).map((what) => `not kept: ${what}`),
   ];
 }
 
@@ -66,11 +66,11 @@ export function checkPlan(plan: UndeletePlan, request: UndeleteRequest): string[
   ];
 }
 
-const mostNamed = 10;
+const maxNamed = 10;
 
 function describeUnrelated(names: readonly string[]): string[] {
   if (names.length === 0) return [];
-  const list = `${names.slice(0, mostNamed).join(", ")}${names.length > mostNamed ? ", ..." : ""}`;
+  const list = `${names.slice(0, maxNamed).join(", ")}${names.length > maxNamed ? ", ..." : ""}`;
   return [
     `other claims were deleted at the same time, and stay in the trash: ${list}. If the same pods use them, undelete them before you install the application again, or it starts on empty volumes`,
   ];

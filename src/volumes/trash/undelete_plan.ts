@@ -30,7 +30,7 @@ export type PlannedClaim = ClaimState & { readonly plan: DataPlan };
 /** A deletion, or one claim of a deleted namespace. */
 export interface Source {
   readonly deletion: Deletion;
-  readonly isWhole: boolean;
+  readonly isEntireDeletion: boolean;
   readonly objects: readonly KeptObject[];
   readonly wanted: readonly Wanted[];
 }
@@ -163,8 +163,8 @@ async function readSource(
   claimName: string | undefined,
 ): Promise<Source> {
   const { kept, kind } = deletion;
-  const isWhole = kind !== "namespace" || claimName === undefined;
-  if (kind === "path") return { deletion, isWhole, objects: [], wanted: [] };
+  const isEntireDeletion = kind !== "namespace" || claimName === undefined;
+  if (kind === "path") return { deletion, isEntireDeletion, objects: [], wanted: [] };
   if (kept === undefined) {
     const wanted = volumesIn(deletion).map((entry) => {
       if (!hasClaim(entry))
@@ -174,11 +174,11 @@ async function readSource(
       return { deletion, claim: claimFor(entry), key: dataKeyOf(entry), oldVolume: entry.volume };
     });
     const objects = wanted.map(({ claim }) => ({ plural: "persistentvolumeclaims", object: { ...claim } }));
-    return { deletion, isWhole, objects, wanted };
+    return { deletion, isEntireDeletion, objects, wanted };
   }
   const contents = await readKept(client, kept);
   const objects = contents.objects.filter(
-    (each) => isWhole || (isClaim(each) && metadataOf(each.object).name === claimName),
+    (each) => isEntireDeletion || (isClaim(each) && metadataOf(each.object).name === claimName),
   );
   // Safe cast: the volumes came from the API.
   const volumes = contents.volumes as unknown as Volume[];
@@ -191,7 +191,7 @@ async function readSource(
       const oldVolume = volumeOfClaim(claim, volumes) ?? entry?.volume;
       return { deletion, claim, key: entry === undefined ? recorded : dataKeyOf(entry), oldVolume };
     });
-  return { deletion, isWhole, objects, wanted };
+  return { deletion, isEntireDeletion, objects, wanted };
 }
 
 /** The copies on standbys that were down at the deletion, and have not seen the holder's trash since. */

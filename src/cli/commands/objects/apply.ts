@@ -87,7 +87,7 @@ export function define(cli: Cli) {
               ...writeOptions,
               resetsVariables: !manifests.includes(manifest),
             });
-      const show = async ({ object, word: operation }: Applied) => {
+      const show = async ({ object, operation }: Applied) => {
         if (isText) shown.push(object);
         else await printChange(cli, object, flags.serverSide ? "serverside-applied" : operation, { output, dryRun });
       };
@@ -189,5 +189,5 @@ async function applyServerSide(
     throw new UsageError("--dry-run=client does not work with --server-side (did you mean --dry-run=server?)");
   const { api } = await cli.session();
   const object = await serverSideApply(api, manifest, { manager, fieldValidation, force, isDry: dryRun === "server" });
-  return { object, word: "configured" };
+  return { object, operation: "configured" };
 }

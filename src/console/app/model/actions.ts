@@ -10,7 +10,10 @@ export interface Resource {
 
 const groups: Readonly<Record<string, string>> = { pod: "v1", job: "batch/v1", cronjob: "batch/v1" };
 
-export const resourceOf = (word: string): Resource => ({ group: groups[word] ?? "apps/v1", plural: `${word}s` });
+export const resourceOf = (typeName: string): Resource => ({
+  group: groups[typeName] ?? "apps/v1",
+  plural: `${typeName}s`,
+});
 
 export interface Target {
   readonly name: string;

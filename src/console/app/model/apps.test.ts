@@ -64,7 +64,7 @@ test("a Deployment is one app, together with its pods, Services and Ingress host
   );
   expect(others).toEqual([]);
   expect(app).toMatchObject({
-    word: "deployment",
+    typeName: "deployment",
     name: "web",
     ready: 2,
     wanted: 2,

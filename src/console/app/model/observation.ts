@@ -21,8 +21,8 @@ export interface RelatedObjects extends Pick<Observation, "tlsSecrets" | "source
 
 /** The app as the subject of a diagnosis. */
 export function subjectOf(app: App): Pick<Observation, "subject" | "workload"> {
-  const { kind, word, name, namespace, uid, createdAt, replicas, template, labels, parts } = app;
-  const subject = { kind, word, name, namespace };
+  const { kind, typeName, name, namespace, uid, createdAt, replicas, template, labels, parts } = app;
+  const subject = { kind, typeName, name, namespace };
   const workload = {
     ...subject,
     uid,
@@ -34,7 +34,7 @@ export function subjectOf(app: App): Pick<Observation, "subject" | "workload"> {
     revisions: [],
     rollout: app.status.rollout,
   };
-  return { subject, workload: word === "pod" ? undefined : workload };
+  return { subject, workload: typeName === "pod" ? undefined : workload };
 }
 
 export function observationOf(

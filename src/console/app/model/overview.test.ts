@@ -13,7 +13,7 @@ const healthy: OverviewInput = {
   forecast: undefined,
 };
 const app = (name: string, state: string) =>
-  ({ word: "statefulset", namespace: "shop", name, services: [], status: { state } }) as unknown as ClusterApp;
+  ({ typeName: "statefulset", namespace: "shop", name, services: [], status: { state } }) as unknown as ClusterApp;
 const found = (input: Partial<OverviewInput>) =>
   overviewFindings({ ...healthy, ...input }).map((one) => [one.severity, one.id, nextStepOf(one)?.route.join(" ")]);
 

@@ -50,9 +50,9 @@ export interface NextStep {
 /** The console's page for acting on a finding, if there is one. */
 export function nextStepOf({ id, about = "", command }: Finding): NextStep | undefined {
   const [namespace = "", name = ""] = about.split("/");
-  const word = /^wherry why (\w+)\//.exec(command)?.[1];
-  if (/^(App(Down|Degraded)|JobFailed)$/.test(id) && word)
-    return { page: "app", route: ["app", namespace, word, name] };
+  const typeName = /^wherry why (\w+)\//.exec(command)?.[1];
+  if (/^(App(Down|Degraded)|JobFailed)$/.test(id) && typeName)
+    return { page: "app", route: ["app", namespace, typeName, name] };
   if (id === "RouteClosed")
     return { page: "ingress", route: ["object", "networking.k8s.io/v1", "ingresses", namespace, name] };
   if (id.startsWith("Source")) return { page: "source", route: ["sources", about] };

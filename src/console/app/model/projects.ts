@@ -44,8 +44,8 @@ export function projectsOf(apps: readonly App[]): Project[] {
 export const linkToProject = (app: Labelled) =>
   `#/project/${[app.namespace, projectOf(app).name].map(encodeURIComponent).join("/")}`;
 
-export function workloadRef({ word, kind, namespace, name }: App): ObjectRef {
-  return { apiVersion: resourceOf(word).group, kind, namespace, name };
+export function workloadRef({ typeName, kind, namespace, name }: App): ObjectRef {
+  return { apiVersion: resourceOf(typeName).group, kind, namespace, name };
 }
 
 /** The addresses at which the apps are reached from outside the cluster. */

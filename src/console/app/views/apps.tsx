@@ -15,8 +15,8 @@ import { Badge, Empty, Icon, PageHeader } from "../ui/index.ts";
 import type { ViewProps } from "../view_props.ts";
 
 const { apps: texts } = strings;
-export const linkToApp = ({ namespace, word, name }: App, ...tab: readonly string[]) =>
-  linkTo("app", namespace, word, name, ...tab);
+export const linkToApp = ({ namespace, typeName, name }: App, ...tab: readonly string[]) =>
+  linkTo("app", namespace, typeName, name, ...tab);
 
 export function Apps({ cluster, namespace }: ViewProps) {
   const [filter, setFilter] = useState("");

@@ -165,7 +165,7 @@ function Chosen({ calls, chosen, app }: ChosenProps) {
   return (
     <div class="chosen">
       {app !== undefined && (
-        <a href={linkTo("app", app.namespace, app.word, app.name)}>{`${texts.open} ${app.name}`}</a>
+        <a href={linkTo("app", app.namespace, app.typeName, app.name)}>{`${texts.open} ${app.name}`}</a>
       )}
       {list(texts.calledBy, callers)}
       {list(texts.calls, called)}

@@ -74,9 +74,9 @@ test("an error has the CA's message, its type, its Retry-After and the hosts tha
     type: "unauthorized",
     hosts: ["bad1.test", "bad2.test"],
   });
-  world.ca.refuse = { type: "rejectedIdentifier", detail: 'Cannot issue for "b.test"' };
+  world.ca.rejectWith = { type: "rejectedIdentifier", detail: 'Cannot issue for "b.test"' };
   expect(await failure("a.b.test", "b.test")).toMatchObject({ type: "rejectedIdentifier", hosts: ["b.test"] });
-  world.ca.refuse = { type: "rateLimited", detail: 'too many certificates for "b.test"', retryAfter: "3600" };
+  world.ca.rejectWith = { type: "rateLimited", detail: 'too many certificates for "b.test"', retryAfter: "3600" };
   expect(await failure("a.b.test", "b.test")).toMatchObject({
     type: "rateLimited",
     retryAfterMs: 3_600_000,

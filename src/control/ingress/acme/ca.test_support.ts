@@ -19,7 +19,7 @@ export interface TestCa extends AsyncDisposable {
   /** "newOrder shop.example.com" and so on. */
   readonly calls: string[];
   /** If set, new orders are rejected with this problem. */
-  refuse: { readonly type: string; readonly detail: string; readonly retryAfter?: string } | undefined;
+  rejectWith: { readonly type: string; readonly detail: string; readonly retryAfter?: string } | undefined;
   /** The number of valid nonces to reject as stale. */
   staleNonces: number;
   /** Orders that include one of these hosts get no response. */
@@ -120,7 +120,7 @@ export async function startTestCa(
       ca.calls.push(`newOrder ${hosts.join()}${payload.replaces ? ` replaces ${payload.replaces}` : ""}`);
       if (hosts.some((host: string) => ca.stalledHosts.has(host))) return;
       if (ca.busyOrders-- > 0) return respond(503, "busy", { "retry-after": "0" });
-      if (ca.refuse) return problem(ca.refuse.type, ca.refuse.detail, ca.refuse.retryAfter);
+      if (ca.rejectWith) return problem(ca.rejectWith.type, ca.rejectWith.detail, ca.rejectWith.retryAfter);
       orders.push({ hosts, state: Object.fromEntries(hosts.map((host: string) => [host, "pending"])) });
       return respond(201, orderText(orders.length - 1), { location: `${base}/order/${orders.length - 1}` });
     }
@@ -162,7 +162,7 @@ export async function startTestCa(
     directoryUrl: `${base}/directory`,
     caPem: root.certificatePem,
     calls: [],
-    refuse: undefined,
+    rejectWith: undefined,
     staleNonces: 0,
     stalledHosts: new Set(),
     busyOrders: 0,

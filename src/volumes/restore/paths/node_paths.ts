@@ -228,15 +228,16 @@ export class NodePaths {
   async #resolve(path: string): Promise<string> {
     const { files, nodeName, ownDirectories } = this.#options;
     const target = await files.resolve(path);
-    const refuse = (why: string) => {
+    const rejection = (why: string) => {
       const subject = target === path ? "it" : `it resolves to ${target}, which`;
       const advice = "Mount another directory in the workload, or restore without it";
       return unchanged(`cannot restore ${path} on node ${nodeName}: ${subject} ${why}. ${advice}`, 403);
     };
-    if (isSystemPath(path) || isSystemPath(target)) throw refuse("is part of the host's system");
+    if (isSystemPath(path) || isSystemPath(target)) throw rejection("is part of the host's system");
     for (const own of await ownDirectories())
-      if (isWithin(target, await files.resolve(own))) throw refuse(`is in ${own}, which belongs to Wherry or Docker`);
-    if (target.split("/").includes(workName)) throw refuse("is in the work directory of a restore");
+      if (isWithin(target, await files.resolve(own)))
+        throw rejection(`is in ${own}, which belongs to Wherry or Docker`);
+    if (target.split("/").includes(workName)) throw rejection("is in the work directory of a restore");
     return target;
   }
 

@@ -4,7 +4,7 @@ import { loadOf, spanOf } from "./load.ts";
 
 const service = { metadata: { name: "web" } };
 const app = (parts: object) =>
-  ({ name: "web", word: "deployment", parts: [], pods: [], services: [], ...parts }) as unknown as App;
+  ({ name: "web", typeName: "deployment", parts: [], pods: [], services: [], ...parts }) as unknown as App;
 const pod = (name: string, ...cpuMillis: (number | null)[]) => ({ name, cpuMillis, memoryBytes: cpuMillis });
 const counted = (name: string, ...counts: number[]) => ({ name, counts });
 const allSeries = [
@@ -30,7 +30,7 @@ test("an app's load is summed over its pods and Services on all nodes, including
     requestsPerMinute: [0, 3, 1],
     restarts: [0, 3, 1],
   });
-  expect(loadOf(app({ word: "statefulset" }), allSeries, 3, 0).cpuMillis).toEqual([7, 7, 7]);
+  expect(loadOf(app({ typeName: "statefulset" }), allSeries, 3, 0).cpuMillis).toEqual([7, 7, 7]);
   expect(loadOf(app({}), allSeries, 3, 0)).toMatchObject({ cpuMillis: [null, null, null], restarts: [0, 0, 0] });
   expect(loadOf(app({}), [], 3, 0).times).toEqual([]);
 });

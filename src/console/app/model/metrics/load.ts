@@ -44,9 +44,9 @@ export function loadOf(app: App, allSeries: readonly NodeTimeSeries[], steps: nu
 }
 
 /** Whether the pod belongs to the app. Deleted pods are recognised by the names that their controller generates. */
-function isPodOf({ name, word, parts, pods }: App, pod: string): boolean {
+function isPodOf({ name, typeName, parts, pods }: App, pod: string): boolean {
   if (pods.some(({ metadata }) => metadata.name === pod)) return true;
   if (parts.some((part) => pod.startsWith(`${part}-`))) return true;
   const rest = pod.startsWith(`${name}-`) ? pod.slice(name.length + 1) : "";
-  return word === "statefulset" ? /^\d+$/.test(rest) : word === "daemonset" && /^[a-z0-9]{5}$/.test(rest);
+  return typeName === "statefulset" ? /^\d+$/.test(rest) : typeName === "daemonset" && /^[a-z0-9]{5}$/.test(rest);
 }

@@ -25,7 +25,7 @@ const serviceOf = (name: string, ...ports: number[]) =>
 
 function appOf(name: string, parts: Partial<App> = {}, claims: readonly string[] = []): App {
   const volumes = claims.map((claimName) => ({ name: claimName, persistentVolumeClaim: { claimName } }));
-  const base = { name, uid: name, word: "deployment", namespace: "shop", metadata: { name, labels: project } };
+  const base = { name, uid: name, typeName: "deployment", namespace: "shop", metadata: { name, labels: project } };
   // The cast is safe, because the code under test reads no other field.
   return { ...base, template: { containers: [], volumes }, pods: [], services: [], ingresses: [], ...parts } as App;
 }

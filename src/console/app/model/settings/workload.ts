@@ -26,7 +26,8 @@ export interface Workload extends Scalable {
 }
 
 /** The pods of a Job, a ReplicaSet or a single Pod do not follow a changed template. */
-export const isEditable = (word: string) => ["deployment", "statefulset", "daemonset", "cronjob"].includes(word);
+export const isEditable = (typeName: string) =>
+  ["deployment", "statefulset", "daemonset", "cronjob"].includes(typeName);
 
 export const containersOf = ({ containers, initContainers = [] }: Spec) => [...containers, ...initContainers];
 

@@ -22,7 +22,7 @@ import { eventsOf } from "./events.tsx";
 import { appTabs, overviewTab } from "./tabs.ts";
 import { Why } from "./why.tsx";
 
-export function AppPage({ cluster, nowMs, rest: [namespace = "", word = "", name = "", tabName] }: ViewProps) {
+export function AppPage({ cluster, nowMs, rest: [namespace = "", typeName = "", name = "", tabName] }: ViewProps) {
   const events = useLive<Observed<Event>>(pathOf("v1", "events", namespace));
   const nodes = useLive<Observed<Node>>(pathOf("v1", "nodes", undefined));
   const claims = useLive<Observed<PersistentVolumeClaim>>(pathOf("v1", "persistentvolumeclaims", namespace));
@@ -32,11 +32,11 @@ export function AppPage({ cluster, nowMs, rest: [namespace = "", word = "", name
     30_000,
   );
   const origins = useOrigins(namespace);
-  const isRecorded = word === "statefulset" || word === "daemonset";
+  const isRecorded = typeName === "statefulset" || typeName === "daemonset";
   const recorded = useLive<Observed<ControllerRevision>>(
     isRecorded ? pathOf("apps/v1", "controllerrevisions", namespace) : undefined,
   );
-  const app = cluster.apps.find((one) => one.namespace === namespace && one.word === word && one.name === name);
+  const app = cluster.apps.find((one) => one.namespace === namespace && one.typeName === typeName && one.name === name);
   const { replicaSets } = cluster.objects;
   const uid = app?.uid ?? "";
   const revisions = useMemo(
@@ -88,7 +88,7 @@ export function AppPage({ cluster, nowMs, rest: [namespace = "", word = "", name
             {app.name} <AppStatus app={app} />
           </>
         }
-        subtitle={strings.app.summary(app.word, app.namespace, app.images)}
+        subtitle={strings.app.summary(app.typeName, app.namespace, app.images)}
       >
         {url && (
           <a class="button" href={url} target="_blank" rel="noreferrer">
@@ -100,7 +100,7 @@ export function AppPage({ cluster, nowMs, rest: [namespace = "", word = "", name
       <Tabs
         tabs={tabs.map((one) => ({
           title: one.title,
-          href: linkTo("app", namespace, word, name, ...(one === overviewTab ? [] : [one.name])),
+          href: linkTo("app", namespace, typeName, name, ...(one === overviewTab ? [] : [one.name])),
           isCurrent: one === tab,
         }))}
       />

@@ -28,9 +28,9 @@ export function Logs({ app, events }: LogsProps) {
   const pod = app.pods.find(({ metadata }) => metadata.name === only);
   const pods = pod === undefined ? app.pods : [pod];
   const target =
-    pod !== undefined ? [only] : [`${app.word}/${app.name}`, ...(app.word === "pod" ? [] : ["--all-pods"])];
+    pod !== undefined ? [only] : [`${app.typeName}/${app.name}`, ...(app.typeName === "pod" ? [] : ["--all-pods"])];
   // The logs command does not accept a CronJob.
-  const named = app.word === "cronjob" && pod === undefined ? [app.pods.at(-1)?.metadata.name ?? app.name] : target;
+  const named = app.typeName === "cronjob" && pod === undefined ? [app.pods.at(-1)?.metadata.name ?? app.name] : target;
   const choice = useMemo(
     () => (
       <select aria-label={strings.app.pod} value={only} onChange={({ currentTarget }) => setOnly(currentTarget.value)}>

@@ -14,7 +14,7 @@ const { app: texts } = strings;
 export function OverviewTab({ app, claims, revisions: [latest], nowMs }: AppTabProps) {
   const usage = useAppUsage(app.namespace)(app);
   const restarts = app.pods.reduce((sum, pod) => sum + (Number.parseInt(`${podSummary(pod).restarts}`, 10) || 0), 0);
-  const offersDomain = app.ingresses.length === 0 && !app.word.endsWith("job");
+  const offersDomain = app.ingresses.length === 0 && !app.typeName.endsWith("job");
   return (
     <>
       <dl class="facts">

@@ -34,7 +34,7 @@ export function Revisions({ app, revisions, nowMs }: RevisionsProps) {
     await run(async () => {
       await applyChange({
         method: "PATCH",
-        path: pathOf("apps/v1", `${app.word}s`, app.namespace, app.name),
+        path: pathOf("apps/v1", `${app.typeName}s`, app.namespace, app.name),
         contentType: "application/json-patch+json",
         body: [{ op: "replace", path: "/spec/template", value: from.template }],
       });
@@ -42,7 +42,7 @@ export function Revisions({ app, revisions, nowMs }: RevisionsProps) {
       setRestored(from.number);
     });
   };
-  const undo = ["rollout", "undo", `${app.word}/${app.name}`, `--to-revision=${from.number}`];
+  const undo = ["rollout", "undo", `${app.typeName}/${app.name}`, `--to-revision=${from.number}`];
   return (
     <Card title={texts.title}>
       {restored !== undefined && <Notice tone="good">{texts.done(restored)}</Notice>}

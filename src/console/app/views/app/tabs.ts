@@ -36,7 +36,7 @@ export const appTabs: readonly AppTab[] = [
     name: "domains",
     title: "Domains",
     View: DomainsTab,
-    appliesTo: ({ word }) => word !== "job" && word !== "cronjob",
+    appliesTo: ({ typeName }) => typeName !== "job" && typeName !== "cronjob",
   },
   { name: "volumes", title: "Volumes", View: VolumesTab },
   { name: "history", title: "History", View: lazyTab(async () => (await import("../yaml_pages.ts")).HistoryTab) },

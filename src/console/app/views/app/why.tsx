@@ -24,7 +24,7 @@ export function Why({ app, observation, canRollBack }: WhyProps) {
   const lines = (tail ?? (cause?.id === "Crash" ? diagnosis.lastLogLines[0] : undefined))?.lines.join("\n");
   const box = useRef<HTMLPreElement>(null);
   useLayoutEffect(() => box.current?.scrollTo(0, box.current.scrollHeight), [lines]);
-  const tab = (name: string) => linkTo("app", app.namespace, app.word, app.name, name);
+  const tab = (name: string) => linkTo("app", app.namespace, app.typeName, app.name, name);
   return (
     <section class={`card why tone-${app.status.state === "degraded" ? "warning" : "bad"}`}>
       <h2>

@@ -96,7 +96,7 @@ export function VolumeTable({ volumes, appsOf, none, nowMs }: VolumeTableProps) 
               {appsOf && (
                 <td data-name={app}>
                   {appsOf(volume).map((each) => (
-                    <a key={each.name} class="address" href={linkTo("app", each.namespace, each.word, each.name)}>
+                    <a key={each.name} class="address" href={linkTo("app", each.namespace, each.typeName, each.name)}>
                       {each.name}
                     </a>
                   ))}

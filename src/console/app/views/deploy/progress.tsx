@@ -32,7 +32,7 @@ export function Progress({ preview, events, remaining, isRunning, nowMs, back }:
   const isElsewhere = objects.some(({ namespace = preview.namespace }) => namespace !== preview.namespace);
   const apps = useCluster(isElsewhere ? undefined : preview.namespace, nowMs).apps.filter((app) =>
     objects.some(
-      (one) => one.kind.toLowerCase() === app.word && one.name === app.name && one.namespace === app.namespace,
+      (one) => one.kind.toLowerCase() === app.typeName && one.name === app.name && one.namespace === app.namespace,
     ),
   );
   const steps = events.flatMap((event) => {
@@ -101,9 +101,9 @@ function DeployedApps({ apps }: { readonly apps: readonly App[] }) {
     <Card title={texts.apps} actions={<a href={linkToProject(first)}>{texts.project}</a>}>
       <ul class="deploy-changes">
         {apps.map((app) => (
-          <li key={`${app.namespace}/${app.word}/${app.name}`} class="row">
+          <li key={`${app.namespace}/${app.typeName}/${app.name}`} class="row">
             <Health health={app.health} />
-            <a href={linkTo("app", app.namespace, app.word, app.name)}>{app.name}</a>
+            <a href={linkTo("app", app.namespace, app.typeName, app.name)}>{app.name}</a>
             {app.addresses.map(
               ({ text, url }) =>
                 url && (

@@ -41,7 +41,7 @@ export function ProjectHeader({ project, exactName, cronJobs, sources, saved, is
   const { run, isBusy, failure } = useAction();
   const [notes, setNotes] = useState<readonly string[]>([]);
   const [source] = sources;
-  const stoppable = apps.filter(({ word }) => isEditable(word));
+  const stoppable = apps.filter(({ typeName }) => isEditable(typeName));
   const isIdle = (app: App) => isAppStopped(app, cronJobs);
   const editLink = source ? linkTo("sources", source.name, "edit") : saved?.editLink;
   const redeploy = async () => {
@@ -50,7 +50,7 @@ export function ProjectHeader({ project, exactName, cronJobs, sources, saved, is
     if (!(await confirmAction({ title: strings.redeployTitle(name), text, verb: strings.redeploy, button: "primary" })))
       return;
     for (const one of sources) await requestSource("POST", [one.name, "sync"]);
-    const restartable = apps.filter(({ word }) => verbsOf(resourceOf(word), ["patch"]).includes("restart"));
+    const restartable = apps.filter(({ typeName }) => verbsOf(resourceOf(typeName), ["patch"]).includes("restart"));
     if (!source) await forEachApp(restartable, (app) => rollOut(app, { patch: () => restartPatch(app) }));
   };
   const setStopped = async (stops: boolean) => {

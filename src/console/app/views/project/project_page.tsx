@@ -94,7 +94,11 @@ function ProjectView({ project, cluster, nowMs }: ProjectProps & Pick<ViewProps,
             <AddressLink key={address.text} address={address} />
           ))}
         </p>
-        <TabLinks title={strings.addDomain} apps={apps.filter(({ word }) => !word.endsWith("job"))} tab="domains" />
+        <TabLinks
+          title={strings.addDomain}
+          apps={apps.filter(({ typeName }) => !typeName.endsWith("job"))}
+          tab="domains"
+        />
       </Card>
       <Volumes project={project} nowMs={nowMs} />
       <Variables apps={apps} namespace={namespace} ofProject={variables} />

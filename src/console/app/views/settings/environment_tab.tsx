@@ -49,7 +49,11 @@ function Environment({ app }: { readonly app: App }) {
   const overrides = edits.filter(({ entry, isNew }) => entry === undefined && !isNew).map(({ name }) => name);
   return (
     <>
-      {isEditable(app.word) ? <ManagedNotice {...managers} /> : <Notice tone="info">{strings.fixed(app.kind)}</Notice>}
+      {isEditable(app.typeName) ? (
+        <ManagedNotice {...managers} />
+      ) : (
+        <Notice tone="info">{strings.fixed(app.kind)}</Notice>
+      )}
       <Failure failure={stores.failure} />
       <div>
         {lists.map(({ name, variables }) => (
@@ -68,7 +72,7 @@ function Environment({ app }: { readonly app: App }) {
         ))}
         <SaveBar
           count={edits.length}
-          verb={app.pods.length > 0 && app.word !== "cronjob" ? strings.saveAndRestart : strings.save}
+          verb={app.pods.length > 0 && app.typeName !== "cronjob" ? strings.saveAndRestart : strings.save}
           action={action}
           outcome={outcome}
           save={save}

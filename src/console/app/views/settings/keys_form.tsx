@@ -56,7 +56,7 @@ export function KeysForm({ kind, name, namespace, app }: KeysFormProps) {
     update(new Map());
     refresh();
   };
-  const restarts = app !== undefined && verbsOf(resourceOf(app.word), ["patch"]).includes("restart");
+  const restarts = app !== undefined && verbsOf(resourceOf(app.typeName), ["patch"]).includes("restart");
   const verb = restarts ? strings.saveAndRestart : strings.save;
   const save = async () => {
     const question = { title: texts.title(kind, name), text: texts.text([...edits.keys()]), verb };

@@ -8,8 +8,8 @@ import { strings } from "./strings.ts";
 
 const maxAttempts = 5;
 
-export function workloadPath({ word, namespace, name }: App): string {
-  const { group, plural } = resourceOf(word);
+export function workloadPath({ typeName, namespace, name }: App): string {
+  const { group, plural } = resourceOf(typeName);
   return pathOf(group, plural, namespace, name);
 }
 

@@ -62,7 +62,7 @@ export async function rollOut(app: App, { patch, objects = [], question, before 
 
 export function restartPatch(app: App): Patch {
   // The cast is safe, because a restart is a merge patch of the spec.
-  return changeOf({ verb: "restart", at: new Date().toISOString() }, resourceOf(app.word), app).body as Patch;
+  return changeOf({ verb: "restart", at: new Date().toISOString() }, resourceOf(app.typeName), app).body as Patch;
 }
 
 const maxWarnings = 5;

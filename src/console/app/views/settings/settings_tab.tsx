@@ -35,9 +35,13 @@ function Settings({ app, cluster }: AppTabProps) {
   const stopped = isAppStopped(app, cluster.objects.cronJobs);
   return (
     <>
-      {isEditable(app.word) ? <ManagedNotice {...managers} /> : <Notice tone="info">{strings.fixed(app.kind)}</Notice>}
+      {isEditable(app.typeName) ? (
+        <ManagedNotice {...managers} />
+      ) : (
+        <Notice tone="info">{strings.fixed(app.kind)}</Notice>
+      )}
       <RunCard app={app} stopped={stopped} />
-      {isEditable(app.word) && <ContainerForms app={app} />}
+      {isEditable(app.typeName) && <ContainerForms app={app} />}
       <DeleteCard app={app} managers={managers} />
     </>
   );
@@ -55,7 +59,7 @@ function RunCard({ app, stopped }: { readonly app: App; readonly stopped: boolea
   const [typed, setTyped] = useState<string>();
   const [outcome, setOutcome] = useState<string>();
   const { run, isBusy, failure } = useAction();
-  const resource = resourceOf(app.word);
+  const resource = resourceOf(app.typeName);
   const verbs = verbsOf(resource, ["patch"]);
   const autoscalers = usePolled<Autoscalers>(
     verbs.includes("scale") ? pathOf("autoscaling/v2", "horizontalpodautoscalers", app.namespace) : undefined,
@@ -86,7 +90,7 @@ function RunCard({ app, stopped }: { readonly app: App; readonly stopped: boolea
   const confirmStop = () =>
     confirmAction({
       title: texts.stopTitle(app.name),
-      text: app.word === "cronjob" ? texts.suspendText : texts.stopText,
+      text: app.typeName === "cronjob" ? texts.suspendText : texts.stopText,
       verb: texts.stop,
     });
   const toggle = async () => {
@@ -113,10 +117,10 @@ function RunCard({ app, stopped }: { readonly app: App; readonly stopped: boolea
             />
           </label>
           <button type="submit">{texts.scale}</button>
-          <Command line={command(["scale", `${app.word}/${app.name}`, `--replicas=${replicas}`], app.namespace)} />
+          <Command line={command(["scale", `${app.typeName}/${app.name}`, `--replicas=${replicas}`], app.namespace)} />
         </form>
       )}
-      {isEditable(app.word) && (
+      {isEditable(app.typeName) && (
         <div class="buttons" aria-busy={isBusy}>
           {verbs.includes("restart") && !stopped && (
             <button type="button" onClick={() => act(restart)}>
@@ -191,7 +195,7 @@ function ContainerForms({ app }: { readonly app: App }) {
       ))}
       <SaveBar
         count={edits.length}
-        verb={app.pods.length > 0 && app.word !== "cronjob" ? strings.saveAndRestart : strings.save}
+        verb={app.pods.length > 0 && app.typeName !== "cronjob" ? strings.saveAndRestart : strings.save}
         action={action}
         outcome={outcome}
         isValid={containers.every((container) => containerFields.every((field) => !problemOf(container, field)))}

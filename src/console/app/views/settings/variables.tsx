@@ -24,7 +24,7 @@ interface VariablesProps {
 /** One container's variables, with the unsaved changes. */
 export function Variables({ app, container, title, variables, edits, setEdits }: VariablesProps) {
   const [isPasting, setPasting] = useState(false);
-  const canEdit = isEditable(app.word);
+  const canEdit = isEditable(app.typeName);
   const current = (name: string) => variables.find((one) => one.name === name);
   const withValue = (before: readonly VariableEdit[], name: string, value: string | undefined, isSecret = false) => {
     const variable = current(name);
