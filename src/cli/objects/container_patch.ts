@@ -1,14 +1,26 @@
-import type { AnyObject } from "../../client/rest/object.ts";
+import { type AnyObject, anyObject } from "../../client/rest/object.ts";
 import { threeWayPatch } from "../../deploy/patch/three_way_patch.ts";
 import type { Container } from "../../kinds/core/pod/container.ts";
 import type { AnyKind } from "../../kinds/kind.ts";
 import type { DeepReadonly } from "../../kinds/schema.ts";
+import { fieldOf } from "../../lib/record.ts";
 import type { Change } from "./patch_each.ts";
 import { podSpecOf } from "./pod_owner.ts";
 
+/** Like `podSpecOf`, but also finds the pod template in a CronJob's job template. */
+export function editablePodSpec(object: AnyObject): ReturnType<typeof podSpecOf> {
+  return podSpecOf(object.kind === "CronJob" ? anyObject(fieldOf(object, "spec", "jobTemplate") ?? {}) : object);
+}
+
+/** Wraps `spec` in the fields that lead to the object's pod spec. */
+export function podSpecPatch({ kind }: AnyObject, spec: object): { readonly spec: object } {
+  if (kind === "Pod") return { spec };
+  return { spec: kind === "CronJob" ? { jobTemplate: { spec: { template: { spec } } } } : { template: { spec } } };
+}
+
 /** The containers of a pod or pod template whose names match; "*" is a wildcard. */
 export function selectContainers(object: AnyObject, kind: AnyKind, names: string): readonly DeepReadonly<Container>[] {
-  const spec = podSpecOf(object);
+  const spec = editablePodSpec(object);
   if (spec === undefined)
     throw new Error(
       `${kind.plural}/${object.metadata?.name} the object is not a pod or does not have a pod template: a ${kind.kind} has no containers`,
@@ -25,9 +37,9 @@ export function containersPatch(
   changed: readonly DeepReadonly<Container>[],
   operation: string,
 ): Change {
-  const spec = podSpecOf(object);
+  const spec = editablePodSpec(object);
   const containers = spec?.containers.map((old) => changed.find(({ name }) => name === old.name) ?? old);
-  const wrap = (podSpec: object) => ({ spec: object.kind === "Pod" ? podSpec : { template: { spec: podSpec } } });
+  const wrap = (podSpec: object) => podSpecPatch(object, podSpec);
   const before = wrap({ containers: spec?.containers });
   const patch = threeWayPatch(before, wrap({ containers }), before, kind.schema);
   return {

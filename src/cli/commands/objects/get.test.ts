@@ -218,3 +218,12 @@ describe("get", () => {
     expect(out).toBe("pod/web\nservice/db\n");
   });
 });
+
+test.each([
+  ["name", "pod/nine\npod/ten\n"],
+  ["jsonpath={.items[*].metadata.name}", "nine ten"],
+])("get --sort-by compares numbers numerically with -o %s", async (output, expected) => {
+  const pod = (name: string, priority: number) => ({ metadata: { name }, spec: { priority } });
+  const respond = () => ({ items: [pod("ten", 10), pod("nine", 9)] });
+  expect((await wherry(["get", "pods", "--sort-by=.spec.priority", "-o", output], { respond })).out).toBe(expected);
+});

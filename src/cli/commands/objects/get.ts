@@ -163,13 +163,13 @@ async function readTables(cli: Cli, { api }: Session, request: GetRequest, flags
     table = table === undefined ? next : { ...table, rows: [...table.rows, ...next.rows], metadata: next.metadata };
     continueToken = next.metadata.continue;
   } while (continueToken !== undefined && continueToken !== "");
-  if (flags.sortBy !== undefined) table = { ...table, rows: sortRows(table.rows, flags.sortBy) };
+  if (flags.sortBy !== undefined) table = { ...table, rows: sortedBy(table.rows, flags.sortBy, rowObject) };
   return table;
 }
 
-function sortRows(rows: Table["rows"], path: string): Table["rows"] {
-  const key = (row: Table["rows"][number]) => jsonPathValues(path, rowObject(row))[0];
-  return [...rows].sort((a, b) => {
+function sortedBy<T>(items: readonly T[], path: string, objectOf: (item: T) => unknown): T[] {
+  const key = (item: T) => jsonPathValues(path, objectOf(item))[0];
+  return [...items].sort((a, b) => {
     const [left, right] = [key(a), key(b)];
     return compareScalars(left, right) ?? compareScalars(String(left ?? ""), String(right ?? "")) ?? 0;
   });
@@ -247,16 +247,11 @@ async function printObjects(
       return (await readAnyList(api, request.kind, request.namespace, select(flags))).items;
     return [anyObject(await api.json(apiRequest(request, flags)))];
   });
-  const objects = results.flatMap(({ result }) => [...result]);
-  if (flags.sortBy !== undefined) {
-    const path = flags.sortBy;
-    objects.sort((a, b) =>
-      String(jsonPathValues(path, a)[0] ?? "") < String(jsonPathValues(path, b)[0] ?? "") ? -1 : 1,
-    );
-  }
+  const found = results.flatMap(({ request, result }) => result.map((object) => ({ kind: request.kind, object })));
+  const sorted = flags.sortBy === undefined ? found : sortedBy(found, flags.sortBy, ({ object }) => object);
+  const objects = sorted.map(({ object }) => object);
   if (format.type === "name") {
-    for (const { request, result } of results)
-      for (const object of result) await cli.print(shortName(request.kind, object.metadata?.name ?? ""));
+    for (const { kind, object } of sorted) await cli.print(shortName(kind, object.metadata?.name ?? ""));
   } else if (hasList || requests.length > 1) await cli.env.terminal.write(await format.text(asList(objects)));
   else if (objects[0] !== undefined) await cli.env.terminal.write(await format.text(objects[0]));
   await finish();

@@ -2,8 +2,8 @@ import { Command } from "@commander-js/extra-typings";
 import type { Cli } from "../../cli.ts";
 import { UsageError } from "../../errors.ts";
 import { collect, dryRunOption, outputOption, selectorOption } from "../../flags.ts";
+import { editablePodSpec, podSpecPatch } from "../../objects/container_patch.ts";
 import { patchEach, splitChanges } from "../../objects/patch_each.ts";
-import { podSpecOf } from "../../objects/pod_owner.ts";
 
 export function define(cli: Cli) {
   return new Command()
@@ -28,7 +28,7 @@ export function define(cli: Cli) {
       );
       if (images.size === 0) throw new UsageError("at least one image update is required: CONTAINER=IMAGE");
       await patchEach(cli, targets, "set image", flags, "kubectl-set", (object, kind) => {
-        const spec = podSpecOf(object);
+        const spec = editablePodSpec(object);
         if (spec === undefined)
           throw new Error(`a ${kind.kind} has no containers: set the image of a Deployment or a Pod`);
         const names = [...(spec.containers ?? []), ...(spec.initContainers ?? [])].map(({ name }) => name);
@@ -48,7 +48,7 @@ export function define(cli: Cli) {
         const isUnchanged = containers.length + initContainers.length === 0;
         return {
           contentType: "application/strategic-merge-patch+json",
-          patch: isUnchanged ? undefined : { spec: object.kind === "Pod" ? podSpec : { template: { spec: podSpec } } },
+          patch: isUnchanged ? undefined : podSpecPatch(object, podSpec),
           operation: isUnchanged ? undefined : "image updated",
         };
       });

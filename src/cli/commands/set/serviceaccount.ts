@@ -2,8 +2,8 @@ import { Command } from "@commander-js/extra-typings";
 import type { Cli } from "../../cli.ts";
 import { UsageError } from "../../errors.ts";
 import { collect, dryRunOption, outputOption } from "../../flags.ts";
+import { editablePodSpec, podSpecPatch } from "../../objects/container_patch.ts";
 import { patchEach } from "../../objects/patch_each.ts";
-import { podSpecOf } from "../../objects/pod_owner.ts";
 
 export function define(cli: Cli) {
   return new Command()
@@ -20,12 +20,12 @@ export function define(cli: Cli) {
       if (account === undefined || account.includes("/") || (args.length < 2 && flags.filename === undefined))
         throw new UsageError("serviceaccount is required: specify TYPE/NAME, then the ServiceAccount name");
       await patchEach(cli, args.slice(0, -1), "set serviceaccount", flags, "kubectl-set", (object, kind) => {
-        if (podSpecOf(object) === undefined || object.kind === "Pod")
+        if (editablePodSpec(object) === undefined || object.kind === "Pod")
           throw new Error(`${kind.plural}/${object.metadata?.name} the object does not have a pod template`);
         const spec = { serviceAccountName: account, serviceAccount: account };
         return {
           contentType: "application/strategic-merge-patch+json",
-          patch: { spec: { template: { spec } } },
+          patch: podSpecPatch(object, spec),
           operation: "serviceaccount updated",
         };
       });
