@@ -14,6 +14,7 @@ import {
   otherCommands,
 } from "../src/cli/help/pages.ts";
 import type { HelpPage, HelpSection } from "../src/cli/help/render.ts";
+import { missingCommands, missingFlags, missingGlobalFlags, printerFlags } from "../src/cli/kubectl_exceptions.ts";
 import { wrapText } from "../src/cli/output/word_wrap.ts";
 import { variableOf } from "../src/installation/service.ts";
 import { flagTerm, type ServerCommand, type Setting, settingHelp } from "../src/server/config/settings.ts";
@@ -40,7 +41,7 @@ function unavailable(): never {
   throw new Error("a command must not use the CLI's environment until it runs");
 }
 
-const idleCli: Cli = {
+export const idleCli: Cli = {
   get env() {
     return unavailable();
   },
@@ -105,6 +106,37 @@ function serverBlocks({ name, description, usage }: ServerCommand): string[] {
   return [`### wherry ${name}`, prose(description), fenced("text", [usage]), link];
 }
 
+function kubectlDifferences(): string {
+  const flagList = (flags: string) =>
+    flags
+      .replace(printerFlags, "printer")
+      .split(" ")
+      .map((flag) => (flag === "printer" ? "printer flags" : code(flag.replace(",", ", "))))
+      .join(", ");
+  const rows = Object.entries(missingFlags).flatMap(([path, flags]) => (flags ? [[code(path), flagList(flags)]] : []));
+  return `## Differences from kubectl
+
+Wherry lacks the following commands and flags of kubectl 1.35, and does not run kubectl plugins. If you use a listed
+command or flag, \`wherry\` exits with code 2 and changes nothing. Use kubectl instead:
+
+${fenced("sh", ["export KUBECONFIG=$(wherry kubeconfig --path)"])}
+
+### Missing commands
+
+${wrapText(missingCommands.map(code).join(", "), 120).join("\n")}
+
+### Missing global flags
+
+${wrapText(flagList(missingGlobalFlags), 120).join("\n")}
+
+### Missing flags
+
+The printer flags are ${printerFlags.split(" ").map(code).join(", ")}.
+Instead of \`--template\`, write \`-o go-template=TEMPLATE\`.
+
+${table(["Command", "Missing flags"], rows)}`;
+}
+
 export async function cliReference(): Promise<string> {
   const blocks: string[] = [];
   for (const [group, title] of groups) {
@@ -126,9 +158,10 @@ export async function cliReference(): Promise<string> {
 ${generated}
 
 This page lists every \`wherry\` command. \`wherry COMMAND --help\` prints the same text. Commands that kubectl also has use
-its flags and output.
+its flags and output, with [some exceptions](#differences-from-kubectl).
 
 ${groups.map(([, title]) => `- [${title}](${anchor(title.toLowerCase())})`).join("\n")}
+- [Differences from kubectl](#differences-from-kubectl)
 
 ## Global flags
 
@@ -147,6 +180,8 @@ ${sectionTable(globalFlagSection, "wherry")}
 A command that runs a process in a container, such as \`exec\`, exits with the code of that process.
 
 ${blocks.join("\n\n")}
+
+${kubectlDifferences()}
 `;
 }
 

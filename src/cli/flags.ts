@@ -100,6 +100,11 @@ export const outputOption = new Option(
   "Output format: json, yaml, name, wide, jsonpath=TEMPLATE, jsonpath-as-json=TEMPLATE, custom-columns=SPEC, go-template=TEMPLATE, jsonpath-file=FILE, custom-columns-file=FILE or go-template-file=FILE",
 );
 
+export const saveConfigOption = new Option(
+  "--save-config",
+  "Store the configuration in the last-applied annotation, so that apply can update the object later",
+);
+
 export const selectorOption = new Option("-l, --selector <query>", "Filter by label, such as app=web,tier!=test");
 export const fieldSelectorOption = new Option(
   "--field-selector <query>",

@@ -11,6 +11,7 @@ import { normaliseFlags } from "./flags.ts";
 import { globalOptions, globalValueFlags, readGlobalFlags } from "./global_flags.ts";
 import { commandPage, groupPage, otherCommands, rootPage } from "./help/pages.ts";
 import { renderHelp } from "./help/render.ts";
+import { missingCommandError, missingFlagError } from "./kubectl_exceptions.ts";
 import { UnknownKind } from "./objects/resource_args.ts";
 import { textWidth } from "./output/word_wrap.ts";
 import { openSession } from "./session.ts";
@@ -107,6 +108,12 @@ async function execute(
   } catch (error) {
     if (error instanceof CommanderError && error.code === "commander.helpDisplayed")
       return await terminal.write(renderHelp(commandPage(path, resolved.entry, command), textWidth(terminal)));
+    // Commander leaves unknown flags in `args`, and reports a missing required flag before them.
+    if (error instanceof CommanderError)
+      for (const arg of command.args.filter((one) => !cli.afterDash?.includes(one))) {
+        const onlyInKubectl = missingFlagError(resolved.path, /^(--[^=]+|-\w)/.exec(arg)?.[0] ?? "");
+        if (onlyInKubectl !== undefined) throw onlyInKubectl;
+      }
     if (!(error instanceof UnknownKind) || kinds.generation > 1) throw error;
     const { discoverCustomKinds } = await import("./client/custom_kinds.ts");
     await discoverCustomKinds(cli);
@@ -144,7 +151,12 @@ function resolveCommand(argv: readonly string[]): ResolvedCommand {
       const found = table.find(({ name, aliases }) => name === arg || aliases?.includes(arg) === true);
       if (entry?.missing !== undefined && Object.hasOwn(entry.missing, arg))
         throw new UsageError(`wherry ${path.join(" ")} has no "${arg}" command. Instead, use: ${entry.missing[arg]}`);
-      if (found === undefined) throw unknownCommand(arg, path, table);
+      // An argument of a command without subcommands may be a subcommand in kubectl.
+      const typed = found === undefined ? [arg] : found.subcommands ? [] : [found.name, argv[at + 1] ?? ""];
+      const onlyInKubectl = missingCommandError([...path, ...typed]);
+      if (onlyInKubectl !== undefined) throw onlyInKubectl;
+      // The argument may be the value of a global flag that only kubectl has.
+      if (found === undefined) throw missingFlagError([], argv[at - 1] ?? "") ?? unknownCommand(arg, path, table);
       entry = found;
       path.push(found.name);
       if (found.subcommands === undefined) return finish(entry, path, [...rest, ...argv.slice(at + 1)]);
@@ -165,14 +177,7 @@ function finish(
   throw new UsageError(`no command given${flag === "" ? "" : ` with ${flag}`}: see wherry --help`);
 }
 
-/** kubectl commands that Wherry lacks. They get an explanation instead of a spelling suggestion. */
-const onlyInKubectl: ReadonlySet<string> = new Set(["kustomize"]);
-
 function unknownCommand(arg: string, path: readonly string[], table: readonly { readonly name: string }[]): UsageError {
-  if (path.length === 0 && onlyInKubectl.has(arg))
-    return new UsageError(
-      `wherry has no "${arg}" command; use kubectl instead. To point kubectl at the node on this host, run: export KUBECONFIG=$(wherry kubeconfig --path)`,
-    );
   const names = table.map(({ name }) => name).concat(path.length === 0 ? otherCommands.map(({ name }) => name) : []);
   const suggestions = suggestionsFor(arg, names);
   const hint =

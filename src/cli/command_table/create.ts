@@ -63,6 +63,11 @@ export const createCommand: CommandEntry = {
           load: () => import("../commands/create/service_nodeport.ts"),
         },
         {
+          name: "loadbalancer",
+          summary: "Create a LoadBalancer Service",
+          load: () => import("../commands/create/service_loadbalancer.ts"),
+        },
+        {
           name: "externalname",
           summary: "Create an ExternalName Service",
           load: () => import("../commands/create/service_externalname.ts"),

@@ -40,7 +40,7 @@ export function rootPage(): HelpPage {
     description: "Wherry is Kubernetes in one executable, for one to three small servers.",
     sections: [...commandSections, globalFlagSection],
     notes: [
-      'Commands that kubectl also has use its flags and output.\nRun "wherry COMMAND --help" for the flags of a command.',
+      'Commands that kubectl also has use its output and most of its flags.\nRun "wherry COMMAND --help" for the flags of a command.',
     ],
     examples: [],
   };

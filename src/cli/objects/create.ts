@@ -1,5 +1,6 @@
 import { query, resourcePath } from "../../client/rest/api_connection.ts";
 import { type AnyObject, anyObject } from "../../client/rest/object.ts";
+import { withLastApplied } from "../../deploy/patch/last_applied.ts";
 import type { AnyKind } from "../../kinds/kind.ts";
 import type { Cli } from "../cli.ts";
 import type { DryRun } from "../flags.ts";
@@ -8,6 +9,7 @@ import { printChange } from "../output/formats.ts";
 export interface CreateFlags {
   readonly output?: string | undefined;
   readonly dryRun?: DryRun | undefined;
+  readonly saveConfig?: boolean | undefined;
 }
 
 /** Empty fields that kubectl's typed objects always have, added so that --dry-run=client -o yaml matches kubectl. */
@@ -28,15 +30,17 @@ export async function createObject(
   cli: Cli,
   kind: AnyKind,
   object: AnyObject,
-  { output, dryRun = "none" }: CreateFlags,
+  { output, dryRun = "none", saveConfig }: CreateFlags,
   { operation = "created", fieldManager = "kubectl-create", fieldValidation = "Strict", fromFile = false } = {},
 ): Promise<AnyObject> {
-  const complete = (namespace: string | undefined): AnyObject => ({
-    ...object,
-    apiVersion: kind.apiVersion,
-    kind: kind.kind,
-    metadata: { ...object.metadata, ...(kind.namespaced && namespace !== undefined ? { namespace } : {}) },
-  });
+  const annotate = saveConfig ? withLastApplied : (unchanged: AnyObject) => unchanged;
+  const complete = (namespace: string | undefined): AnyObject =>
+    annotate({
+      ...object,
+      apiVersion: kind.apiVersion,
+      kind: kind.kind,
+      metadata: { ...object.metadata, ...(kind.namespaced && namespace !== undefined ? { namespace } : {}) },
+    });
   if (dryRun === "client") {
     // The server is not contacted, so the object gets a namespace only from its manifest or from -n.
     const completed = complete(object.metadata?.namespace ?? cli.flags.namespace);

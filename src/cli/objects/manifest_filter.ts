@@ -1,8 +1,8 @@
 /** The -l flag of the commands that read manifests. */
 import { InvalidArgumentError, Option } from "@commander-js/extra-typings";
+import type { Manifest } from "../../deploy/manifest.ts";
 import { describeError } from "../../env/log.ts";
 import { matchesLabels, parseLabelSelector } from "../../kinds/meta/label_selector.ts";
-import type { Manifest } from "./manifests.ts";
 
 /** A selector without requirements becomes "". */
 export const manifestSelectorOption = new Option(
@@ -16,8 +16,7 @@ export const manifestSelectorOption = new Option(
   }
 });
 
-export function filterManifests(manifests: readonly Manifest[], selector: string | undefined): readonly Manifest[] {
-  if (!selector) return manifests;
+export function filterManifests(manifests: readonly Manifest[], selector: string): Manifest[] {
   const requirements = parseLabelSelector(selector);
   return manifests.filter(({ object }) => matchesLabels(requirements, object.metadata?.labels));
 }

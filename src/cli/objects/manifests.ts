@@ -9,6 +9,7 @@ import type { Cli } from "../cli.ts";
 import type { ComposeOptions } from "../compose/given_files.ts";
 import { ExitError, formatError, UsageError } from "../errors.ts";
 import { absolutePath } from "../path.ts";
+import { filterManifests } from "./manifest_filter.ts";
 
 export type { Manifest };
 
@@ -18,6 +19,8 @@ export interface ReadOptions {
   readonly recursive: boolean;
   /** The namespace for objects that specify none. If undefined, those objects are left without one. */
   readonly namespace: string | undefined;
+  /** Return only the objects with these labels. It is an error if there are none. */
+  readonly selector?: string | undefined;
   /** Options for the Compose files among the sources. */
   readonly compose?: ComposeOptions | undefined;
   /** Receives the error for an invalid file or document, and reading continues. If unset, the first error rejects. */
@@ -28,7 +31,7 @@ export interface ReadOptions {
 export async function readManifests(
   cli: Cli,
   sources: readonly string[],
-  { recursive, namespace, compose, onBroken }: ReadOptions,
+  { recursive, namespace, selector, compose, onBroken }: ReadOptions,
 ): Promise<Manifest[]> {
   const manifests: Manifest[] = [];
   /** All Compose files are merged into one project. */
@@ -66,16 +69,26 @@ export async function readManifests(
   if (composeFiles.length > 0) {
     const { readComposeObjects } = await import("../compose/given_files.ts");
     const source = composeFiles.map(({ path }) => path).join(", ");
-    const project = await readComposeObjects(cli, composeFiles, namespace, compose ?? { profiles: [] });
+    const manifestOnlyFlag = compose?.manifestOnlyFlag ?? (selector ? "--selector" : undefined);
+    const project = await readComposeObjects(cli, composeFiles, namespace, {
+      profiles: [],
+      ...compose,
+      manifestOnlyFlag,
+    });
     for (const object of project.objects) manifests.push(identify(cli, source, object, project.namespace));
   }
   if (manifests.length + composeFiles.length === 0 && !broken) throw new UsageError("no objects passed to apply");
-  return manifests;
+  if (!selector) return manifests;
+  const matching = filterManifests(manifests, selector);
+  if (matching.length === 0 && !broken)
+    throw new Error(`no objects passed: no object in the files matches -l ${selector}`);
+  return matching;
 }
 
 interface Files {
   readonly filename: readonly string[];
   readonly recursive?: true | undefined;
+  readonly selector?: string | undefined;
   readonly compose?: ComposeOptions | undefined;
   /** Do not fail if there is no kubeconfig. Objects then get a namespace only from their manifest or from -n. */
   readonly isOffline?: boolean | undefined;
@@ -84,7 +97,7 @@ interface Files {
 /** Returns the objects that could be read, and the errors for the rest. */
 export async function readManifestsAndErrors(
   cli: Cli,
-  { filename, recursive, compose, isOffline }: Files,
+  { filename, recursive, selector, compose, isOffline }: Files,
 ): Promise<{ readonly manifests: readonly Manifest[]; readonly broken: readonly unknown[] }> {
   const { namespace } = await cli.session().catch((error: unknown) => {
     if (isOffline === true) return { namespace: cli.flags.namespace };
@@ -92,7 +105,13 @@ export async function readManifestsAndErrors(
   });
   const broken: unknown[] = [];
   const onBroken = (error: unknown) => void broken.push(error);
-  const manifests = await readManifests(cli, filename, { recursive: recursive === true, namespace, compose, onBroken });
+  const manifests = await readManifests(cli, filename, {
+    recursive: recursive === true,
+    namespace,
+    selector,
+    compose,
+    onBroken,
+  });
   return { manifests, broken };
 }
 

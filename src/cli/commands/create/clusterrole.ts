@@ -3,7 +3,7 @@ import { clusterRoleKind } from "../../../kinds/rbac/cluster_role.ts";
 import { resourceRules } from "../../auth/rbac_flags.ts";
 import type { Cli } from "../../cli.ts";
 import { UsageError } from "../../errors.ts";
-import { collect, dryRunOption, outputOption } from "../../flags.ts";
+import { collect, dryRunOption, outputOption, saveConfigOption } from "../../flags.ts";
 import { parseLabels } from "../../key_value_args.ts";
 import { createObject } from "../../objects/create.ts";
 
@@ -20,6 +20,7 @@ export function define(cli: Cli) {
       "Aggregate the rules of all ClusterRoles with these labels, instead of listing rules",
     )
     .addOption(outputOption)
+    .addOption(saveConfigOption)
     .addOption(dryRunOption)
     .addHelpText("after", "\nExample:\n  wherry create clusterrole reader --verb=get,list --resource=nodes")
     .action(async (name, flags) => {

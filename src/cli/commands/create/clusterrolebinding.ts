@@ -2,7 +2,7 @@ import { Command } from "@commander-js/extra-typings";
 import { clusterRoleBindingKind } from "../../../kinds/rbac/cluster_role_binding.ts";
 import { roleRef, subjectsOf } from "../../auth/rbac_flags.ts";
 import type { Cli } from "../../cli.ts";
-import { collect, dryRunOption, outputOption } from "../../flags.ts";
+import { collect, dryRunOption, outputOption, saveConfigOption } from "../../flags.ts";
 import { createObject } from "../../objects/create.ts";
 
 export function define(cli: Cli) {
@@ -14,6 +14,7 @@ export function define(cli: Cli) {
     .option("--group <name>", "Group to bind; may be repeated", collect)
     .option("--serviceaccount <account>", "ServiceAccount to bind, as NAMESPACE:NAME; may be repeated", collect)
     .addOption(outputOption)
+    .addOption(saveConfigOption)
     .addOption(dryRunOption)
     .addHelpText("after", "\nExample:\n  wherry create clusterrolebinding staff --clusterrole=view --group=staff")
     .action(async (name, flags) => {

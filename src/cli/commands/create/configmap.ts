@@ -1,7 +1,7 @@
 import { Command } from "@commander-js/extra-typings";
 import { configMapKind } from "../../../kinds/core/config_map.ts";
 import type { Cli } from "../../cli.ts";
-import { collect, dryRunOption, outputOption } from "../../flags.ts";
+import { collect, dryRunOption, outputOption, saveConfigOption } from "../../flags.ts";
 import { base64, readDataSources } from "../../key_value_args.ts";
 import { createObject } from "../../objects/create.ts";
 
@@ -13,6 +13,7 @@ export function define(cli: Cli) {
     .option("--from-file <[key=]file>", "Add a file, or every file in a directory; may be repeated", collect)
     .option("--from-env-file <file>", "Add the KEY=VALUE lines of a file; may be repeated", collect)
     .addOption(outputOption)
+    .addOption(saveConfigOption)
     .addOption(dryRunOption)
     .addHelpText(
       "after",

@@ -1,7 +1,7 @@
 import { Command } from "@commander-js/extra-typings";
 import { cronJobKind } from "../../../kinds/batch/cron_job.ts";
 import type { Cli } from "../../cli.ts";
-import { dryRunOption, outputOption } from "../../flags.ts";
+import { dryRunOption, outputOption, saveConfigOption } from "../../flags.ts";
 import { createObject } from "../../objects/create.ts";
 
 export function define(cli: Cli) {
@@ -13,6 +13,7 @@ export function define(cli: Cli) {
     .requiredOption("--schedule <schedule>", 'Schedule in cron format, such as "0 2 * * *"')
     .option("--restart <policy>", "Restart policy: OnFailure or Never", "OnFailure")
     .addOption(outputOption)
+    .addOption(saveConfigOption)
     .addOption(dryRunOption)
     .addHelpText("after", '\nExample:\n  wherry create cronjob backup --image=busybox --schedule="0 2 * * *" -- date')
     .action(async (name, command, { image, schedule, restart, ...flags }) => {

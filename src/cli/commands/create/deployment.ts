@@ -2,7 +2,7 @@ import { Command } from "@commander-js/extra-typings";
 import { deploymentKind } from "../../../kinds/apps/deployment.ts";
 import type { Cli } from "../../cli.ts";
 import { UsageError } from "../../errors.ts";
-import { collect, dryRunOption, outputOption, parseInteger } from "../../flags.ts";
+import { collect, dryRunOption, outputOption, parseInteger, saveConfigOption } from "../../flags.ts";
 import { containerNameOf } from "../../images/container_name.ts";
 import { createObject } from "../../objects/create.ts";
 
@@ -12,12 +12,13 @@ export function define(cli: Cli) {
     .argument("<name>", "Name of the new object")
     .argument("[command...]", 'Command to run in the container, after "--"')
     .option("--image <image>", "Container image; may be repeated", collect)
-    .option("--replicas <number>", "Number of pods", parseInteger, 1)
+    .option("-r, --replicas <number>", "Number of pods", parseInteger, 1)
     .option("--port <port>", "Port that the container listens on", parseInteger)
     .addOption(outputOption)
+    .addOption(saveConfigOption)
     .addOption(dryRunOption)
     .addHelpText("after", "\nExample:\n  wherry create deployment web --image=nginx --port=80 --replicas=3")
-    .action(async (name, command, { image: images = [], replicas, port, output, dryRun }) => {
+    .action(async (name, command, { image: images = [], replicas, port, ...flags }) => {
       if (images.length === 0) throw new UsageError('required flag(s) "image" not set');
       if (command.length > 0 && images.length > 1)
         throw new UsageError("cannot specify multiple --image options and command");
@@ -47,7 +48,7 @@ export function define(cli: Cli) {
             strategy: {},
           },
         },
-        { output, dryRun },
+        flags,
       );
     });
 }

@@ -2,7 +2,7 @@ import { Command } from "@commander-js/extra-typings";
 import { type IngressSpec, ingressKind } from "../../../kinds/networking/ingress.ts";
 import type { Cli } from "../../cli.ts";
 import { UsageError } from "../../errors.ts";
-import { collect, dryRunOption, outputOption } from "../../flags.ts";
+import { collect, dryRunOption, outputOption, saveConfigOption } from "../../flags.ts";
 import { createObject } from "../../objects/create.ts";
 
 type IngressRule = NonNullable<IngressSpec["rules"]>[number];
@@ -21,6 +21,7 @@ export function define(cli: Cli) {
     .option("--class <name>", "IngressClass, which selects the ingress controller")
     .option("--annotation <pair>", "Annotation for the ingress controller, as KEY=VALUE; may be repeated", collect)
     .addOption(outputOption)
+    .addOption(saveConfigOption)
     .addOption(dryRunOption)
     .addHelpText("after", '\nExample:\n  wherry create ingress web --rule="example.com/*=web:80,tls=web-cert"')
     .action(async (name, { rule: rules = [], defaultBackend, class: ingressClassName, annotation = [], ...flags }) => {

@@ -4,7 +4,7 @@ import { cronJobKind } from "../../../kinds/batch/cron_job.ts";
 import { jobKind } from "../../../kinds/batch/job.ts";
 import type { Cli } from "../../cli.ts";
 import { UsageError } from "../../errors.ts";
-import { dryRunOption, outputOption } from "../../flags.ts";
+import { dryRunOption, outputOption, saveConfigOption } from "../../flags.ts";
 import { createObject } from "../../objects/create.ts";
 
 export function define(cli: Cli) {
@@ -15,6 +15,7 @@ export function define(cli: Cli) {
     .option("--image <image>", "Container image to run")
     .option("--from <cronjob>", "CronJob to create the Job from, as cronjob/NAME")
     .addOption(outputOption)
+    .addOption(saveConfigOption)
     .addOption(dryRunOption)
     .addHelpText(
       "after",

@@ -3,7 +3,7 @@ import { parseLabelSelector } from "../../../kinds/meta/label_selector.ts";
 import { podDisruptionBudgetKind } from "../../../kinds/policy/pod_disruption_budget.ts";
 import type { Cli } from "../../cli.ts";
 import { UsageError } from "../../errors.ts";
-import { dryRunOption, outputOption } from "../../flags.ts";
+import { dryRunOption, outputOption, saveConfigOption } from "../../flags.ts";
 import { createObject } from "../../objects/create.ts";
 
 export function define(cli: Cli) {
@@ -14,6 +14,7 @@ export function define(cli: Cli) {
     .option("--min-available <number>", 'Number or percentage ("50%") of pods that must stay available')
     .option("--max-unavailable <number>", "Number or percentage of pods that may be unavailable at once")
     .addOption(outputOption)
+    .addOption(saveConfigOption)
     .addOption(dryRunOption)
     .addHelpText("after", "\nExample:\n  wherry create pdb web --selector=app=web --min-available=1")
     .action(async (name, { selector, minAvailable, maxUnavailable, ...flags }) => {

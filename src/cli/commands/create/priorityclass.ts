@@ -1,7 +1,7 @@
 import { Command, InvalidArgumentError, Option } from "@commander-js/extra-typings";
 import { priorityClassKind } from "../../../kinds/scheduling/priority_class.ts";
 import type { Cli } from "../../cli.ts";
-import { dryRunOption, outputOption } from "../../flags.ts";
+import { dryRunOption, outputOption, saveConfigOption } from "../../flags.ts";
 import { createObject } from "../../objects/create.ts";
 
 export function define(cli: Cli) {
@@ -20,6 +20,7 @@ export function define(cli: Cli) {
     .option("--global-default", "Use this class for pods that specify no priority class")
     .option("--preemption-policy <policy>", "Preemption policy: Never or PreemptLowerPriority", "PreemptLowerPriority")
     .addOption(outputOption)
+    .addOption(saveConfigOption)
     .addOption(dryRunOption)
     .addHelpText("after", "\nExample:\n  wherry create priorityclass urgent --value=1000")
     .action(async (name, { value, description, globalDefault, preemptionPolicy, ...flags }) => {

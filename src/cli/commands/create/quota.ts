@@ -3,7 +3,7 @@ import { resourceQuotaKind } from "../../../kinds/core/resource_quota.ts";
 import { canonicalQuantity, tryParseQuantity } from "../../../kinds/machinery/quantity.ts";
 import type { Cli } from "../../cli.ts";
 import { UsageError } from "../../errors.ts";
-import { dryRunOption, outputOption } from "../../flags.ts";
+import { dryRunOption, outputOption, saveConfigOption } from "../../flags.ts";
 import { createObject } from "../../objects/create.ts";
 
 export function define(cli: Cli) {
@@ -16,6 +16,7 @@ export function define(cli: Cli) {
       "Apply the quota only to pods that are BestEffort, NotBestEffort, Terminating or NotTerminating",
     )
     .addOption(outputOption)
+    .addOption(saveConfigOption)
     .addOption(dryRunOption)
     .addHelpText("after", "\nExample:\n  wherry create quota small --hard=cpu=1,memory=1Gi,pods=10")
     .action(async (name, { hard, scopes, ...flags }) => {

@@ -3,7 +3,7 @@ import { roleBindingKind } from "../../../kinds/rbac/role_binding.ts";
 import { roleRef, subjectsOf } from "../../auth/rbac_flags.ts";
 import type { Cli } from "../../cli.ts";
 import { UsageError } from "../../errors.ts";
-import { collect, dryRunOption, outputOption } from "../../flags.ts";
+import { collect, dryRunOption, outputOption, saveConfigOption } from "../../flags.ts";
 import { createObject } from "../../objects/create.ts";
 
 export function define(cli: Cli) {
@@ -16,6 +16,7 @@ export function define(cli: Cli) {
     .option("--group <name>", "Group to bind; may be repeated", collect)
     .option("--serviceaccount <account>", "ServiceAccount to bind, as NAMESPACE:NAME; may be repeated", collect)
     .addOption(outputOption)
+    .addOption(saveConfigOption)
     .addOption(dryRunOption)
     .addHelpText(
       "after",

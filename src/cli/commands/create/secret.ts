@@ -1,7 +1,7 @@
 import { Command } from "@commander-js/extra-typings";
 import { secretKind } from "../../../kinds/core/secret.ts";
 import type { Cli } from "../../cli.ts";
-import { collect, dryRunOption, outputOption } from "../../flags.ts";
+import { collect, dryRunOption, outputOption, saveConfigOption } from "../../flags.ts";
 import { base64, readDataSources } from "../../key_value_args.ts";
 import { createObject } from "../../objects/create.ts";
 
@@ -14,6 +14,7 @@ export function define(cli: Cli) {
     .option("--from-env-file <file>", "Add the KEY=VALUE lines of a file; may be repeated", collect)
     .option("--type <type>", "Type of the Secret (default: Opaque)")
     .addOption(outputOption)
+    .addOption(saveConfigOption)
     .addOption(dryRunOption)
     .addHelpText("after", "\nExample:\n  wherry create secret generic login --from-literal=password=swordfish")
     .action(async (name, flags) => {

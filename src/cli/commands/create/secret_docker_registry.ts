@@ -1,7 +1,7 @@
 import { Command } from "@commander-js/extra-typings";
 import { secretKind } from "../../../kinds/core/secret.ts";
 import type { Cli } from "../../cli.ts";
-import { dryRunOption, outputOption } from "../../flags.ts";
+import { dryRunOption, outputOption, saveConfigOption } from "../../flags.ts";
 import { base64 } from "../../key_value_args.ts";
 import { createObject } from "../../objects/create.ts";
 
@@ -14,6 +14,7 @@ export function define(cli: Cli) {
     .requiredOption("--docker-password <password>", "Registry password or token")
     .option("--docker-email <address>", "Email address, if the registry requires one")
     .addOption(outputOption)
+    .addOption(saveConfigOption)
     .addOption(dryRunOption)
     .addHelpText(
       "after",

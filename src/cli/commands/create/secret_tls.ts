@@ -2,7 +2,7 @@ import { Command } from "@commander-js/extra-typings";
 import { secretKind } from "../../../kinds/core/secret.ts";
 import type { Cli } from "../../cli.ts";
 import { UsageError } from "../../errors.ts";
-import { dryRunOption, outputOption } from "../../flags.ts";
+import { dryRunOption, outputOption, saveConfigOption } from "../../flags.ts";
 import { base64 } from "../../key_value_args.ts";
 import { createObject } from "../../objects/create.ts";
 import { absolutePath } from "../../path.ts";
@@ -15,6 +15,7 @@ export function define(cli: Cli) {
     .requiredOption("--cert <file>", "Certificate file in PEM format")
     .requiredOption("--key <file>", "Private key file in PEM format")
     .addOption(outputOption)
+    .addOption(saveConfigOption)
     .addOption(dryRunOption)
     .addHelpText("after", "\nExample:\n  wherry create secret tls harbour --cert=harbour.crt --key=harbour.key")
     .action(async (name, { cert, key, ...flags }) => {

@@ -2,7 +2,7 @@ import { Command } from "@commander-js/extra-typings";
 import { serviceKind } from "../../../kinds/core/service.ts";
 import type { Cli } from "../../cli.ts";
 import { UsageError } from "../../errors.ts";
-import { collect, dryRunOption, outputOption } from "../../flags.ts";
+import { collect, dryRunOption, outputOption, saveConfigOption } from "../../flags.ts";
 import { createObject } from "../../objects/create.ts";
 import { tcpPort } from "../../objects/service_ports.ts";
 
@@ -17,9 +17,10 @@ export function define(cli: Cli) {
     )
     .option("--clusterip <ip>", 'Cluster IP, or "None" for a headless Service')
     .addOption(outputOption)
+    .addOption(saveConfigOption)
     .addOption(dryRunOption)
     .addHelpText("after", "\nExample:\n  wherry create service clusterip web --tcp=8080:80")
-    .action(async (name, { tcp = [], clusterip, output, dryRun }) => {
+    .action(async (name, { tcp = [], clusterip, ...flags }) => {
       if (tcp.length === 0 && clusterip !== "None")
         throw new UsageError("at least one tcp port specifier must be provided");
       const spec = {
@@ -28,6 +29,6 @@ export function define(cli: Cli) {
         ...(tcp.length > 0 ? { ports: tcp.map(tcpPort) } : {}),
         ...(clusterip === undefined ? {} : { clusterIP: clusterip }),
       };
-      await createObject(cli, serviceKind, { metadata: { name, labels: { app: name } }, spec }, { output, dryRun });
+      await createObject(cli, serviceKind, { metadata: { name, labels: { app: name } }, spec }, flags);
     });
 }

@@ -1,7 +1,7 @@
 import { Command } from "@commander-js/extra-typings";
 import { serviceKind } from "../../../kinds/core/service.ts";
 import type { Cli } from "../../cli.ts";
-import { collect, dryRunOption, outputOption } from "../../flags.ts";
+import { collect, dryRunOption, outputOption, saveConfigOption } from "../../flags.ts";
 import { createObject } from "../../objects/create.ts";
 import { tcpPort } from "../../objects/service_ports.ts";
 
@@ -12,6 +12,7 @@ export function define(cli: Cli) {
     .requiredOption("--external-name <host>", "External DNS name")
     .option("--tcp <port[:target]>", "Service port, and optionally the external port; may be repeated", collect)
     .addOption(outputOption)
+    .addOption(saveConfigOption)
     .addOption(dryRunOption)
     .addHelpText("after", "\nExample:\n  wherry create service externalname db --external-name=db.example.com")
     .action(async (name, { externalName, tcp = [], ...flags }) => {

@@ -17,7 +17,7 @@ import {
   validateOption,
 } from "../../flags.ts";
 import { cascadeOption, deleteObject } from "../../objects/delete.ts";
-import { filterManifests, manifestSelectorOption } from "../../objects/manifest_filter.ts";
+import { manifestSelectorOption } from "../../objects/manifest_filter.ts";
 import { type Manifest, readManifestsAndErrors } from "../../objects/manifests.ts";
 import { kindsToPrune, type LiveObject, objectsToPrune, pruneAllowlistOption } from "../../objects/prune.ts";
 import { asList, outputFormat, printChange } from "../../output/formats.ts";
@@ -71,14 +71,11 @@ export function define(cli: Cli) {
       const onLocated = (deployment: Deployment) => {
         project = deployment;
       };
-      const manifestOnlyFlag = flags.prune ? "--prune" : flags.selector ? "--selector" : undefined;
-      const { manifests: unfiltered, broken } = await readManifestsAndErrors(cli, {
-        ...{ filename, recursive, isOffline },
+      const manifestOnlyFlag = flags.prune ? "--prune" : undefined;
+      const { manifests, broken } = await readManifestsAndErrors(cli, {
+        ...{ filename, recursive, isOffline, selector: flags.selector },
         compose: { profiles: profile, manifestOnlyFlag, isOffline, onLocated, onConverted },
       });
-      const manifests = filterManifests(unfiltered, flags.selector);
-      if (flags.selector && manifests.length + broken.length === 0)
-        throw new Error(`no objects passed to apply: no object in the files matches -l ${flags.selector}`);
       const isConverted = ({ given }: Manifest) => converted.has(given);
       const write = async (manifest: Manifest): Promise<Applied> =>
         flags.serverSide === true

@@ -1,6 +1,7 @@
 import { Command, Option } from "@commander-js/extra-typings";
 import { type ApiConnection, query, resourcePath } from "../../../client/rest/api_connection.ts";
 import { type AnyObject, anyObject, findObject, withoutManagedFields } from "../../../client/rest/object.ts";
+import type { Target } from "../../../deploy/manifest.ts";
 import { serverSideApply } from "../../../deploy/patch/apply_on_server.ts";
 import { lastApplied, lastAppliedAnnotation, withoutLastApplied } from "../../../deploy/patch/last_applied.ts";
 import { patchType, threeWayPatch } from "../../../deploy/patch/three_way_patch.ts";
@@ -10,7 +11,9 @@ import { goYaml } from "../../../lib/yaml/go_yaml.ts";
 import type { Cli } from "../../cli.ts";
 import { ExitError, formatError, UsageError } from "../../errors.ts";
 import { collect, kustomizeOption } from "../../flags.ts";
+import { manifestSelectorOption } from "../../objects/manifest_filter.ts";
 import { type Manifest, readManifests } from "../../objects/manifests.ts";
+import { kindsToPrune, type LiveObject, objectsToPrune, pruneAllowlistOption } from "../../objects/prune.ts";
 
 export function define(cli: Cli) {
   return new Command()
@@ -19,6 +22,9 @@ export function define(cli: Cli) {
     )
     .option("-f, --filename <file>", "Manifest file, directory or URL, or - for standard input", collect)
     .option("-R, --recursive", "Read the directories given with -f recursively")
+    .addOption(manifestSelectorOption)
+    .option("--prune", "Also show the objects that apply --prune would delete: with -l if given, or else with --all")
+    .addOption(pruneAllowlistOption)
     .option("--server-side", "Show what apply --server-side would change")
     .option("--force-conflicts", "With --server-side, take ownership of fields that other managers own")
     .option("--show-managed-fields", "Include metadata.managedFields")
@@ -27,6 +33,7 @@ export function define(cli: Cli) {
     .addHelpText("after", "\nExample:\n  wherry diff -f web.yaml")
     .action(async ({ filename, recursive, ...flags }) => {
       if (filename === undefined) throw new UsageError("wherry diff requires -f FILE (or - for standard input)");
+      if (flags.pruneAllowlist && !flags.prune) throw new UsageError("--prune-allowlist requires --prune");
       const code = await compare(cli, filename, recursive === true, flags).catch(async (error: unknown) => {
         await cli.warn(formatError(error));
         // Exit code 1 is reserved for "there are differences".
@@ -37,6 +44,9 @@ export function define(cli: Cli) {
 }
 
 interface Flags {
+  readonly selector?: string | undefined;
+  readonly prune?: true | undefined;
+  readonly pruneAllowlist?: readonly string[] | undefined;
   readonly serverSide?: true | undefined;
   readonly forceConflicts?: true | undefined;
   readonly showManagedFields?: true | undefined;
@@ -47,18 +57,28 @@ async function compare(cli: Cli, filename: readonly string[], recursive: boolean
   const { api, namespace } = await cli.session();
   const live = new Map<string, string>();
   const merged = new Map<string, string>();
-  for (const manifest of await readManifests(cli, filename, { recursive, namespace })) {
+  const shown = flags.showManagedFields === true ? (object: AnyObject) => object : withoutManagedFields;
+  const text = ({ kind }: Target, object: AnyObject, other: AnyObject | undefined, side: "before" | "after") =>
+    goYaml(shown(kind === secretKind ? maskSecret(object, other, side) : object));
+  const { selector, prune } = flags;
+  const compose = { profiles: [], manifestOnlyFlag: prune ? "--prune" : undefined };
+  const applied: LiveObject[] = [];
+  for (const manifest of await readManifests(cli, filename, { recursive, namespace, selector, compose })) {
     const { kind } = manifest;
     const existing = await findObject(api, resourcePath(kind, manifest.namespace, manifest.name));
     const desired = await dryRunApply(api, manifest, existing, flags);
-    const file = [kind.apiVersion.replace("/", "."), kind.kind, manifest.namespace ?? "", manifest.name].join(".");
-    const shown = flags.showManagedFields === true ? (object: AnyObject) => object : withoutManagedFields;
-    const text = (object: AnyObject, other: AnyObject | undefined, side: "before" | "after") =>
-      goYaml(shown(kind === secretKind ? maskSecret(object, other, side) : object));
-    if (existing !== undefined) live.set(file, await text(existing, desired, "before"));
-    merged.set(file, await text(desired, existing, "after"));
+    if (existing !== undefined) live.set(fileName(manifest), await text(manifest, existing, desired, "before"));
+    merged.set(fileName(manifest), await text(manifest, desired, existing, "after"));
+    applied.push({ ...manifest, object: existing ?? desired });
   }
+  if (prune)
+    for await (const pruned of objectsToPrune(cli, await kindsToPrune(cli, flags.pruneAllowlist), selector, applied))
+      live.set(fileName(pruned), await text(pruned, pruned.object, undefined, "before"));
   return cli.env.comparer.compare(cli.env.environment.KUBECTL_EXTERNAL_DIFF || "diff -u -N", live, merged);
+}
+
+function fileName({ kind, namespace = "", name }: Target): string {
+  return [kind.apiVersion.replace("/", "."), kind.kind, namespace, name].join(".");
 }
 
 /** The object as the server would store it, computed with a dry run. */

@@ -157,3 +157,31 @@ describe("apply --prune", () => {
     expect(outcome).toMatchObject({ code: 2, requests: [], err: expect.stringContaining("is a Compose file") });
   });
 });
+
+test("diff -l and --prune compare the matching objects and those that apply would prune, with Secrets masked", async () => {
+  const secret = "/api/v1/namespaces/default/secrets/key";
+  const { respond } = storedObjects({
+    ...old,
+    [secret]: { metadata: { name: "key", labels, annotations }, data: { password: "c2VjcmV0" } },
+  });
+  const diff = async (...flags: readonly string[]) => {
+    const files: string[][] = [];
+    const { requests } = await wherry(["diff", "-f", "-", "-l", "app=web", ...flags], {
+      respond,
+      input: yaml(configMap("kept"), configMap("other", { labels: {} })),
+      comparer: {
+        compare: async (_, live, merged) => {
+          expect([...live.values()].join()).not.toContain("c2VjcmV0");
+          files.push([...live.keys()], [...merged.keys()]);
+          return 1;
+        },
+      },
+    });
+    expect(requests.filter(({ method }) => method === "DELETE")).toEqual([]);
+    return files;
+  };
+  const merged = ["v1.ConfigMap.default.kept"];
+  expect(await diff()).toEqual([[], merged]);
+  expect(await diff("--prune")).toEqual([["v1.ConfigMap.default.old", "v1.Secret.default.key"], merged]);
+  expect(await diff("--prune", "--prune-allowlist=core/v1/Secret")).toEqual([["v1.Secret.default.key"], merged]);
+});

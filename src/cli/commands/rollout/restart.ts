@@ -13,6 +13,7 @@ export function define(cli: Cli) {
     .description("Restart a Deployment, DaemonSet or StatefulSet by replacing all of its pods")
     .argument("[target...]", "TYPE NAME... or TYPE/NAME...")
     .option("-f, --filename <file>", "Select the objects listed in this file", collect)
+    .option("-R, --recursive", "Read the directories given with -f recursively")
     .addOption(selectorOption)
     .addOption(outputOption)
     .addOption(dryRunOption)

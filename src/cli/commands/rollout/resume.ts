@@ -10,6 +10,7 @@ export function define(cli: Cli) {
     .description("Resume a paused rollout")
     .argument("[target...]", "deployment NAME... or deployment/NAME...")
     .option("-f, --filename <file>", "Select the Deployments listed in this file", collect)
+    .option("-R, --recursive", "Read the directories given with -f recursively")
     .addOption(selectorOption)
     .addOption(outputOption)
     .addOption(dryRunOption)

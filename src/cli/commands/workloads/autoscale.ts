@@ -4,7 +4,7 @@ import { horizontalPodAutoscalerKind } from "../../../kinds/autoscaling/horizont
 import { tryParseQuantity } from "../../../kinds/machinery/quantity.ts";
 import type { Cli } from "../../cli.ts";
 import { UsageError } from "../../errors.ts";
-import { collect, dryRunOption, outputOption, parseInteger } from "../../flags.ts";
+import { collect, dryRunOption, outputOption, parseInteger, saveConfigOption } from "../../flags.ts";
 import { createObject } from "../../objects/create.ts";
 import { selectObjects } from "../../objects/selection.ts";
 
@@ -24,6 +24,7 @@ export function define(cli: Cli) {
     .option("-f, --filename <file>", "Select the objects listed in this file", collect)
     .option("-R, --recursive", "Read the directories given with -f recursively")
     .addOption(outputOption)
+    .addOption(saveConfigOption)
     .addOption(dryRunOption)
     .addHelpText("after", "\nExample:\n  wherry autoscale deployment web --max=5 --cpu=70%")
     .action(async (args, flags) => {

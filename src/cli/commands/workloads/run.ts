@@ -1,14 +1,19 @@
-import { Command, Option } from "@commander-js/extra-typings";
+import { Command, InvalidArgumentError, Option } from "@commander-js/extra-typings";
 import { query, resourcePath } from "../../../client/rest/api_connection.ts";
+import { anyObject } from "../../../client/rest/object.ts";
 import type { Pod } from "../../../kinds/core/pod.ts";
 import { podKind } from "../../../kinds/core/pod.ts";
 import { serviceKind } from "../../../kinds/core/service.ts";
 import type { Observed } from "../../../kinds/kind.ts";
+import { mergePatch } from "../../../kinds/machinery/patch/merge_patch.ts";
+import { parseJson } from "../../../lib/json/text.ts";
+import { isRecord } from "../../../lib/record.ts";
 import type { Cli } from "../../cli.ts";
 import { ExitError, UsageError } from "../../errors.ts";
 import { collect, dryRunOption, outputOption, parseInteger } from "../../flags.ts";
 import { parseEnvVar, parseLabels } from "../../key_value_args.ts";
 import { createObject } from "../../objects/create.ts";
+import { podSpecOf } from "../../objects/pod_owner.ts";
 import { attachWhenRunning, containerState, waitForPod } from "../../streams/attach.ts";
 import type { StreamOptions } from "../../streams/container_stream.ts";
 import { usableTty } from "../../streams/tty.ts";
@@ -31,6 +36,7 @@ export function define(cli: Cli) {
       new Option("--image-pull-policy <policy>", "Image pull policy").choices(["Always", "IfNotPresent", "Never"]),
     )
     .option("--privileged", "Run the container in privileged mode")
+    .option("--overrides <json>", "JSON merge patch to apply to the generated pod", parseOverrides)
     .option("--expose", "Also create a ClusterIP Service for the pod; requires --port")
     .option("-i, --stdin", "Keep standard input open and attach to the container")
     .option("-t, --tty", "Allocate a terminal (TTY)")
@@ -69,6 +75,9 @@ export function define(cli: Cli) {
       const annotations = Object.assign({}, ...(flags.annotations ?? []).map(parseLabels));
       const metadata = { name, labels, ...(flags.annotations === undefined ? {} : { annotations }) };
       const spec = { containers: [container], restartPolicy: flags.restart, dnsPolicy: "ClusterFirst" };
+      const pod = anyObject(mergePatch({ metadata, spec }, flags.overrides ?? {}));
+      if (pod.metadata?.name !== name || pod.metadata.namespace !== undefined)
+        throw new UsageError("--overrides cannot change the pod's name or namespace: use NAME and -n");
       const quiet = attached && flags.dryRun === undefined && flags.output === undefined;
       if (flags.expose === true) {
         const ports = [{ port: flags.port, protocol: "TCP", targetPort: flags.port }];
@@ -78,21 +87,25 @@ export function define(cli: Cli) {
       }
       const { api, namespace } = await cli.session();
       if (!quiet) {
-        await createObject(cli, podKind, { metadata, spec }, flags, { fieldManager: "kubectl-run" });
+        await createObject(cli, podKind, pod, flags, { fieldManager: "kubectl-run" });
         return;
       }
       await api.json({
         method: "POST",
         path: resourcePath(podKind, namespace),
         query: query({ fieldManager: "kubectl-run" }),
-        body: { apiVersion: "v1", kind: "Pod", metadata: { ...metadata, namespace }, spec },
+        body: { ...pod, apiVersion: "v1", kind: "Pod", metadata: { ...pod.metadata, namespace } },
       });
       let code = 1;
       try {
-        code = await attach(cli, namespace, name, {
-          stdin: flags.stdin === true,
-          tty: tty && (await usableTty(cli)),
-        });
+        code = await attach(
+          cli,
+          { namespace, pod: name, container: podSpecOf({ ...pod, kind: "Pod" })?.containers[0]?.name ?? name },
+          {
+            stdin: flags.stdin === true,
+            tty: tty && (await usableTty(cli)),
+          },
+        );
       } finally {
         if (flags.rm === true) {
           await api.json({
@@ -107,11 +120,25 @@ export function define(cli: Cli) {
     });
 }
 
+function parseOverrides(text: string): Record<string, unknown> {
+  try {
+    const patch = parseJson(text);
+    if (isRecord(patch)) return patch;
+  } catch {
+    // Reported below.
+  }
+  throw new InvalidArgumentError('It must be a JSON object, such as {"spec":{"nodeName":"node1"}}.');
+}
+
 /** Resolves to the container's exit code, or 0 if the container will be restarted. */
-async function attach(cli: Cli, namespace: string, name: string, options: StreamOptions): Promise<number> {
+async function attach(
+  cli: Cli,
+  names: { readonly namespace: string; readonly pod: string; readonly container: string },
+  options: StreamOptions,
+): Promise<number> {
   const hasTerminated = ({ status }: Observed<Pod>) => status.phase === "Succeeded" || status.phase === "Failed";
-  const target = { namespace, pod: name, container: name, hasTerminated };
+  const target = { ...names, hasTerminated };
   await attachWhenRunning(cli, target, options);
   const last = await waitForPod(cli, target, (pod) => hasTerminated(pod) || pod.spec.restartPolicy === "Always");
-  return hasTerminated(last) ? (containerState(last, name)?.terminated?.exitCode ?? 0) : 0;
+  return hasTerminated(last) ? (containerState(last, names.container)?.terminated?.exitCode ?? 0) : 0;
 }

@@ -1,0 +1,28 @@
+import { Command } from "@commander-js/extra-typings";
+import { serviceKind } from "../../../kinds/core/service.ts";
+import type { Cli } from "../../cli.ts";
+import { UsageError } from "../../errors.ts";
+import { collect, dryRunOption, outputOption, saveConfigOption } from "../../flags.ts";
+import { createObject } from "../../objects/create.ts";
+import { tcpPort } from "../../objects/service_ports.ts";
+
+export function define(cli: Cli) {
+  return new Command()
+    .description("Create a LoadBalancer Service for pods labelled app=NAME")
+    .argument("<name>", "Name of the new object")
+    .option(
+      "--tcp <port[:target]>",
+      "Service port, and optionally the target port on the pods; may be repeated",
+      collect,
+    )
+    .addOption(outputOption)
+    .addOption(saveConfigOption)
+    .addOption(dryRunOption)
+    .addHelpText("after", "\nExample:\n  wherry create service loadbalancer web --tcp=8080:80")
+    .action(async (name, { tcp = [], ...flags }) => {
+      if (tcp.length === 0) throw new UsageError("at least one tcp port specifier must be provided");
+      const ports = tcp.map((port) => tcpPort(port));
+      const spec = { type: "LoadBalancer", selector: { app: name }, ports };
+      await createObject(cli, serviceKind, { metadata: { name, labels: { app: name } }, spec }, flags);
+    });
+}

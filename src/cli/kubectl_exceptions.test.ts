@@ -1,0 +1,36 @@
+import { expect, test } from "bun:test";
+import { wherry } from "./cluster.test_support.ts";
+import { missingCommands, missingFlags, missingGlobalFlags } from "./kubectl_exceptions.ts";
+
+async function expectRejection(argv: readonly string[], message: RegExp): Promise<void> {
+  const { code, err, requests } = await wherry(argv);
+  expect({ argv, code, err, requests }).toEqual({ argv, code: 2, err: expect.stringMatching(message), requests: [] });
+}
+
+test("every missing command points to kubectl", async () => {
+  for (const command of missingCommands) await expectRejection(command.split(" "), /has no ".+" command; use kubectl/);
+});
+
+test("every missing flag points to kubectl", async () => {
+  for (const [command, flags] of Object.entries(missingFlags))
+    for (const flag of flags.split(/[ ,]/).filter(Boolean))
+      await expectRejection(
+        [...command.split(" "), flag, "x"],
+        /has no -\S+ flag; use kubectl|does not include Kustomize/,
+      );
+});
+
+test("every missing global flag points to kubectl, before or after the command", async () => {
+  for (const flag of missingGlobalFlags.split(/[ ,]/))
+    for (const argv of [
+      ["get", "pods", `${flag}=6`],
+      [`${flag}=6`, "get", "pods"],
+      [flag, "6", "get", "pods"],
+    ])
+      await expectRejection(argv, new RegExp(`has no ${flag} flag; use kubectl`));
+});
+
+test("other unknown flags, and the flags of Wherry's own commands, do not point to kubectl", async () => {
+  await expectRejection(["get", "pods", "--boat"], /unknown option '--boat'/);
+  await expectRejection(["status", "--cache-dir=x"], /unknown option/);
+});
