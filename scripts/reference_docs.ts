@@ -111,7 +111,7 @@ function kubectlDifferences(): string {
     flags
       .replace(printerFlags, "printer")
       .split(" ")
-      .map((flag) => (flag === "printer" ? "printer flags" : code(flag.replace(",", ", "))))
+      .map((flag) => (flag === "printer" ? "printer flags" : flag.split(",").map(code).join("/")))
       .join(", ");
   const rows = Object.entries(missingFlags).flatMap(([path, flags]) => (flags ? [[code(path), flagList(flags)]] : []));
   return `## Differences from kubectl
