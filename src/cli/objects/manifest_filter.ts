@@ -18,5 +18,5 @@ export const manifestSelectorOption = new Option(
 
 export function filterManifests(manifests: readonly Manifest[], selector: string): Manifest[] {
   const requirements = parseLabelSelector(selector);
-  return manifests.filter(({ object }) => matchesLabels(requirements, object.metadata?.labels));
+  return manifests.filter(({ object }) => matchesLabels(requirements, object.metadata?.labels ?? undefined));
 }
