@@ -45,7 +45,22 @@ const Containers = z.array(
   }),
 );
 const Volume = z.object({ Mountpoint: z.string() });
+const VolumeList = z.object({ Volumes: z.array(z.object({ Name: z.string() })).nullish() });
 const removalTimeoutMs = 180_000;
+
+/** The sorted names of the volumes that were created for a cluster, or that its containers mount. */
+export async function volumesOfCluster(connection: Connection, clusterUid: string): Promise<string[]> {
+  const filters = { label: [`${labels.cluster}=${clusterUid}`] };
+  try {
+    const { Volumes } = VolumeList.parse(await connection.request("GET", "/volumes", { query: { filters } }));
+    const query = { all: true, filters };
+    const containers = Containers.parse(await connection.request("GET", "/containers/json", { query }));
+    const volumes = [...(Volumes ?? []), ...containers.flatMap(({ Mounts }) => Mounts ?? [])];
+    return [...new Set(volumes.flatMap(({ Name }) => Name || []))].sort();
+  } catch (error) {
+    throw dockerError("list the volumes", error);
+  }
+}
 
 export function dockerVolumes(connection: Connection, clusterUid: string): DockerVolumes {
   /** Resolves to undefined for 404 if `mayBeAbsent`. */

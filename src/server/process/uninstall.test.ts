@@ -95,6 +95,22 @@ test("the storage directory is removed if it is empty, and is otherwise kept and
   });
 });
 
+test.each(["default-local-storage-path", "volume-pool-path"])("the data in --%s is kept and reported", async (flag) => {
+  const top = mkdtempSync(join(tmpdir(), "wherry-uninstall-"));
+  const [dataDir, disk] = [join(top, "data"), join(top, "disk")];
+  // Use a witness's directory, so that the host's network is not touched.
+  for (const path of [join(dataDir, "witness"), join(disk, "volume")]) mkdirSync(path, { recursive: true });
+  writeFileSync(join(dataDir, "installation.json"), JSON.stringify({ role: "witness", settings: { [flag]: disk } }));
+  const output: string[] = [];
+  try {
+    await removeNode({ dataDir, dockerHost: undefined }, async (line) => void output.push(line));
+    expect(output[0]).toStartWith(`Volume data was kept in ${disk}.`);
+    expect(readdirSync(disk)).toEqual(["volume"]);
+  } finally {
+    rmSync(top, { recursive: true });
+  }
+});
+
 test("uninstall keeps mounted volumes and storage disks when the data directory is a symbolic link (needs root)", async () => {
   const top = mkdtempSync(join(tmpdir(), "wherry-uninstall-"));
   const dataDir = join(top, "link");

@@ -15,12 +15,15 @@ import { logindSettings, oldLogindSettings } from "../../env/real/host/shutdown_
 import { LoadBalancerAddresses } from "../../env/real/net/load_balancer_addresses.ts";
 import { keepFile, keptEntriesIn, ownEntriesIn } from "../../installation/data_directory.ts";
 import type { DiskReader } from "../../installation/files.ts";
-import { defaultDockerHost, findLocalNode } from "../../installation/local_node.ts";
+import { defaultDockerHost, findLocalNode, isSamePath } from "../../installation/local_node.ts";
+import { readRecord } from "../../installation/record.ts";
 import { witnessService } from "../../installation/service.ts";
 import { removeBrokenLogLinks } from "../../node/container/log_links.ts";
 import type { ContainerRuntime } from "../../node/container/runtime.ts";
+import { DockerConnection } from "../../node/docker/real/connection.ts";
 import { markerDirectory } from "../../node/docker/real/hidden_containers.ts";
 import { createDockerRuntime } from "../../node/docker/real/runtime.ts";
+import { type DockerVolumes, dockerVolumes, volumesOfCluster } from "../../node/image_volumes/docker_volumes.ts";
 import { bridgeName } from "../../node/network/pod_rules.ts";
 import { createPodNetwork } from "../../node/network/real/pod_network.ts";
 import { removePolicies } from "../../policy/real/kernel_policies.ts";
@@ -103,6 +106,7 @@ export async function removeNode(
 ): Promise<void> {
   const unlock = await lockDataDirectory(dataDir);
   const trashes = trashDirectoriesOf(dataDir);
+  const customPaths = await customVolumePathsOf(dataDir);
   try {
     // A witness's host may also run a node, which then owns the containers and the network.
     if (!isWitnessDirectory(dataDir)) await removeFromHost(dataDir, dockerHost, await findRunningNode(), print);
@@ -127,6 +131,8 @@ export async function removeNode(
   const others = readdirSync(dataDir).filter((name) => !["storage", poolImageName, keepFile].includes(name));
   if (volumes && readdirSync(storage).some((name) => name !== trashDirectoryName))
     await print(`Volume data was kept in ${storage}. Delete that directory if you no longer need it.`);
+  for (const path of customPaths.filter((path) => existsSync(path) && readdirSync(path).length > 0))
+    await print(`Volume data was kept in ${path}. Delete it if you no longer need it.`);
   const kept = (await keptEntriesIn(realDisk, dataDir)).filter((name) => others.includes(name));
   if (kept.length > 0)
     await print(
@@ -172,10 +178,16 @@ async function removeFromHost(
   else {
     const host = dockerHost ?? process.env.DOCKER_HOST ?? defaultDockerHost;
     const runtime = createDockerRuntime({ dockerHost: host, clusterUid, dataDir, clock, log });
-    const count = await removeContainers(runtime);
+    const connection = new DockerConnection(host, clock);
+    const volumes = await volumesOfCluster(connection, clusterUid);
+    const count = await removeContainers(runtime, dockerVolumes(connection, clusterUid));
     await rm(markerDirectory(dataDir), { recursive: true, force: true });
     await removeBrokenLogLinks(realPodFiles);
     await print(`Removed ${count} containers.`);
+    if (volumes.length > 0)
+      await print(
+        `These Docker volumes were kept: ${volumes.join(", ")}. Delete them with "docker volume rm" if you no longer need them.`,
+      );
   }
   const keepsDirectory = (await keptEntriesIn(realDisk, dataDir)).includes("proxy");
   await stopProxy(join(dataDir, "proxy"), { clock, log, keepsRules: otherNode !== undefined, keepsDirectory });
@@ -219,6 +231,13 @@ function isWitnessDirectory(dataDir: string): boolean {
   return existsSync(join(dataDir, "witness")) && !existsSync(join(dataDir, "store"));
 }
 
+/** The directories that the node's last start was given for local and replicated volumes, instead of the defaults. */
+async function customVolumePathsOf(dataDir: string): Promise<string[]> {
+  const settings = (await readRecord(realDisk, dataDir))?.settings ?? {};
+  const paths = ["default-local-storage-path", "volume-pool-path"].flatMap((name) => settings[name] || []);
+  return paths.filter((path) => !isSamePath(path, join(dataDir, "storage")));
+}
+
 function trashDirectoriesOf(dataDir: string): string[] {
   const bases = new Set([join(dataDir, "storage")]);
   try {
@@ -236,11 +255,16 @@ function clusterUidOf(dataDir: string): string | undefined {
   return existsSync(path) ? readFileSync(path, "utf8").trim() : undefined;
 }
 
-async function removeContainers(runtime: ContainerRuntime): Promise<number> {
+/**
+ * Keeps anonymous volumes, which the runtime would delete with their container. They hold the data of Compose services
+ * that an earlier release started.
+ */
+async function removeContainers(runtime: ContainerRuntime, docker: DockerVolumes): Promise<number> {
   const { sandboxes, containers } = await runtime.list();
   await Promise.all(
     containers.map(async ({ id, state }) => {
       if (state === "running") await runtime.stopContainer(id, containerGraceSeconds);
+      await docker.removeContainerOnly(id);
       await runtime.removeContainer(id);
     }),
   );
