@@ -4,19 +4,22 @@
  * - `console`: each "$ " line is run. If no output follows it, it must exit with code 0. Otherwise it is repeated until
  *   it prints that output, where "..." matches anything.
  * - `yaml` after "As `NAME`...:" is written to that file.
- * - Only blocks below `<!-- not run: WHY -->` are skipped.
+ * - Only blocks below `<!-- not run: REASON -->` are skipped.
+ *
+ * Pages whose commands need setup in between are run by other files: backup-and-restore.md and what-survives.md by
+ * backup_guide.test.ts, and install.md and upgrade.md by systemd.test.ts.
  */
 import { afterAll, beforeAll, expect, setDefaultTimeout, test } from "bun:test";
-import { mkdir, readFile, writeFile } from "node:fs/promises";
+import { mkdir, writeFile } from "node:fs/promises";
 import { basename, join } from "node:path";
 import { installMissing } from "../../scripts/docker.ts";
+import { DocPage } from "./support/doc_page.ts";
 import { DockerInNamespace } from "./support/docker_in_namespace.ts";
-import { root } from "./support/node_under_test.ts";
 import { UserShell } from "./support/user_shell.ts";
 
 setDefaultTimeout(900_000);
 
-/** With what each takes for granted that its reader has. */
+/** Each page, with a script that creates the files and volumes that the page assumes. */
 const pages: Readonly<Record<string, string>> = {
   "tutorials/first-application": "",
   "guides/compose": "",
@@ -31,14 +34,12 @@ const pages: Readonly<Record<string, string>> = {
 
 type Step = { readonly file: string; readonly text: string } | { readonly run: string; readonly prints?: RegExp };
 
-function stepsOf(page: string): Step[] {
-  const blocks = [...page.matchAll(/([^\n]*)\n+```(\w*)\n([\s\S]*?)^```$/gm)];
-  return blocks.flatMap(([, before = "", language, text = ""]): Step[] => {
-    if (before.startsWith("<!-- not run: ")) return [];
+function stepsOf(page: DocPage): Step[] {
+  return page.blocks.flatMap(({ before, language, text }): Step[] => {
     if (language === "sh") return [{ run: text }];
     if (language === "console") return text.split(/^\$ /m).slice(1).map(commandOf);
     const file = /\b[Aa]s `([\w.-]+)`[^`]*(`[^`]*`)?:$/.exec(before)?.[1];
-    if (file === undefined) throw new Error(`Cannot tell what to do with the block after "${before}"`);
+    if (file === undefined) throw new Error(`The block after "${before}" is neither a command nor a named file`);
     return [{ file, text }];
   });
 }
@@ -49,30 +50,30 @@ function commandOf(text: string): Step {
   return lines.length === 0 ? { run } : { run, prints: new RegExp(`^${patterns.join("$[\\s\\S]*^")}$`, "m") };
 }
 
-let machine: DockerInNamespace;
-let operator: UserShell;
+let host: DockerInNamespace;
+let shell: UserShell;
 
 beforeAll(async () => {
   installMissing({ openssl: "openssl", curl: "curl" }, console.error);
-  machine = await DockerInNamespace.create("wherry-pages");
-  await machine.startDocker();
-  for (const image of ["nginx:1.27", "busybox:1.36"]) await machine.importImage(image);
-  operator = await UserShell.at(machine);
-  await operator.startNode();
+  host = await DockerInNamespace.create("wherry-pages");
+  await host.startDocker();
+  for (const image of ["nginx:1.27", "busybox:1.36"]) await host.importImage(image);
+  shell = await UserShell.at(host);
+  await shell.startNode();
 }, 900_000);
 
-afterAll(() => machine?.destroy(), 400_000);
+afterAll(() => host?.destroy(), 400_000);
 
-for (const [name, given] of Object.entries(pages))
-  test.concurrent(`docs/${name}.md can be followed`, async () => {
-    const cwd = join(machine.directory, "pages", basename(name));
+for (const [name, setup] of Object.entries(pages))
+  test.concurrent(`docs/${name}.md works as written`, async () => {
+    const cwd = join(host.directory, "pages", basename(name));
     await mkdir(cwd, { recursive: true });
-    await operator.run(given, { cwd });
-    const steps = stepsOf(await readFile(join(root, "docs", `${name}.md`), "utf8"));
+    await shell.run(setup, { cwd });
+    const steps = stepsOf(new DocPage(name));
     expect(steps.filter((step) => "prints" in step)).not.toEqual([]);
     for (const step of steps) {
       if ("file" in step) await writeFile(join(cwd, step.file), step.text);
-      else if (step.prints === undefined) await operator.run(step.run, { cwd });
-      else await operator.until(step.run, step.prints, { cwd });
+      else if (step.prints === undefined) await shell.run(step.run, { cwd });
+      else await shell.until(step.run, step.prints, { cwd });
     }
   });

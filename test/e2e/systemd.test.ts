@@ -1,17 +1,21 @@
 /**
  * Installs Wherry as users do, on four Debian hosts with systemd: a server from the archive, a server from the Debian
- * package, an agent and a witness. Clients use an Ingress on every node meanwhile.
+ * package, an agent and a witness. Clients use an Ingress on every node meanwhile. The steps run the commands of
+ * docs/guides/install.md and upgrade.md.
  */
-import { afterAll, beforeAll, describe, expect, setDefaultTimeout, test } from "bun:test";
+import { afterAll, beforeAll, describe, expect, setDefaultTimeout } from "bun:test";
 import { type ChildProcess, spawn } from "node:child_process";
-import { mkdir, mkdtemp, readFile, rm } from "node:fs/promises";
+import { cp, mkdir, mkdtemp, readFile, rm } from "node:fs/promises";
 import { tmpdir } from "node:os";
-import { join } from "node:path";
+import { basename, join } from "node:path";
 import { createInterface } from "node:readline";
 import { writePackages } from "../../packaging/packages.ts";
+import { Upgrade } from "../../src/upgrade/status.ts";
 import { eventually, must, noDiskEviction } from "./support/command.ts";
+import { DocPage } from "./support/doc_page.ts";
 import { TestNetwork } from "./support/docker_in_namespace.ts";
 import { executable, root } from "./support/node_under_test.ts";
+import { dependentSteps } from "./support/steps.ts";
 import { SystemdHost } from "./support/systemd_host.ts";
 
 const timeoutMs = 600_000;
@@ -26,12 +30,18 @@ const [first, second, worker, witness] = [hostOf(1), hostOf(2), hostOf(3), hostO
 const nodes = [first, second, worker];
 const hosts = [...nodes, witness];
 const eviction = noDiskEviction.map((argument) => `'${argument}'`).join(" ");
+// The hosts run commands as root. --force is needed because the preflight checks also cover the disk and the memory of
+// the host that runs the test.
+const unattended = { "sudo ": "", "./install.sh": "./install.sh --yes --force" };
+const installGuide = new DocPage("guides/install", unattended);
+const upgradeGuide = new DocPage("guides/upgrade", unattended);
 const responses: string[] = [];
 const clientCount = 3 * nodes.length;
 const isGood = (response: string) => response.endsWith(" 200 ok");
 let network: TestNetwork | undefined;
 let clients: ChildProcess | undefined;
 let current = "";
+let upgradeStatus = "";
 
 async function cleanUp(): Promise<void> {
   clients?.kill("SIGKILL");
@@ -47,6 +57,7 @@ async function buildPackages(): Promise<void> {
     await mkdir(join(shared, name));
     writePackages(path, join(shared, name), [], { compress: false });
   }
+  await cp(executable, join(shared, "current/wherry"), { dereference: true });
 }
 
 await mkdir(shared);
@@ -69,7 +80,7 @@ async function bootFirstHost(): Promise<string | undefined> {
 }
 const obstacle = await bootFirstHost();
 
-const switchOf = () => network ?? expect.unreachable("the network was not created");
+const testNetwork = () => network ?? expect.unreachable("the network was not created");
 const until = (what: string, condition: () => Promise<boolean>) =>
   eventually(what, () => Bun.sleep(500).then(condition), 180_000);
 const untilLogged = (host: SystemdHost, unit: string, text: string) =>
@@ -96,7 +107,7 @@ async function untilServing(): Promise<void> {
   clients?.kill("SIGKILL");
   const program = [process.execPath, join(import.meta.dirname, "programs", "steady_clients.ts")];
   const targets = [join(shared, "tls.crt"), hostname, ...nodes.map(({ address }) => address)];
-  const child = spawn("nsenter", [`--net=/var/run/netns/${switchOf().name}`, ...program, ...targets]);
+  const child = spawn("nsenter", [`--net=/var/run/netns/${testNetwork().name}`, ...program, ...targets]);
   createInterface({ input: child.stdout }).on("line", (line) => clients === child && responses.push(line));
   clients = child;
   await until("every client to get only good responses", async () => {
@@ -156,26 +167,16 @@ const untilPodsRun = () =>
     return counts.join("") === "1\n1\n1\n" && (await first.run("wherry get pods")).match(/1\/1/g)?.length === 3;
   });
 
-let hasFailed = false;
-/** Each step builds on the one before it, so the steps after a failure fail at once instead of timing out. */
-function step(name: string, body: () => Promise<void>): void {
-  test(name, async () => {
-    if (hasFailed) throw new Error("an earlier step failed");
-    await body().catch(async (error: unknown) => {
-      hasFailed = true;
-      console.log([...new Set(responses)].join("\n"));
-      for (const host of hosts)
-        console.log(await host.run("journalctl -n 30 -u wherry -u wherry-witness").catch(String));
-      throw error;
-    });
-  });
-}
+const step = dependentSteps(async () => {
+  console.log([...new Set(responses)].join("\n"));
+  for (const host of hosts) console.log(await host.run("journalctl -n 30 -u wherry -u wherry-witness").catch(String));
+});
 
 describe.skipIf(obstacle !== undefined)(`hosts with systemd (needs ${obstacle ?? "root"})`, () => {
   beforeAll(async () => {
-    await switchOf().inside("ip", "address", "add", "192.0.2.50/24", "dev", "wharf0");
+    await testNetwork().inside("ip", "address", "add", "192.0.2.50/24", "dev", "wharf0");
     await Promise.all([
-      ...hosts.slice(1).map((host) => host.create(switchOf())),
+      ...hosts.slice(1).map((host) => host.create(testNetwork())),
       must("docker", ["save", "-o", join(shared, "nginx.tar"), "nginx:1.27"], { timeoutMs }),
       packages,
     ]);
@@ -185,11 +186,10 @@ describe.skipIf(obstacle !== undefined)(`hosts with systemd (needs ${obstacle ??
   afterAll(cleanUp, timeoutMs);
 
   step("the installer and the package start nothing, and the first server starts as a service", async () => {
-    // --force, because the preflight checks also judge the disk and the memory of the host that runs the test.
-    const install = "tar -C /root -xf /shared/current/*.tar.xz; /root/wherry-*/install.sh --yes --force";
+    const install = `cd /root; ln -s /shared/current/*.tar.xz .; ${installGuide.script("./install.sh")}`;
     const outputs = await Promise.all([
       first.run(install),
-      second.run("dpkg -i /shared/current/*.deb"),
+      second.run(`cd /shared/current; ${installGuide.script("apt install")}`),
       worker.run(install),
       witness.run(install),
     ]);
@@ -197,7 +197,7 @@ describe.skipIf(obstacle !== undefined)(`hosts with systemd (needs ${obstacle ??
     for (const host of hosts) expect((await host.attempt("systemctl is-active wherry")).stdout).toBe("inactive\n");
     await first.run(`
       sed -i "s|wherry up$|& --data-dir /srv/wherry ${eviction}|" /etc/systemd/system/wherry.service
-      systemctl daemon-reload; systemctl enable --now wherry`);
+      systemctl daemon-reload; ${installGuide.script("systemctl enable")}`);
     await untilLogged(first, "wherry", "ready https");
   });
 
@@ -245,7 +245,8 @@ describe.skipIf(obstacle !== undefined)(`hosts with systemd (needs ${obstacle ??
   });
 
   step("an upgrade by package takes effect at the restart, and no request fails", async () => {
-    expect(await second.run("dpkg -i /shared/later/*.deb")).toContain("systemctl restart wherry");
+    const install = upgradeGuide.inline("apt install", { VERSION_ARCH: `${later}_amd64` });
+    expect(await second.run(`cd /shared/later; ${install}`)).toContain("systemctl restart wherry");
     expect(await runningVersion(second)).toBe(current);
     await second.run("systemctl restart wherry");
     await until("the new version", async () => (await first.run("wherry status")).includes(`wherry ${later}`));
@@ -254,7 +255,10 @@ describe.skipIf(obstacle !== undefined)(`hosts with systemd (needs ${obstacle ??
   });
 
   step("wherry upgrade and the installer keep the edited unit, and no request fails", async () => {
-    await first.run("wherry upgrade /shared/later/*.tar.xz --soak 0s");
+    await first.run(`cd /shared/later; ${upgradeGuide.command("upgrade wherry-", { "0.2.1": later })} --soak 0s`);
+    expect(await first.run(upgradeGuide.command("--wait"))).toContain("The upgrade is complete.");
+    expect(await first.run(upgradeGuide.command("--status"))).toContain(later);
+    upgradeStatus = await first.run("wherry upgrade --status -o json");
     expect(await runningVersions()).toEqual([later, later, later, later]);
     const state = "cat /etc/systemd/system/wherry.service; stat -c %i /usr/local/bin/wherry";
     const before = await first.run(state);
@@ -265,18 +269,43 @@ describe.skipIf(obstacle !== undefined)(`hosts with systemd (needs ${obstacle ??
 
   step("a rollback skips a node that is down, which then rolls back without the API", async () => {
     await worker.run("systemctl stop wherry");
-    expect(await first.run("wherry upgrade --rollback 2>&1")).toContain(worker.name);
+    expect(await first.run(`${upgradeGuide.command("--rollback")} 2>&1`)).toContain(worker.name);
     expect(await worker.run("wherry version --client")).toContain(later);
-    await worker.run("unshare --net wherry upgrade --rollback --local; systemctl start wherry");
+    await worker.run(upgradeGuide.script("--local", { "wherry upgrade": "unshare --net wherry upgrade" }));
     await untilHealthy();
     expect(await runningVersions()).toEqual([current, later, current, current]);
+    await expectNoFailedRequest();
+  });
+
+  step("the older executable restores the backup that the upgrade took", async () => {
+    const { backup } = Upgrade.parse(JSON.parse(upgradeStatus).upgrade);
+    const host = hosts.find(({ name }) => name === backup?.node) ?? expect.unreachable("the upgrade took no backup");
+    const script = upgradeGuide.script("wherry restore", {
+      "/var/lib/wherry/": "/srv/wherry/",
+      "wherry-20261226T163500Z.tar.gz.age": basename(backup?.path ?? ""),
+      // The leader may be the server that was upgraded by package, and so was not rolled back.
+      "wherry restore": "/shared/current/wherry restore",
+    });
+    expect(await host.run(script)).toContain("Restored the backup");
+    await host.run("test -d /var/lib/wherry-restored/store; rm -r /var/lib/wherry-restored");
+  });
+
+  step("a manual upgrade changes the version, and no request fails", async () => {
+    const status = upgradeGuide.command("wherry status");
+    const script = upgradeGuide.script("sha256sum", {
+      "0.2.0": later,
+      [status]: `timeout 180 sh -c 'until ${status}; do sleep 0.5; done'`,
+    });
+    await first.run(`cd $(mktemp -d); ln -s /shared/later/{*.tar.xz,SHA256SUMS} .; ${script}`);
+    expect(await runningVersion(first)).toBe(later);
+    await untilHealthy();
     await expectNoFailedRequest();
   });
 
   step("the package takes over from the installer, and no request fails", async () => {
     await worker.run("dpkg -i /shared/later/*.deb; systemctl restart wherry");
     await untilHealthy();
-    expect(await runningVersions()).toEqual([current, later, later, current]);
+    expect(await runningVersions()).toEqual([later, later, later, current]);
     expect(await worker.run("systemctl is-enabled wherry")).toBe("enabled\n");
     await expectNoFailedRequest();
   });
@@ -291,12 +320,20 @@ describe.skipIf(obstacle !== undefined)(`hosts with systemd (needs ${obstacle ??
 
   step("uninstall finds every node, and leaves nothing that could start again", async () => {
     clients?.kill("SIGKILL");
-    await Promise.all(hosts.map((host) => host.run("wherry uninstall --yes")));
+    // script provides the terminal for the confirmation.
+    const uninstall = `script -qec '${installGuide.script("wherry uninstall")}' /dev/null`;
+    await Promise.all(hosts.map((host) => host.run(uninstall, "yes\n")));
     expect((await worker.attempt("systemctl is-enabled wherry")).stdout).toBe("disabled\n");
-    await Promise.all([second, worker].map((host) => host.run("dpkg --purge wherry")));
+    await Promise.all(
+      [second, worker].map((host) => host.run(`${installGuide.inline("apt remove wherry")} --purge --yes`)),
+    );
     const traces = `
       docker ps --all --quiet; pgrep -a wherry || true; { nft list tables; ip -o link; } | grep 'wherry' || true
       find /etc /srv /usr/local /usr/bin /var/lib -xdev -name '*wherry*' -not -path '/var/lib/docker/*'`;
     expect(await Promise.all(hosts.map((host) => host.run(traces)))).toEqual(["", "", "", ""]);
+  });
+
+  step("every command in the guides' code blocks has run", () => {
+    expect([...installGuide.unusedCommands(), ...upgradeGuide.unusedCommands()]).toEqual([]);
   });
 });

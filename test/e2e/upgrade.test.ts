@@ -1,6 +1,7 @@
 /**
  * Upgrades three servers from real builds of the earlier releases: first by hand, as the upgrade guide describes, and
- * then with `wherry upgrade`. Clients use an Ingress on every node meanwhile. `UPGRADE_TEST=full` adds the slower cases.
+ * then with `wherry upgrade`. Clients use an Ingress on every node meanwhile. `UPGRADE_TEST=full` adds the slower
+ * cases. The guide's own commands need systemd, so systemd.test.ts runs them.
  */
 import { afterAll, beforeAll, describe, expect, setDefaultTimeout, test } from "bun:test";
 import { type ChildProcess, spawn, spawnSync } from "node:child_process";
@@ -65,7 +66,7 @@ async function buildRelease(commit: string): Promise<void> {
   await build(sources, commit);
 }
 
-/** Packs NAME/wherry, and lists the archive in SHA256SUMS. gzip stands in for xz, which takes much longer. */
+/** Packs NAME/wherry, and lists the archive in SHA256SUMS. It uses gzip, because xz takes much longer. */
 async function pack(name: string): Promise<string> {
   await must("tar", ["-I", "gzip -1", "-cf", `${name}.tar.gz`, name], { cwd: directory, timeoutMs });
   const line = await must("sha256sum", [`${name}.tar.gz`], { cwd: directory, timeoutMs });
@@ -86,7 +87,7 @@ async function start(host: DockerInNamespace, flags: readonly string[] = [], wit
   await until(`${host.name} to be ready`, async () => (await host.kubectl(["get", "--raw", "/readyz"])).code === 0);
 }
 
-/** As install.sh does it. */
+/** Replaces the executable atomically, as install.sh does. */
 async function install(host: DockerInNamespace, from: string): Promise<void> {
   await cp(from, `${installed(host)}.new`);
   await rename(`${installed(host)}.new`, installed(host));
@@ -286,7 +287,8 @@ describe.skipIf(!hasHistory)("three servers of earlier releases (needs the git h
     const host = hostOf(third);
     for (let crashes = 0; crashes < 3; crashes++) {
       await host.stopNode("SIGKILL");
-      // Not /readyz, which passes before the kubelet is ready. A start that fails is forgiven once another succeeds.
+      // Wait for the ready line, because /readyz passes before the kubelet is ready. A crash before that line does not
+      // count if a later start succeeds.
       await host.startNode({ program: [installed(host)], timeoutMs: 240_000 });
     }
     await until("the rollback", async () => {

@@ -14,8 +14,8 @@ import type { TestNetwork } from "./docker_in_namespace.ts";
 import { processesInNamespace, procFile } from "./host_processes.ts";
 
 /** Change the number if you change the packages. */
-const baseRoot = join(cacheDirectory, "systemd-host-2");
-const packages = "systemd,systemd-sysv,dbus,docker.io,iptables,nftables,iproute2,procps,curl,xz-utils";
+const baseRoot = join(cacheDirectory, "systemd-host-3");
+const packages = "apt,systemd,systemd-sysv,dbus,docker.io,iptables,nftables,iproute2,procps,curl,xz-utils";
 const timeoutMs = 300_000;
 const nspawnFlags = ["--quiet", "--register=no", "--keep-unit", "--capability=all", "--console=pipe"];
 /** Docker needs a writable /proc/sys and /sys, and system calls that the default filter denies. */
