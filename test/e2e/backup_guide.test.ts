@@ -159,29 +159,23 @@ step("a backup is created, listed and verified", async () => {
   await original.run(guide.command("backup verify", { "wherry-20261123T120000Z.tar.gz.age": archive }));
 });
 
-step("a schedule takes its first backup at once, and restic and age read it without Wherry", async () => {
-  const key = join(directory, "key");
-  const recipient = (await original.run(`age-keygen -o ${key}; age-keygen -y ${key}`)).trim();
-  const shell = original.with({ WHERRY_BACKUP_PASSPHRASE: "" });
-  await shell.run(`${guide.command("0 3 * * *", { "/mnt/backups": scheduled })} --recipient ${recipient}`);
-  const archive = await eventually("the first backup", async () => (await archivesIn(scheduled))[0], 300_000);
-  await shell.until(guide.command("backup schedule"), archive);
-
-  await shell.run(
-    guide.script("RESTIC_PASSWORD", {
-      "/mnt/backups": scheduled,
-      "-i KEY": `-i ${key}`,
-      "wherry-20261123T120000Z": archive.replace(".tar.gz.age", ""),
-      "/srv/shop/pgdata": bindMount,
-      "/tmp/": `${directory}/`,
-      "docker load": `docker load >${directory}/loaded`,
-    }),
+step("age and restic read the backup without Wherry", async () => {
+  const [archive = "no archive"] = await archivesIn(backups);
+  const script = guide.script("RESTIC_PASSWORD", {
+    "-i KEY ": "",
+    "wherry-20261123T120000Z": archive.replace(".tar.gz.age", ""),
+    "/srv/shop/pgdata": bindMount,
+    "/tmp/": `${directory}/`,
+  });
+  // age reads a passphrase only from a terminal.
+  const result = await original.runOnTerminal(`set -e; ${script}`, `${passphrase}\n`);
+  expect(result).toMatchObject({ code: 0, stdout: expect.stringContaining("Loaded image: shop:1") });
+  expect(await original.run("cat data/*/file pgdata/pgdata/file backups/db.sql", { cwd: directory })).toBe(
+    "web saved\nbindMount saved\ndump of db saved\n",
   );
-  expect(await shell.run("cat data/file pgdata/file scheduled/db.sql loaded", { cwd: directory })).toBe(
-    "web saved\nbindMount saved\ndump of db saved\nLoaded image: shop:1\n",
-  );
-  const unpack = guide.inline("| tar xz", { KEY: key, FILE: join(scheduled, archive) });
-  await shell.run(`mkdir unpacked; cd unpacked; ${unpack}; ${guide.inline("sha256sum")}`);
+  const unpack = guide.inline("| tar xz", { "-i KEY ": "", FILE: join(backups, archive) });
+  const check = `mkdir unpacked; cd unpacked; ${unpack} && ${guide.inline("sha256sum")}`;
+  expect(await original.runOnTerminal(check, `${passphrase}\n`)).toMatchObject({ code: 0 });
 });
 
 step("a restore brings back missing objects, a file, a volume and a dump", async () => {
@@ -296,15 +290,19 @@ step("a purge deletes the data", async () => {
   expect(await replacement.run(guide.command("undelete --list"))).not.toContain("blog");
 });
 
-// Each change starts a backup, so this runs when no volume is left.
-step("a schedule's retention is set and changed, and the schedule is turned off", async () => {
-  const show = "wherry backup schedule";
-  await replacement.run(guide.command("--keep-daily"));
-  expect(await replacement.run(show)).toMatch(/@hourly[\s\S]*24[\s\S]*7[\s\S]*4[\s\S]*6/);
+// This runs when no volume is left, because each change starts a backup.
+step("a schedule takes a backup, and is changed and turned off", async () => {
+  await replacement.run(guide.command("0 3 * * *", { "/mnt/backups": scheduled }));
+  const show = guide.command("backup schedule");
+  const first = await replacement.until(show, /^last: /m);
+  expect(first).toContain("the 14 newest");
+  expect(first).toContain((await archivesIn(scheduled))[0] ?? "no archive");
+  await replacement.run(guide.command("--keep-daily", { "/mnt/backups": scheduled }));
+  expect(await replacement.run(show)).toContain("the 24 newest, 7 daily, 4 weekly and 6 monthly");
   await replacement.run(guide.command("--keep 30"));
-  expect(await replacement.run(show)).toMatch(/@hourly[\s\S]*\b30\b/);
+  expect(await replacement.run(show)).toContain("the 30 newest, 7 daily");
   await replacement.run(guide.command("--off"));
-  expect((await replacement.try(show)).stdout).not.toContain("@hourly");
+  expect(await replacement.run(show)).toContain("No backups are scheduled");
 });
 
 step("every command in the pages' code blocks has run", () => {
