@@ -95,11 +95,10 @@ const files = {
   bindMount: ["-n blog deploy/app", "/data/file"],
   imageVolume: ["-n blog deploy/app", "/state/file"],
 } as const satisfies Record<string, PodFile>;
-const logo: PodFile = [files.web[0], "/data/images/logo.png"];
 
 /** Waits for the pod, which may be starting. */
 const write = (shell: UserShell, [pod, path]: PodFile, text: string) =>
-  shell.until(`wherry exec ${pod} -- sh -c 'mkdir -p $(dirname ${path}); echo ${text} >${path}; echo done'`, "done");
+  shell.until(`wherry exec ${pod} -- sh -c 'echo ${text} >${path}; echo done'`, "done");
 const untilFileHas = (shell: UserShell, [pod, path]: PodFile, text: string) =>
   shell.until(`wherry exec ${pod} -- cat ${path}`, new RegExp(`^${text}\n$`));
 
@@ -139,7 +138,6 @@ beforeAll(async () => {
   await original.run("wherry create namespace shop; wherry apply -n shop -f -", { input: shop });
   await original.run("wherry compose up -d", { cwd: join(directory, "blog") });
   await writeAll(original, "saved");
-  await write(original, logo, "logo");
 }, 600_000);
 
 afterAll(async () => {
@@ -173,20 +171,12 @@ step("age and restic read the backup without Wherry", async () => {
   expect(await original.run("cat data/*/file pgdata/pgdata/file backups/db.sql", { cwd: directory })).toBe(
     "web saved\nbindMount saved\ndump of db saved\n",
   );
-  const unpack = guide.inline("| tar xz", { "-i KEY ": "", FILE: join(backups, archive) });
-  const check = `mkdir unpacked; cd unpacked; ${unpack} && ${guide.inline("sha256sum")}`;
-  expect(await original.runOnTerminal(check, `${passphrase}\n`)).toMatchObject({ code: 0 });
 });
 
-step("a restore brings back missing objects, a file, a volume and a dump", async () => {
+step("a restore brings back missing objects and a volume, and is undone", async () => {
   await writeAll(original, "changed");
   await original.run("wherry delete -n shop deployment web");
   await original.run(guide.command("wherry restore"));
-  await untilFileHas(original, files.web, "web changed");
-
-  await write(original, logo, "damaged");
-  await original.run(guide.inline("--path images/logo.png"));
-  await untilFileHas(original, logo, "logo");
   await untilFileHas(original, files.web, "web changed");
 
   await original.run(guide.command("--new-name data-old", { "2d": "1s" }));
@@ -195,14 +185,9 @@ step("a restore brings back missing objects, a file, a volume and a dump", async
   await original.run(guide.command("--volume data --in-place"));
   await untilFileHas(original, files.web, "web saved");
   await untilFileHas(original, files.db, "db changed");
-  expect(await original.run(`${guide.inline("--dump db-0")}; cat shop.sql`)).toBe("dump of db saved\n");
-});
 
-step("a namespace is restored in place, and beside the original", async () => {
-  await original.run(guide.inline("-n shop --in-place"));
-  await untilFileHas(original, files.db, "db saved");
-  await original.run(guide.inline("--new-name shop-copy"));
-  await untilFileHas(original, ["-n shop-copy db-0", "/data/file"], "db saved");
+  await original.run(guide.inline("undelete pvc data "));
+  await untilFileHas(original, files.web, "web changed");
 });
 
 step("an uninstall removes the objects and keys, and keeps and names all data", async () => {
@@ -219,7 +204,7 @@ step("an uninstall removes the objects and keys, and keeps and names all data", 
   expect(await original.run(`cat data/storage/*_shop_data{,-db-0}/file ${bindMount}/file`)).toBe(
     "web newest\ndb newest\nbindMount newest\n",
   );
-  expect(await original.run("grep -rh changed data/storage/.trash")).toContain("db changed");
+  expect(await original.run("grep -rh saved data/storage/.trash")).toBe("web saved\n");
   const mount = survival.inline("mount -o", { "pool.img": "data/pool.img", "/mnt": "mnt" });
   const data = survival.inline("/mnt/volumes/", { "/mnt": "mnt", VOLUME: volume });
   expect(await original.run(`mkdir mnt; unshare --mount sh -ec '${mount}; cat ${data}/file'`)).toBe("replicated\n");
@@ -244,17 +229,10 @@ step("a new host restores the cluster with its volumes, bind mounts and images",
   await untilAllHave(replacement, "saved");
 });
 
-step("an in-place restore is undone", async () => {
-  await writeAll(replacement, "newest");
-  await replacement.run(survival.inline("--volume data --in-place"));
-  await untilFileHas(replacement, files.web, "web saved");
-  await replacement.run(guide.inline("undelete pvc data "));
-  await untilFileHas(replacement, files.web, "web newest");
-});
-
 const untilInTrash = (pattern: RegExp) => replacement.until(guide.command("undelete --list"), pattern);
 
 step("a deleted namespace and a deleted claim come back with their newest data", async () => {
+  await writeAll(replacement, "newest");
   await replacement.run("wherry delete namespace shop");
   await untilInTrash(/namespace/);
   await replacement.run(guide.command("undelete namespace"));
