@@ -2,7 +2,7 @@ import { describe, expect, test } from "bun:test";
 import { checkLock } from "./tidy/lock_file.ts";
 import { blank, parse } from "./tidy/source.ts";
 import { checkMarkdownWording } from "./tidy/wording.ts";
-import { check } from "./tidy.ts";
+import { check, checkProse } from "./tidy.ts";
 
 const rulesOf = (...files: [string, string][]) =>
   check(files.map(([path, text]) => parse(path, text))).map(({ file, rule }) => `${file}: ${rule}`);
@@ -92,7 +92,7 @@ describe("tidy", () => {
     ]);
   });
 
-  test("finds non-standard terms in messages and JSX text, but not in keys, comments or tests", () => {
+  test("finds non-standard terms in messages and JSX text, but not in keys or in the strings of tests", () => {
     const violations = (path: string, text: string) =>
       rulesOf(["src/main.ts", `import "../${path}";`], [path, text]).filter((rule) => rule.includes("standard term"));
     expect(violations("src/node/a.ts", `fail("The image cannot be had");`)).toEqual([
@@ -100,8 +100,22 @@ describe("tidy", () => {
     ]);
     expect(violations("src/node/a.ts", `log(\`🙂 \${pod} starts anew\`);`)).toHaveLength(1);
     expect(violations("src/console/app/a.tsx", "const a = <p>{name} is away</p>;")).toHaveLength(1);
-    expect(violations("src/node/a.ts", `// made anew\nconst gravity = json["gravity"];`)).toEqual([]);
+    expect(violations("src/node/a.ts", `const gravity = json["gravity"];`)).toEqual([]);
     expect(violations("src/node/a.test.ts", `fail("The image cannot be had");`)).toEqual([]);
+  });
+
+  test.each([
+    ["// The pod is made anew.", [1]],
+    ["/**\n * The node is gone for\n * good.\n */", [2]],
+    ["const a = 1; /* whoever */", [1]],
+    ["// The released key is `gravity`.\nconst url = 'http://a/folder b';", []],
+    [`// ${"word ".repeat(24)}`, [1]],
+    [`const a = "${"x".repeat(130)}";`, []],
+    ['test("is applied anew", () => fail("made anew"));', [1]],
+    ['describe.skipIf(!isRoot)(\n  "a folder",\n  () => {});', [2]],
+    ['test.each([["anew"]])(`whoever sends %s`, () => {});', [1]],
+  ])("checks the comments and test titles of %p", (text, lines) => {
+    expect(checkProse(parse("a.test.ts", text)).map(({ line }) => line)).toEqual(lines);
   });
 
   test("finds non-standard terms in Markdown, also across a line break, but not in code spans", () => {

@@ -10,7 +10,7 @@ import { checkLayout } from "./tidy/layout.ts";
 import { checkLock } from "./tidy/lock_file.ts";
 import { checkRegistered, checkStale } from "./tidy/registry.ts";
 import { isTest, readSources, type SourceFile, type Violation } from "./tidy/source.ts";
-import { checkMarkdownWording, checkStringWording } from "./tidy/wording.ts";
+import { checkComments, checkMarkdownWording, checkStringWording, checkTestTitles } from "./tidy/wording.ts";
 
 export function check(files: readonly SourceFile[]): Violation[] {
   return [
@@ -20,6 +20,13 @@ export function check(files: readonly SourceFile[]): Violation[] {
     ...checkRegistered(files),
     ...files.filter(({ path }) => !isTest(path)).flatMap(checkStringWording),
   ].sort((a, b) => a.file.localeCompare(b.file) || a.line - b.line);
+}
+
+/** The rules of `check` apply only to src/, but comments and test titles are checked here too. */
+const otherDirectories = ["bench", "packaging", "scripts", "test"];
+
+export function checkProse(file: SourceFile): Violation[] {
+  return [...checkComments(file), ...(isTest(file.path) ? checkTestTitles(file) : [])];
 }
 
 function markdownFiles(root: string): string[] {
@@ -35,6 +42,7 @@ if (import.meta.main) {
   const violations = [
     ...check(files),
     ...checkStale(files),
+    ...[...files, ...otherDirectories.flatMap((directory) => readSources(root, directory))].flatMap(checkProse),
     ...markdownFiles(root).flatMap((path) => checkMarkdownWording(path, read(path))),
     ...checkLock(JSON.parse(read("package.json")), JSON.parse(read("package-lock.json"))),
   ];

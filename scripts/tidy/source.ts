@@ -10,6 +10,7 @@ export interface Violation {
 
 export interface SourceFile {
   readonly path: string;
+  readonly text: string;
   /** The text with comments blanked out; strings are kept, because imports need them. */
   readonly code: string;
   /** The text with comments and strings blanked out. */
@@ -97,15 +98,15 @@ export function parse(path: string, text: string): SourceFile {
     const specifier = match[2];
     if (specifier !== undefined) imports.push({ specifier, line: lineAt(code, match.index) });
   }
-  return { path, code, bare, imports };
+  return { path, text, code, bare, imports };
 }
 
 export const isTest = (path: string) => /\.test\.ts$|_contract\.ts$|\.test_support\.ts$|\/testdata\//.test(path);
 
-export function readSources(root: string): SourceFile[] {
-  return readdirSync(join(root, "src"), { recursive: true, encoding: "utf8" })
+export function readSources(root: string, directory = "src"): SourceFile[] {
+  return readdirSync(join(root, directory), { recursive: true, encoding: "utf8" })
     .filter((name) => /\.tsx?$/.test(name))
-    .map((name) => relative(root, join(root, "src", name)))
+    .map((name) => relative(root, join(root, directory, name)))
     .sort()
     .map((path) => parse(path, readFileSync(join(root, path), "utf8")));
 }

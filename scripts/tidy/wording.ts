@@ -1,4 +1,4 @@
-/** Finds non-standard terms in the documentation and in strings that users read. */
+/** Finds non-standard terms in the documentation, comments, test titles and strings that users read. */
 import { lineAt, type SourceFile, type Violation } from "./source.ts";
 
 /** Only terms that are never right here. Words such as "answer" or "end" also have correct uses, so they need a reader. */
@@ -21,6 +21,10 @@ const terms: readonly (readonly [pattern: RegExp, instead: string])[] = [
   [/\bprocessor\s+time\b/gi, '"CPU time"'],
   [/\blies?\s+(in|below|beside)\b/gi, '"is stored in"'],
   [/\bstands?\s+(there|in\s+the)\b/gi, '"is listed" or "appears"'],
+  [/\btell(s|ing)?\s+of\b|\btold\s+of\b/gi, '"reports" or "is notified of"'],
+  [/\b(what|that|which|it)\s+stands\b(?!\s+(for|in|out|by)\b)/gi, '"is stored", "exists" or "appears"'],
+  [/\bwhosoever\b|\bbe\s+it\b/gi, '"whether" or "if"'],
+  [/\b(a|no|the)\s+way\s+back\b/gi, '"rollback" or "return path"'],
   [/\bcluster's\s+(own\s+)?authority\b/gi, '"cluster CA"'],
 ];
 
@@ -39,6 +43,33 @@ function findTerms(file: string, prose: string): Violation[] {
 /** Code spans and link targets are skipped, so that a page can name a deprecated key. */
 export function checkMarkdownWording(file: string, text: string): Violation[] {
   return findTerms(file, text.replace(/(?<!`)`[^`\n]+`(?!`)|\]\([^)\s]+\)/g, spaces));
+}
+
+const maxCommentColumns = 120;
+
+/** Checks the terms and the width of comments. Code spans are skipped, so that a comment can name a released key. */
+export function checkComments({ path, text, code }: SourceFile): Violation[] {
+  const codeLines = code.split("\n");
+  const lines = text.split("\n").map((line, index) => {
+    const inCode = codeLines[index] ?? "";
+    const comment = line === inCode ? "" : line.replace(/./g, (char, at: number) => (char === inCode[at] ? " " : char));
+    // A tool's directive and a URL cannot be wrapped.
+    const isTooLong = comment !== "" && line.length > maxCommentColumns && !/biome-ignore|:\/\//.test(comment);
+    return { prose: comment.replace(/^\s*(\/\/|\*)/, ""), isTooLong };
+  });
+  const rule = `the comment is wider than ${maxCommentColumns} columns: wrap it`;
+  return [
+    ...checkMarkdownWording(path, lines.map(({ prose }) => prose).join("\n")),
+    ...lines.flatMap(({ isTooLong }, index) => (isTooLong ? { file: path, line: index + 1, rule } : [])),
+  ];
+}
+
+/** A title is the first argument of `test`, `it` or `describe`, or of a function that they return. */
+export function checkTestTitles({ path, code, bare }: SourceFile): Violation[] {
+  const titles = /(?<=(?:\b(?:test|it|describe)(?:\.\w+)*|\))\(\s*(["'`]))[^"'`]*(?=\1)/g;
+  return [...bare.matchAll(titles)].flatMap(({ 0: { length }, index }) =>
+    findTerms(path, code.slice(index, index + length)).map((found) => ({ ...found, line: lineAt(code, index) })),
+  );
 }
 
 /** Checks string literals and JSX text. A string without a space is a key or a path, which may be a released name. */
