@@ -147,7 +147,7 @@ try {
   writeFileSync(join(directory, "src/cli/notices.ts"), `export const notices: string | undefined = ${notices};\n`);
   const app = JSON.stringify(await bundleConsole());
   writeFileSync(
-    join(directory, "src/console/app_files.ts"),
+    join(directory, "src/additions/console/app_files.ts"),
     `export type AppFiles = Readonly<Record<string, string>>;\nexport const builtApp: AppFiles | undefined = ${app};\n`,
   );
   process.chdir(directory);

@@ -2,6 +2,7 @@
 
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
+import { variableOf } from "../src/additions/installation/service.ts";
 import type { Cli } from "../src/cli/cli.ts";
 import type { CommandEntry } from "../src/cli/command_table/entry.ts";
 import { commandTable } from "../src/cli/command_table.ts";
@@ -16,7 +17,6 @@ import {
 import type { HelpPage, HelpSection } from "../src/cli/help/render.ts";
 import { missingCommands, missingFlags, missingGlobalFlags, printerFlags } from "../src/cli/kubectl_exceptions.ts";
 import { wrapText } from "../src/cli/output/word_wrap.ts";
-import { variableOf } from "../src/installation/service.ts";
 import { flagTerm, type ServerCommand, type Setting, settingHelp } from "../src/server/config/settings.ts";
 import { upCommand } from "../src/server/config/up_command.ts";
 import { witnessCommand } from "../src/server/config/witness_config.ts";

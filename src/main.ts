@@ -25,7 +25,7 @@ async function run(): Promise<number> {
       return netnsHelper(rest);
     case "read-deploy-input":
       // Hidden: a server runs it to parse a user's files without blocking its own event loop.
-      return (await import("./deploy/read/real/child.ts")).readFromStandardInput();
+      return (await import("./additions/deploy/read/real/child.ts")).readFromStandardInput();
     default:
       return commandLine();
   }
@@ -75,7 +75,7 @@ async function thaw([dockerHost, ...containerIds]: readonly string[]): Promise<n
     process.stderr.write("error: wherry thaw-containers is an internal command that wherry up starts\n");
     return 2;
   }
-  const { thawContainers } = await import("./volumes/backup/real/freezer.ts");
+  const { thawContainers } = await import("./additions/volumes/backup/real/freezer.ts");
   await thawContainers(dockerHost, containerIds, (await import("./env/real/clock.ts")).realClock);
   return 0;
 }
@@ -139,7 +139,7 @@ async function commandLine(): Promise<number> {
     },
     files: realLocalFiles,
     programs: realCommandRunner,
-    restic: (await import("./volumes/backup/real/lazy_restic.ts")).lazyRestic(),
+    restic: (await import("./additions/volumes/backup/real/lazy_restic.ts")).lazyRestic(),
     hostInspector: {
       inspect: async (where) => (await import("./env/real/host/inspector.ts")).realHostInspector.inspect(where),
       run: async (line) => (await import("./env/real/host/inspector.ts")).realHostInspector.run(line),
@@ -157,14 +157,16 @@ async function commandLine(): Promise<number> {
       };
     },
     restoreFiles: {
-      list: async (path) => (await import("./volumes/restore/real/files.ts")).realRestoreFiles.list(path),
-      kindOf: async (path) => (await import("./volumes/restore/real/files.ts")).realRestoreFiles.kindOf(path),
-      resolve: async (path) => (await import("./volumes/restore/real/files.ts")).realRestoreFiles.resolve(path),
-      freeBytes: async (path) => (await import("./volumes/restore/real/files.ts")).realRestoreFiles.freeBytes(path),
+      list: async (path) => (await import("./additions/volumes/restore/real/files.ts")).realRestoreFiles.list(path),
+      kindOf: async (path) => (await import("./additions/volumes/restore/real/files.ts")).realRestoreFiles.kindOf(path),
+      resolve: async (path) =>
+        (await import("./additions/volumes/restore/real/files.ts")).realRestoreFiles.resolve(path),
+      freeBytes: async (path) =>
+        (await import("./additions/volumes/restore/real/files.ts")).realRestoreFiles.freeBytes(path),
     },
     rollBackLocally: async (dataDir) => {
       const { lockDataDirectory } = await import("./server/process/host.ts");
-      return (await import("./upgrade/real/rollback.ts")).rollBackLocally(dataDir, lockDataDirectory);
+      return (await import("./additions/upgrade/real/rollback.ts")).rollBackLocally(dataDir, lockDataDirectory);
     },
     uninstall: {
       survey: async (node) => (await import("./server/process/uninstall.ts")).surveyHost(node),

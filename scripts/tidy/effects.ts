@@ -20,7 +20,7 @@ const otherIo = [
   /^src\/store\/etcd\//,
   /^src\/server\/process\/(host|bundled_console)\.ts$/,
   // It runs in a browser.
-  /^src\/console\/app\//,
+  /^src\/additions\/console\/app\//,
   /^src\/sim\/simulation\.ts$/,
   /^src\/sim\/clock\.ts$/,
 ];

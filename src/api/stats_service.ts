@@ -1,5 +1,5 @@
-import type { Forecast, TimeSeries, TimeSeriesQuery } from "../wherry_api/metrics/forecast.ts";
-import type { ClosedRoute } from "../wherry_api/networking/closed_route.ts";
+import type { Forecast, TimeSeries, TimeSeriesQuery } from "../additions/wherry_api/metrics/forecast.ts";
+import type { ClosedRoute } from "../additions/wherry_api/networking/closed_route.ts";
 
 /** Throws StatusError 403 if the caller may not make this read. */
 export type ReadCheck = (read: {

@@ -1,3 +1,5 @@
+import type { Restic } from "../additions/volumes/backup/restic.ts";
+import type { RestoreFiles } from "../additions/volumes/restore/files.ts";
 import type { ApiConnection } from "../client/rest/api_connection.ts";
 import type { Clock } from "../env/clock.ts";
 import type { CommandRunner } from "../env/command_runner.ts";
@@ -12,8 +14,6 @@ import type { Random } from "../env/random.ts";
 import type { TcpServer } from "../env/tcp_server.ts";
 import type { Terminal } from "../env/terminal.ts";
 import type { KindRegistry } from "../kinds/registry.ts";
-import type { Restic } from "../volumes/backup/restic.ts";
-import type { RestoreFiles } from "../volumes/restore/files.ts";
 
 /** All I/O that a command can do. main.ts passes the real implementations, and tests pass fakes. */
 export interface CliEnv {

@@ -1,4 +1,4 @@
-import type { DeployContext, DeployEvent } from "../deploy/context.ts";
+import type { DeployContext, DeployEvent } from "../additions/deploy/context.ts";
 import type { Cli } from "./cli.ts";
 
 /** Connects the apply engine to the command's cluster and terminal. */

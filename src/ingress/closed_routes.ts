@@ -1,5 +1,6 @@
 /** Finds the Ingresses that return 503 because their access control cannot be enforced. */
 
+import type { ClosedRoute } from "../additions/wherry_api/networking/closed_route.ts";
 import { configMapKind } from "../kinds/core/config_map.ts";
 import { namespaceKind } from "../kinds/core/namespace.ts";
 import { nodeKind } from "../kinds/core/node.ts";
@@ -9,7 +10,6 @@ import type { Kind, KubeObject, Observed } from "../kinds/kind.ts";
 import { isNotFound, StatusError } from "../kinds/meta/status_error.ts";
 import { type Ingress, ingressKind } from "../kinds/networking/ingress.ts";
 import { ingressClassKind } from "../kinds/networking/ingress_class.ts";
-import type { ClosedRoute } from "../wherry_api/networking/closed_route.ts";
 import { closedReason } from "./annotations/closing.ts";
 import { type IngressObjects, ingressRoutes } from "./ingress_routes.ts";
 import { ingressReady } from "./node_condition.ts";

@@ -1,7 +1,7 @@
+import { type TlsMode, tlsAnnotation, tlsModes } from "../additions/wherry_api/networking/tls_annotation.ts";
 import type { Observed } from "../kinds/kind.ts";
 import type { Ingress, IngressTLS } from "../kinds/networking/ingress.ts";
 import type { DeepReadonly } from "../kinds/schema.ts";
-import { type TlsMode, tlsAnnotation, tlsModes } from "../wherry_api/networking/tls_annotation.ts";
 
 /** Undefined if the user or another controller provides the certificates. */
 export function tlsModeOf({ metadata }: Observed<Ingress>): TlsMode | undefined {
@@ -22,7 +22,7 @@ export function tlsOf(ingress: Observed<Ingress>): readonly DeepReadonly<Ingress
   }));
 }
 
-export { tlsRetryAnnotation } from "../wherry_api/networking/tls_annotation.ts";
+export { tlsRetryAnnotation } from "../additions/wherry_api/networking/tls_annotation.ts";
 
 /** Holds the responses to pending HTTP-01 challenges (RFC 8555, 8.3), each under the key "HOST_TOKEN". */
 export const challengeSecret = { namespace: "kube-system", name: "wherry-acme-challenges" };

@@ -1,3 +1,4 @@
+import { addressPoolEntry, apiService, heldPortsOf } from "../additions/wherry_api/networking/held_ports.ts";
 import type { Informer } from "../client/informer.ts";
 import type { Informers } from "../client/informers.ts";
 import { type ConfigMap, configMapKind } from "../kinds/core/config_map.ts";
@@ -5,7 +6,6 @@ import type { Secret } from "../kinds/core/secret.ts";
 import type { Service } from "../kinds/core/service.ts";
 import type { EndpointSlice } from "../kinds/discovery/endpoint_slice.ts";
 import type { Observed } from "../kinds/kind.ts";
-import { addressPoolEntry, apiService, heldPortsOf } from "../wherry_api/networking/held_ports.ts";
 import type { GatewayObjects } from "./gateway/gateway_objects.ts";
 import { type ForwardedPort, type GatewayRoutes, gatewayRoutes } from "./gateway/gateway_routes.ts";
 import type { HttpState } from "./http_state.ts";

@@ -1,5 +1,6 @@
 /** Logs, exec, attach and port-forward for the pods on this node, as the API server requests them. */
 
+import type { AttachRequest, ExecRequest, LogRequest } from "../additions/wherry_api/node/kubelet_link.ts";
 import { abortAfter, type Clock } from "../env/clock.ts";
 import type { ContainerStatus } from "../kinds/core/pod/status.ts";
 import { waitingText } from "../kinds/core/pod/waiting_container.ts";
@@ -7,7 +8,6 @@ import type { Pod } from "../kinds/core/pod.ts";
 import type { Observed } from "../kinds/kind.ts";
 import { badRequest, notFound, StatusError } from "../kinds/meta/status_error.ts";
 import type { DeepReadonly } from "../kinds/schema.ts";
-import type { AttachRequest, ExecRequest, LogRequest } from "../wherry_api/node/kubelet_link.ts";
 import type { AttachGate } from "./container/attach_gate.ts";
 import type { PodIdentity } from "./container/names.ts";
 import {

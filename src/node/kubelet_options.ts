@@ -1,4 +1,6 @@
 /** The kubelet's configuration and dependencies. All effects are injected, so it also runs in the simulator. */
+
+import type { NodeTraffic } from "../additions/wherry_api/metrics/traffic_report.ts";
 import type { Client } from "../client/client.ts";
 import type { Informer } from "../client/informer.ts";
 import type { Clock } from "../env/clock.ts";
@@ -8,7 +10,6 @@ import type { Pki } from "../env/pki.ts";
 import type { Random } from "../env/random.ts";
 import type { Pod } from "../kinds/core/pod.ts";
 import type { Family } from "../lib/prometheus_text.ts";
-import type { NodeTraffic } from "../wherry_api/metrics/traffic_report.ts";
 import type { ContainerRuntime } from "./container/runtime.ts";
 import type { PluginLink } from "./csi/plugin_link.ts";
 import type { EvictionOptions } from "./eviction/eviction.ts";

@@ -3,9 +3,9 @@
  * both select a pod, the generated policy therefore allows only the service's networks within its namespace. Pure.
  */
 
+import { composeProjectLabel, runLabel } from "../additions/wherry_api/deploy/compose_label.ts";
 import type { NetworkPolicy, NetworkPolicyPeer } from "../kinds/networking/network_policy.ts";
 import type { DeepReadonly } from "../kinds/schema.ts";
-import { composeProjectLabel, runLabel } from "../wherry_api/deploy/compose_label.ts";
 
 type Policy = DeepReadonly<NetworkPolicy>;
 type Peer = DeepReadonly<NetworkPolicyPeer>;

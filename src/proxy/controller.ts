@@ -1,3 +1,4 @@
+import { heldPortsOf, isApiService } from "../additions/wherry_api/networking/held_ports.ts";
 import type { EventRecorder } from "../client/events.ts";
 import type { Informer } from "../client/informer.ts";
 import type { Informers } from "../client/informers.ts";
@@ -13,7 +14,6 @@ import { type EndpointSlice, endpointSliceKind } from "../kinds/discovery/endpoi
 import type { Observed } from "../kinds/kind.ts";
 import { backoffDelayMs } from "../lib/backoff.ts";
 import { cidrsOverlap, parseIpv4 } from "../lib/ipv4.ts";
-import { heldPortsOf, isApiService } from "../wherry_api/networking/held_ports.ts";
 import { portsOfHostProcesses, type RoutedEndpoints, routedEndpoints, withUnavailablePorts } from "./gateway_ports.ts";
 import { type HostPorts, hasHostPorts, hostPorts, type RejectedHostPort } from "./host_ports.ts";
 import { type DnsOptions, ObservedDns } from "./observed_dns.ts";

@@ -1,8 +1,9 @@
 /** Host ports: ports of the node that are forwarded to its pods. Pure. */
+
+import { isHeldForHttp } from "../additions/wherry_api/networking/held_ports.ts";
 import type { Pod } from "../kinds/core/pod.ts";
 import type { Observed } from "../kinds/kind.ts";
 import { isStrictSubnet, parseCidr } from "../lib/ip.ts";
-import { isHeldForHttp } from "../wherry_api/networking/held_ports.ts";
 import type { HostListeningPort, Listener } from "./state.ts";
 
 /** Whether the pod has host ports that need forwarding. */

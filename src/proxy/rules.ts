@@ -2,12 +2,12 @@
  * Computes the proxy's listeners from Services and their endpoints. Pure, and independent of the order of its input.
  */
 
+import { frontendName, heldPortsOf, isHeldForHttp, portName } from "../additions/wherry_api/networking/held_ports.ts";
 import { hasAllAddresses, hasAllPorts } from "../kinds/core/service/annotations.ts";
 import type { Service, ServicePort } from "../kinds/core/service.ts";
 import type { EndpointSlice } from "../kinds/discovery/endpoint_slice.ts";
 import type { Observed } from "../kinds/kind.ts";
 import type { DeepReadonly } from "../kinds/schema.ts";
-import { frontendName, heldPortsOf, isHeldForHttp, portName } from "../wherry_api/networking/held_ports.ts";
 import { parseProxyAnnotations } from "./service_annotations.ts";
 import { candidatesFor, type NodeTopology, usableEndpoints } from "./service_endpoints.ts";
 import type { EndpointAddress, HealthCheck, Listener } from "./state.ts";

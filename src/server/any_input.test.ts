@@ -6,6 +6,7 @@
 import { test } from "bun:test";
 import fc from "fast-check";
 import { parse } from "yaml";
+import { parseJoinToken } from "../additions/wherry_api/cluster/bootstrap_token.ts";
 import { readTokenFile, TokenFileError } from "../api/authentication/token_file.ts";
 import { parseYaml, YamlError } from "../api/http/codec/yaml_body.ts";
 import { parseProxyName } from "../api/http/proxy/target.ts";
@@ -25,7 +26,6 @@ import { DockerEvent, Inspected, observedContainer } from "../node/docker/respon
 import { demultiplex, jsonLines } from "../node/docker/streams.ts";
 import { decodeProposal, encodeProposal } from "../store/replication/command.ts";
 import { decodeFrame, encodeFrame } from "../store/replication/peer_message.ts";
-import { parseJoinToken } from "../wherry_api/cluster/bootstrap_token.ts";
 import { readConfig } from "./config/read_config.ts";
 import { ConfigError } from "./config/settings.ts";
 

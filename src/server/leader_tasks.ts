@@ -1,5 +1,7 @@
 /** The tasks that run only on the leader. */
 
+import type { NodeCaller } from "../additions/rpc/operation.ts";
+import { DeletionRecorder } from "../additions/volumes/trash/deletion_recorder.ts";
 import type { ControllerMetrics } from "../client/controller_meters.ts";
 import type { CertificateAuthority } from "../control/access/certificate_signing.ts";
 import type { IssueSecretToken } from "../control/access/token_secrets.ts";
@@ -7,9 +9,7 @@ import { startControllers } from "../control/controllers.ts";
 import type { CertificateOptions } from "../control/ingress/certificates.ts";
 import { startScheduler } from "../control/scheduler/scheduler.ts";
 import { describeError } from "../env/log.ts";
-import type { NodeCaller } from "../rpc/operation.ts";
 import { idText } from "../store/membership/members_file.ts";
-import { DeletionRecorder } from "../volumes/trash/deletion_recorder.ts";
 import type { AgentHub } from "./agent_hub/agent_hub.ts";
 import { alertFindings, type FindingSources } from "./alerts/alert_findings.ts";
 import { runAlerts } from "./alerts/alert_loop.ts";

@@ -1,7 +1,8 @@
 /** A simulated cluster of several servers, each a complete node on a separate host. */
+
+import { bootstrapTokenSecret, caHash, formatJoinToken } from "../additions/wherry_api/cluster/bootstrap_token.ts";
 import { ClusterMembers } from "../api/cluster_service.ts";
 import { secretKind } from "../kinds/core/secret.ts";
-import { bootstrapTokenSecret, caHash, formatJoinToken } from "../wherry_api/cluster/bootstrap_token.ts";
 import { SharedNetwork, SimulatedNode, type SimulatedNodeOptions } from "./node.ts";
 import type { Simulation } from "./simulation.ts";
 

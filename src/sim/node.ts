@@ -1,9 +1,13 @@
 /** A complete node, running the unmodified `startServer` or `startAgent` on a simulated host. */
 
+import type { AppFiles } from "../additions/console/app_files.ts";
+import type { Git } from "../additions/sources/git/git.ts";
+import type { Installation } from "../additions/upgrade/node_protocol.ts";
+import type { Restic } from "../additions/volumes/backup/restic.ts";
+import type { RestoreFiles } from "../additions/volumes/restore/files.ts";
 import { Client } from "../client/client.ts";
 import { httpTransport } from "../client/http_transport.ts";
 import type { Transport } from "../client/transport.ts";
-import type { AppFiles } from "../console/app_files.ts";
 import { sleep } from "../env/clock.ts";
 import type { Disk } from "../env/disk.ts";
 import type { HttpClient, HttpRelay, RawConnection, RelayedRequest, RelayedResponse } from "../env/http.ts";
@@ -15,10 +19,6 @@ import type { Config } from "../server/config/config.ts";
 import { readConfig } from "../server/config/read_config.ts";
 import { type Server, startServer } from "../server/server.ts";
 import { version } from "../server/version.ts";
-import type { Git } from "../sources/git/git.ts";
-import type { Installation } from "../upgrade/node_protocol.ts";
-import type { Restic } from "../volumes/backup/restic.ts";
-import type { RestoreFiles } from "../volumes/restore/files.ts";
 import { simDirectoryCopies } from "./devices/directory_copies.ts";
 import { SimulatedDisk } from "./devices/disk.ts";
 import { SimDocker } from "./devices/docker.ts";

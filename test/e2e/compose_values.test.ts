@@ -9,9 +9,9 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import fc from "fast-check";
 import { z } from "zod";
-import { ComposeError } from "../../src/compose/compose_error.ts";
-import { composedObjects } from "../../src/compose/objects.ts";
-import { readProject } from "../../src/compose/project.ts";
+import { ComposeError } from "../../src/additions/compose/compose_error.ts";
+import { composedObjects } from "../../src/additions/compose/objects.ts";
+import { readProject } from "../../src/additions/compose/project.ts";
 import { installedCompose } from "./support/docker_compose.ts";
 
 const compose = await installedCompose();

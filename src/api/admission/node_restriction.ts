@@ -1,3 +1,4 @@
+import { changesOnlyDeclaredTaints } from "../../additions/wherry_api/node/declared_taints.ts";
 import type { Node } from "../../kinds/core/node.ts";
 import { isRestrictedLabel } from "../../kinds/core/node_labels.ts";
 import { isMirrorPod } from "../../kinds/core/pod/admission.ts";
@@ -6,7 +7,6 @@ import type { Pod } from "../../kinds/core/pod.ts";
 import type { KubeObject } from "../../kinds/kind.ts";
 import type { DeepReadonly } from "../../kinds/schema.ts";
 import { isRecord } from "../../lib/record.ts";
-import { changesOnlyDeclaredTaints } from "../../wherry_api/node/declared_taints.ts";
 import { type Authorizer, forbiddenObject } from "../authorization.ts";
 import { agentNameOf, nodeNameOf } from "../rbac/node_authorizer.ts";
 import type { NodeIndex } from "../rbac/node_index.ts";

@@ -2,9 +2,10 @@
  * Serves the kubelet port for monitoring. Clients are authenticated as at the API server, and authorized for
  * nodes/metrics, nodes/stats and so on. Pod logs and streams are served only by the API server.
  */
+
+import type { KubeletLink } from "../../additions/wherry_api/node/kubelet_link.ts";
 import type { HttpHandler } from "../../env/http.ts";
 import { StatusError } from "../../kinds/meta/status_error.ts";
-import type { KubeletLink } from "../../wherry_api/node/kubelet_link.ts";
 import type { Authorizer } from "../authorization.ts";
 import type { Identity } from "../core.ts";
 import { type Authenticator, anonymous } from "./authentication.ts";

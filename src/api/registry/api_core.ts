@@ -1,3 +1,4 @@
+import type { KubeletDirectory } from "../../additions/wherry_api/node/kubelet_link.ts";
 import type { Clock } from "../../env/clock.ts";
 import type { HttpClient } from "../../env/http.ts";
 import { describeError, type Log } from "../../env/log.ts";
@@ -9,7 +10,6 @@ import { selectedName } from "../../kinds/meta/field_selector.ts";
 import { badRequest, StatusError } from "../../kinds/meta/status_error.ts";
 import type { KindRegistry } from "../../kinds/registry.ts";
 import { type Store, StoreError } from "../../store/store.ts";
-import type { KubeletDirectory } from "../../wherry_api/node/kubelet_link.ts";
 import type { AdmissionPlugin } from "../admission/admission.ts";
 import { CertificateRequests } from "../admission/certificate_requests.ts";
 import { NodeRestriction } from "../admission/node_restriction.ts";

@@ -1,6 +1,6 @@
 /** Reads the passphrase or age keys for a backup from flags, the environment or a terminal prompt. */
-import { BackupError } from "../../backup/backup_error.ts";
-import { type Decryption, type Encryption, identitiesIn, lightWorkFactor } from "../../backup/encryption.ts";
+import { BackupError } from "../../additions/backup/backup_error.ts";
+import { type Decryption, type Encryption, identitiesIn, lightWorkFactor } from "../../additions/backup/encryption.ts";
 import { DiskError } from "../../env/disk.ts";
 import { isSmallHost } from "../../lib/small_host.ts";
 import type { Cli } from "../cli.ts";

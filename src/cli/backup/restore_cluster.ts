@@ -2,38 +2,38 @@
  * Restores a cluster's store into a data directory, and writes the plan that the first server uses to restore volumes.
  */
 
-import type { Backup } from "../../backup/archive.ts";
-import { BackupError } from "../../backup/backup_error.ts";
-import { namesIn, objectsOf } from "../../backup/objects.ts";
-import { restoreBackup } from "../../backup/restore.ts";
-import { restoredSettingsFile } from "../../backup/restored_settings.ts";
-import { protectExistingEntries } from "../../installation/data_directory.ts";
-import { findLocalNode } from "../../installation/local_node.ts";
-import { isReplicated } from "../../kinds/storage/replicated.ts";
-import { formatBytes } from "../../lib/byte_size.ts";
-import { ResticError, type ResticRepository } from "../../volumes/backup/restic.ts";
+import type { Backup } from "../../additions/backup/archive.ts";
+import { BackupError } from "../../additions/backup/backup_error.ts";
+import { namesIn, objectsOf } from "../../additions/backup/objects.ts";
+import { restoreBackup } from "../../additions/backup/restore.ts";
+import { restoredSettingsFile } from "../../additions/backup/restored_settings.ts";
+import { protectExistingEntries } from "../../additions/installation/data_directory.ts";
+import { findLocalNode } from "../../additions/installation/local_node.ts";
+import { ResticError, type ResticRepository } from "../../additions/volumes/backup/restic.ts";
 import {
   chooseClusterData,
   collidingPaths,
   describeOrigins,
   titleOf,
   type UnsavedPath,
-} from "../../volumes/restore/cluster_choice.ts";
+} from "../../additions/volumes/restore/cluster_choice.ts";
 import {
   type ClusterPlan,
   clusterPlanFile,
   encodeClusterPlan,
   type PendingPath,
   type PendingVolume,
-} from "../../volumes/restore/cluster_plan.ts";
-import { BackupContents, imageFilter } from "../../volumes/restore/contents.ts";
-import type { RestoreSource } from "../../volumes/restore/context.ts";
-import { mappedNode, parseNodeMap } from "../../volumes/restore/node_map.ts";
-import { placeholders } from "../../volumes/restore/paths/node_paths.ts";
-import { displayName } from "../../volumes/restore/placement.ts";
-import { savedInventoryInput } from "../../volumes/restore/saved_inventory.ts";
-import { spaceNeeded } from "../../volumes/restore/space.ts";
-import { imageVolumeOf } from "../../wherry_api/storage/image_volumes.ts";
+} from "../../additions/volumes/restore/cluster_plan.ts";
+import { BackupContents, imageFilter } from "../../additions/volumes/restore/contents.ts";
+import type { RestoreSource } from "../../additions/volumes/restore/context.ts";
+import { mappedNode, parseNodeMap } from "../../additions/volumes/restore/node_map.ts";
+import { placeholders } from "../../additions/volumes/restore/paths/node_paths.ts";
+import { displayName } from "../../additions/volumes/restore/placement.ts";
+import { savedInventoryInput } from "../../additions/volumes/restore/saved_inventory.ts";
+import { spaceNeeded } from "../../additions/volumes/restore/space.ts";
+import { imageVolumeOf } from "../../additions/wherry_api/storage/image_volumes.ts";
+import { isReplicated } from "../../kinds/storage/replicated.ts";
+import { formatBytes } from "../../lib/byte_size.ts";
 import type { Cli } from "../cli.ts";
 import { describeCredentials } from "./restored_credentials.ts";
 

@@ -1,6 +1,6 @@
 /** Connects the restore of a namespace or a volume to the terminal. */
-import type { RestoreContext } from "../../volumes/restore/context.ts";
-import { describeProgress } from "../../volumes/restore/progress.ts";
+import type { RestoreContext } from "../../additions/volumes/restore/context.ts";
+import { describeProgress } from "../../additions/volumes/restore/progress.ts";
 import type { Cli } from "../cli.ts";
 import { formatError } from "../errors.ts";
 import { volumeCluster } from "../volumes/volume_cluster.ts";

@@ -1,14 +1,14 @@
 /** Finds and decrypts the backup that `wherry restore` was given, with the key to its volume data. */
 import { InvalidArgumentError } from "@commander-js/extra-typings";
-import { type Backup, readArchive } from "../../backup/archive.ts";
-import { BackupError } from "../../backup/backup_error.ts";
-import type { Destination } from "../../backup/destination.ts";
-import { type Decryption, decryptBackup, WrongKeyError } from "../../backup/encryption.ts";
-import { parseBackupName } from "../../backup/names.ts";
+import { type Backup, readArchive } from "../../additions/backup/archive.ts";
+import { BackupError } from "../../additions/backup/backup_error.ts";
+import type { Destination } from "../../additions/backup/destination.ts";
+import { type Decryption, decryptBackup, WrongKeyError } from "../../additions/backup/encryption.ts";
+import { parseBackupName } from "../../additions/backup/names.ts";
+import { type ArchiveReader, chooseBackup } from "../../additions/volumes/restore/choose.ts";
+import type { RestoreSource } from "../../additions/volumes/restore/context.ts";
+import { passwordIn, readSource, tryReadManifest } from "../../additions/volumes/restore/source.ts";
 import { DiskError } from "../../env/disk.ts";
-import { type ArchiveReader, chooseBackup } from "../../volumes/restore/choose.ts";
-import type { RestoreSource } from "../../volumes/restore/context.ts";
-import { passwordIn, readSource, tryReadManifest } from "../../volumes/restore/source.ts";
 import type { Cli } from "../cli.ts";
 import { UsageError } from "../errors.ts";
 import { durationMs } from "../flags.ts";

@@ -1,14 +1,14 @@
 /** Names the join tokens and agents that a restored cluster accepts, because some may have been revoked since. */
 import { z } from "zod";
-import type { Backup } from "../../backup/archive.ts";
-import { agentsIn, objectsOf } from "../../backup/objects.ts";
-import type { Env } from "../../env/env.ts";
+import type { Backup } from "../../additions/backup/archive.ts";
+import { agentsIn, objectsOf } from "../../additions/backup/objects.ts";
 import {
   bootstrapTokenNamespace,
   bootstrapTokenType,
   joinRolesOf,
   tokenField,
-} from "../../wherry_api/cluster/bootstrap_token.ts";
+} from "../../additions/wherry_api/cluster/bootstrap_token.ts";
+import type { Env } from "../../env/env.ts";
 
 const TokenSecret = z.object({ type: z.literal(bootstrapTokenType), data: z.record(z.string(), z.string()) });
 

@@ -1,9 +1,9 @@
 /** Reads and writes the backup schedule and its state through the CLI's API connection. */
-import type { BackupSchedule } from "../../backup/schedule.ts";
+import type { BackupSchedule } from "../../additions/backup/schedule.ts";
+import * as objects from "../../additions/volumes/backup/schedule_objects.ts";
 import { Client } from "../../client/client.ts";
 import type { ApiConnection } from "../../client/rest/api_connection.ts";
 import { connectionTransport } from "../../client/rest/connection_transport.ts";
-import * as objects from "../../volumes/backup/schedule_objects.ts";
 
 export const clientOf = (api: ApiConnection) => new Client(connectionTransport(api));
 

@@ -1,14 +1,14 @@
 /** The volume half of `wherry backup verify`. It runs restic on this host, so it needs no cluster. */
-import type { Manifest } from "../../backup/archive.ts";
-import { BackupError } from "../../backup/backup_error.ts";
-import type { Decryption } from "../../backup/encryption.ts";
-import { keyFileName, manifestFileName } from "../../backup/names.ts";
-import { hasRepository } from "../../volumes/backup/destination_history.ts";
-import { type ManifestItem, readManifest } from "../../volumes/backup/manifest.ts";
-import { describeExcludes, describeLeftOut } from "../../volumes/backup/report.ts";
-import { readKeyFile, repositoryLocation, repositoryName } from "../../volumes/backup/repository.ts";
-import { ResticError, type Snapshot } from "../../volumes/backup/restic.ts";
-import { isConsistent, type LabelledSnapshot, snapshotsOfBackup } from "../../volumes/backup/tags.ts";
+import type { Manifest } from "../../additions/backup/archive.ts";
+import { BackupError } from "../../additions/backup/backup_error.ts";
+import type { Decryption } from "../../additions/backup/encryption.ts";
+import { keyFileName, manifestFileName } from "../../additions/backup/names.ts";
+import { hasRepository } from "../../additions/volumes/backup/destination_history.ts";
+import { type ManifestItem, readManifest } from "../../additions/volumes/backup/manifest.ts";
+import { describeExcludes, describeLeftOut } from "../../additions/volumes/backup/report.ts";
+import { readKeyFile, repositoryLocation, repositoryName } from "../../additions/volumes/backup/repository.ts";
+import { ResticError, type Snapshot } from "../../additions/volumes/backup/restic.ts";
+import { isConsistent, type LabelledSnapshot, snapshotsOfBackup } from "../../additions/volumes/backup/tags.ts";
 import type { Cli } from "../cli.ts";
 import { baseName, directoryOf } from "../path.ts";
 import { isBucket, openDestination, resolveLocation, s3AccessOf } from "./destination.ts";

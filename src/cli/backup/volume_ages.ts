@@ -1,12 +1,13 @@
 /** The table of `wherry backup list` with the age of each volume's, path's and dump's last good backup. */
+
+import { backupStatusOfItem } from "../../additions/inventory/backup_status.ts";
+import { takeInventory } from "../../additions/inventory/inventory.ts";
+import type { Item } from "../../additions/inventory/item.ts";
+import { readItemStatuses } from "../../additions/volumes/backup/record_status.ts";
+import { readInventoryInput } from "../../additions/volumes/groups/read_inventory.ts";
 import type { Client } from "../../client/client.ts";
-import { backupStatusOfItem } from "../../inventory/backup_status.ts";
-import { takeInventory } from "../../inventory/inventory.ts";
-import type { Item } from "../../inventory/item.ts";
 import { formatBytes } from "../../lib/byte_size.ts";
 import { ageOf } from "../../lib/duration.ts";
-import { readItemStatuses } from "../../volumes/backup/record_status.ts";
-import { readInventoryInput } from "../../volumes/groups/read_inventory.ts";
 import { alignTabs, describeStops } from "../output/tab_writer.ts";
 import { printable } from "../output/table.ts";
 

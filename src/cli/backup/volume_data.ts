@@ -1,18 +1,18 @@
 /** The volume half of `wherry backup now`: its flags, progress and report. All of it goes to standard error. */
 import { InvalidArgumentError, Option } from "@commander-js/extra-typings";
-import { describeError } from "../../env/log.ts";
-import { integerValue, tryParseQuantity } from "../../kinds/machinery/quantity.ts";
-import { durationMs } from "../../kinds/meta/timestamp.ts";
-import { recordBackup } from "../../volumes/backup/destination_history.ts";
-import { prepareVolumeBackup, type VolumeBackupOptions } from "../../volumes/backup/prepare_backup.ts";
+import { recordBackup } from "../../additions/volumes/backup/destination_history.ts";
+import { prepareVolumeBackup, type VolumeBackupOptions } from "../../additions/volumes/backup/prepare_backup.ts";
 import {
   describeGaps,
   describeOutcome,
   describeProgress,
   type Verdict,
   verdictOf,
-} from "../../volumes/backup/report.ts";
-import type { BackupProgress } from "../../volumes/backup/volume_backup.ts";
+} from "../../additions/volumes/backup/report.ts";
+import type { BackupProgress } from "../../additions/volumes/backup/volume_backup.ts";
+import { describeError } from "../../env/log.ts";
+import { integerValue, tryParseQuantity } from "../../kinds/machinery/quantity.ts";
+import { durationMs } from "../../kinds/meta/timestamp.ts";
 import type { Cli } from "../cli.ts";
 import { printable } from "../output/table.ts";
 import { volumeCluster } from "../volumes/volume_cluster.ts";

@@ -1,6 +1,6 @@
+import type { Target } from "../../additions/deploy/manifest.ts";
+import * as wait from "../../additions/deploy/wait.ts";
 import type { AnyObject } from "../../client/rest/object.ts";
-import type { Target } from "../../deploy/manifest.ts";
-import * as wait from "../../deploy/wait.ts";
 import type { Cli } from "../cli.ts";
 import { deployContext } from "../deploy_context.ts";
 

@@ -1,6 +1,6 @@
 /** Implements `up -V`. Unlike in Compose, anonymous volumes survive `down`, because one may hold a database. */
-import { refOf } from "../../deploy/manifest.ts";
-import type { RemovalRequest } from "../../deploy/plan/plan.ts";
+import { refOf } from "../../additions/deploy/manifest.ts";
+import type { RemovalRequest } from "../../additions/deploy/plan/plan.ts";
 import type { Cli } from "../cli.ts";
 import type { Deployment } from "./deployment.ts";
 import { withHazardHints } from "./hazards.ts";

@@ -1,10 +1,10 @@
 /** `wherry apply -f` for a Compose file: deploys as `compose up` does, but with kubectl's flags and output. */
-import { applyBundle } from "../../deploy/apply.ts";
-import type { DeployEvent } from "../../deploy/context.ts";
-import { keyOf, type Manifest, podSpecOf, refOf } from "../../deploy/manifest.ts";
-import type { Applied } from "../../deploy/objects.ts";
-import { type Preview, preview } from "../../deploy/preview.ts";
-import { isWorkload } from "../../deploy/record/workloads.ts";
+import { applyBundle } from "../../additions/deploy/apply.ts";
+import type { DeployEvent } from "../../additions/deploy/context.ts";
+import { keyOf, type Manifest, podSpecOf, refOf } from "../../additions/deploy/manifest.ts";
+import type { Applied } from "../../additions/deploy/objects.ts";
+import { type Preview, preview } from "../../additions/deploy/preview.ts";
+import { isWorkload } from "../../additions/deploy/record/workloads.ts";
 import { namespaceKind } from "../../kinds/core/namespace.ts";
 import type { Cli } from "../cli.ts";
 import { deployContext } from "../deploy_context.ts";

@@ -1,4 +1,4 @@
-import type { Composed } from "../../compose/objects.ts";
+import type { Composed } from "../../additions/compose/objects.ts";
 import { goArchitecture } from "../../lib/images/platform.ts";
 import type { Cli } from "../cli.ts";
 import { type DockerHost, nodeDockerHosts, shellDockerHost } from "../images/docker_hosts.ts";

@@ -1,8 +1,8 @@
 /** A project in the form that `docker compose config` prints. */
-import { parseEnvFile, parseRawEnvFile } from "../../compose/env_file.ts";
-import type { Project, ProjectFiles } from "../../compose/project.ts";
-import { readService, type ServiceSpec } from "../../compose/service_spec.ts";
-import type { Tree } from "../../compose/short_syntax.ts";
+import { parseEnvFile, parseRawEnvFile } from "../../additions/compose/env_file.ts";
+import type { Project, ProjectFiles } from "../../additions/compose/project.ts";
+import { readService, type ServiceSpec } from "../../additions/compose/service_spec.ts";
+import type { Tree } from "../../additions/compose/short_syntax.ts";
 import { isRecord } from "../../lib/record.ts";
 
 export const serviceSpec = ({ services }: Project, name: string) => readService(name, services[name] ?? {}, () => {});

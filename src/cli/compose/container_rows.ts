@@ -1,11 +1,11 @@
 /** The rows of `wherry compose ps`, with the field names and the wording of Docker Compose. */
 
-import { isFinished, isStopped } from "../../deploy/execute/stopped.ts";
-import { closedTarget } from "../../deploy/record/exposure.ts";
+import { isFinished, isStopped } from "../../additions/deploy/execute/stopped.ts";
+import { closedTarget } from "../../additions/deploy/record/exposure.ts";
+import { publishedPortsOf } from "../../additions/wherry_api/networking/held_ports.ts";
+import { composeServiceLabel } from "../../additions/wherry_api/storage/image_volumes.ts";
 import type { Service } from "../../kinds/core/service.ts";
 import type { Observed } from "../../kinds/kind.ts";
-import { publishedPortsOf } from "../../wherry_api/networking/held_ports.ts";
-import { composeServiceLabel } from "../../wherry_api/storage/image_volumes.ts";
 import { type Container, healthOf, type Services, specOf } from "./containers.ts";
 import { workloadOf } from "./lifecycle.ts";
 import { startPeriodMs } from "./readiness.ts";

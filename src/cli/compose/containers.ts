@@ -1,12 +1,13 @@
 /** A project's pods, seen as Compose's containers. */
+
+import { objectName } from "../../additions/compose/names.ts";
+import { oneOffLabel } from "../../additions/wherry_api/deploy/compose_label.ts";
+import { composeServiceLabel } from "../../additions/wherry_api/storage/image_volumes.ts";
 import { readList } from "../../client/rest/object.ts";
-import { objectName } from "../../compose/names.ts";
 import { type Pod, podKind } from "../../kinds/core/pod.ts";
 import { dnsAliasesOf } from "../../kinds/core/service/annotations.ts";
 import { serviceKind } from "../../kinds/core/service.ts";
 import type { Observed } from "../../kinds/kind.ts";
-import { oneOffLabel } from "../../wherry_api/deploy/compose_label.ts";
-import { composeServiceLabel } from "../../wherry_api/storage/image_volumes.ts";
 import type { Cli } from "../cli.ts";
 import { checkServices } from "./definition.ts";
 import { listObjects, type ProjectObject, projectSelector, type Target, workloadKinds } from "./target.ts";

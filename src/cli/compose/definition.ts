@@ -1,7 +1,7 @@
 /** Finds and reads a project's files, by the rules of Docker Compose. */
-import { parseEnvFile } from "../../compose/env_file.ts";
-import { normalisedProjectName } from "../../compose/namespace.ts";
-import { type Project, type ProjectOptions, readProject, type Source } from "../../compose/project.ts";
+import { parseEnvFile } from "../../additions/compose/env_file.ts";
+import { normalisedProjectName } from "../../additions/compose/namespace.ts";
+import { type Project, type ProjectOptions, readProject, type Source } from "../../additions/compose/project.ts";
 import type { Cli } from "../cli.ts";
 import { absolutePath, directoryOf } from "../path.ts";
 import { projectFiles } from "./files.ts";

@@ -1,9 +1,10 @@
 /** `wherry delete -f` for a Compose file: removes as `compose down --remove-orphans` does, with kubectl's output. */
+
+import type { DeployEvent } from "../../additions/deploy/context.ts";
+import type { ObjectRef } from "../../additions/deploy/manifest.ts";
+import type { RemovalRequest } from "../../additions/deploy/plan/plan.ts";
+import { previewRemoval } from "../../additions/deploy/remove.ts";
 import { readLines } from "../../client/rest/watch.ts";
-import type { DeployEvent } from "../../deploy/context.ts";
-import type { ObjectRef } from "../../deploy/manifest.ts";
-import type { RemovalRequest } from "../../deploy/plan/plan.ts";
-import { previewRemoval } from "../../deploy/remove.ts";
 import { abortAfter } from "../../env/clock.ts";
 import type { Cli } from "../cli.ts";
 import { deployContext } from "../deploy_context.ts";

@@ -1,19 +1,20 @@
 /** Hands some or all of a project's services to the apply engine. Shared by `up`, `run`, `import` and `apply -f`. */
+
+import { objectName } from "../../additions/compose/names.ts";
+import { namespaceProject } from "../../additions/compose/namespace.ts";
+import { type Composed, composedObjects } from "../../additions/compose/objects.ts";
+import type { Project } from "../../additions/compose/project.ts";
+import { inactiveGuests, withRunningGuests } from "../../additions/compose/selection.ts";
+import { type ApplyBundleOptions, applyBundle } from "../../additions/deploy/apply.ts";
+import { type Bundle, composeBundle, implicitNamespace } from "../../additions/deploy/bundle.ts";
+import { runningServices } from "../../additions/deploy/compose/running_services.ts";
+import type { DeployContext } from "../../additions/deploy/context.ts";
+import type { Manifest } from "../../additions/deploy/manifest.ts";
+import { belongsToAny } from "../../additions/deploy/plan/usage.ts";
+import { type Preview, preview } from "../../additions/deploy/preview.ts";
+import { isWorkload } from "../../additions/deploy/record/workloads.ts";
 import { resourcePath } from "../../client/rest/api_connection.ts";
 import { readList } from "../../client/rest/object.ts";
-import { objectName } from "../../compose/names.ts";
-import { namespaceProject } from "../../compose/namespace.ts";
-import { type Composed, composedObjects } from "../../compose/objects.ts";
-import type { Project } from "../../compose/project.ts";
-import { inactiveGuests, withRunningGuests } from "../../compose/selection.ts";
-import { type ApplyBundleOptions, applyBundle } from "../../deploy/apply.ts";
-import { type Bundle, composeBundle, implicitNamespace } from "../../deploy/bundle.ts";
-import { runningServices } from "../../deploy/compose/running_services.ts";
-import type { DeployContext } from "../../deploy/context.ts";
-import type { Manifest } from "../../deploy/manifest.ts";
-import { belongsToAny } from "../../deploy/plan/usage.ts";
-import { type Preview, preview } from "../../deploy/preview.ts";
-import { isWorkload } from "../../deploy/record/workloads.ts";
 import { namespaceKind } from "../../kinds/core/namespace.ts";
 import { podKind } from "../../kinds/core/pod.ts";
 import { isRecord } from "../../lib/record.ts";

@@ -1,8 +1,8 @@
+import type { LocalDirectories, LocalFile } from "../../additions/compose/context.ts";
+import type { ProjectFiles } from "../../additions/compose/project.ts";
+import { findLocalNode } from "../../additions/installation/local_node.ts";
 import { readList } from "../../client/rest/object.ts";
-import type { LocalDirectories, LocalFile } from "../../compose/context.ts";
-import type { ProjectFiles } from "../../compose/project.ts";
 import { DiskError } from "../../env/disk.ts";
-import { findLocalNode } from "../../installation/local_node.ts";
 import { nodeKind } from "../../kinds/core/node.ts";
 import type { Cli } from "../cli.ts";
 import { UsageError } from "../errors.ts";

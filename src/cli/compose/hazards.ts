@@ -1,8 +1,8 @@
 /** How the command line shows hazards, and how a user confirms them. */
 import { Option } from "@commander-js/extra-typings";
-import { DeployError, HazardError } from "../../deploy/context.ts";
-import type { Hazard } from "../../deploy/plan/hazard.ts";
-import type { Preview } from "../../deploy/preview.ts";
+import { DeployError, HazardError } from "../../additions/deploy/context.ts";
+import type { Hazard } from "../../additions/deploy/plan/hazard.ts";
+import type { Preview } from "../../additions/deploy/preview.ts";
 import type { Cli } from "../cli.ts";
 import { collect } from "../flags.ts";
 

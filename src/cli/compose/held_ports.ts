@@ -2,14 +2,15 @@
  * A node holds a port for up to five minutes after its process has exited, in case that process is only restarting. A
  * project that has just been stopped in Docker Compose needs its ports at once.
  */
+
+import type { Manifest } from "../../additions/deploy/manifest.ts";
+import { hostReportOf, reportAnnotations } from "../../additions/wherry_api/node/host_report.ts";
 import { resourcePath } from "../../client/rest/api_connection.ts";
 import { readObject } from "../../client/rest/object.ts";
-import type { Manifest } from "../../deploy/manifest.ts";
 import { describeError } from "../../env/log.ts";
 import { nodeKind } from "../../kinds/core/node.ts";
 import { isConflict } from "../../kinds/meta/status_error.ts";
 import { fieldOf } from "../../lib/record.ts";
-import { hostReportOf, reportAnnotations } from "../../wherry_api/node/host_report.ts";
 import type { Cli } from "../cli.ts";
 import { localNodeName } from "./files.ts";
 

@@ -1,6 +1,6 @@
 /** Pins images (deploy/execute/pinned_images.ts) with the nodes' Docker and the project's current containers. */
-import { type InspectImage, inspectThroughApi, pinnedImages } from "../../deploy/execute/pinned_images.ts";
-import type { LiveObject } from "../../deploy/plan/plan.ts";
+import { type InspectImage, inspectThroughApi, pinnedImages } from "../../additions/deploy/execute/pinned_images.ts";
+import type { LiveObject } from "../../additions/deploy/plan/plan.ts";
 import { sourcesOf } from "../../lib/images/inspection.ts";
 import type { Cli } from "../cli.ts";
 import { deployContext } from "../deploy_context.ts";

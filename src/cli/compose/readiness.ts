@@ -1,9 +1,9 @@
 /** Waits until a project's services run, or are healthy. */
 
-import { objectName } from "../../compose/names.ts";
-import { seconds } from "../../compose/units.ts";
-import { isOnLostNode, lostNodeText } from "../../deploy/execute/outcome.ts";
-import { isFinished, isStopped } from "../../deploy/execute/stopped.ts";
+import { objectName } from "../../additions/compose/names.ts";
+import { seconds } from "../../additions/compose/units.ts";
+import { isOnLostNode, lostNodeText } from "../../additions/deploy/execute/outcome.ts";
+import { isFinished, isStopped } from "../../additions/deploy/execute/stopped.ts";
 import { sleep } from "../../env/clock.ts";
 import { daemonSetKind } from "../../kinds/apps/daemon_set.ts";
 import { jobKind } from "../../kinds/batch/job.ts";

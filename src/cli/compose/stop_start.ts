@@ -1,8 +1,8 @@
 /** Hands `stop`, `start` and `restart` to the engine, and prints their progress as Compose does. */
-import type { DeployContext } from "../../deploy/context.ts";
-import type { RunRequest } from "../../deploy/plan/run_state.ts";
-import { servicesOf } from "../../deploy/record/services.ts";
-import { changeRunState, checkRunState, type RunOptions } from "../../deploy/stop_start.ts";
+import type { DeployContext } from "../../additions/deploy/context.ts";
+import type { RunRequest } from "../../additions/deploy/plan/run_state.ts";
+import { servicesOf } from "../../additions/deploy/record/services.ts";
+import { changeRunState, checkRunState, type RunOptions } from "../../additions/deploy/stop_start.ts";
 import type { Cli } from "../cli.ts";
 import { deployContext } from "../deploy_context.ts";
 import { withHazardHints } from "./hazards.ts";

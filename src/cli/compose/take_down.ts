@@ -1,14 +1,14 @@
 /** Hands a project's removal to the engine. Shared by `down`, `wait`, `up -V`, `import` and `delete -f`. */
-import { objectName } from "../../compose/names.ts";
-import type { Project } from "../../compose/project.ts";
-import type { DeployContext } from "../../deploy/context.ts";
-import { refOf } from "../../deploy/manifest.ts";
-import { removeAndWait } from "../../deploy/objects.ts";
-import type { RemovalRequest } from "../../deploy/plan/plan.ts";
-import { graceProblems } from "../../deploy/plan/run_state.ts";
-import type { Preview } from "../../deploy/preview.ts";
-import { isWorkload } from "../../deploy/record/workloads.ts";
-import { applyRemoval, previewRemoval } from "../../deploy/remove.ts";
+import { objectName } from "../../additions/compose/names.ts";
+import type { Project } from "../../additions/compose/project.ts";
+import type { DeployContext } from "../../additions/deploy/context.ts";
+import { refOf } from "../../additions/deploy/manifest.ts";
+import { removeAndWait } from "../../additions/deploy/objects.ts";
+import type { RemovalRequest } from "../../additions/deploy/plan/plan.ts";
+import { graceProblems } from "../../additions/deploy/plan/run_state.ts";
+import type { Preview } from "../../additions/deploy/preview.ts";
+import { isWorkload } from "../../additions/deploy/record/workloads.ts";
+import { applyRemoval, previewRemoval } from "../../additions/deploy/remove.ts";
 import { podKind } from "../../kinds/core/pod.ts";
 import type { Cli } from "../cli.ts";
 import { deployContext } from "../deploy_context.ts";

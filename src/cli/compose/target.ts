@@ -1,12 +1,17 @@
 /** Finds the project that a command refers to in the cluster. */
+
+import { projectLabel } from "../../additions/compose/context.ts";
+import { objectName } from "../../additions/compose/names.ts";
+import { normalisedProjectName, projectNameAnnotation, projectNamespace } from "../../additions/compose/namespace.ts";
+import {
+  findProjectNamespace,
+  projectNameIn,
+  recordedNamespace,
+} from "../../additions/deploy/compose/project_namespace.ts";
+import { DeployError } from "../../additions/deploy/context.ts";
+import { projectValues } from "../../additions/deploy/generated_values.ts";
 import { resourcePath } from "../../client/rest/api_connection.ts";
 import { type AnyObject, findObject, readAnyList } from "../../client/rest/object.ts";
-import { projectLabel } from "../../compose/context.ts";
-import { objectName } from "../../compose/names.ts";
-import { normalisedProjectName, projectNameAnnotation, projectNamespace } from "../../compose/namespace.ts";
-import { findProjectNamespace, projectNameIn, recordedNamespace } from "../../deploy/compose/project_namespace.ts";
-import { DeployError } from "../../deploy/context.ts";
-import { projectValues } from "../../deploy/generated_values.ts";
 import { daemonSetKind } from "../../kinds/apps/daemon_set.ts";
 import { deploymentKind } from "../../kinds/apps/deployment.ts";
 import { jobKind } from "../../kinds/batch/job.ts";
@@ -73,7 +78,7 @@ export async function findDefinedTarget(cli: Cli, flags: ProjectFlags): Promise<
 export async function withGeneratedValues(cli: Cli, target: DefinedTarget): Promise<DefinedTarget> {
   const { name, namespace, definition } = target;
   if (!definition.texts.some((text) => text.includes("SERVICE_"))) return target;
-  const { variablesIn } = await import("../../deploy/read/variables.ts");
+  const { variablesIn } = await import("../../additions/deploy/read/variables.ts");
   const { api } = await cli.session();
   const given = definition.fullProject.environment;
   const values = await projectValues(

@@ -1,7 +1,7 @@
 /** Pulls and builds images for `up`, as Compose does before it changes a container. */
 import { Option } from "@commander-js/extra-typings";
-import { imageOf } from "../../compose/container.ts";
-import type { Project } from "../../compose/project.ts";
+import { imageOf } from "../../additions/compose/container.ts";
+import type { Project } from "../../additions/compose/project.ts";
 import type { Cli } from "../cli.ts";
 import { type DockerHost, inspectImage, nodeDockerHosts } from "../images/docker_hosts.ts";
 import { buildImages } from "./build.ts";

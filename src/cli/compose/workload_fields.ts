@@ -1,7 +1,8 @@
 /** Reads the fields of a project's workloads. Works on converted objects and on stored ones. */
+
+import { composeSettingsOf } from "../../additions/wherry_api/deploy/compose_settings.ts";
 import type { AnyObject } from "../../client/rest/object.ts";
 import { fieldOf, isRecord } from "../../lib/record.ts";
-import { composeSettingsOf } from "../../wherry_api/deploy/compose_settings.ts";
 import { podSpecOf } from "../objects/pod_owner.ts";
 
 /** The services that run in the workload's pods, by their object names. Containers that a user added do not count. */

@@ -1,5 +1,5 @@
+import { lastAppliedAnnotation } from "../../additions/deploy/patch/last_applied.ts";
 import type { AnyMeta } from "../../client/rest/object.ts";
-import { lastAppliedAnnotation } from "../../deploy/patch/last_applied.ts";
 
 /** RFC 1123 with a zone, as kubectl writes times: "Mon, 23 Nov 2026 22:05:00 +0000". */
 export function formatRfc1123(timestamp: string | undefined): string {

@@ -1,5 +1,5 @@
 /** The findings of `wherry doctor` on an agent, which cannot read the rest of the cluster. */
-import type { Finding } from "../../diagnosis/finding.ts";
+import type { Finding } from "../../additions/diagnosis/finding.ts";
 import type { LocalAgent } from "../status/agents.ts";
 
 export function localAgentFindings({ nodeName, servers, ready }: LocalAgent): Finding[] {

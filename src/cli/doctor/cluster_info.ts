@@ -1,11 +1,12 @@
-import { backupProblem } from "../../backup/backup_problem.ts";
-import { readList } from "../../client/rest/object.ts";
-import { clusterCaName, isRenewedAutomatically } from "../../diagnosis/findings/certificate_findings.ts";
+import { backupProblem } from "../../additions/backup/backup_problem.ts";
+import { clusterCaName, isRenewedAutomatically } from "../../additions/diagnosis/findings/certificate_findings.ts";
 import {
   type CertificateView,
   type ClusterSnapshot,
   mountFailureSelector,
-} from "../../diagnosis/findings/cluster_findings.ts";
+} from "../../additions/diagnosis/findings/cluster_findings.ts";
+import { readBackupObjects } from "../../additions/volumes/backup/read_protection.ts";
+import { readList } from "../../client/rest/object.ts";
 import { leaseKind } from "../../kinds/coordination/lease.ts";
 import { eventKind } from "../../kinds/core/event.ts";
 import { nodeKind } from "../../kinds/core/node.ts";
@@ -14,7 +15,6 @@ import { persistentVolumeClaimKind } from "../../kinds/core/persistent_volume_cl
 import { podKind } from "../../kinds/core/pod.ts";
 import { secretKind } from "../../kinds/core/secret.ts";
 import { serviceKind } from "../../kinds/core/service.ts";
-import { readBackupObjects } from "../../volumes/backup/read_protection.ts";
 import { clientOf, findBackupState } from "../backup/schedule.ts";
 import type { Cli } from "../cli.ts";
 import { readMembers } from "../status/members.ts";

@@ -1,13 +1,13 @@
 /** Reads the input of the volume findings, for `wherry doctor` and `wherry status`. */
 
-import { isUnreachable } from "../../diagnosis/causes/node_causes.ts";
-import type { ClusterSnapshot } from "../../diagnosis/findings/cluster_findings.ts";
-import type { KeptData } from "../../diagnosis/storage/kept_data_findings.ts";
+import { isUnreachable } from "../../additions/diagnosis/causes/node_causes.ts";
+import type { ClusterSnapshot } from "../../additions/diagnosis/findings/cluster_findings.ts";
+import type { KeptData } from "../../additions/diagnosis/storage/kept_data_findings.ts";
+import { describeKeepReason } from "../../additions/inventory/gate.ts";
+import { readNodeHealth } from "../../additions/volumes/health/node_health.ts";
+import { listDeletions } from "../../additions/volumes/trash/deletions.ts";
 import { abortAfter } from "../../env/clock.ts";
-import { describeKeepReason } from "../../inventory/gate.ts";
 import { persistentVolumeKind } from "../../kinds/core/persistent_volume.ts";
-import { readNodeHealth } from "../../volumes/health/node_health.ts";
-import { listDeletions } from "../../volumes/trash/deletions.ts";
 import type { Cli } from "../cli.ts";
 import { volumeCluster } from "../volumes/volume_cluster.ts";
 

@@ -1,7 +1,7 @@
+import type { Finding } from "../../additions/diagnosis/finding.ts";
+import type { ClusterSnapshot } from "../../additions/diagnosis/findings/cluster_findings.ts";
+import { lastSeenMs, statusesOf } from "../../additions/diagnosis/pod_view.ts";
 import { readList } from "../../client/rest/object.ts";
-import type { Finding } from "../../diagnosis/finding.ts";
-import type { ClusterSnapshot } from "../../diagnosis/findings/cluster_findings.ts";
-import { lastSeenMs, statusesOf } from "../../diagnosis/pod_view.ts";
 import { rfc3339 } from "../../env/clock.ts";
 import type { HostDiagnostics } from "../../env/host_inspector.ts";
 import { eventKind } from "../../kinds/core/event.ts";

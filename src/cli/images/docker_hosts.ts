@@ -1,8 +1,8 @@
 import { z } from "zod";
+import { findLocalNode } from "../../additions/installation/local_node.ts";
 import { readList } from "../../client/rest/object.ts";
 import type { RunningCommand } from "../../env/command_runner.ts";
 import { describeError } from "../../env/log.ts";
-import { findLocalNode } from "../../installation/local_node.ts";
 import { nodeKind } from "../../kinds/core/node.ts";
 import { scanArchive } from "../../lib/images/archive.ts";
 import { ImageInspection } from "../../lib/images/inspection.ts";

@@ -1,9 +1,9 @@
 /** Adds the name by which `wherry connect` reached a cluster to the certificates of its servers. */
 
+import { tlsSanConfigMap } from "../../additions/wherry_api/cluster/tls_san.ts";
 import { type ApiConnection, resourcePath } from "../../client/rest/api_connection.ts";
 import { configMapKind } from "../../kinds/core/config_map.ts";
 import { isNotFound } from "../../kinds/meta/status_error.ts";
-import { tlsSanConfigMap } from "../../wherry_api/cluster/tls_san.ts";
 
 export async function addCertificateName(api: ApiConnection, host: string): Promise<void> {
   const { namespace, name } = tlsSanConfigMap;

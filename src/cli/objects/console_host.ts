@@ -1,8 +1,11 @@
 /** `wherry console --host` and `--remove-host`. console/DESIGN.md describes what the hostname exposes. */
 
+import { lastSeenMs } from "../../additions/diagnosis/pod_view.ts";
+import { consoleBackend, consoleHosts, consoleIngress } from "../../additions/wherry_api/networking/console_ingress.ts";
+import { type HostTls, hostIngress, hostnameProblem } from "../../additions/wherry_api/networking/host_ingress.ts";
+import { tlsAnnotation, tlsModes } from "../../additions/wherry_api/networking/tls_annotation.ts";
 import { type ApiConnection, query, resourcePath } from "../../client/rest/api_connection.ts";
 import { readList, readObject } from "../../client/rest/object.ts";
-import { lastSeenMs } from "../../diagnosis/pod_view.ts";
 import { sleep } from "../../env/clock.ts";
 import { certificateIn, matchesHost } from "../../ingress/certificates.ts";
 import { ownClassName } from "../../ingress/ingress_classes.ts";
@@ -12,9 +15,6 @@ import { secretKind } from "../../kinds/core/secret.ts";
 import type { Kind, KubeObject, Observed } from "../../kinds/kind.ts";
 import { isNotFound } from "../../kinds/meta/status_error.ts";
 import { type Ingress, ingressKind } from "../../kinds/networking/ingress.ts";
-import { consoleBackend, consoleHosts, consoleIngress } from "../../wherry_api/networking/console_ingress.ts";
-import { type HostTls, hostIngress, hostnameProblem } from "../../wherry_api/networking/host_ingress.ts";
-import { tlsAnnotation, tlsModes } from "../../wherry_api/networking/tls_annotation.ts";
 import type { Cli } from "../cli.ts";
 import { UsageError } from "../errors.ts";
 import { trustInternalCa } from "./expose_host.ts";

@@ -1,5 +1,5 @@
+import { threeWayPatch } from "../../additions/deploy/patch/three_way_patch.ts";
 import { type AnyObject, anyObject } from "../../client/rest/object.ts";
-import { threeWayPatch } from "../../deploy/patch/three_way_patch.ts";
 import type { Container } from "../../kinds/core/pod/container.ts";
 import type { AnyKind } from "../../kinds/kind.ts";
 import type { DeepReadonly } from "../../kinds/schema.ts";

@@ -1,6 +1,6 @@
+import { withLastApplied } from "../../additions/deploy/patch/last_applied.ts";
 import { query, resourcePath } from "../../client/rest/api_connection.ts";
 import { type AnyObject, anyObject } from "../../client/rest/object.ts";
-import { withLastApplied } from "../../deploy/patch/last_applied.ts";
 import type { AnyKind } from "../../kinds/kind.ts";
 import type { Cli } from "../cli.ts";
 import type { DryRun } from "../flags.ts";

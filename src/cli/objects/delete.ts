@@ -1,7 +1,7 @@
 import { InvalidArgumentError, Option } from "@commander-js/extra-typings";
+import { type Cascade, deleteObject as requestDeletion } from "../../additions/deploy/objects.ts";
 import { resourcePath } from "../../client/rest/api_connection.ts";
 import { quotedName, shortName } from "../../client/rest/object.ts";
-import { type Cascade, deleteObject as requestDeletion } from "../../deploy/objects.ts";
 import type { Cli } from "../cli.ts";
 import type { DryRun } from "../flags.ts";
 import type { SelectedObject } from "./selection.ts";

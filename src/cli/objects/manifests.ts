@@ -1,6 +1,6 @@
+import type { Manifest } from "../../additions/deploy/manifest.ts";
+import { looksComposed } from "../../additions/deploy/read/text.ts";
 import { type AnyObject, anyObject } from "../../client/rest/object.ts";
-import type { Manifest } from "../../deploy/manifest.ts";
-import { looksComposed } from "../../deploy/read/text.ts";
 import { DiskError } from "../../env/disk.ts";
 import { badRequest } from "../../kinds/meta/status_error.ts";
 import { isRecord } from "../../lib/record.ts";

@@ -1,6 +1,6 @@
+import { podSpecOf } from "../../additions/deploy/manifest.ts";
 import { resourcePath } from "../../client/rest/api_connection.ts";
 import { type AnyObject, anyObject, readList, readObject } from "../../client/rest/object.ts";
-import { podSpecOf } from "../../deploy/manifest.ts";
 import type { Pod } from "../../kinds/core/pod.ts";
 import { podKind } from "../../kinds/core/pod.ts";
 import type { AnyKind, Observed } from "../../kinds/kind.ts";

@@ -1,13 +1,13 @@
 /** Finds the objects that `apply --prune` deletes, by the rules of kubectl's allowlist-based pruning. */
 import { Option } from "@commander-js/extra-typings";
+import { lastAppliedAnnotation } from "../../additions/deploy/patch/last_applied.ts";
+import { recordLabel } from "../../additions/deploy/record/keys.ts";
+import { appliersOf, isGitManager } from "../../additions/deploy/record/managers.ts";
+import { appliedByAnnotation } from "../../additions/deploy/record/membership.ts";
+import { composeProjectLabel } from "../../additions/wherry_api/deploy/compose_label.ts";
 import { type AnyObject, readAnyList, shortName } from "../../client/rest/object.ts";
-import { lastAppliedAnnotation } from "../../deploy/patch/last_applied.ts";
-import { recordLabel } from "../../deploy/record/keys.ts";
-import { appliersOf, isGitManager } from "../../deploy/record/managers.ts";
-import { appliedByAnnotation } from "../../deploy/record/membership.ts";
 import { namespaceKind } from "../../kinds/core/namespace.ts";
 import type { AnyKind } from "../../kinds/kind.ts";
-import { composeProjectLabel } from "../../wherry_api/deploy/compose_label.ts";
 import type { Cli } from "../cli.ts";
 import { discoverCustomKinds } from "../client/custom_kinds.ts";
 import { UsageError } from "../errors.ts";

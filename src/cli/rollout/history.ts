@@ -1,5 +1,5 @@
+import { lastAppliedAnnotation } from "../../additions/deploy/patch/last_applied.ts";
 import { readList } from "../../client/rest/object.ts";
-import { lastAppliedAnnotation } from "../../deploy/patch/last_applied.ts";
 import { controllerRevisionKind } from "../../kinds/apps/controller_revision.ts";
 import type { Deployment } from "../../kinds/apps/deployment.ts";
 import type { ReplicaSet } from "../../kinds/apps/replica_set.ts";

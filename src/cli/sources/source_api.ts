@@ -1,10 +1,10 @@
 /** Sends API requests for Git sources, and waits for the leader to apply them. */
 import { Option } from "@commander-js/extra-typings";
+import { Source, SourceList, sourcesPath } from "../../additions/sources/source.ts";
+import { shortCommit } from "../../additions/sources/source_text.ts";
 import { ConnectionFailed } from "../../client/rest/errors.ts";
 import { sleep } from "../../env/clock.ts";
 import { isNotFound, StatusError } from "../../kinds/meta/status_error.ts";
-import { Source, SourceList, sourcesPath } from "../../sources/source.ts";
-import { shortCommit } from "../../sources/source_text.ts";
 import type { Cli } from "../cli.ts";
 import { ExitError } from "../errors.ts";
 import { durationMs } from "../flags.ts";

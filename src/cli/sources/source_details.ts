@@ -1,9 +1,10 @@
 /** The text of `wherry source list` and `wherry source show`. */
+
+import type { Commit } from "../../additions/sources/git/git.ts";
+import type { Source } from "../../additions/sources/source.ts";
+import { objectText, shortCommit, stateText } from "../../additions/sources/source_text.ts";
 import { durationText } from "../../kinds/meta/timestamp.ts";
 import { ageOf } from "../../lib/duration.ts";
-import type { Commit } from "../../sources/git/git.ts";
-import type { Source } from "../../sources/source.ts";
-import { objectText, shortCommit, stateText } from "../../sources/source_text.ts";
 import { alignTabs, describeStops, tableStops } from "../output/tab_writer.ts";
 import { printable } from "../output/table.ts";
 

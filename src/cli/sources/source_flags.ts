@@ -1,10 +1,10 @@
 /** The flags that `wherry source add` and `wherry source set` share. */
 import { Command } from "@commander-js/extra-typings";
+import { parseEnvFile } from "../../additions/compose/env_file.ts";
+import type { Credentials, SourceChange } from "../../additions/sources/source.ts";
 import { resourcePath } from "../../client/rest/api_connection.ts";
-import { parseEnvFile } from "../../compose/env_file.ts";
 import { secretKind } from "../../kinds/core/secret.ts";
 import { isRecord } from "../../lib/record.ts";
-import type { Credentials, SourceChange } from "../../sources/source.ts";
 import type { Cli } from "../cli.ts";
 import { UsageError } from "../errors.ts";
 import { collect, durationMs } from "../flags.ts";

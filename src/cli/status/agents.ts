@@ -1,12 +1,12 @@
 /** The agents of a cluster, as a server sees them, and the agent on this host. */
 
 import { z } from "zod";
+import { findLocalNode } from "../../additions/installation/local_node.ts";
+import { agentStateFile } from "../../additions/wherry_api/cluster/agent_state.ts";
 import type { ApiConnection } from "../../client/rest/api_connection.ts";
 import { abortAfter } from "../../env/clock.ts";
 import { describeError } from "../../env/log.ts";
-import { findLocalNode } from "../../installation/local_node.ts";
 import { readStatus } from "../../kinds/meta/read_status.ts";
-import { agentStateFile } from "../../wherry_api/cluster/agent_state.ts";
 import type { Cli } from "../cli.ts";
 
 const Agent = z.object({

@@ -1,5 +1,5 @@
-import { readReport } from "../../alerts/report.ts";
-import { alertsObject } from "../../alerts/settings.ts";
+import { readReport } from "../../additions/alerts/report.ts";
+import { alertsObject } from "../../additions/alerts/settings.ts";
 import { type ApiConnection, resourcePath } from "../../client/rest/api_connection.ts";
 import { findObject } from "../../client/rest/object.ts";
 import { configMapKind } from "../../kinds/core/config_map.ts";

@@ -1,13 +1,14 @@
 /** Reads the health of all apps and the disk forecast, for `wherry status` and `wherry doctor`. */
 
+import { type ClusterApp, clusterApps } from "../../additions/diagnosis/apps.ts";
+import type { ProbeCache } from "../../additions/diagnosis/closed_ports.ts";
+import type { HealthState } from "../../additions/diagnosis/diagnosis.ts";
+import type { Finding } from "../../additions/diagnosis/finding.ts";
+import { diskForecastFindings } from "../../additions/diagnosis/findings/forecast_findings.ts";
+import { healthFindings } from "../../additions/diagnosis/findings/health_findings.ts";
+import type { ClosedRoute } from "../../additions/diagnosis/observation.ts";
+import { type Forecast, legacyForecastPath } from "../../additions/wherry_api/metrics/forecast.ts";
 import { readList } from "../../client/rest/object.ts";
-import { type ClusterApp, clusterApps } from "../../diagnosis/apps.ts";
-import type { ProbeCache } from "../../diagnosis/closed_ports.ts";
-import type { HealthState } from "../../diagnosis/diagnosis.ts";
-import type { Finding } from "../../diagnosis/finding.ts";
-import { diskForecastFindings } from "../../diagnosis/findings/forecast_findings.ts";
-import { healthFindings } from "../../diagnosis/findings/health_findings.ts";
-import type { ClosedRoute } from "../../diagnosis/observation.ts";
 import { daemonSetKind } from "../../kinds/apps/daemon_set.ts";
 import { deploymentKind } from "../../kinds/apps/deployment.ts";
 import { replicaSetKind } from "../../kinds/apps/replica_set.ts";
@@ -20,7 +21,6 @@ import type { Observed } from "../../kinds/kind.ts";
 import { StatusError } from "../../kinds/meta/status_error.ts";
 import { ingressKind } from "../../kinds/networking/ingress.ts";
 import { isRecord } from "../../lib/record.ts";
-import { type Forecast, legacyForecastPath } from "../../wherry_api/metrics/forecast.ts";
 import type { Cli } from "../cli.ts";
 import { printable } from "../output/table.ts";
 import { findClosedPorts, readIngressChecks } from "../why/route_checks.ts";

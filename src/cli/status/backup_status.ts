@@ -1,5 +1,5 @@
 /** An item's backups, as `wherry status` reports them. */
-import type { BackupResult, ItemProtection } from "../../diagnosis/storage/volume_protection.ts";
+import type { BackupResult, ItemProtection } from "../../additions/diagnosis/storage/volume_protection.ts";
 import { formatTime } from "../../kinds/meta/timestamp.ts";
 import { humanDuration } from "../../lib/duration.ts";
 

@@ -1,6 +1,6 @@
+import { isDone, isPodFailing, lastSeenMs } from "../../additions/diagnosis/pod_view.ts";
 import { resourcePath } from "../../client/rest/api_connection.ts";
 import { anyObject, readList } from "../../client/rest/object.ts";
-import { isDone, isPodFailing, lastSeenMs } from "../../diagnosis/pod_view.ts";
 import { sleep } from "../../env/clock.ts";
 import { eventKind } from "../../kinds/core/event.ts";
 import { namespaceKind } from "../../kinds/core/namespace.ts";

@@ -1,8 +1,8 @@
 /** The lines of `wherry status` about data outside bound volumes: bind mounts, host paths, dumps and images. */
-import type { Finding } from "../../diagnosis/finding.ts";
-import { isLeftOut, volumeBackupFindings } from "../../diagnosis/storage/volume_backup_findings.ts";
-import { itemProtection, type ProtectionInput } from "../../diagnosis/storage/volume_protection.ts";
-import type { Item } from "../../inventory/item.ts";
+import type { Finding } from "../../additions/diagnosis/finding.ts";
+import { isLeftOut, volumeBackupFindings } from "../../additions/diagnosis/storage/volume_backup_findings.ts";
+import { itemProtection, type ProtectionInput } from "../../additions/diagnosis/storage/volume_protection.ts";
+import type { Item } from "../../additions/inventory/item.ts";
 import { printable } from "../output/table.ts";
 import { type BackupStatus, backupStatus, backupText } from "./backup_status.ts";
 

@@ -1,13 +1,13 @@
 /** The volume lines of `wherry status`: the age of each volume's last good backup and of its standby copy. */
 
-import type { Finding } from "../../diagnosis/finding.ts";
-import type { ClusterSnapshot } from "../../diagnosis/findings/cluster_findings.ts";
-import { protectionFindings } from "../../diagnosis/storage/protection_findings.ts";
-import { volumeFindings } from "../../diagnosis/storage/volume_problems.ts";
-import { type VolumeProtection, volumeProtection } from "../../diagnosis/storage/volume_protection.ts";
+import type { Finding } from "../../additions/diagnosis/finding.ts";
+import type { ClusterSnapshot } from "../../additions/diagnosis/findings/cluster_findings.ts";
+import { protectionFindings } from "../../additions/diagnosis/storage/protection_findings.ts";
+import { volumeFindings } from "../../additions/diagnosis/storage/volume_problems.ts";
+import { type VolumeProtection, volumeProtection } from "../../additions/diagnosis/storage/volume_protection.ts";
+import { standbyAgeMs } from "../../additions/volumes/listing/copy_ages.ts";
 import { type ReplicaState, replicationParameters } from "../../kinds/storage/replicated.ts";
 import { humanDuration } from "../../lib/duration.ts";
-import { standbyAgeMs } from "../../volumes/listing/copy_ages.ts";
 import type { Cli } from "../cli.ts";
 import { printable } from "../output/table.ts";
 import { volumeCluster } from "../volumes/volume_cluster.ts";

@@ -1,9 +1,9 @@
 /** Finds and verifies release archives on this host, and uploads them. */
 import { createHash } from "node:crypto";
 import { z } from "zod";
+import { type ArchiveInfo, archivePath, chunkBytes, Sha256 } from "../../additions/upgrade/status.ts";
 import { concatBytes } from "../../lib/bytes.ts";
 import { checksumInList } from "../../lib/checksum_list.ts";
-import { type ArchiveInfo, archivePath, chunkBytes, Sha256 } from "../../upgrade/status.ts";
 import type { Cli } from "../cli.ts";
 import { UsageError } from "../errors.ts";
 import { absolutePath } from "../path.ts";

@@ -1,8 +1,15 @@
 /** Reads and prints the state of an upgrade. */
+
+import {
+  isRunning,
+  type NodeProgress,
+  type Upgrade,
+  UpgradeOverview,
+  upgradePath,
+} from "../../additions/upgrade/status.ts";
 import { abortAfter, sleep } from "../../env/clock.ts";
 import { describeError } from "../../env/log.ts";
 import { StatusError } from "../../kinds/meta/status_error.ts";
-import { isRunning, type NodeProgress, type Upgrade, UpgradeOverview, upgradePath } from "../../upgrade/status.ts";
 import type { Cli } from "../cli.ts";
 
 const pollMs = 500;

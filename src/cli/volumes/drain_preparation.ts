@@ -1,8 +1,21 @@
 /** The first step of `wherry drain`: a pod is evicted only once its replicated volumes are ready to follow it. */
-import { isReady } from "../../diagnosis/pod_view.ts";
+import { isReady } from "../../additions/diagnosis/pod_view.ts";
+import { takeInventory } from "../../additions/inventory/inventory.ts";
+import type { VolumeCluster } from "../../additions/volumes/cluster.ts";
+import { whyNotPlaceable } from "../../additions/volumes/groups/placement.ts";
+import { readInventoryInput } from "../../additions/volumes/groups/read_inventory.ts";
+import { checkStandby } from "../../additions/volumes/replication/copy_status.ts";
+import {
+  type Member,
+  type ReplicaGroup,
+  replicaGroupOf,
+  titleOf,
+  whyPinned,
+} from "../../additions/volumes/replication/groups.ts";
+import { prepareStandby } from "../../additions/volumes/replication/switchover.ts";
+import { waitForRound } from "../../additions/volumes/replication/wait_for_round.ts";
 import { sleep } from "../../env/clock.ts";
 import { describeError } from "../../env/log.ts";
-import { takeInventory } from "../../inventory/inventory.ts";
 import { type Node, nodeKind } from "../../kinds/core/node.ts";
 import { controlPlaneLabel } from "../../kinds/core/node_labels.ts";
 import { persistentVolumeKind } from "../../kinds/core/persistent_volume.ts";
@@ -11,19 +24,6 @@ import type { Observed } from "../../kinds/kind.ts";
 import { isForbidden, isNotFound } from "../../kinds/meta/status_error.ts";
 import { replicaRecordOf } from "../../kinds/storage/replicated.ts";
 import { describeHold, holdOf } from "../../kinds/storage/volume_hold.ts";
-import type { VolumeCluster } from "../../volumes/cluster.ts";
-import { whyNotPlaceable } from "../../volumes/groups/placement.ts";
-import { readInventoryInput } from "../../volumes/groups/read_inventory.ts";
-import { checkStandby } from "../../volumes/replication/copy_status.ts";
-import {
-  type Member,
-  type ReplicaGroup,
-  replicaGroupOf,
-  titleOf,
-  whyPinned,
-} from "../../volumes/replication/groups.ts";
-import { prepareStandby } from "../../volumes/replication/switchover.ts";
-import { waitForRound } from "../../volumes/replication/wait_for_round.ts";
 import type { Cli } from "../cli.ts";
 import { volumeCluster } from "./volume_cluster.ts";
 

@@ -1,5 +1,5 @@
+import { isOwner } from "../../additions/inventory/volume_items.ts";
 import type { Client } from "../../client/client.ts";
-import { isOwner } from "../../inventory/volume_items.ts";
 import { type PersistentVolume, persistentVolumeKind } from "../../kinds/core/persistent_volume.ts";
 import { persistentVolumeClaimKind } from "../../kinds/core/persistent_volume_claim.ts";
 import type { Observed } from "../../kinds/kind.ts";

@@ -1,5 +1,5 @@
 /** The warnings of `wherry member remove` about the data on the node. */
-import type { Item } from "../../inventory/item.ts";
+import type { Item } from "../../additions/inventory/item.ts";
 import { replicaRecordOf } from "../../kinds/storage/replicated.ts";
 import { humanDuration } from "../../lib/duration.ts";
 import { printable } from "../output/table.ts";

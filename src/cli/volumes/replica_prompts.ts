@@ -1,8 +1,8 @@
 /** Argument lookup for `wherry volume promote` and `wherry volume copies`, and a shared confirmation prompt. */
 
+import { volumeOfClaim } from "../../additions/inventory/volume_items.ts";
 import type { Client } from "../../client/client.ts";
 import { readLines } from "../../client/rest/watch.ts";
-import { volumeOfClaim } from "../../inventory/volume_items.ts";
 import { persistentVolumeKind } from "../../kinds/core/persistent_volume.ts";
 import { persistentVolumeClaimKind } from "../../kinds/core/persistent_volume_claim.ts";
 import { isNotFound } from "../../kinds/meta/status_error.ts";

@@ -1,9 +1,15 @@
 /** Shows the contents of the trash, for `wherry undelete --list` and `wherry volume purge`. */
+
+import { describeKeepReason } from "../../additions/inventory/gate.ts";
+import {
+  type Deletion,
+  type TrashContents,
+  undeleteCommand,
+  volumesIn,
+} from "../../additions/volumes/trash/deletions.ts";
 import { rfc3339 } from "../../env/clock.ts";
-import { describeKeepReason } from "../../inventory/gate.ts";
 import { formatFileSize } from "../../lib/byte_size.ts";
 import { humanDuration } from "../../lib/duration.ts";
-import { type Deletion, type TrashContents, undeleteCommand, volumesIn } from "../../volumes/trash/deletions.ts";
 import type { Cli } from "../cli.ts";
 import { UsageError } from "../errors.ts";
 import { alignTabs, describeStops } from "../output/tab_writer.ts";

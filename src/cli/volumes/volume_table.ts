@@ -1,7 +1,8 @@
 /** The text of `wherry volume list`. */
+
+import type { VolumeRow } from "../../additions/volumes/listing/volume_rows.ts";
 import { formatBytes } from "../../lib/byte_size.ts";
 import { ageOf, humanDuration } from "../../lib/duration.ts";
-import type { VolumeRow } from "../../volumes/listing/volume_rows.ts";
 import { alignTabs, tableStops } from "../output/tab_writer.ts";
 import { printable } from "../output/table.ts";
 

@@ -1,9 +1,9 @@
+import type { LastLogLines, Observation, Setting, WorkloadView } from "../../additions/diagnosis/observation.ts";
+import { isPodFailing, lastTermination, statusesOf } from "../../additions/diagnosis/pod_view.ts";
+import { ingressesTo, servicesOfApp } from "../../additions/diagnosis/routing.ts";
 import { query, resourcePath } from "../../client/rest/api_connection.ts";
 import { type AnyObject, findObject, readAnyList, readList } from "../../client/rest/object.ts";
 import { readLines } from "../../client/rest/watch.ts";
-import type { LastLogLines, Observation, Setting, WorkloadView } from "../../diagnosis/observation.ts";
-import { isPodFailing, lastTermination, statusesOf } from "../../diagnosis/pod_view.ts";
-import { ingressesTo, servicesOfApp } from "../../diagnosis/routing.ts";
 import { replicaSetKind } from "../../kinds/apps/replica_set.ts";
 import { cronJobKind } from "../../kinds/batch/cron_job.ts";
 import { type Job, jobKind } from "../../kinds/batch/job.ts";

@@ -1,16 +1,16 @@
 /** Reads the parts of an app's reachability that its Services and Ingresses do not show. */
 
-import { type ApiConnection, query, resourcePath } from "../../client/rest/api_connection.ts";
-import { readList } from "../../client/rest/object.ts";
 import {
   ingressEventSelector,
   metadataList,
   requestsCertificate,
   tlsSecretSelector,
-} from "../../diagnosis/causes/ingress_causes.ts";
-import { type ProbeCache, probeTargetPorts, type Routes } from "../../diagnosis/closed_ports.ts";
-import type { Named, PodPort } from "../../diagnosis/observation.ts";
-import type { RouteChecks } from "../../diagnosis/reachability.ts";
+} from "../../additions/diagnosis/causes/ingress_causes.ts";
+import { type ProbeCache, probeTargetPorts, type Routes } from "../../additions/diagnosis/closed_ports.ts";
+import type { Named, PodPort } from "../../additions/diagnosis/observation.ts";
+import type { RouteChecks } from "../../additions/diagnosis/reachability.ts";
+import { type ApiConnection, query, resourcePath } from "../../client/rest/api_connection.ts";
+import { readList } from "../../client/rest/object.ts";
 import { eventKind } from "../../kinds/core/event.ts";
 import { secretKind } from "../../kinds/core/secret.ts";
 import type { Observed } from "../../kinds/kind.ts";

@@ -1,4 +1,4 @@
-import type { Diagnosis, Step } from "../../diagnosis/diagnosis.ts";
+import type { Diagnosis, Step } from "../../additions/diagnosis/diagnosis.ts";
 import { humanDuration } from "../../lib/duration.ts";
 import { printable } from "../output/table.ts";
 import { wrapText } from "../output/word_wrap.ts";

@@ -1,13 +1,13 @@
 /** Decides which certificates Ingresses request, and when each must be issued. Pure. */
 
+import { consoleHosts, isConsoleIngress } from "../../additions/wherry_api/networking/console_ingress.ts";
+import { type TlsMode, tlsAnnotation } from "../../additions/wherry_api/networking/tls_annotation.ts";
 import { certificateIn, matchesHost, type ServedCertificate } from "../../ingress/certificates.ts";
 import { tlsModeOf, tlsOf, tlsRetryAnnotation } from "../../ingress/managed_tls.ts";
 import type { HostOwners } from "../../ingress/owners/host_owners.ts";
 import type { Secret } from "../../kinds/core/secret.ts";
 import type { Observed } from "../../kinds/kind.ts";
 import type { Ingress } from "../../kinds/networking/ingress.ts";
-import { consoleHosts, isConsoleIngress } from "../../wherry_api/networking/console_ingress.ts";
-import { type TlsMode, tlsAnnotation } from "../../wherry_api/networking/tls_annotation.ts";
 
 /** A Secret that Ingresses request. */
 export interface CertificateSpec {

@@ -1,3 +1,4 @@
+import { portName } from "../../additions/wherry_api/networking/held_ports.ts";
 import type { Client } from "../../client/client.ts";
 import type { GatewayPort } from "../../ingress/gateway/gateway_objects.ts";
 import { gatewayServiceName, portServiceName } from "../../ingress/gateway/gateway_service.ts";
@@ -9,7 +10,6 @@ import { type EndpointSlice, endpointSliceKind } from "../../kinds/discovery/end
 import type { Gateway } from "../../kinds/gateway/gateway.ts";
 import { editable, type Kind, type KubeObject, type Observed } from "../../kinds/kind.ts";
 import { isAlreadyExists, isNotFound } from "../../kinds/meta/status_error.ts";
-import { portName } from "../../wherry_api/networking/held_ports.ts";
 import { controllerReference } from "../ownership.ts";
 import { same } from "../same.ts";
 

@@ -1,11 +1,5 @@
 /** Determines whether clients can reach a Gateway's ports, and at which addresses. Pure. */
-import type { GatewayPort, PortProblem } from "../../ingress/gateway/gateway_objects.ts";
-import { gatewayServiceName, portServiceName } from "../../ingress/gateway/gateway_service.ts";
-import type { GatewayReport } from "../../ingress/gateway/reports.ts";
-import { ingressReady, unavailablePorts } from "../../ingress/node_condition.ts";
-import type { Node } from "../../kinds/core/node.ts";
-import type { Service } from "../../kinds/core/service.ts";
-import type { Observed } from "../../kinds/kind.ts";
+
 import {
   frontendName,
   heldPortsOf,
@@ -13,7 +7,14 @@ import {
   isHeldForHttp,
   portName,
   publishedPortsOf,
-} from "../../wherry_api/networking/held_ports.ts";
+} from "../../additions/wherry_api/networking/held_ports.ts";
+import type { GatewayPort, PortProblem } from "../../ingress/gateway/gateway_objects.ts";
+import { gatewayServiceName, portServiceName } from "../../ingress/gateway/gateway_service.ts";
+import type { GatewayReport } from "../../ingress/gateway/reports.ts";
+import { ingressReady, unavailablePorts } from "../../ingress/node_condition.ts";
+import type { Node } from "../../kinds/core/node.ts";
+import type { Service } from "../../kinds/core/service.ts";
+import type { Observed } from "../../kinds/kind.ts";
 import { isPodTerminal, type ObservedPod } from "../pod_state.ts";
 import { hostPortsOf } from "../services/load_balancer_plan.ts";
 import { addressesOf, nodePortsOf } from "../services/port_owners.ts";

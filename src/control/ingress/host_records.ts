@@ -1,14 +1,14 @@
-import type { Client } from "../../client/client.ts";
-import { type HostOwners, markerNamespace } from "../../ingress/owners/host_owners.ts";
-import { type Namespace, namespaceKind } from "../../kinds/core/namespace.ts";
-import type { Observed } from "../../kinds/kind.ts";
 import {
   formatHostRecord,
   type HostRoles,
   hostRecordAnnotation,
   hostReleaseMinutes,
   recordedHosts,
-} from "../../wherry_api/networking/host_record.ts";
+} from "../../additions/wherry_api/networking/host_record.ts";
+import type { Client } from "../../client/client.ts";
+import { type HostOwners, markerNamespace } from "../../ingress/owners/host_owners.ts";
+import { type Namespace, namespaceKind } from "../../kinds/core/namespace.ts";
+import type { Observed } from "../../kinds/kind.ts";
 import { Failures } from "../failures.ts";
 
 /**

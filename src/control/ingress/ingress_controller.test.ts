@@ -1,4 +1,5 @@
 import { expect, test } from "bun:test";
+import { hostRecordAnnotation } from "../../additions/wherry_api/networking/host_record.ts";
 import { eventKind } from "../../kinds/core/event.ts";
 import { namespaceKind } from "../../kinds/core/namespace.ts";
 import { nodeKind } from "../../kinds/core/node.ts";
@@ -6,7 +7,6 @@ import { serviceKind } from "../../kinds/core/service.ts";
 import { ingressKind } from "../../kinds/networking/ingress.ts";
 import { ingressClassKind } from "../../kinds/networking/ingress_class.ts";
 import { simulate } from "../../sim/simulation.ts";
-import { hostRecordAnnotation } from "../../wherry_api/networking/host_record.ts";
 import { testCluster } from "../cluster.test_support.ts";
 import { runIngressController } from "./ingress_controller.ts";
 

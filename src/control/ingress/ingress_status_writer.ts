@@ -1,8 +1,8 @@
+import { rejectionEndedReason, rejectionReasons } from "../../additions/wherry_api/networking/host_record.ts";
 import type { EventRecorder } from "../../client/events.ts";
 import type { IngressFinding, IngressRoutes } from "../../ingress/ingress_routes.ts";
 import { editable, type Observed } from "../../kinds/kind.ts";
 import { type Ingress, ingressKind } from "../../kinds/networking/ingress.ts";
-import { rejectionEndedReason, rejectionReasons } from "../../wherry_api/networking/host_record.ts";
 import type { ControlContext } from "../context.ts";
 import type { Failures } from "../failures.ts";
 import { same } from "../same.ts";

@@ -1,9 +1,9 @@
+import { publishedPortsOf } from "../../additions/wherry_api/networking/held_ports.ts";
 import { ingressReady } from "../../ingress/node_condition.ts";
 import type { Node } from "../../kinds/core/node.ts";
 import type { Service } from "../../kinds/core/service.ts";
 import type { Observed } from "../../kinds/kind.ts";
 import { isOlderRelease } from "../../lib/version.ts";
-import { publishedPortsOf } from "../../wherry_api/networking/held_ports.ts";
 
 /** Kubernetes' label for nodes that receive no external traffic. */
 const excludedLabel = "node.kubernetes.io/exclude-from-external-load-balancers";

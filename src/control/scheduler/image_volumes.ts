@@ -1,12 +1,12 @@
-import { namespaceKind } from "../../kinds/core/namespace.ts";
-import { persistentVolumeKind } from "../../kinds/core/persistent_volume.ts";
 import {
   composeServiceOf,
   imageVolumeOf,
   isClaimed,
   isLeftBehind,
   isSameService,
-} from "../../wherry_api/storage/image_volumes.ts";
+} from "../../additions/wherry_api/storage/image_volumes.ts";
+import { namespaceKind } from "../../kinds/core/namespace.ts";
+import { persistentVolumeKind } from "../../kinds/core/persistent_volume.ts";
 import type { PluginHost, SchedulerPlugin } from "./plugin.ts";
 
 /** Schedules a pod of a Compose service to the node where a previous pod left its image volumes, if there is one. */

@@ -1,3 +1,9 @@
+import {
+  formatHeldPorts,
+  heldPortsCondition,
+  isApiService,
+  portConflictCondition,
+} from "../../additions/wherry_api/networking/held_ports.ts";
 import { type ControllerOptions, runController } from "../../client/controller.ts";
 import { rfc3339 } from "../../env/clock.ts";
 import { namespaceKind } from "../../kinds/core/namespace.ts";
@@ -5,12 +11,6 @@ import { podKind } from "../../kinds/core/pod.ts";
 import { type ServiceStatus, serviceKind } from "../../kinds/core/service.ts";
 import { editable } from "../../kinds/kind.ts";
 import { isConflict } from "../../kinds/meta/status_error.ts";
-import {
-  formatHeldPorts,
-  heldPortsCondition,
-  isApiService,
-  portConflictCondition,
-} from "../../wherry_api/networking/held_ports.ts";
 import { type ControlContext, eventRecorder } from "../context.ts";
 import { Failures } from "../failures.ts";
 import type { HttpPorts } from "../ingress/http_ports.ts";

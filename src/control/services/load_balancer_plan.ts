@@ -3,11 +3,11 @@
  * rules.
  */
 
+import { hostReportOf, isTunnelPort } from "../../additions/wherry_api/node/host_report.ts";
 import { unavailablePorts } from "../../ingress/node_condition.ts";
 import type { Node } from "../../kinds/core/node.ts";
 import type { Observed } from "../../kinds/kind.ts";
 import { matchesMap } from "../../kinds/meta/label_selector.ts";
-import { hostReportOf, isTunnelPort } from "../../wherry_api/node/host_report.ts";
 import { isPodTerminal, type ObservedPod } from "../pod_state.ts";
 import { same } from "../same.ts";
 import type { AddressPool } from "./load_balancer_pool.ts";

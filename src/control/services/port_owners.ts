@@ -1,7 +1,8 @@
 /** Decides which Service holds each port of the nodes and of external addresses. Pure. DESIGN.md has the rules. */
+
+import { frontendName, heldPortsOf, isApiService, portName } from "../../additions/wherry_api/networking/held_ports.ts";
 import type { Node } from "../../kinds/core/node.ts";
 import type { Observed } from "../../kinds/kind.ts";
-import { frontendName, heldPortsOf, isApiService, portName } from "../../wherry_api/networking/held_ports.ts";
 import type { ObservedService } from "./service_pods.ts";
 
 export interface PortView {

@@ -1,9 +1,5 @@
 /** Plans everything that Services hold outside the cluster: load balancers first, then external IPs. Pure. */
 
-import type { Node } from "../../kinds/core/node.ts";
-import { hasAllAddresses } from "../../kinds/core/service/annotations.ts";
-import type { Observed } from "../../kinds/kind.ts";
-import { cidrsOverlap, parseIpv4 } from "../../lib/ipv4.ts";
 import {
   addressPoolEntry,
   heldPortsOf,
@@ -11,8 +7,12 @@ import {
   isApiService,
   isHeldForHttp,
   portName,
-} from "../../wherry_api/networking/held_ports.ts";
-import { hostReportOf, isTunnelPort } from "../../wherry_api/node/host_report.ts";
+} from "../../additions/wherry_api/networking/held_ports.ts";
+import { hostReportOf, isTunnelPort } from "../../additions/wherry_api/node/host_report.ts";
+import type { Node } from "../../kinds/core/node.ts";
+import { hasAllAddresses } from "../../kinds/core/service/annotations.ts";
+import type { Observed } from "../../kinds/kind.ts";
+import { cidrsOverlap, parseIpv4 } from "../../lib/ipv4.ts";
 import {
   type AddressResult,
   hasPortConflict,

@@ -1,14 +1,15 @@
 /** Records each volume's group in an annotation, so that the group is known after its workload is gone. */
+
+import { groupsOf, takeInventory } from "../../additions/inventory/inventory.ts";
+import { workloadOfPod } from "../../additions/inventory/workloads.ts";
+import { usedWithAnnotation } from "../../additions/wherry_api/storage/used_with.ts";
 import { runController } from "../../client/controller.ts";
 import { WorkQueue } from "../../client/workqueue.ts";
-import { groupsOf, takeInventory } from "../../inventory/inventory.ts";
-import { workloadOfPod } from "../../inventory/workloads.ts";
 import { persistentVolumeKind } from "../../kinds/core/persistent_volume.ts";
 import { persistentVolumeClaimKind } from "../../kinds/core/persistent_volume_claim.ts";
 import { type Pod, podKind } from "../../kinds/core/pod.ts";
 import type { Observed } from "../../kinds/kind.ts";
 import { isNotFound } from "../../kinds/meta/status_error.ts";
-import { usedWithAnnotation } from "../../wherry_api/storage/used_with.ts";
 import type { ControlContext } from "../context.ts";
 
 /**

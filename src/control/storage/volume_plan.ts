@@ -2,8 +2,8 @@
  * Decides the next action for a PersistentVolume from the claim that it refers to. Pure; volume_binder.ts executes it.
  */
 
+import { deletableHostPath } from "../../additions/wherry_api/storage/local_path.ts";
 import { volumeAnnotations } from "../../kinds/storage/volume_annotations.ts";
-import { deletableHostPath } from "../../wherry_api/storage/local_path.ts";
 import { type Claim, has, type StoredVolume, sameMode } from "./volume_match.ts";
 
 export type VolumePlan =

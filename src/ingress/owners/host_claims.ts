@@ -1,9 +1,10 @@
 /** Lists the hostnames that Ingresses, Gateways and routes use. Pure. */
+
+import { consoleHosts } from "../../additions/wherry_api/networking/console_ingress.ts";
+import { shareHostsAnnotation } from "../../additions/wherry_api/networking/host_record.ts";
 import type { Observed } from "../../kinds/kind.ts";
 import type { Ingress } from "../../kinds/networking/ingress.ts";
 import type { IngressClass } from "../../kinds/networking/ingress_class.ts";
-import { consoleHosts } from "../../wherry_api/networking/console_ingress.ts";
-import { shareHostsAnnotation } from "../../wherry_api/networking/host_record.ts";
 import { Annotations } from "../annotations/reader.ts";
 import { wwwAlias } from "../annotations/redirects.ts";
 import { type AttachedRoute, attachments, servedGateways } from "../gateway/attachment.ts";

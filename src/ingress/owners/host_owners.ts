@@ -1,12 +1,13 @@
 /** Decides which namespace owns each hostname, and which others may use it. Pure. DESIGN.md has the rules. */
-import type { Namespace } from "../../kinds/core/namespace.ts";
-import type { Observed } from "../../kinds/kind.ts";
+
 import {
   type HostRole,
   hostReleaseMinutes,
   recordedHosts,
   shareHostsAnnotation,
-} from "../../wherry_api/networking/host_record.ts";
+} from "../../additions/wherry_api/networking/host_record.ts";
+import type { Namespace } from "../../kinds/core/namespace.ts";
+import type { Observed } from "../../kinds/kind.ts";
 import { describePathClaim, isPathClaim, isPathClaimOn, rootPathClaim } from "./hostless_paths.ts";
 
 /** An object's use of a hostname. */

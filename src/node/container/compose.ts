@@ -1,8 +1,5 @@
 /** Applies the settings of a Compose service (wherry_api/deploy/compose_settings.ts) to its container. Pure. */
 import { z } from "zod";
-import type { Pod } from "../../kinds/core/pod.ts";
-import type { Observed } from "../../kinds/kind.ts";
-import { integerValue, parseQuantity } from "../../kinds/machinery/quantity.ts";
 import {
   type ContainerSettings,
   composeSettingsAnnotation,
@@ -10,7 +7,10 @@ import {
   healthProbes,
   needsHostAccess,
   readComposeSettings,
-} from "../../wherry_api/deploy/compose_settings.ts";
+} from "../../additions/wherry_api/deploy/compose_settings.ts";
+import type { Pod } from "../../kinds/core/pod.ts";
+import type { Observed } from "../../kinds/kind.ts";
+import { integerValue, parseQuantity } from "../../kinds/machinery/quantity.ts";
 import { hostnameOf } from "./config.ts";
 import { type AnyContainer, ConfigError } from "./environment.ts";
 import type { ContainerConfig, Mount, ObservedContainer, ObservedImage } from "./runtime.ts";

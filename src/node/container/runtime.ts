@@ -1,4 +1,4 @@
-import type { DeviceRequest, HealthTiming, Ulimit } from "../../wherry_api/deploy/compose_settings.ts";
+import type { DeviceRequest, HealthTiming, Ulimit } from "../../additions/wherry_api/deploy/compose_settings.ts";
 
 /**
  * What the kubelet needs from a container runtime: CRI's operations, with one sandbox for each pod. It is implemented

@@ -1,10 +1,10 @@
 /** Creates and starts the containers of one pod, and records why a container is waiting. */
 
+import { imagePulledReason, imagePullLabel } from "../../additions/wherry_api/deploy/compose_label.ts";
 import { describeError } from "../../env/log.ts";
 import type { Pod } from "../../kinds/core/pod.ts";
 import type { Observed } from "../../kinds/kind.ts";
 import { platformProblem } from "../../lib/images/platform.ts";
-import { imagePulledReason, imagePullLabel } from "../../wherry_api/deploy/compose_label.ts";
 import { withDevices } from "../devices/choice.ts";
 import type { ImageEvent } from "../images/puller.ts";
 import { type ContainerStart, instancesOf } from "../pod/actions.ts";

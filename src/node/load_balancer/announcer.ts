@@ -1,16 +1,17 @@
 /** Announces LoadBalancer IPs from this node by ARP, and takes them over when their holder fails. See ../DESIGN.md. */
+
+import {
+  type AddressLease,
+  addressLabel,
+  addressLeaseNamespace,
+  addressLeaseOf,
+} from "../../additions/wherry_api/networking/address_lease.ts";
 import type { Client } from "../../client/client.ts";
 import { Informer } from "../../client/informer.ts";
 import { type Clock, sleep } from "../../env/clock.ts";
 import { describeError, type Log } from "../../env/log.ts";
 import type { Random } from "../../env/random.ts";
 import { leaseKind } from "../../kinds/coordination/lease.ts";
-import {
-  type AddressLease,
-  addressLabel,
-  addressLeaseNamespace,
-  addressLeaseOf,
-} from "../../wherry_api/networking/address_lease.ts";
 import type { AddressLink } from "./address_link.ts";
 
 export interface AddressAnnouncerOptions {

@@ -1,12 +1,12 @@
 /** The resource usage of the node and its containers over the last 24 hours, including containers that have exited. */
 
-import { deleteNamespace, evictFairly } from "../../lib/namespaced_map.ts";
 import type {
   PastUsage,
   UsageHistoryReport,
   UsageSeries,
   UsageTimeSeries,
-} from "../../wherry_api/metrics/usage_report.ts";
+} from "../../additions/wherry_api/metrics/usage_report.ts";
+import { deleteNamespace, evictFairly } from "../../lib/namespaced_map.ts";
 import { type MinuteSample, MinuteSamples, maxMinutes } from "./minute_samples.ts";
 
 export interface ContainerMinute extends MinuteSample {

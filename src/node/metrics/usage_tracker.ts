@@ -3,8 +3,13 @@
  * sample that is a few seconds old. Each container is therefore sampled at a slow interval, and on every request.
  * Everything else is read on demand.
  */
+
+import type {
+  UsageHistoryReport,
+  UsageReport,
+  UsageTimeSeries,
+} from "../../additions/wherry_api/metrics/usage_report.ts";
 import { type Clock, nextAlignedTick } from "../../env/clock.ts";
-import type { UsageHistoryReport, UsageReport, UsageTimeSeries } from "../../wherry_api/metrics/usage_report.ts";
 import type { ObservedContainer } from "../container/runtime.ts";
 import { Cgroups } from "./cgroups.ts";
 import { hostCpuMicros, hostWorkingSetBytes } from "./host_stats.ts";

@@ -1,5 +1,6 @@
 /** One pod's directory on this node: its volumes, its hosts and resolv.conf files, and each container's mounts. */
 
+import { composeSettingsOf } from "../../additions/wherry_api/deploy/compose_settings.ts";
 import { sleep } from "../../env/clock.ts";
 import { describeError } from "../../env/log.ts";
 import type { Pod } from "../../kinds/core/pod.ts";
@@ -8,7 +9,6 @@ import type { Observed } from "../../kinds/kind.ts";
 import { sameValue } from "../../kinds/machinery/equality.ts";
 import type { ObjectMeta } from "../../kinds/meta/meta.ts";
 import type { DeepReadonly } from "../../kinds/schema.ts";
-import { composeSettingsOf } from "../../wherry_api/deploy/compose_settings.ts";
 import { type AnyContainer, ConfigError, type EnvironmentSources } from "../container/environment.ts";
 import type { Mount } from "../container/runtime.ts";
 import { terminationFile } from "../container/termination_messages.ts";

@@ -1,8 +1,8 @@
 /** Decides which containers of a Compose service have exited permanently, as Docker's restart policies define it. */
 
+import { composeSettingsOf } from "../../additions/wherry_api/deploy/compose_settings.ts";
 import type { Pod } from "../../kinds/core/pod.ts";
 import type { Observed } from "../../kinds/kind.ts";
-import { composeSettingsOf } from "../../wherry_api/deploy/compose_settings.ts";
 import type { PodObservation } from "./actions.ts";
 
 /**

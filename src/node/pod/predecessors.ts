@@ -2,11 +2,12 @@
  * Under Compose, a service's old container exits before its new one starts. A controller replaces a deleted pod at
  * once, so the node holds a project's new pod back while a terminating one can still write to its data.
  */
+
+import { composeProjectLabel } from "../../additions/wherry_api/deploy/compose_label.ts";
 import { sleep } from "../../env/clock.ts";
 import { sharesData, writableData } from "../../kinds/core/pod/writable_data.ts";
 import type { Pod } from "../../kinds/core/pod.ts";
 import type { Observed } from "../../kinds/kind.ts";
-import { composeProjectLabel } from "../../wherry_api/deploy/compose_label.ts";
 import type { PodContext } from "./worker_context.ts";
 
 const pollMs = 100;

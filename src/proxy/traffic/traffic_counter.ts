@@ -4,8 +4,8 @@
  * is a pod, or else the node that forwarded it to a Service's pod. Pure.
  */
 
+import type { NodeTraffic } from "../../additions/wherry_api/metrics/traffic_report.ts";
 import { formatIp, parseCidr } from "../../lib/ip.ts";
-import type { NodeTraffic } from "../../wherry_api/metrics/traffic_report.ts";
 import type { KernelFlow } from "./kernel_flow.ts";
 import { RecentSums } from "./recent_sums.ts";
 

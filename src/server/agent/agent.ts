@@ -1,5 +1,8 @@
 /** The composition root of an agent: a node without a store. The simulator calls it with simulated effects. */
 import { createHash } from "node:crypto";
+import { nodeCaller } from "../../additions/rpc/caller.ts";
+import { NodeOperations } from "../../additions/rpc/handlers.ts";
+import type { NodeOperationRequest } from "../../additions/wherry_api/storage/node_operations.ts";
 import { Client } from "../../client/client.ts";
 import { ClientMetrics } from "../../client/metered_transport.ts";
 import type { Transport } from "../../client/transport.ts";
@@ -8,9 +11,6 @@ import { describeError } from "../../env/log.ts";
 import { namespaceKind } from "../../kinds/core/namespace.ts";
 import { readStatus } from "../../kinds/meta/read_status.ts";
 import { isForbidden, type StatusError } from "../../kinds/meta/status_error.ts";
-import { nodeCaller } from "../../rpc/caller.ts";
-import { NodeOperations } from "../../rpc/handlers.ts";
-import type { NodeOperationRequest } from "../../wherry_api/storage/node_operations.ts";
 import type { Config } from "../config/config.ts";
 import { ConfigError } from "../config/settings.ts";
 import { Lifecycle } from "../lifecycle.ts";

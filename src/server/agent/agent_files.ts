@@ -1,7 +1,7 @@
 /** Where an agent keeps its files. */
 import { createHash } from "node:crypto";
+import { agentStateFile } from "../../additions/wherry_api/cluster/agent_state.ts";
 import type { Disk } from "../../env/disk.ts";
-import { agentStateFile } from "../../wherry_api/cluster/agent_state.ts";
 import { ConfigError } from "../config/settings.ts";
 
 export const agentStatePath = (dataDir: string) => `${dataDir}/${agentStateFile}`;

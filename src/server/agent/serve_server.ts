@@ -1,6 +1,6 @@
+import type { NodeOperations } from "../../additions/rpc/handlers.ts";
+import type { KubeletLink } from "../../additions/wherry_api/node/kubelet_link.ts";
 import type { TunnelStream } from "../../protocols/tunnel/tunnel_stream.ts";
-import type { NodeOperations } from "../../rpc/handlers.ts";
-import type { KubeletLink } from "../../wherry_api/node/kubelet_link.ts";
 import { HttpStreamHeader, serveHttpStream } from "../tunnel/http_stream.ts";
 import { KubeletStreamHeader, serveKubeletStream } from "../tunnel/kubelet_stream.ts";
 import { serveOperation } from "../tunnel/operation_stream.ts";

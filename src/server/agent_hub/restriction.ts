@@ -3,6 +3,13 @@
  * attract other nodes' pods, because it can read the Secrets of the pods that it runs.
  */
 
+import {
+  declaredTaintsAnnotation,
+  declaredTaintsOf,
+  remainingDeclarations,
+} from "../../additions/wherry_api/node/declared_taints.ts";
+import { imageVolumeOf } from "../../additions/wherry_api/storage/image_volumes.ts";
+import { deletableHostPath } from "../../additions/wherry_api/storage/local_path.ts";
 import type { AdmissionPlugin, AdmissionRequest } from "../../api/admission/admission.ts";
 import { forbiddenObject } from "../../api/authorization.ts";
 import { agentNameOf } from "../../api/rbac/node_authorizer.ts";
@@ -26,13 +33,6 @@ import {
 import { volumeAnnotations } from "../../kinds/storage/volume_annotations.ts";
 import { holdAnnotation } from "../../kinds/storage/volume_hold.ts";
 import { roamingAnnotation } from "../../node/network/node_routes.ts";
-import {
-  declaredTaintsAnnotation,
-  declaredTaintsOf,
-  remainingDeclarations,
-} from "../../wherry_api/node/declared_taints.ts";
-import { imageVolumeOf } from "../../wherry_api/storage/image_volumes.ts";
-import { deletableHostPath } from "../../wherry_api/storage/local_path.ts";
 import { type AddressUsers, addressProblem } from "../records/addresses.ts";
 import type { AgentRegistry } from "./registry.ts";
 

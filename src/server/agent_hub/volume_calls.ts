@@ -3,11 +3,11 @@
  * standby of, or that a server is moving to or from it just now.
  */
 import { z } from "zod";
+import type { NodeOperationRequest } from "../../additions/wherry_api/storage/node_operations.ts";
 import type { Client } from "../../client/client.ts";
 import { persistentVolumeKind } from "../../kinds/core/persistent_volume.ts";
 import { isNotFound, StatusError } from "../../kinds/meta/status_error.ts";
 import { replicaRecordOf } from "../../kinds/storage/replicated.ts";
-import type { NodeOperationRequest } from "../../wherry_api/storage/node_operations.ts";
 
 /**
  * Maps an operation that a server runs on an agent to the operations that the agent may call for that volume meanwhile.

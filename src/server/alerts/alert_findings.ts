@@ -1,21 +1,25 @@
 /** The findings available to the leader: the cluster checks of `wherry doctor`, applications, and each node's disk. */
 
 import { z } from "zod";
-import { backupProblem } from "../../backup/backup_problem.ts";
-import { BackupState, scheduleObject } from "../../backup/schedule.ts";
-import type { Client } from "../../client/client.ts";
-import { isUnreachable } from "../../diagnosis/causes/node_causes.ts";
-import type { Finding } from "../../diagnosis/finding.ts";
-import { applicationFindings } from "../../diagnosis/findings/application_findings.ts";
-import { clusterCaName, isRenewedAutomatically } from "../../diagnosis/findings/certificate_findings.ts";
+import { backupProblem } from "../../additions/backup/backup_problem.ts";
+import { BackupState, scheduleObject } from "../../additions/backup/schedule.ts";
+import { isUnreachable } from "../../additions/diagnosis/causes/node_causes.ts";
+import type { Finding } from "../../additions/diagnosis/finding.ts";
+import { applicationFindings } from "../../additions/diagnosis/findings/application_findings.ts";
+import { clusterCaName, isRenewedAutomatically } from "../../additions/diagnosis/findings/certificate_findings.ts";
 import {
   type CertificateView,
   type ClusterSnapshot,
   clusterFindings,
   mountFailureSelector,
-} from "../../diagnosis/findings/cluster_findings.ts";
-import { diskFindings } from "../../diagnosis/findings/host_findings.ts";
-import { sourceFindings } from "../../diagnosis/findings/source_findings.ts";
+} from "../../additions/diagnosis/findings/cluster_findings.ts";
+import { diskFindings } from "../../additions/diagnosis/findings/host_findings.ts";
+import { sourceFindings } from "../../additions/diagnosis/findings/source_findings.ts";
+import type { NodeCaller } from "../../additions/rpc/operation.ts";
+import { readBackupObjects } from "../../additions/volumes/backup/read_protection.ts";
+import { readNodeHealth } from "../../additions/volumes/health/node_health.ts";
+import type { KubeletDirectory } from "../../additions/wherry_api/node/kubelet_link.ts";
+import type { Client } from "../../client/client.ts";
 import { abortAfter } from "../../env/clock.ts";
 import type { Env } from "../../env/env.ts";
 import { daemonSetKind } from "../../kinds/apps/daemon_set.ts";
@@ -31,10 +35,6 @@ import { persistentVolumeClaimKind } from "../../kinds/core/persistent_volume_cl
 import { podKind } from "../../kinds/core/pod.ts";
 import { secretKind } from "../../kinds/core/secret.ts";
 import { isNotFound } from "../../kinds/meta/status_error.ts";
-import type { NodeCaller } from "../../rpc/operation.ts";
-import { readBackupObjects } from "../../volumes/backup/read_protection.ts";
-import { readNodeHealth } from "../../volumes/health/node_health.ts";
-import type { KubeletDirectory } from "../../wherry_api/node/kubelet_link.ts";
 import { reachabilityFindings } from "./reachability_findings.ts";
 
 export interface FindingSources extends Pick<Env, "clock" | "pki"> {
@@ -106,7 +106,7 @@ export async function alertFindings(sources: FindingSources): Promise<Finding[]>
 }
 
 async function gitSourceFindings(client: Client): Promise<Finding[]> {
-  const { listStoredSources, publicSource } = await import("../../sources/stored_source.ts");
+  const { listStoredSources, publicSource } = await import("../../additions/sources/stored_source.ts");
   return sourceFindings((await listStoredSources(client)).map((source) => publicSource(source)));
 }
 

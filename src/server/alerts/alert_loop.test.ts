@@ -1,8 +1,8 @@
 import { expect, test } from "bun:test";
-import { readReport, testAlertAnnotation } from "../../alerts/report.ts";
-import { alertsObject, settingsKey } from "../../alerts/settings.ts";
+import { readReport, testAlertAnnotation } from "../../additions/alerts/report.ts";
+import { alertsObject, settingsKey } from "../../additions/alerts/settings.ts";
+import type { Finding } from "../../additions/diagnosis/finding.ts";
 import { type TestCluster, testCluster } from "../../control/cluster.test_support.ts";
-import type { Finding } from "../../diagnosis/finding.ts";
 import { sleep } from "../../env/clock.ts";
 import type { Mail } from "../../env/mailer.ts";
 import { configMapKind } from "../../kinds/core/config_map.ts";

@@ -1,12 +1,17 @@
 /** The alert loop, which runs on the leader and executes the decisions of alerts/plan.ts. */
-import { type DeliveryContext, sendHeartbeat } from "../../alerts/deliver.ts";
-import { observed, withTargets } from "../../alerts/plan.ts";
-import { type AlertReport, readReport, reportData, testAlertAnnotation } from "../../alerts/report.ts";
-import { type AlertSettings, alertsObject, InvalidSettingsError, readSettings } from "../../alerts/settings.ts";
-import { noAlerts } from "../../alerts/state.ts";
+import { type DeliveryContext, sendHeartbeat } from "../../additions/alerts/deliver.ts";
+import { observed, withTargets } from "../../additions/alerts/plan.ts";
+import { type AlertReport, readReport, reportData, testAlertAnnotation } from "../../additions/alerts/report.ts";
+import {
+  type AlertSettings,
+  alertsObject,
+  InvalidSettingsError,
+  readSettings,
+} from "../../additions/alerts/settings.ts";
+import { noAlerts } from "../../additions/alerts/state.ts";
+import type { Finding } from "../../additions/diagnosis/finding.ts";
 import type { Client } from "../../client/client.ts";
 import { EventRecorder } from "../../client/events.ts";
-import type { Finding } from "../../diagnosis/finding.ts";
 import { nextAlignedTick, sleep } from "../../env/clock.ts";
 import { describeError, type Log } from "../../env/log.ts";
 import { configMapKind } from "../../kinds/core/config_map.ts";

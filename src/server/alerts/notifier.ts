@@ -1,9 +1,9 @@
 import { createHash } from "node:crypto";
-import { type AlertPayload, type DeliveryContext, DeliveryRejected, deliver } from "../../alerts/deliver.ts";
-import { messageText } from "../../alerts/message_text.ts";
-import { delivered, isWithin, type Message, messageFor } from "../../alerts/plan.ts";
-import { type AlertSettings, addressOf, nameOf, type Target } from "../../alerts/settings.ts";
-import type { AlertState } from "../../alerts/state.ts";
+import { type AlertPayload, type DeliveryContext, DeliveryRejected, deliver } from "../../additions/alerts/deliver.ts";
+import { messageText } from "../../additions/alerts/message_text.ts";
+import { delivered, isWithin, type Message, messageFor } from "../../additions/alerts/plan.ts";
+import { type AlertSettings, addressOf, nameOf, type Target } from "../../additions/alerts/settings.ts";
+import type { AlertState } from "../../additions/alerts/state.ts";
 import { rfc3339 } from "../../env/clock.ts";
 import { describeError } from "../../env/log.ts";
 import { nextBackoffMs } from "../../lib/backoff.ts";

@@ -1,10 +1,11 @@
 /** Reads the objects that alerts need to check whether clients can reach the apps. */
+
+import { clusterApps } from "../../additions/diagnosis/apps.ts";
+import { ingressEventSelector, tlsSecretSelector } from "../../additions/diagnosis/causes/ingress_causes.ts";
+import type { Finding } from "../../additions/diagnosis/finding.ts";
+import type { Applications } from "../../additions/diagnosis/findings/application_findings.ts";
+import { readyAppFindings } from "../../additions/diagnosis/findings/health_findings.ts";
 import type { Client } from "../../client/client.ts";
-import { clusterApps } from "../../diagnosis/apps.ts";
-import { ingressEventSelector, tlsSecretSelector } from "../../diagnosis/causes/ingress_causes.ts";
-import type { Finding } from "../../diagnosis/finding.ts";
-import type { Applications } from "../../diagnosis/findings/application_findings.ts";
-import { readyAppFindings } from "../../diagnosis/findings/health_findings.ts";
 import { replicaSetKind } from "../../kinds/apps/replica_set.ts";
 import { eventKind } from "../../kinds/core/event.ts";
 import { secretKind } from "../../kinds/core/secret.ts";

@@ -2,12 +2,13 @@
  * The certificate names that `wherry connect` has added. They are cached in a file, because TLS starts before the
  * store.
  */
+
+import { isCertificateName, tlsSanConfigMap } from "../../additions/wherry_api/cluster/tls_san.ts";
 import type { Client } from "../../client/client.ts";
 import { Informer } from "../../client/informer.ts";
 import type { Disk } from "../../env/disk.ts";
 import type { Env } from "../../env/env.ts";
 import { configMapKind } from "../../kinds/core/config_map.ts";
-import { isCertificateName, tlsSanConfigMap } from "../../wherry_api/cluster/tls_san.ts";
 
 /** Clients reject very large certificates. */
 const maxNames = 100;

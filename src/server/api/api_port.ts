@@ -1,5 +1,10 @@
 /** Serves the API over HTTPS with the cluster's credentials, and connects it to the pods of every node. */
 
+import type { AppFiles } from "../../additions/console/app_files.ts";
+import { withConsole } from "../../additions/console/console.ts";
+import { withPublicHost } from "../../additions/console/public_host.ts";
+import { sessionCookie } from "../../additions/console/session_cookie.ts";
+import type { UpgradeService } from "../../additions/upgrade/status.ts";
 import {
   type CredentialOptions,
   certificateCheckMs,
@@ -15,10 +20,6 @@ import { createAuthenticator } from "../../api/http/authentication.ts";
 import type { ImageService } from "../../api/image_service.ts";
 import { createJsonBytes } from "../../api/registry/storage/json_bytes.ts";
 import type { ControllerMetrics } from "../../client/controller_meters.ts";
-import type { AppFiles } from "../../console/app_files.ts";
-import { withConsole } from "../../console/console.ts";
-import { withPublicHost } from "../../console/public_host.ts";
-import { sessionCookie } from "../../console/session_cookie.ts";
 import { sleep } from "../../env/clock.ts";
 import type { Disk } from "../../env/disk.ts";
 import type { Env } from "../../env/env.ts";
@@ -27,7 +28,6 @@ import { describeError } from "../../env/log.ts";
 import { abortedWith } from "../../lib/abort.ts";
 import { formatIpv4, ipv4ToNumber } from "../../lib/ipv4.ts";
 import { exposition } from "../../lib/prometheus_text.ts";
-import type { UpgradeService } from "../../upgrade/status.ts";
 import type { AgentFront } from "../agent_hub/agent_hub.ts";
 import type { Config } from "../config/config.ts";
 import { clusterStats } from "../console/cluster_stats.ts";

@@ -1,9 +1,10 @@
 /** Routes that work through the API with the rights of their caller, and never with the server's own. */
+
+import type { Reader } from "../../additions/deploy/read/input.ts";
+import { deployPath } from "../../additions/deploy/route/protocol.ts";
 import type { Identity } from "../../api/core.ts";
 import type { AuthenticatedRoute } from "../../api/http/options.ts";
 import type { RestClient } from "../../client/rest/api_connection.ts";
-import type { Reader } from "../../deploy/read/input.ts";
-import { deployPath } from "../../deploy/route/protocol.ts";
 import type { Env } from "../../env/env.ts";
 import { StatusError } from "../../kinds/meta/status_error.ts";
 import type { Lifecycle } from "../lifecycle.ts";

@@ -1,5 +1,11 @@
 /** Collects the connections between workloads from every node, on demand. */
 
+import {
+  type ClusterTraffic,
+  NodeTraffic,
+  nodeTrafficPath,
+} from "../../additions/wherry_api/metrics/traffic_report.ts";
+import type { KubeletDirectory } from "../../additions/wherry_api/node/kubelet_link.ts";
 import type { Client } from "../../client/client.ts";
 import { abortAfter, type Clock } from "../../env/clock.ts";
 import { replicaSetKind } from "../../kinds/apps/replica_set.ts";
@@ -7,8 +13,6 @@ import { jobKind } from "../../kinds/batch/job.ts";
 import { nodeKind } from "../../kinds/core/node.ts";
 import { podKind } from "../../kinds/core/pod.ts";
 import { serviceKind } from "../../kinds/core/service.ts";
-import { type ClusterTraffic, NodeTraffic, nodeTrafficPath } from "../../wherry_api/metrics/traffic_report.ts";
-import type { KubeletDirectory } from "../../wherry_api/node/kubelet_link.ts";
 import { namedTraffic } from "./traffic_names.ts";
 
 export interface ClusterTrafficOptions {

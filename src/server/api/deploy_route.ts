@@ -1,17 +1,18 @@
 /** The HTTP side of deploy/route/service.ts. */
-import type { Identity } from "../../api/core.ts";
-import { readBody } from "../../api/http/codec/body.ts";
-import { jsonResponse, methodNotAllowed, pathNotFound, streamResponse } from "../../api/http/respond.ts";
-import type { RestClient } from "../../client/rest/api_connection.ts";
-import { maxRequestBytes, runParameter } from "../../deploy/route/protocol.ts";
+
+import { maxRequestBytes, runParameter } from "../../additions/deploy/route/protocol.ts";
 import {
   parseProjectRequest,
   parseRemoveRequest,
   parseRequest,
   parseStartRequest,
-} from "../../deploy/route/request.ts";
-import { NamedRuns, type Run } from "../../deploy/route/runs.ts";
-import { DeployService, type DeployServiceOptions } from "../../deploy/route/service.ts";
+} from "../../additions/deploy/route/request.ts";
+import { NamedRuns, type Run } from "../../additions/deploy/route/runs.ts";
+import { DeployService, type DeployServiceOptions } from "../../additions/deploy/route/service.ts";
+import type { Identity } from "../../api/core.ts";
+import { readBody } from "../../api/http/codec/body.ts";
+import { jsonResponse, methodNotAllowed, pathNotFound, streamResponse } from "../../api/http/respond.ts";
+import type { RestClient } from "../../client/rest/api_connection.ts";
 import { badRequest, StatusError } from "../../kinds/meta/status_error.ts";
 
 export function deployRoute(options: DeployServiceOptions) {

@@ -1,5 +1,5 @@
 import { expect, test } from "bun:test";
-import type { NodeTraffic } from "../../wherry_api/metrics/traffic_report.ts";
+import type { NodeTraffic } from "../../additions/wherry_api/metrics/traffic_report.ts";
 import { namedTraffic, type TrafficObjects } from "./traffic_names.ts";
 
 const owned = (uid: string, kind: string, name: string) => [

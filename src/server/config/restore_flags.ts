@@ -1,6 +1,6 @@
 /** The flags of `wherry up` that restore a backup before the first start. */
 import { z } from "zod";
-import { restoredSettingsFile } from "../../backup/restored_settings.ts";
+import { restoredSettingsFile } from "../../additions/backup/restored_settings.ts";
 import type { Disk } from "../../env/disk.ts";
 import { absolutePath, ConfigError, listed, type Setting } from "./settings.ts";
 

@@ -1,9 +1,9 @@
 /** Reads the settings of `wherry up` and `wherry witness` from flags, environment variables and a file. */
 import { z } from "zod";
+import { repeatableSettings, type Settings, settingText, variableOf } from "../../additions/installation/service.ts";
 import { renderHelp, withDefault } from "../../cli/help/render.ts";
 import { textWidth } from "../../cli/output/word_wrap.ts";
 import { didYouMean } from "../../cli/suggestions.ts";
-import { repeatableSettings, type Settings, settingText, variableOf } from "../../installation/service.ts";
 
 /** A setting is a flag, an environment variable (WHERRY_NAME) and a key of the configuration file. */
 export interface Setting {

@@ -1,6 +1,6 @@
 /** The flags of `wherry up`, as its help and the reference list them. read_config.ts validates their values. */
 
-import { defaultDockerHost } from "../../installation/local_node.ts";
+import { defaultDockerHost } from "../../additions/installation/local_node.ts";
 import { acmeFlags } from "./acme_flags.ts";
 import { addressFlags } from "./address_flags.ts";
 import { agentSetting } from "./agent_flags.ts";

@@ -1,13 +1,17 @@
 /** Collects the 24-hour statistics of all nodes on request. Works without quorum. */
 import { z } from "zod";
+import {
+  formatTimeSeriesQuery,
+  legacyForecastPath,
+  legacyTimeSeriesPath,
+} from "../../additions/wherry_api/metrics/forecast.ts";
+import type { KubeletDirectory } from "../../additions/wherry_api/node/kubelet_link.ts";
 import type { StatsService } from "../../api/stats_service.ts";
 import type { Client } from "../../client/client.ts";
 import { abortAfter } from "../../env/clock.ts";
 import type { Env } from "../../env/env.ts";
 import { findClosedRoutes } from "../../ingress/closed_routes.ts";
 import { nodeKind } from "../../kinds/core/node.ts";
-import { formatTimeSeriesQuery, legacyForecastPath, legacyTimeSeriesPath } from "../../wherry_api/metrics/forecast.ts";
-import type { KubeletDirectory } from "../../wherry_api/node/kubelet_link.ts";
 import { servedCertificates } from "../alerts/alert_findings.ts";
 import { checkedReader } from "./checked_reader.ts";
 

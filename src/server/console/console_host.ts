@@ -1,9 +1,9 @@
+import { tlsSecretName } from "../../additions/diagnosis/app_settings/certificate_status.ts";
+import { consoleHosts, consoleIngress } from "../../additions/wherry_api/networking/console_ingress.ts";
 import type { Client } from "../../client/client.ts";
-import { tlsSecretName } from "../../diagnosis/app_settings/certificate_status.ts";
 import { certificateIn, matchesHost } from "../../ingress/certificates.ts";
 import { secretKind } from "../../kinds/core/secret.ts";
 import { ingressKind } from "../../kinds/networking/ingress.ts";
-import { consoleHosts, consoleIngress } from "../../wherry_api/networking/console_ingress.ts";
 
 /** The console's hostname, if it has a valid certificate. Reads this server's copy, so it needs no quorum. */
 export async function readConsoleHost(client: Client, nowMs: number): Promise<string | undefined> {

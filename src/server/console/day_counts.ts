@@ -1,7 +1,7 @@
 /** The increase of counters in each minute of the last day. Minutes without an increase take no memory. */
 
+import type { CountSeries } from "../../additions/wherry_api/metrics/forecast.ts";
 import { deleteNamespace, evictFairly } from "../../lib/namespaced_map.ts";
-import type { CountSeries } from "../../wherry_api/metrics/forecast.ts";
 
 export const dayMinutes = 1440;
 /** Above this limit, the namespace with the most keys loses its least recently increased keys. */

@@ -3,11 +3,6 @@
  * restarts and requests.
  */
 
-import { type Clock, sleep } from "../../env/clock.ts";
-import type { Pod } from "../../kinds/core/pod.ts";
-import type { Observed } from "../../kinds/kind.ts";
-import type { DiskStats, FileSystemStats } from "../../node/metrics/disk_stats.ts";
-import type { KernelFiles } from "../../node/metrics/kernel_files.ts";
 import {
   formatTimeSeriesQuery,
   legacyForecastPath,
@@ -16,9 +11,14 @@ import {
   type NodeTimeSeries,
   parseTimeSeriesQuery,
   type TimeSeriesQuery,
-} from "../../wherry_api/metrics/forecast.ts";
-import { type UsageTimeSeries, usageTimeSeriesPath } from "../../wherry_api/metrics/usage_report.ts";
-import type { KubeletLink } from "../../wherry_api/node/kubelet_link.ts";
+} from "../../additions/wherry_api/metrics/forecast.ts";
+import { type UsageTimeSeries, usageTimeSeriesPath } from "../../additions/wherry_api/metrics/usage_report.ts";
+import type { KubeletLink } from "../../additions/wherry_api/node/kubelet_link.ts";
+import { type Clock, sleep } from "../../env/clock.ts";
+import type { Pod } from "../../kinds/core/pod.ts";
+import type { Observed } from "../../kinds/kind.ts";
+import type { DiskStats, FileSystemStats } from "../../node/metrics/disk_stats.ts";
+import type { KernelFiles } from "../../node/metrics/kernel_files.ts";
 import { DayCounts, dayMinutes } from "./day_counts.ts";
 import { DiskGrowth } from "./disk_growth.ts";
 

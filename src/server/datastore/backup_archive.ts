@@ -1,4 +1,4 @@
-import { type BackupInfo, type Credentials, writeArchive } from "../../backup/archive.ts";
+import { type BackupInfo, type Credentials, writeArchive } from "../../additions/backup/archive.ts";
 import type { Client } from "../../client/client.ts";
 import { type Clock, rfc3339 } from "../../env/clock.ts";
 import type { KeyPair } from "../../env/pki.ts";

@@ -1,7 +1,7 @@
 import { describe, expect, test } from "bun:test";
-import { BackupError } from "../../backup/backup_error.ts";
-import { backupProblem } from "../../backup/backup_problem.ts";
-import { type BackupSchedule, BackupState, scheduleKey, scheduleObject } from "../../backup/schedule.ts";
+import { BackupError } from "../../additions/backup/backup_error.ts";
+import { backupProblem } from "../../additions/backup/backup_problem.ts";
+import { type BackupSchedule, BackupState, scheduleKey, scheduleObject } from "../../additions/backup/schedule.ts";
 import { type TestCluster, testCluster } from "../../control/cluster.test_support.ts";
 import { rfc3339 } from "../../env/clock.ts";
 import { configMapKind } from "../../kinds/core/config_map.ts";

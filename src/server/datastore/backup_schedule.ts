@@ -1,8 +1,10 @@
 /** The backup scheduler: decides when a backup is due, supervises the attempt and records the result. */
-import { BackupError } from "../../backup/backup_error.ts";
-import { vanishedPhrase } from "../../backup/backup_problem.ts";
-import { parseBackupName } from "../../backup/names.ts";
-import { type BackupSchedule, BackupState, scheduleObject, stateOfSchedule } from "../../backup/schedule.ts";
+import { BackupError } from "../../additions/backup/backup_error.ts";
+import { vanishedPhrase } from "../../additions/backup/backup_problem.ts";
+import { parseBackupName } from "../../additions/backup/names.ts";
+import { type BackupSchedule, BackupState, scheduleObject, stateOfSchedule } from "../../additions/backup/schedule.ts";
+import { lastArchive } from "../../additions/volumes/backup/destination_history.ts";
+import { findSchedule } from "../../additions/volumes/backup/schedule_objects.ts";
 import type { Client } from "../../client/client.ts";
 import { EventRecorder } from "../../client/events.ts";
 import { nextTime } from "../../control/workloads/cron_job/schedule_times.ts";
@@ -12,8 +14,6 @@ import { parseSchedule } from "../../kinds/batch/cron_schedule.ts";
 import { configMapKind } from "../../kinds/core/config_map.ts";
 import { editable } from "../../kinds/kind.ts";
 import { isNotFound } from "../../kinds/meta/status_error.ts";
-import { lastArchive } from "../../volumes/backup/destination_history.ts";
-import { findSchedule } from "../../volumes/backup/schedule_objects.ts";
 import { type Attempt, type BackupResult, type BackupSources, runScheduledBackup } from "./scheduled_backup.ts";
 
 export interface ScheduledBackupsOptions extends BackupSources {

@@ -1,8 +1,8 @@
 import { expect, test } from "bun:test";
+import { callAll, type GroupCall } from "../../additions/rpc/call_all.ts";
+import { nodeCaller } from "../../additions/rpc/caller.ts";
 import { silentLog } from "../../api/registry/cluster.test_support.ts";
 import { realRandom } from "../../env/real/random.ts";
-import { callAll, type GroupCall } from "../../rpc/call_all.ts";
-import { nodeCaller } from "../../rpc/caller.ts";
 import { VirtualClock } from "../../sim/clock.ts";
 import { KeyRing } from "./encryption.ts";
 

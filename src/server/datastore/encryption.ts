@@ -3,12 +3,12 @@
  * first key encrypts, and every key decrypts. A joining server receives them with the cluster's other secrets.
  */
 
+import type { GroupCall } from "../../additions/rpc/call_all.ts";
 import { EncryptionKeys } from "../../api/cluster_service.ts";
 import type { CredentialOptions } from "../../api/credentials.ts";
 import { derivedKey, type ValueCipher } from "../../api/registry/storage/encryption.ts";
 import { describeError, type Log } from "../../env/log.ts";
 import { StatusError } from "../../kinds/meta/status_error.ts";
-import type { GroupCall } from "../../rpc/call_all.ts";
 import { adoptEncryptionKeys } from "../rpc/server_operations.ts";
 
 const requestTimeoutMs = 20_000;

@@ -1,21 +1,21 @@
 /** One scheduled backup: check the destination, write and verify the archive, save the volumes, then prune. */
-import { lightWorkFactor } from "../../backup/encryption.ts";
-import { ownerOf } from "../../backup/names.ts";
-import type { PruneResult } from "../../backup/prune.ts";
-import { saveBackup } from "../../backup/save.ts";
+import { lightWorkFactor } from "../../additions/backup/encryption.ts";
+import { ownerOf } from "../../additions/backup/names.ts";
+import type { PruneResult } from "../../additions/backup/prune.ts";
+import { saveBackup } from "../../additions/backup/save.ts";
 import {
   type BackupSchedule,
   destinationAt,
   type KeptBackup,
   scheduleIdOf,
   type VolumeState,
-} from "../../backup/schedule.ts";
+} from "../../additions/backup/schedule.ts";
+import type { NodeCaller } from "../../additions/rpc/operation.ts";
+import { checkDestination, recordBackup } from "../../additions/volumes/backup/destination_history.ts";
 import type { Client } from "../../client/client.ts";
 import { sleep } from "../../env/clock.ts";
 import type { Env } from "../../env/env.ts";
 import { namespaceKind } from "../../kinds/core/namespace.ts";
-import type { NodeCaller } from "../../rpc/operation.ts";
-import { checkDestination, recordBackup } from "../../volumes/backup/destination_history.ts";
 import type { prepareScheduledVolumes, ScheduledVolumesOptions } from "./scheduled_volumes.ts";
 
 export interface BackupSources extends Pick<Env, "clock" | "log" | "disk" | "httpClient"> {
@@ -89,7 +89,7 @@ export async function runScheduledBackup(sources: BackupSources, attempt: Attemp
   // --keep may have been raised during the upload.
   const current = await attempt.reread();
   if (current === undefined) return { name };
-  const { maintainDestination } = await import("../../volumes/backup/maintenance.ts");
+  const { maintainDestination } = await import("../../additions/volumes/backup/maintenance.ts");
   const { checked, checkedPart, checkProblem } = attempt.before ?? {};
   const maintenance = {
     destination,

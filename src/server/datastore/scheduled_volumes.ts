@@ -1,10 +1,10 @@
 /** The volume half of a scheduled backup. Its failures are recorded, and never fail the backup of the objects. */
-import type { Destination } from "../../backup/destination.ts";
-import type { Encryption } from "../../backup/encryption.ts";
-import type { BackupSchedule } from "../../backup/schedule.ts";
+import type { Destination } from "../../additions/backup/destination.ts";
+import type { Encryption } from "../../additions/backup/encryption.ts";
+import type { BackupSchedule } from "../../additions/backup/schedule.ts";
+import { prepareVolumeBackup, type VolumeBackupOptions } from "../../additions/volumes/backup/prepare_backup.ts";
+import { summariseProblems } from "../../additions/volumes/backup/report.ts";
 import { describeError } from "../../env/log.ts";
-import { prepareVolumeBackup, type VolumeBackupOptions } from "../../volumes/backup/prepare_backup.ts";
-import { summariseProblems } from "../../volumes/backup/report.ts";
 
 export interface ScheduledVolumesOptions extends Pick<VolumeBackupOptions, "client" | "caller" | "clock" | "random"> {
   readonly schedule: BackupSchedule;

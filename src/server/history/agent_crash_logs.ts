@@ -1,12 +1,12 @@
 /** Records the last log lines of the containers that crash on agents, which cannot write to the store themselves. */
 
+import type { KubeletDirectory } from "../../additions/wherry_api/node/kubelet_link.ts";
 import type { Client } from "../../client/client.ts";
 import { Informer } from "../../client/informer.ts";
 import type { Env } from "../../env/env.ts";
 import { podKind } from "../../kinds/core/pod.ts";
 import { abortedWith } from "../../lib/abort.ts";
 import type { Store } from "../../store/store.ts";
-import type { KubeletDirectory } from "../../wherry_api/node/kubelet_link.ts";
 import type { AgentRegistry } from "../agent_hub/registry.ts";
 import { type CrashLogOptions, recordCrashLogs } from "./crash_logs.ts";
 

@@ -1,9 +1,9 @@
 import { expect, test } from "bun:test";
+import { changeReason, historyPath } from "../../additions/wherry_api/cluster/event_history.ts";
 import { deploymentKind } from "../../kinds/apps/deployment.ts";
 import { eventKind } from "../../kinds/core/event.ts";
 import { fleet } from "../../sim/fleet.ts";
 import { simulate } from "../../sim/simulation.ts";
-import { changeReason, historyPath } from "../../wherry_api/cluster/event_history.ts";
 
 test(
   "every server reports which user changed which fields of a workload, without values and without creating an Event",

@@ -3,15 +3,15 @@
  * Values are omitted because they may be secret.
  */
 
+import type { HistoryEvent } from "../../additions/history/history_event.ts";
+import { changeReason } from "../../additions/wherry_api/cluster/event_history.ts";
 import { equalJson } from "../../api/registry/object.ts";
 import type { ChangeListener } from "../../api/registry/registry.ts";
 import { TtlLeases } from "../../api/registry/storage/ttl_leases.ts";
 import type { Env } from "../../env/env.ts";
 import { describeError } from "../../env/log.ts";
-import type { HistoryEvent } from "../../history/history_event.ts";
 import { isRecord } from "../../lib/record.ts";
 import type { Store } from "../../store/store.ts";
-import { changeReason } from "../../wherry_api/cluster/event_history.ts";
 import { storeHistoryRecord } from "./recent_events.ts";
 
 const workloads = new Set(["deployments.apps", "statefulsets.apps", "daemonsets.apps", "cronjobs.batch"]);

@@ -3,21 +3,21 @@
  * servers have it even if the pod or the node is lost.
  */
 
+import { terminationText } from "../../additions/diagnosis/exit_code.ts";
+import { lastTermination, type Status, statusesOf } from "../../additions/diagnosis/pod_view.ts";
+import type { HistoryEvent } from "../../additions/history/history_event.ts";
+import { crashReason } from "../../additions/wherry_api/cluster/event_history.ts";
+import type { KubeletLink } from "../../additions/wherry_api/node/kubelet_link.ts";
 import { TtlLeases } from "../../api/registry/storage/ttl_leases.ts";
 import type { Informer } from "../../client/informer.ts";
-import { terminationText } from "../../diagnosis/exit_code.ts";
-import { lastTermination, type Status, statusesOf } from "../../diagnosis/pod_view.ts";
 import { abortAfter } from "../../env/clock.ts";
 import type { Env } from "../../env/env.ts";
 import { describeError } from "../../env/log.ts";
-import type { HistoryEvent } from "../../history/history_event.ts";
 import type { Pod } from "../../kinds/core/pod.ts";
 import type { Observed } from "../../kinds/kind.ts";
 import { timeMs } from "../../kinds/meta/timestamp.ts";
 import { keyBytes } from "../../store/bytes.ts";
 import type { Store } from "../../store/store.ts";
-import { crashReason } from "../../wherry_api/cluster/event_history.ts";
-import type { KubeletLink } from "../../wherry_api/node/kubelet_link.ts";
 import { crashLogPrefix, retentionSeconds, storeHistoryRecord } from "./recent_events.ts";
 
 export interface CrashLogOptions extends Pick<Env, "clock" | "log"> {

@@ -1,5 +1,4 @@
-import type { HistoryService } from "../../api/history_service.ts";
-import type { History } from "../../history/history.ts";
+import type { History } from "../../additions/history/history.ts";
 import {
   addTo,
   asEvent,
@@ -8,7 +7,8 @@ import {
   historyEventOf,
   mergeReplicas,
   type NamespaceIdentity,
-} from "../../history/history_event.ts";
+} from "../../additions/history/history_event.ts";
+import type { HistoryService } from "../../api/history_service.ts";
 import type { Rpc } from "../rpc/open_rpc.ts";
 import { readHistory } from "../rpc/server_operations.ts";
 

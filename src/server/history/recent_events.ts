@@ -1,9 +1,10 @@
 /** What the store retains for an hour: Events, containers' last log lines, and the authors of workload changes. */
+
+import type { Recent } from "../../additions/history/history.ts";
+import { HistoryEvent, historyEvent, type NamespaceIdentity } from "../../additions/history/history_event.ts";
 import { objectKey } from "../../api/registry/storage/keys.ts";
 import type { TtlLeases } from "../../api/registry/storage/ttl_leases.ts";
 import type { Client } from "../../client/client.ts";
-import type { Recent } from "../../history/history.ts";
-import { HistoryEvent, historyEvent, type NamespaceIdentity } from "../../history/history_event.ts";
 import { eventKind } from "../../kinds/core/event.ts";
 import { namespaceKind } from "../../kinds/core/namespace.ts";
 import { keyBytes } from "../../store/bytes.ts";

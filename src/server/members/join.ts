@@ -3,6 +3,7 @@
  * cluster by the CA hash in that token.
  */
 import type { z } from "zod";
+import { caHash, type JoinRole, parseJoinToken } from "../../additions/wherry_api/cluster/bootstrap_token.ts";
 import { type ClusterSettings, JoinGrant, type JoiningMember, type MemberGrant } from "../../api/cluster_service.ts";
 import { sleep } from "../../env/clock.ts";
 import type { Env } from "../../env/env.ts";
@@ -11,7 +12,6 @@ import { describeError } from "../../env/log.ts";
 import { abortedWith } from "../../lib/abort.ts";
 import { etcdScheme, type MemberDetails, type MemberSlot } from "../../store/cluster.ts";
 import { readIdText, readMemberText } from "../../store/membership/members_file.ts";
-import { caHash, type JoinRole, parseJoinToken } from "../../wherry_api/cluster/bootstrap_token.ts";
 import type { Config } from "../config/config.ts";
 import type { AgentJoinRequest } from "../tunnel/agent_protocol.ts";
 

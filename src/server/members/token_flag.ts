@@ -1,6 +1,12 @@
 /** The meaning of `--token`. It follows from the token's form, so it is the same at every start. */
+
+import {
+  caHash,
+  isJoinToken,
+  parseJoinToken,
+  tokenWarningFile,
+} from "../../additions/wherry_api/cluster/bootstrap_token.ts";
 import type { Disk } from "../../env/disk.ts";
-import { caHash, isJoinToken, parseJoinToken, tokenWarningFile } from "../../wherry_api/cluster/bootstrap_token.ts";
 import { ConfigError } from "../config/settings.ts";
 
 interface TokenFlags {

@@ -1,8 +1,9 @@
 /** Exchanges images between servers. An agent uses ../agent/image_peers.ts. */
+
+import type { OperationHandlers } from "../../additions/rpc/operation.ts";
 import type { ImageService } from "../../api/image_service.ts";
 import { StatusError } from "../../kinds/meta/status_error.ts";
 import { type ImagePeers, offerTimeoutMs, type PeerOffer } from "../../node/images/peers.ts";
-import type { OperationHandlers } from "../../rpc/operation.ts";
 import type { Servers } from "../members/membership.ts";
 import type { Rpc } from "../rpc/open_rpc.ts";
 import { downloadImage, offerImage } from "../rpc/server_operations.ts";

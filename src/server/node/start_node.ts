@@ -1,5 +1,7 @@
 /** Starts the components that every node runs, whether it is a server or an agent. */
 
+import { upgradeOperation } from "../../additions/upgrade/node_protocol.ts";
+import type { KubeletLink } from "../../additions/wherry_api/node/kubelet_link.ts";
 import type { ImageService } from "../../api/image_service.ts";
 import type { Informer } from "../../client/informer.ts";
 import type { HttpState } from "../../ingress/http_state.ts";
@@ -10,8 +12,6 @@ import type { ProxyController } from "../../proxy/controller.ts";
 import { portsOfOtherProcesses } from "../../proxy/http_ports.ts";
 import type { ProxyLink } from "../../proxy/state.ts";
 import { withHttpObserver } from "../../proxy/traffic/http_requests.ts";
-import { upgradeOperation } from "../../upgrade/node_protocol.ts";
-import type { KubeletLink } from "../../wherry_api/node/kubelet_link.ts";
 import type { Config } from "../config/config.ts";
 import type { Lifecycle } from "../lifecycle.ts";
 import type { Rpc } from "../rpc/open_rpc.ts";

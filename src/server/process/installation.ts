@@ -1,8 +1,9 @@
 /** Keeps a node's installation record up to date. See installation/DESIGN.md. */
+
+import { type InstallationRecord, readRecord, updateRecord } from "../../additions/installation/record.ts";
+import type { Settings } from "../../additions/installation/service.ts";
 import type { Env } from "../../env/env.ts";
 import { describeError } from "../../env/log.ts";
-import { type InstallationRecord, readRecord, updateRecord } from "../../installation/record.ts";
-import type { Settings } from "../../installation/service.ts";
 
 /** Secrets, and settings that apply to one start only. */
 export const isTransient = (name: string) =>

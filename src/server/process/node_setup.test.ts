@@ -1,9 +1,9 @@
 import { expect, test } from "bun:test";
+import { diskWith, unit, unitPath } from "../../additions/installation/disk.test_support.ts";
+import { readText } from "../../additions/installation/files.ts";
+import { nodeService } from "../../additions/installation/service.ts";
 import type { Disk } from "../../env/disk.ts";
 import type { Log } from "../../env/log.ts";
-import { diskWith, unit, unitPath } from "../../installation/disk.test_support.ts";
-import { readText } from "../../installation/files.ts";
-import { nodeService } from "../../installation/service.ts";
 import { readConfig } from "../config/read_config.ts";
 import { upCommand } from "../config/up_command.ts";
 import { recordStart } from "./installation.ts";

@@ -1,17 +1,24 @@
 /** Connects `wherry up` and `wherry witness` to the host's service. See installation/DESIGN.md. */
-import type { Disk } from "../../env/disk.ts";
-import { describeError, type Log } from "../../env/log.ts";
-import { readText } from "../../installation/files.ts";
-import { isSamePath } from "../../installation/local_node.ts";
-import { readRecord, updateRecord } from "../../installation/record.ts";
-import { readPointer, readService, type Service, type ServiceKind, type Settings } from "../../installation/service.ts";
+
+import { readText } from "../../additions/installation/files.ts";
+import { isSamePath } from "../../additions/installation/local_node.ts";
+import { readRecord, updateRecord } from "../../additions/installation/record.ts";
+import {
+  readPointer,
+  readService,
+  type Service,
+  type ServiceKind,
+  type Settings,
+} from "../../additions/installation/service.ts";
 import {
   containsNode,
   isInService,
   saveSettings,
   whyNoNewCluster,
   writePointer,
-} from "../../installation/service_setup.ts";
+} from "../../additions/installation/service_setup.ts";
+import type { Disk } from "../../env/disk.ts";
+import { describeError, type Log } from "../../env/log.ts";
 import { commandLineSettings, givenSettings, type ServerCommand, type SettingSources } from "../config/settings.ts";
 import { isTransient } from "./installation.ts";
 

@@ -6,7 +6,7 @@ import { freePort } from "../../env/real/real.test_support.ts";
 
 const main = join(import.meta.dir, "../../main.ts");
 /** One backup from each release, taken by its `wherry backup now`. Never delete these files. */
-const oldBackups = join(import.meta.dir, "../../backup/testdata");
+const oldBackups = join(import.meta.dir, "../../additions/backup/testdata");
 const environment = { ...process.env, WHERRY_BACKUP_PASSPHRASE: "a passphrase for tests" };
 
 const run = (args: readonly string[], extraEnv: Readonly<Record<string, string>> = {}) =>

@@ -14,9 +14,9 @@ import {
 } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
+import { protectExistingEntries } from "../../additions/installation/data_directory.ts";
+import { diskWith, unit, unitPath } from "../../additions/installation/disk.test_support.ts";
 import { realDisk } from "../../env/real/fs/disk.ts";
-import { protectExistingEntries } from "../../installation/data_directory.ts";
-import { diskWith, unit, unitPath } from "../../installation/disk.test_support.ts";
 import { directoriesOf, removeEmpty, removeNode, surveyNode, unmountBelow } from "./uninstall.ts";
 
 const recordRole = (dataDir: string, role: string) =>

@@ -1,8 +1,15 @@
 /** The part of `wherry uninstall` that concerns a node's systemd service. */
+
+import { findLocalNode, isSamePath } from "../../additions/installation/local_node.ts";
+import {
+  nodeService,
+  readPointer,
+  readService,
+  type ServiceKind,
+  witnessService,
+} from "../../additions/installation/service.ts";
+import { retireSettings } from "../../additions/installation/service_setup.ts";
 import type { Disk } from "../../env/disk.ts";
-import { findLocalNode, isSamePath } from "../../installation/local_node.ts";
-import { nodeService, readPointer, readService, type ServiceKind, witnessService } from "../../installation/service.ts";
-import { retireSettings } from "../../installation/service_setup.ts";
 
 /** These settings describe the host rather than the node, so they are retained if Wherry stays installed. */
 const hostSettings = ["data-dir", "docker-host", "default-local-storage-path", "volume-pool-path"];

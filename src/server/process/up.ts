@@ -8,8 +8,18 @@ import { existsSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import { fileURLToPath } from "node:url";
 import { parse as parseYaml } from "yaml";
-import { restoredSettingsFile } from "../../backup/restored_settings.ts";
-import { isolatedReader } from "../../deploy/read/real/isolated_reader.ts";
+import { restoredSettingsFile } from "../../additions/backup/restored_settings.ts";
+import { isolatedReader } from "../../additions/deploy/read/real/isolated_reader.ts";
+import { protectExistingEntries, UnusableDirectory } from "../../additions/installation/data_directory.ts";
+import { defaultDockerHost } from "../../additions/installation/local_node.ts";
+import { nodeService } from "../../additions/installation/service.ts";
+import { installationOfProcess } from "../../additions/upgrade/real/this_process.ts";
+import { dockerFreezer } from "../../additions/volumes/backup/real/freezer.ts";
+import { lazyRestic } from "../../additions/volumes/backup/real/lazy_restic.ts";
+import { GuardProcess, guardDirectory } from "../../additions/volumes/fencing/real/guard_process.ts";
+import { prepareWatchdog } from "../../additions/volumes/fencing/real/watchdog.ts";
+import { BtrfsPool } from "../../additions/volumes/pool/real/btrfs_pool.ts";
+import { realRestoreFiles } from "../../additions/volumes/restore/real/files.ts";
 import type { Env } from "../../env/env.ts";
 import { describeError } from "../../env/log.ts";
 import { realClock } from "../../env/real/clock.ts";
@@ -30,9 +40,6 @@ import { NetnsDialer } from "../../env/real/net/netns_dialer.ts";
 import { createPluginSockets } from "../../env/real/net/plugin_sockets.ts";
 import { realDialer } from "../../env/real/net/pod_dialer.ts";
 import { publicAddressesOf } from "../../env/real/net/public_addresses.ts";
-import { protectExistingEntries, UnusableDirectory } from "../../installation/data_directory.ts";
-import { defaultDockerHost } from "../../installation/local_node.ts";
-import { nodeService } from "../../installation/service.ts";
 import { DockerConnection } from "../../node/docker/real/connection.ts";
 import { createDockerRuntime } from "../../node/docker/real/runtime.ts";
 import { dockerVolumes } from "../../node/image_volumes/docker_volumes.ts";
@@ -42,13 +49,6 @@ import { enableFlowAccounting, readKernelFlows } from "../../proxy/dataplane/con
 import { connectProxy } from "../../proxy/dataplane/control/spawn.ts";
 import { defaultPrivateAddress } from "../../proxy/dataplane/nftables/host_network.ts";
 import { bootedPath } from "../../proxy/dataplane/systemd_scope.ts";
-import { installationOfProcess } from "../../upgrade/real/this_process.ts";
-import { dockerFreezer } from "../../volumes/backup/real/freezer.ts";
-import { lazyRestic } from "../../volumes/backup/real/lazy_restic.ts";
-import { GuardProcess, guardDirectory } from "../../volumes/fencing/real/guard_process.ts";
-import { prepareWatchdog } from "../../volumes/fencing/real/watchdog.ts";
-import { BtrfsPool } from "../../volumes/pool/real/btrfs_pool.ts";
-import { realRestoreFiles } from "../../volumes/restore/real/files.ts";
 import { podsLimitsOf } from "../config/capacity_flags.ts";
 import type { Config } from "../config/config.ts";
 import { type ConfigSources, readConfig } from "../config/read_config.ts";
@@ -216,7 +216,8 @@ export async function up(argv: readonly string[], version: string): Promise<numb
       peers: linkWithFallbackAddresses(env.peers, config),
       version,
       consoleApp: async () =>
-        (await import("../../console/app_files.ts")).builtApp ?? (await import("./bundled_console.ts")).bundleConsole(),
+        (await import("../../additions/console/app_files.ts")).builtApp ??
+        (await import("./bundled_console.ts")).bundleConsole(),
       containerRuntime: (clusterUid) =>
         createDockerRuntime({
           dockerHost,
@@ -236,7 +237,8 @@ export async function up(argv: readonly string[], version: string): Promise<numb
         statePath: join(config.dataDir, "frozen-containers.json"),
         thawCommand: selfCommand("thaw-containers"),
       }),
-      git: async () => (await import("../../sources/git/real/host_git.ts")).hostGit({ environment: process.env }),
+      git: async () =>
+        (await import("../../additions/sources/git/real/host_git.ts")).hostGit({ environment: process.env }),
       restoreFiles: realRestoreFiles,
       readDeployInput: isolatedReader({ ...selfCommand("read-deploy-input"), clock: env.clock }),
       addressLink,
@@ -254,7 +256,8 @@ export async function up(argv: readonly string[], version: string): Promise<numb
         connectInside: (...target) => netnsDialer.connect(...target),
       },
       storageDirectories: realVolumeDirectories,
-      directoryCopies: async () => (await import("../../volumes/move/real/directory_copies.ts")).realDirectoryCopies,
+      directoryCopies: async () =>
+        (await import("../../additions/volumes/move/real/directory_copies.ts")).realDirectoryCopies,
       webSocketClient: {
         // Loaded on first use, for the logs and streams of pods on other nodes.
         connect: async (url, options) =>

@@ -2,6 +2,9 @@
 
 import { readFileSync } from "node:fs";
 import { parse as parseYaml } from "yaml";
+import { protectExistingEntries, UnusableDirectory } from "../../additions/installation/data_directory.ts";
+import { type Settings, witnessService } from "../../additions/installation/service.ts";
+import { installationOfProcess } from "../../additions/upgrade/real/this_process.ts";
 import { type JoiningMember, MemberGrant } from "../../api/cluster_service.ts";
 import { loadPeerIdentity } from "../../api/credentials.ts";
 import type { Env } from "../../env/env.ts";
@@ -10,11 +13,8 @@ import { realClock } from "../../env/real/clock.ts";
 import { realEnv } from "../../env/real/env.ts";
 import { realDisk } from "../../env/real/fs/disk.ts";
 import { releaseMemoryWhenIdle } from "../../env/real/host/idle_memory.ts";
-import { protectExistingEntries, UnusableDirectory } from "../../installation/data_directory.ts";
-import { type Settings, witnessService } from "../../installation/service.ts";
 import type { MemberSlot } from "../../store/cluster.ts";
 import { containsWitness, startWitness, type Witness, WitnessRemoved } from "../../store/witness/witness.ts";
-import { installationOfProcess } from "../../upgrade/real/this_process.ts";
 import { rejectAgentDirectory } from "../agent/agent_files.ts";
 import { ConfigError, givenSettings, serverHelp } from "../config/settings.ts";
 import { whyNoUpgrade } from "../config/upgrade_flags.ts";

@@ -3,20 +3,20 @@
  * "n2" is another server and "old" one of an earlier release. "a1", "a2" and "a3" are their agents; "w" is a witness.
  */
 
+import { NodeOperations } from "../../additions/rpc/handlers.ts";
+import type { Installation } from "../../additions/upgrade/node_protocol.ts";
+import { upgradeOperation } from "../../additions/upgrade/node_protocol.ts";
+import type { ByteStream, ContainerStream, KubeletLink } from "../../additions/wherry_api/node/kubelet_link.ts";
 import { rpcVersionHeader } from "../../api/cluster_service.ts";
 import { testServer } from "../../api/http/http.test_support.ts";
 import type { Clock } from "../../env/clock.ts";
 import type { HttpClient, HttpHandler, HttpRelay, RawConnection } from "../../env/http.ts";
 import { badRequest } from "../../kinds/meta/status_error.ts";
 import { Tunnel } from "../../protocols/tunnel/tunnel.ts";
-import { NodeOperations } from "../../rpc/handlers.ts";
 import { VirtualClock } from "../../sim/clock.ts";
 import { SimulatedHttp } from "../../sim/devices/http.ts";
 import { connectionPair } from "../../sim/devices/raw_connection.ts";
 import type { Member } from "../../store/cluster.ts";
-import type { Installation } from "../../upgrade/node_protocol.ts";
-import { upgradeOperation } from "../../upgrade/node_protocol.ts";
-import type { ByteStream, ContainerStream, KubeletLink } from "../../wherry_api/node/kubelet_link.ts";
 import { serveServer } from "../agent/serve_server.ts";
 import { openRpc, type Rpc, type RpcEnv } from "./open_rpc.ts";
 import { serveWitnessCall } from "./witness_link.ts";

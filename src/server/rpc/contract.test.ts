@@ -1,9 +1,9 @@
 /** What every transport to a node guarantees. A new transport gets a line in `transports`. */
 import { describe, expect, test } from "bun:test";
 import { z } from "zod";
+import type { Download, Operation } from "../../additions/rpc/operation.ts";
+import { upgradeOperation } from "../../additions/upgrade/node_protocol.ts";
 import { StatusError } from "../../kinds/meta/status_error.ts";
-import type { Download, Operation } from "../../rpc/operation.ts";
-import { upgradeOperation } from "../../upgrade/node_protocol.ts";
 import { bytesOf, never, TestNodes } from "./cluster.test_support.ts";
 import { confirmQuorum } from "./server_operations.ts";
 

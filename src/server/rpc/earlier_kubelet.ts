@@ -1,3 +1,11 @@
+import type {
+  AttachRequest,
+  ByteStream,
+  ContainerStream,
+  ExecRequest,
+  KubeletLink,
+  PodRef,
+} from "../../additions/wherry_api/node/kubelet_link.ts";
 import {
   bodyChunks,
   type ClientTls,
@@ -10,14 +18,6 @@ import { describeError } from "../../env/log.ts";
 import { readStatus } from "../../kinds/meta/read_status.ts";
 import { StatusError } from "../../kinds/meta/status_error.ts";
 import { isRecord } from "../../lib/record.ts";
-import type {
-  AttachRequest,
-  ByteStream,
-  ContainerStream,
-  ExecRequest,
-  KubeletLink,
-  PodRef,
-} from "../../wherry_api/node/kubelet_link.ts";
 
 export interface EarlierKubeletOptions {
   readonly nodeName: string;

@@ -3,6 +3,14 @@
  * This server authenticates with a short-lived client certificate, so the receiver gets nothing that it could reuse.
  */
 
+import { NodeOperations } from "../../additions/rpc/handlers.ts";
+import { historyPath } from "../../additions/wherry_api/cluster/event_history.ts";
+import type { KubeletLink, PodRef } from "../../additions/wherry_api/node/kubelet_link.ts";
+import {
+  forwardedAccessHeader,
+  type NodeOperationRequest,
+  nodeOperationPath,
+} from "../../additions/wherry_api/storage/node_operations.ts";
 import { imagePath } from "../../api/image_service.ts";
 import { Client } from "../../client/client.ts";
 import { httpTransport } from "../../client/http_transport.ts";
@@ -16,14 +24,6 @@ import { podKind } from "../../kinds/core/pod.ts";
 import { readStatus } from "../../kinds/meta/read_status.ts";
 import { badRequest, StatusError } from "../../kinds/meta/status_error.ts";
 import type { Dialer } from "../../node/host.ts";
-import { NodeOperations } from "../../rpc/handlers.ts";
-import { historyPath } from "../../wherry_api/cluster/event_history.ts";
-import type { KubeletLink, PodRef } from "../../wherry_api/node/kubelet_link.ts";
-import {
-  forwardedAccessHeader,
-  type NodeOperationRequest,
-  nodeOperationPath,
-} from "../../wherry_api/storage/node_operations.ts";
 import { earlierKubelet } from "./earlier_kubelet.ts";
 import { type NodeLink, type ServerAddress, unreachable } from "./node_link.ts";
 import {

@@ -1,6 +1,6 @@
+import type { KubeletLink } from "../../additions/wherry_api/node/kubelet_link.ts";
+import type { NodeOperationRequest } from "../../additions/wherry_api/storage/node_operations.ts";
 import { StatusError } from "../../kinds/meta/status_error.ts";
-import type { KubeletLink } from "../../wherry_api/node/kubelet_link.ts";
-import type { NodeOperationRequest } from "../../wherry_api/storage/node_operations.ts";
 
 /** One transport to one node. Every implementation passes contract.test.ts. */
 export interface NodeLink {

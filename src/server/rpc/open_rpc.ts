@@ -1,16 +1,17 @@
 /** Connects a server to the other nodes. See ../../rpc/DESIGN.md. */
+
+import { callAll, type GroupCall } from "../../additions/rpc/call_all.ts";
+import { nodeCaller } from "../../additions/rpc/caller.ts";
+import { CallCredentials } from "../../additions/rpc/credentials.ts";
+import { NodeOperations } from "../../additions/rpc/handlers.ts";
+import type { NodeCaller } from "../../additions/rpc/operation.ts";
+import type { KubeletDirectory, KubeletLink } from "../../additions/wherry_api/node/kubelet_link.ts";
 import type { ApiHandler } from "../../api/http/app.ts";
 import type { VolumeService } from "../../api/volume_service.ts";
 import type { Env } from "../../env/env.ts";
 import type { HttpClient, HttpHandler } from "../../env/http.ts";
 import { describeError } from "../../env/log.ts";
 import type { KeyPair } from "../../env/pki.ts";
-import { callAll, type GroupCall } from "../../rpc/call_all.ts";
-import { nodeCaller } from "../../rpc/caller.ts";
-import { CallCredentials } from "../../rpc/credentials.ts";
-import { NodeOperations } from "../../rpc/handlers.ts";
-import type { NodeCaller } from "../../rpc/operation.ts";
-import type { KubeletDirectory, KubeletLink } from "../../wherry_api/node/kubelet_link.ts";
 import type { AgentTunnels } from "../agent_hub/tunnels.ts";
 import type { AgentVolumeCalls } from "../agent_hub/volume_calls.ts";
 import type { Servers } from "../members/membership.ts";

@@ -1,8 +1,8 @@
 /** Chooses the transport to a node. Every call that a server makes to a node passes through here. */
 
-import { upgradeOperation } from "../../upgrade/node_protocol.ts";
-import type { KubeletLink } from "../../wherry_api/node/kubelet_link.ts";
-import type { NodeOperationRequest } from "../../wherry_api/storage/node_operations.ts";
+import { upgradeOperation } from "../../additions/upgrade/node_protocol.ts";
+import type { KubeletLink } from "../../additions/wherry_api/node/kubelet_link.ts";
+import type { NodeOperationRequest } from "../../additions/wherry_api/storage/node_operations.ts";
 import { type NodeLink, type ServerAddress, unreachable } from "./node_link.ts";
 
 export interface RouterOptions {

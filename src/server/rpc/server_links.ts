@@ -1,4 +1,7 @@
 /** The transport to other servers, and through them to their agents. server_routes.ts is the other side. */
+
+import type { CallCredentials } from "../../additions/rpc/credentials.ts";
+import type { KubeletLink } from "../../additions/wherry_api/node/kubelet_link.ts";
 import { rpcVersionHeader } from "../../api/cluster_service.ts";
 import type { Env } from "../../env/env.ts";
 import { type HttpClient, readBodyText } from "../../env/http.ts";
@@ -6,8 +9,6 @@ import { describeError } from "../../env/log.ts";
 import { readStatus } from "../../kinds/meta/read_status.ts";
 import { StatusError } from "../../kinds/meta/status_error.ts";
 import { Tunnel } from "../../protocols/tunnel/tunnel.ts";
-import type { CallCredentials } from "../../rpc/credentials.ts";
-import type { KubeletLink } from "../../wherry_api/node/kubelet_link.ts";
 import { tunnelProtocol } from "../tunnel/agent_protocol.ts";
 import { type KubeletStreamHeader, tunnelKubelet } from "../tunnel/kubelet_stream.ts";
 import { operationBody } from "../tunnel/operation_stream.ts";

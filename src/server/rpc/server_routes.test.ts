@@ -1,13 +1,13 @@
 import { expect, test } from "bun:test";
 import { z } from "zod";
+import { nodeCaller } from "../../additions/rpc/caller.ts";
+import { validMs } from "../../additions/rpc/credentials.ts";
+import type { Operation } from "../../additions/rpc/operation.ts";
+import { nodeOperationPath } from "../../additions/wherry_api/storage/node_operations.ts";
 import { token as adminToken } from "../../api/http/http.test_support.ts";
 import { bodyChunks } from "../../env/http.ts";
 import { readStatus } from "../../kinds/meta/read_status.ts";
 import { Tunnel } from "../../protocols/tunnel/tunnel.ts";
-import { nodeCaller } from "../../rpc/caller.ts";
-import { validMs } from "../../rpc/credentials.ts";
-import type { Operation } from "../../rpc/operation.ts";
-import { nodeOperationPath } from "../../wherry_api/storage/node_operations.ts";
 import { tunnelKubelet } from "../tunnel/kubelet_stream.ts";
 import { never, TestNodes } from "./cluster.test_support.ts";
 

@@ -1,6 +1,9 @@
 /**
  * Serves the calls of other servers, in front of the API. It accepts only their credentials, and the API never does.
  */
+
+import { type CallCredentials, ExpiredCredential, timeHeader } from "../../additions/rpc/credentials.ts";
+import type { KubeletLink } from "../../additions/wherry_api/node/kubelet_link.ts";
 import type { ApiHandler } from "../../api/http/app.ts";
 import { readBody } from "../../api/http/codec/body.ts";
 import { errorResponse } from "../../api/http/respond.ts";
@@ -9,8 +12,6 @@ import type { Clock } from "../../env/clock.ts";
 import type { HttpHandler, Peer, ProtocolSwitch } from "../../env/http.ts";
 import { badRequest, StatusError } from "../../kinds/meta/status_error.ts";
 import { Tunnel } from "../../protocols/tunnel/tunnel.ts";
-import { type CallCredentials, ExpiredCredential, timeHeader } from "../../rpc/credentials.ts";
-import type { KubeletLink } from "../../wherry_api/node/kubelet_link.ts";
 import { componentIdentity } from "../api/in_process_transport.ts";
 import { tunnelProtocol } from "../tunnel/agent_protocol.ts";
 import { KubeletStreamHeader, serveKubeletStream } from "../tunnel/kubelet_stream.ts";

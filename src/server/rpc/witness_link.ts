@@ -1,17 +1,17 @@
 /** The transport to a witness: the peer link, on which both ends are pinned to their keys. It only carries upgrades. */
 import { z } from "zod";
-import type { Clock } from "../../env/clock.ts";
-import { describeError } from "../../env/log.ts";
-import { StatusError } from "../../kinds/meta/status_error.ts";
-import { NodeOperations } from "../../rpc/handlers.ts";
-import type { ClusterStore } from "../../store/cluster.ts";
+import { NodeOperations } from "../../additions/rpc/handlers.ts";
 import {
   type Installation,
   NodeRequest,
   NodeStatus,
   timeoutMsOf,
   upgradeOperation,
-} from "../../upgrade/node_protocol.ts";
+} from "../../additions/upgrade/node_protocol.ts";
+import type { Clock } from "../../env/clock.ts";
+import { describeError } from "../../env/log.ts";
+import { StatusError } from "../../kinds/meta/status_error.ts";
+import type { ClusterStore } from "../../store/cluster.ts";
 import type { NodeLink } from "./node_link.ts";
 
 const Response = z.union([z.object({ status: NodeStatus }), z.object({ error: z.string() })]);

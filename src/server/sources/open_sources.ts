@@ -1,13 +1,13 @@
 /** Connects Git sources to the API and to the leader. Their code is loaded when the first source is used. */
 
+import type { SourceContext } from "../../additions/sources/context.ts";
+import type { Poller } from "../../additions/sources/poller.ts";
+import { sourceSecrets } from "../../additions/sources/source_secrets.ts";
 import { Client } from "../../client/client.ts";
 import { Informer } from "../../client/informer.ts";
 import { describeError } from "../../env/log.ts";
 import { secretKind } from "../../kinds/core/secret.ts";
 import { StatusError } from "../../kinds/meta/status_error.ts";
-import type { SourceContext } from "../../sources/context.ts";
-import type { Poller } from "../../sources/poller.ts";
-import { sourceSecrets } from "../../sources/source_secrets.ts";
 import type { ApiServer } from "../api/api_server.ts";
 import type { CallerRoute } from "../api/caller_routes.ts";
 import type { ClientAs } from "../api/identity_client.ts";
@@ -38,12 +38,12 @@ export function openSources(
   const identity = componentIdentity("system:wherry", "system:masters");
   let serverClientAs: ClientAs | undefined;
   const releaseRecords = async (sourceName: string) => {
-    const store = await import("../../deploy/record/store.ts");
+    const store = await import("../../additions/deploy/record/store.ts");
     if (serverClientAs !== undefined) await store.releaseRecords(serverClientAs(identity), sourceName);
   };
   let shared: Promise<Omit<SourceContext, "clientAs">> | undefined;
   const context = () => {
-    shared ??= import("../../sources/stored_source.ts").then(async ({ signingKey }) => ({
+    shared ??= import("../../additions/sources/stored_source.ts").then(async ({ signingKey }) => ({
       git: await git(),
       clock,
       random,
@@ -66,7 +66,7 @@ export function openSources(
     const client = new Client(inProcessTransport(api.core, identity, "wherry", term));
     const secrets = new Informer(secretKind, { client, clock, random, log, select: sourceSecrets });
     const load = async () => {
-      const { Poller } = await import("../../sources/poller.ts");
+      const { Poller } = await import("../../additions/sources/poller.ts");
       const asUser: SourceContext["clientAs"] = (user, stop) =>
         clientAs(user, { userAgent: "wherry-source", signal: stop });
       poller = new Poller({ ...(await context()), client, clientAs: asUser }, signal);

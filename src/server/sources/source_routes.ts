@@ -1,19 +1,19 @@
 /** The HTTP side of sources/source_service.ts. */
 
 import type { z } from "zod";
+import { hazardText } from "../../additions/deploy/plan/hazard.ts";
+import { NeedsApproval } from "../../additions/sources/commit_check.ts";
+import type { SourceContext } from "../../additions/sources/context.ts";
+import { Approval, NewSource, SourceChange } from "../../additions/sources/source.ts";
+import { SourceError } from "../../additions/sources/source_error.ts";
+import { SourceService } from "../../additions/sources/source_service.ts";
+import { publicSource, type StoredSource } from "../../additions/sources/stored_source.ts";
 import { authorize } from "../../api/authorization.ts";
 import { jsonResponse, methodNotAllowed, pathNotFound } from "../../api/http/respond.ts";
 import { describeIssues, type JsonBodyOptions, readJson } from "../../api/http/wherry/json_body.ts";
-import { hazardText } from "../../deploy/plan/hazard.ts";
 import type { Env } from "../../env/env.ts";
 import { StatusError } from "../../kinds/meta/status_error.ts";
 import { abortedWith } from "../../lib/abort.ts";
-import { NeedsApproval } from "../../sources/commit_check.ts";
-import type { SourceContext } from "../../sources/context.ts";
-import { Approval, NewSource, SourceChange } from "../../sources/source.ts";
-import { SourceError } from "../../sources/source_error.ts";
-import { SourceService } from "../../sources/source_service.ts";
-import { publicSource, type StoredSource } from "../../sources/stored_source.ts";
 import type { ApiServer } from "../api/api_server.ts";
 import type { Caller } from "../api/caller_routes.ts";
 import type { Rpc } from "../rpc/open_rpc.ts";

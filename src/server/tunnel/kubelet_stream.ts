@@ -1,11 +1,16 @@
 /** Logs, exec, attach and port-forward as streams of a tunnel: the server's client, and the agent's handler. */
 import { z } from "zod";
+import type {
+  ByteStream,
+  ContainerStream,
+  KubeletLink,
+  LogRequest,
+} from "../../additions/wherry_api/node/kubelet_link.ts";
 import { describeError } from "../../env/log.ts";
 import { readStatus } from "../../kinds/meta/read_status.ts";
 import { StatusError } from "../../kinds/meta/status_error.ts";
 import type { Tunnel } from "../../protocols/tunnel/tunnel.ts";
 import type { TunnelStream } from "../../protocols/tunnel/tunnel_stream.ts";
-import type { ByteStream, ContainerStream, KubeletLink, LogRequest } from "../../wherry_api/node/kubelet_link.ts";
 import { fetchThrough } from "./http_stream.ts";
 
 const Pod = z.object({ namespace: z.string(), name: z.string(), uid: z.string() });

@@ -1,6 +1,8 @@
 /** Operations as streams of a tunnel: the server's client, and the agent's handler. */
 
 import { z } from "zod";
+import type { NodeOperations } from "../../additions/rpc/handlers.ts";
+import type { NodeOperationRequest } from "../../additions/wherry_api/storage/node_operations.ts";
 import { errorResponse } from "../../api/http/respond.ts";
 import { operationResponse } from "../../api/http/wherry/volume_route.ts";
 import { bodyChunks, readBodyText } from "../../env/http.ts";
@@ -8,8 +10,6 @@ import { describeError } from "../../env/log.ts";
 import { readStatus } from "../../kinds/meta/read_status.ts";
 import { StatusError } from "../../kinds/meta/status_error.ts";
 import type { Tunnel } from "../../protocols/tunnel/tunnel.ts";
-import type { NodeOperations } from "../../rpc/handlers.ts";
-import type { NodeOperationRequest } from "../../wherry_api/storage/node_operations.ts";
 import { AgentVolumeCall } from "./agent_protocol.ts";
 import { fetchThrough } from "./http_stream.ts";
 

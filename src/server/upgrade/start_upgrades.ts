@@ -1,19 +1,20 @@
 /** Connects `upgrade/` to a server. An idle server only watches two keys. */
+
+import type { NodeCaller } from "../../additions/rpc/operation.ts";
+import type { UpgradeCluster, UpgradeNode } from "../../additions/upgrade/cluster.ts";
+import { runUpgrade } from "../../additions/upgrade/coordinator.ts";
+import { requireVersion } from "../../additions/upgrade/data_version.ts";
+import { timeoutMsOf, upgradeOperation } from "../../additions/upgrade/node_protocol.ts";
+import { upgradeService } from "../../additions/upgrade/service.ts";
+import { Upgrade, type UpgradeService } from "../../additions/upgrade/status.ts";
 import { formatsConfigMap, requiredRelease } from "../../client/stored_formats.ts";
 import { type Clock, sleep } from "../../env/clock.ts";
 import { describeError, type Log } from "../../env/log.ts";
 import { nodeKind } from "../../kinds/core/node.ts";
 import { versionInKubelet } from "../../lib/version.ts";
-import type { NodeCaller } from "../../rpc/operation.ts";
 import { keyBytes } from "../../store/bytes.ts";
 import { idText } from "../../store/membership/members_file.ts";
 import type { Store } from "../../store/store.ts";
-import type { UpgradeCluster, UpgradeNode } from "../../upgrade/cluster.ts";
-import { runUpgrade } from "../../upgrade/coordinator.ts";
-import { requireVersion } from "../../upgrade/data_version.ts";
-import { timeoutMsOf, upgradeOperation } from "../../upgrade/node_protocol.ts";
-import { upgradeService } from "../../upgrade/service.ts";
-import { Upgrade, type UpgradeService } from "../../upgrade/status.ts";
 import type { ApiServer } from "../api/api_server.ts";
 import type { Config } from "../config/config.ts";
 import { backupArchive } from "../datastore/backup_archive.ts";

@@ -1,6 +1,6 @@
 /** The backup that the leader takes before an upgrade. */
-import { directoryDestination } from "../../backup/directory.ts";
-import { listBackups, saveBackup } from "../../backup/save.ts";
+import { directoryDestination } from "../../additions/backup/directory.ts";
+import { listBackups, saveBackup } from "../../additions/backup/save.ts";
 import type { Env } from "../../env/env.ts";
 
 const retained = 3;

@@ -1,14 +1,15 @@
 /** Serves this node's part of volume backups. The code is loaded by the first request. */
-import { describeError } from "../../env/log.ts";
-import { earlierBackupOperation } from "../../volumes/backup/earlier_release.ts";
-import type { NodeBackup } from "../../volumes/backup/node_backup.ts";
+
+import { earlierBackupOperation } from "../../additions/volumes/backup/earlier_release.ts";
+import type { NodeBackup } from "../../additions/volumes/backup/node_backup.ts";
 import {
   backupNamesOperation,
   forgetOperation,
   maintenanceOperation,
   saveOperation,
   surveyOperation,
-} from "../../volumes/backup/operations.ts";
+} from "../../additions/volumes/backup/operations.ts";
+import { describeError } from "../../env/log.ts";
 import type { VolumeContext } from "./volume_context.ts";
 
 export function startBackup(context: VolumeContext): void {
@@ -20,7 +21,7 @@ export function startBackup(context: VolumeContext): void {
   if (recovered !== undefined) lifecycle.run("thawing after a backup", recovered);
   const freezer = env.freezer ?? { whileFrozen: () => Promise.reject(new Error("this node cannot freeze pods")) };
   const create = async () => {
-    const { NodeBackup } = await import("../../volumes/backup/node_backup.ts");
+    const { NodeBackup } = await import("../../additions/volumes/backup/node_backup.ts");
     // Without the complete list of pods, a volume in use would look unused.
     await Promise.all([pods.synced, recovered]);
     const { nodeName, dataDir } = config;

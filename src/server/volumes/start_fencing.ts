@@ -1,12 +1,13 @@
 /** Starts volume fencing. Call this before starting the kubelet, which must use the returned runtime. */
+
+import { Fence } from "../../additions/volumes/fencing/fence.ts";
+import { FencedPods } from "../../additions/volumes/fencing/fenced_pods.ts";
+import { fencedRuntime } from "../../additions/volumes/fencing/fenced_runtime.ts";
 import { EventRecorder } from "../../client/events.ts";
 import { Informer } from "../../client/informer.ts";
 import { persistentVolumeKind } from "../../kinds/core/persistent_volume.ts";
 import type { Pod } from "../../kinds/core/pod.ts";
 import type { ContainerRuntime } from "../../node/container/runtime.ts";
-import { Fence } from "../../volumes/fencing/fence.ts";
-import { FencedPods } from "../../volumes/fencing/fenced_pods.ts";
-import { fencedRuntime } from "../../volumes/fencing/fenced_runtime.ts";
 import type { Config } from "../config/config.ts";
 import type { Lifecycle } from "../lifecycle.ts";
 import type { NodeAccess } from "../node/node_access.ts";

@@ -1,7 +1,7 @@
+import { NodeMoves } from "../../additions/volumes/move/node_moves.ts";
+import type { Trash } from "../../additions/volumes/trash/trash.ts";
 import { describeError } from "../../env/log.ts";
 import { StatusError } from "../../kinds/meta/status_error.ts";
-import { NodeMoves } from "../../volumes/move/node_moves.ts";
-import type { Trash } from "../../volumes/trash/trash.ts";
 import type { VolumeContext } from "./volume_context.ts";
 
 export function startMoves(context: VolumeContext, trash: Trash): void {

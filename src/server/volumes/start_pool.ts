@@ -1,3 +1,8 @@
+import { PoolMaintenance } from "../../additions/volumes/pool/maintenance.ts";
+import { type MountCheck, poolStoragePlugin } from "../../additions/volumes/pool/pool_storage.ts";
+import { runProvisioner } from "../../additions/volumes/pool/provisioner.ts";
+import { serveSnapshots } from "../../additions/volumes/pool/snapshot_operations.ts";
+import { poolStorage, type Trash } from "../../additions/volumes/trash/trash.ts";
 import { EventRecorder } from "../../client/events.ts";
 import { Informers } from "../../client/informers.ts";
 import { useFormat } from "../../client/stored_formats.ts";
@@ -7,11 +12,6 @@ import { persistentVolumeClaimKind } from "../../kinds/core/persistent_volume_cl
 import { replicatedDriver } from "../../kinds/storage/replicated.ts";
 import { KubeletRoot } from "../../node/kubelet_root.ts";
 import { isLocalVolumeInUse } from "../../node/volumes/local_storage.ts";
-import { PoolMaintenance } from "../../volumes/pool/maintenance.ts";
-import { type MountCheck, poolStoragePlugin } from "../../volumes/pool/pool_storage.ts";
-import { runProvisioner } from "../../volumes/pool/provisioner.ts";
-import { serveSnapshots } from "../../volumes/pool/snapshot_operations.ts";
-import { poolStorage, type Trash } from "../../volumes/trash/trash.ts";
 import type { VolumeContext } from "./volume_context.ts";
 
 /** Starts the node's side of the `replicated` class. Other parts may add checks to `beforeMount`. */

@@ -1,17 +1,18 @@
 /** Starts the two halves of replication: one on every node, and the controller on the leader. */
+
+import type { NodeCaller } from "../../additions/rpc/operation.ts";
+import type { MountCheck } from "../../additions/volumes/pool/pool_storage.ts";
+import { runReplicaController } from "../../additions/volumes/replication/controller.ts";
+import { snapshotTogether } from "../../additions/volumes/replication/group_snapshot.ts";
+import type { NodeContext } from "../../additions/volumes/replication/node_context.ts";
+import { NodeReplicas } from "../../additions/volumes/replication/node_replicas.ts";
+import { roundTimes } from "../../additions/volumes/replication/snapshot_names.ts";
+import type { Trash } from "../../additions/volumes/trash/trash.ts";
 import { EventRecorder } from "../../client/events.ts";
 import type { Informer } from "../../client/informer.ts";
 import type { PersistentVolume } from "../../kinds/core/persistent_volume.ts";
 import { KubeletRoot } from "../../node/kubelet_root.ts";
 import { isLocalVolumeInUse } from "../../node/volumes/local_storage.ts";
-import type { NodeCaller } from "../../rpc/operation.ts";
-import type { MountCheck } from "../../volumes/pool/pool_storage.ts";
-import { runReplicaController } from "../../volumes/replication/controller.ts";
-import { snapshotTogether } from "../../volumes/replication/group_snapshot.ts";
-import type { NodeContext } from "../../volumes/replication/node_context.ts";
-import { NodeReplicas } from "../../volumes/replication/node_replicas.ts";
-import { roundTimes } from "../../volumes/replication/snapshot_names.ts";
-import type { Trash } from "../../volumes/trash/trash.ts";
 import type { ApiServer } from "../api/api_server.ts";
 import type { Config } from "../config/config.ts";
 import { runWhileLeader } from "../leadership.ts";

@@ -1,4 +1,20 @@
 /** Connects `volumes/restore/` to a node, and completes the restore of a cluster on its first server. */
+
+import type { NodeCaller } from "../../additions/rpc/operation.ts";
+import { readInventoryInput } from "../../additions/volumes/groups/read_inventory.ts";
+import {
+  type ClusterPlan,
+  clusterPlanFile,
+  encodeClusterPlan,
+  readClusterPlan,
+} from "../../additions/volumes/restore/cluster_plan.ts";
+import { completeClusterRestore } from "../../additions/volumes/restore/cluster_restore.ts";
+import type { Target } from "../../additions/volumes/restore/operations.ts";
+import { servePaths } from "../../additions/volumes/restore/paths/node_paths.ts";
+import { findPathUse } from "../../additions/volumes/restore/paths/path_use.ts";
+import { serveRestore } from "../../additions/volumes/restore/serve.ts";
+import { applyTakeover, planTakeover } from "../../additions/volumes/restore/takeover.ts";
+import type { Trash } from "../../additions/volumes/trash/trash.ts";
 import { unknownConditions } from "../../control/nodes/node_lifecycle.ts";
 import { sleep } from "../../env/clock.ts";
 import { nodeKind } from "../../kinds/core/node.ts";
@@ -7,21 +23,6 @@ import { abortedWith } from "../../lib/abort.ts";
 import { KubeletRoot } from "../../node/kubelet_root.ts";
 import { isLocalVolumeInUse } from "../../node/volumes/local_storage.ts";
 import { readPathHolds } from "../../node/volumes/path_holds.ts";
-import type { NodeCaller } from "../../rpc/operation.ts";
-import { readInventoryInput } from "../../volumes/groups/read_inventory.ts";
-import {
-  type ClusterPlan,
-  clusterPlanFile,
-  encodeClusterPlan,
-  readClusterPlan,
-} from "../../volumes/restore/cluster_plan.ts";
-import { completeClusterRestore } from "../../volumes/restore/cluster_restore.ts";
-import type { Target } from "../../volumes/restore/operations.ts";
-import { servePaths } from "../../volumes/restore/paths/node_paths.ts";
-import { findPathUse } from "../../volumes/restore/paths/path_use.ts";
-import { serveRestore } from "../../volumes/restore/serve.ts";
-import { applyTakeover, planTakeover } from "../../volumes/restore/takeover.ts";
-import type { Trash } from "../../volumes/trash/trash.ts";
 import type { ApiServer } from "../api/api_server.ts";
 import type { Config } from "../config/config.ts";
 import type { Lifecycle } from "../lifecycle.ts";

@@ -1,6 +1,6 @@
+import { NodeTrash } from "../../additions/volumes/trash/node_trash.ts";
+import { readTrashOf, serveTrash } from "../../additions/volumes/trash/operations.ts";
 import { EventRecorder } from "../../client/events.ts";
-import { NodeTrash } from "../../volumes/trash/node_trash.ts";
-import { readTrashOf, serveTrash } from "../../volumes/trash/operations.ts";
 import type { VolumeContext } from "./volume_context.ts";
 
 export function startTrash(context: VolumeContext): NodeTrash {

@@ -1,9 +1,9 @@
 /** Connects the parts of `volumes/` to a node. Each part has its own `start_*.ts` file in this directory. */
 
+import { serveNodeHealth } from "../../additions/volumes/health/node_health.ts";
+import { serveVolumeUse } from "../../additions/volumes/hold/volume_use.ts";
+import { serveVolumeSizes } from "../../additions/volumes/listing/volume_sizes.ts";
 import { KubeletRoot } from "../../node/kubelet_root.ts";
-import { serveNodeHealth } from "../../volumes/health/node_health.ts";
-import { serveVolumeUse } from "../../volumes/hold/volume_use.ts";
-import { serveVolumeSizes } from "../../volumes/listing/volume_sizes.ts";
 import { startBackup } from "./start_backup.ts";
 import { startMoves } from "./start_moves.ts";
 import { startPool } from "./start_pool.ts";

@@ -1,11 +1,11 @@
+import type { NodeCaller, OperationHandlers } from "../../additions/rpc/operation.ts";
+import type { Fence } from "../../additions/volumes/fencing/fence.ts";
 import type { Client } from "../../client/client.ts";
 import type { Informer } from "../../client/informer.ts";
 import type { Clock } from "../../env/clock.ts";
 import type { Pod } from "../../kinds/core/pod.ts";
 import type { ContainerRuntime } from "../../node/container/runtime.ts";
 import type { ImageOrigins } from "../../node/images/origins.ts";
-import type { NodeCaller, OperationHandlers } from "../../rpc/operation.ts";
-import type { Fence } from "../../volumes/fencing/fence.ts";
 import type { Config } from "../config/config.ts";
 import type { Lifecycle } from "../lifecycle.ts";
 import type { ServerEnv } from "../server_env.ts";

@@ -1,5 +1,5 @@
 import { expect, test } from "bun:test";
-import { type ProtectionInput, volumeProtection } from "../../diagnosis/storage/volume_protection.ts";
+import { type ProtectionInput, volumeProtection } from "../../additions/diagnosis/storage/volume_protection.ts";
 import { exposition } from "../../lib/prometheus_text.ts";
 import { volumeFamilies } from "./volume_metrics.ts";
 

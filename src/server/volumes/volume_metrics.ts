@@ -1,12 +1,13 @@
 /** The Prometheus metrics of volume backups and standby copies. Every server reports the same series. */
-import type { Client } from "../../client/client.ts";
+
 import {
   isBackedUpByWherry,
   type VolumeProtection,
   volumeProtection,
-} from "../../diagnosis/storage/volume_protection.ts";
+} from "../../additions/diagnosis/storage/volume_protection.ts";
+import { type ItemStatuses, itemStatusObject, parseItemStatuses } from "../../additions/inventory/backup_status.ts";
+import type { Client } from "../../client/client.ts";
 import { abortAfter, type Clock } from "../../env/clock.ts";
-import { type ItemStatuses, itemStatusObject, parseItemStatuses } from "../../inventory/backup_status.ts";
 import { configMapKind } from "../../kinds/core/config_map.ts";
 import { persistentVolumeKind } from "../../kinds/core/persistent_volume.ts";
 import { persistentVolumeClaimKind } from "../../kinds/core/persistent_volume_claim.ts";

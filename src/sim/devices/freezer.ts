@@ -1,6 +1,7 @@
 /** Pauses simulated containers for a backup. A workload that writes must check `isPaused`. */
+
+import type { Freezer } from "../../additions/volumes/backup/freezer.ts";
 import { type Clock, sleep } from "../../env/clock.ts";
-import type { Freezer } from "../../volumes/backup/freezer.ts";
 
 export class SimFreezer implements Freezer {
   /** A fault if set: containers cannot be paused, for this reason. */

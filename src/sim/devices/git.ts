@@ -1,8 +1,8 @@
 /** A Git server in memory. Each repository has one branch. */
 import { createHash } from "node:crypto";
+import type { Commit, FetchedCommit, Git, Remote, RemoteRef } from "../../additions/sources/git/git.ts";
+import { SourceError } from "../../additions/sources/source_error.ts";
 import { type Clock, rfc3339, sleep } from "../../env/clock.ts";
-import type { Commit, FetchedCommit, Git, Remote, RemoteRef } from "../../sources/git/git.ts";
-import { SourceError } from "../../sources/source_error.ts";
 
 type Files = Readonly<Record<string, string>>;
 

@@ -1,6 +1,7 @@
 /** The fencing guard and the watchdog of a simulated host. They outlive the node's process, as the real ones do. */
+
+import { type Guard, type GuardOrder, watchdogSeconds } from "../../additions/volumes/fencing/guard.ts";
 import { type Clock, sleep, type Timer } from "../../env/clock.ts";
-import { type Guard, type GuardOrder, watchdogSeconds } from "../../volumes/fencing/guard.ts";
 import type { SimDocker } from "./docker.ts";
 
 /** The real guard checks its orders this often. */

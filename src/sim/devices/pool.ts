@@ -9,7 +9,7 @@ import {
   defaultHeadroomBytes,
   noSpaceForCopy,
   planBudget,
-} from "../../volumes/pool/budget.ts";
+} from "../../additions/volumes/pool/budget.ts";
 import {
   type Budget,
   checkPoolName,
@@ -19,7 +19,7 @@ import {
   type PoolSpace,
   type Snapshot,
   type VolumeUsage,
-} from "../../volumes/pool/pool.ts";
+} from "../../additions/volumes/pool/pool.ts";
 import type { SimPodFiles } from "./host.ts";
 
 /** Text by relative path. */

@@ -1,6 +1,6 @@
 import { describe } from "bun:test";
+import { resticContract } from "../../additions/volumes/backup/restic_contract.ts";
 import type { Clock } from "../../env/clock.ts";
-import { resticContract } from "../../volumes/backup/restic_contract.ts";
 import { SeededRandom } from "../random.ts";
 import { SimulatedDisk } from "./disk.ts";
 import { readTree } from "./file_trees.ts";

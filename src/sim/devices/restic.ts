@@ -2,10 +2,8 @@
  * A simulated restic. A repository is a directory on the host's disk or share, with one JSON file for each snapshot, so
  * it vanishes or fills up with its destination. It passes the same contract suite as the real program.
  */
-import { type Clock, sleep } from "../../env/clock.ts";
-import { type Disk, DiskError } from "../../env/disk.ts";
-import type { Random } from "../../env/random.ts";
-import { type Repository, repositoryLocation } from "../../volumes/backup/repository.ts";
+
+import { type Repository, repositoryLocation } from "../../additions/volumes/backup/repository.ts";
 import {
   type BackupOptions,
   type BackupSummary,
@@ -15,7 +13,10 @@ import {
   type RestoreOptions,
   type Snapshot,
   type SnapshotEntry,
-} from "../../volumes/backup/restic.ts";
+} from "../../additions/volumes/backup/restic.ts";
+import { type Clock, sleep } from "../../env/clock.ts";
+import { type Disk, DiskError } from "../../env/disk.ts";
+import type { Random } from "../../env/random.ts";
 import { type FileTree, filterTree, readTree, treeBytes, writeTree } from "./file_trees.ts";
 import type { SimPodFiles } from "./host.ts";
 

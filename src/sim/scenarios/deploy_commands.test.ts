@@ -1,6 +1,6 @@
 /** The command line, the deploy route and Git sources, on a simulated server. */
 import { expect } from "bun:test";
-import { deployPath } from "../../deploy/route/protocol.ts";
+import { deployPath } from "../../additions/deploy/route/protocol.ts";
 import { checkout, composeFile, configMap, image, type Shop, scenario, service } from "./shop.test_support.ts";
 
 scenario("stop, start and restart wait for a deploy that has the project's lock", async (shop, cluster) => {

@@ -1,6 +1,6 @@
 /** Tests deploys that conflict with others over data, objects, hosts or ports. */
 import { expect } from "bun:test";
-import { deployPath } from "../../deploy/route/protocol.ts";
+import { deployPath } from "../../additions/deploy/route/protocol.ts";
 import { checkout, composeFile, configMap, scenario, service } from "./shop.test_support.ts";
 
 scenario("up starts no edited service, and no finished Job, beside its one-off copy", async (shop, cluster) => {

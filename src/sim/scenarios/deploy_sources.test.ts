@@ -1,6 +1,6 @@
 /** Git sources and Compose projects after their first deploy. */
 import { expect } from "bun:test";
-import { deployPath } from "../../deploy/route/protocol.ts";
+import { deployPath } from "../../additions/deploy/route/protocol.ts";
 import { checkout, composeFile, configMap, image, type Shop, scenario, service } from "./shop.test_support.ts";
 
 const manifests = (...objects: string[]) => ({ "app.yaml": objects.join("\n---\n") });

@@ -1,5 +1,6 @@
 /** Tests local volumes on a simulated node. */
 import { expect, setDefaultTimeout, test } from "bun:test";
+import { releaseHold, takeHold } from "../../additions/volumes/hold/hold.ts";
 import { eventKind } from "../../kinds/core/event.ts";
 import { persistentVolumeKind } from "../../kinds/core/persistent_volume.ts";
 import { type PersistentVolumeClaim, persistentVolumeClaimKind } from "../../kinds/core/persistent_volume_claim.ts";
@@ -7,7 +8,6 @@ import { type Pod, podKind } from "../../kinds/core/pod.ts";
 import type { Kind, KubeObject } from "../../kinds/kind.ts";
 import { isNotFound } from "../../kinds/meta/status_error.ts";
 import { storageClassKind } from "../../kinds/storage/storage_class.ts";
-import { releaseHold, takeHold } from "../../volumes/hold/hold.ts";
 import { simulationTimeoutMs } from "../limits.test_support.ts";
 import { SimulatedNode, type SimulatedNodeOptions } from "../node.ts";
 import { type Simulation, simulate } from "../simulation.ts";

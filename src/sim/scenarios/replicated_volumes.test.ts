@@ -1,5 +1,11 @@
 /** Tests the `replicated` class on one simulated server: provisioning, mounting, snapshots and rollback. */
 import { expect, setDefaultTimeout, test } from "bun:test";
+import { nodeCaller } from "../../additions/rpc/caller.ts";
+import { takeHold } from "../../additions/volumes/hold/hold.ts";
+import { rollbackOperation } from "../../additions/volumes/pool/snapshot_operations.ts";
+import { rollBack } from "../../additions/volumes/pool/snapshot_rollback.ts";
+import { createSnapshot, deleteSnapshot, listSnapshots } from "../../additions/volumes/pool/snapshots.ts";
+import { nodeOperationPath } from "../../additions/wherry_api/storage/node_operations.ts";
 import { httpConnection } from "../../cli/client/http_connection.ts";
 import { eventKind } from "../../kinds/core/event.ts";
 import { persistentVolumeKind } from "../../kinds/core/persistent_volume.ts";
@@ -8,12 +14,6 @@ import { podKind } from "../../kinds/core/pod.ts";
 import { replicaRecordOf } from "../../kinds/storage/replicated.ts";
 import { storageClassKind } from "../../kinds/storage/storage_class.ts";
 import { holdOf } from "../../kinds/storage/volume_hold.ts";
-import { nodeCaller } from "../../rpc/caller.ts";
-import { takeHold } from "../../volumes/hold/hold.ts";
-import { rollbackOperation } from "../../volumes/pool/snapshot_operations.ts";
-import { rollBack } from "../../volumes/pool/snapshot_rollback.ts";
-import { createSnapshot, deleteSnapshot, listSnapshots } from "../../volumes/pool/snapshots.ts";
-import { nodeOperationPath } from "../../wherry_api/storage/node_operations.ts";
 import { simulationTimeoutMs } from "../limits.test_support.ts";
 import { SimulatedNode } from "../node.ts";
 import { type Simulation, simulate } from "../simulation.ts";

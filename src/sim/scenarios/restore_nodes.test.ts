@@ -1,6 +1,6 @@
 /** Tests the first start of a restored cluster that had a server and an agent. */
 import { expect, setDefaultTimeout, test } from "bun:test";
-import { parseBackupName } from "../../backup/names.ts";
+import { parseBackupName } from "../../additions/backup/names.ts";
 import { sleep } from "../../env/clock.ts";
 import { runWherry } from "../command_line.ts";
 import { agentOf, firstServer } from "../fleet.ts";

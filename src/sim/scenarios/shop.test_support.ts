@@ -1,8 +1,8 @@
 /** Runs the command line, the deploy route and Git sources on a simulated server. */
 import { expect, test } from "bun:test";
-import { DeploymentRecord } from "../../deploy/record/record.ts";
-import { type DeployRequest, deployPath } from "../../deploy/route/protocol.ts";
-import { Source } from "../../sources/source.ts";
+import { DeploymentRecord } from "../../additions/deploy/record/record.ts";
+import { type DeployRequest, deployPath } from "../../additions/deploy/route/protocol.ts";
+import { Source } from "../../additions/sources/source.ts";
 import { loadLazyModules } from "../lazy_modules.test_support.ts";
 import { simulationTimeoutMs } from "../limits.test_support.ts";
 import { simulate } from "../simulation.ts";

@@ -1,5 +1,10 @@
 /** Tests the trash and `wherry undelete` on simulated servers. */
 import { expect, setDefaultTimeout, test } from "bun:test";
+import { nodeCaller } from "../../additions/rpc/caller.ts";
+import { listDeletions, purgeDeletion } from "../../additions/volumes/trash/deletions.ts";
+import { NodeTrash } from "../../additions/volumes/trash/node_trash.ts";
+import { type UndeleteRequest, undelete } from "../../additions/volumes/trash/undelete.ts";
+import { nodeOperationPath } from "../../additions/wherry_api/storage/node_operations.ts";
 import { httpConnection } from "../../cli/client/http_connection.ts";
 import { describeError } from "../../env/log.ts";
 import { type StatefulSet, statefulSetKind } from "../../kinds/apps/stateful_set.ts";
@@ -12,11 +17,6 @@ import { resourceQuotaKind } from "../../kinds/core/resource_quota.ts";
 import { secretKind } from "../../kinds/core/secret.ts";
 import { isNotFound } from "../../kinds/meta/status_error.ts";
 import { storageClassKind } from "../../kinds/storage/storage_class.ts";
-import { nodeCaller } from "../../rpc/caller.ts";
-import { listDeletions, purgeDeletion } from "../../volumes/trash/deletions.ts";
-import { NodeTrash } from "../../volumes/trash/node_trash.ts";
-import { type UndeleteRequest, undelete } from "../../volumes/trash/undelete.ts";
-import { nodeOperationPath } from "../../wherry_api/storage/node_operations.ts";
 import { firstServer } from "../fleet.ts";
 import { simulationTimeoutMs } from "../limits.test_support.ts";
 import { SharedNetwork, SimulatedNode } from "../node.ts";

@@ -1,5 +1,13 @@
 /** Tests replication, drain and promotion on three simulated servers. The ledger's checks run throughout. */
 import { expect, setDefaultTimeout, spyOn, test } from "bun:test";
+import { nodeCaller } from "../../additions/rpc/caller.ts";
+import { standbyAgeMs } from "../../additions/volumes/listing/copy_ages.ts";
+import { changeRecord } from "../../additions/volumes/replication/change_record.ts";
+import { listCopies } from "../../additions/volumes/replication/copy_list.ts";
+import { deleteCopy } from "../../additions/volumes/replication/operations.ts";
+import { preparePromotion, promote } from "../../additions/volumes/replication/promote.ts";
+import { switchOver } from "../../additions/volumes/replication/switchover.ts";
+import { nodeOperationPath } from "../../additions/wherry_api/storage/node_operations.ts";
 import { sleep } from "../../env/clock.ts";
 import { bodyChunks } from "../../env/http.ts";
 import { namespaceKind } from "../../kinds/core/namespace.ts";
@@ -9,14 +17,6 @@ import { podKind } from "../../kinds/core/pod.ts";
 import { editable } from "../../kinds/kind.ts";
 import { readStatus } from "../../kinds/meta/read_status.ts";
 import { copyAgeMs, type ReplicaRecord } from "../../kinds/storage/replicated.ts";
-import { nodeCaller } from "../../rpc/caller.ts";
-import { standbyAgeMs } from "../../volumes/listing/copy_ages.ts";
-import { changeRecord } from "../../volumes/replication/change_record.ts";
-import { listCopies } from "../../volumes/replication/copy_list.ts";
-import { deleteCopy } from "../../volumes/replication/operations.ts";
-import { preparePromotion, promote } from "../../volumes/replication/promote.ts";
-import { switchOver } from "../../volumes/replication/switchover.ts";
-import { nodeOperationPath } from "../../wherry_api/storage/node_operations.ts";
 import { fleet } from "../fleet.ts";
 import { simulationTimeoutMs } from "../limits.test_support.ts";
 import type { SimulatedNode } from "../node.ts";

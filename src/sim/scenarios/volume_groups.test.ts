@@ -1,14 +1,14 @@
 /** Tests that a pod's data and log are copied and promoted together, and only from a suitable copy. */
 import { expect, setDefaultTimeout, spyOn, test } from "bun:test";
+import { takeHold } from "../../additions/volumes/hold/hold.ts";
+import { changeRecord } from "../../additions/volumes/replication/change_record.ts";
+import { withStandby } from "../../additions/volumes/replication/plan.ts";
 import { deploymentKind } from "../../kinds/apps/deployment.ts";
 import { namespaceKind } from "../../kinds/core/namespace.ts";
 import { nodeKind } from "../../kinds/core/node.ts";
 import { persistentVolumeClaimKind } from "../../kinds/core/persistent_volume_claim.ts";
 import { podKind } from "../../kinds/core/pod.ts";
 import { holdOf } from "../../kinds/storage/volume_hold.ts";
-import { takeHold } from "../../volumes/hold/hold.ts";
-import { changeRecord } from "../../volumes/replication/change_record.ts";
-import { withStandby } from "../../volumes/replication/plan.ts";
 import { readTree, writeTree } from "../devices/file_trees.ts";
 import { simulationTimeoutMs } from "../limits.test_support.ts";
 import type { SimulatedNode } from "../node.ts";

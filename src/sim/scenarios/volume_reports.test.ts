@@ -1,8 +1,8 @@
 /** Tests that drains, rollbacks and reports use the pools' actual contents, on three simulated servers. */
 import { expect, setDefaultTimeout, spyOn, test } from "bun:test";
+import { changeRecord } from "../../additions/volumes/replication/change_record.ts";
 import { statefulSetKind } from "../../kinds/apps/stateful_set.ts";
 import { namespaceKind } from "../../kinds/core/namespace.ts";
-import { changeRecord } from "../../volumes/replication/change_record.ts";
 import { simulationTimeoutMs } from "../limits.test_support.ts";
 import { automatic, powerOff, run } from "./database.test_support.ts";
 

@@ -3,7 +3,7 @@
  * deploy_sequences.test.ts starts this program in the host's network namespace, with `Options` as JSON. It exits with 1
  * if a sequence fails.
  */
-import { projectLabel } from "../../../src/compose/context.ts";
+import { projectLabel } from "../../../src/additions/compose/context.ts";
 import { drawPlan } from "../../../src/sim/workloads/deploys/plan.ts";
 import { portCount, type Site } from "../../../src/sim/workloads/deploys/project.ts";
 import { runSequence } from "../../../src/sim/workloads/deploys/sequence.ts";

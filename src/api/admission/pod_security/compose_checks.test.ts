@@ -1,5 +1,8 @@
 import { expect, test } from "bun:test";
-import { type ContainerSettings, composeSettingsAnnotation } from "../../../wherry_api/deploy/compose_settings.ts";
+import {
+  type ContainerSettings,
+  composeSettingsAnnotation,
+} from "../../../additions/wherry_api/deploy/compose_settings.ts";
 import { type Level, violationsOf } from "./standards.ts";
 
 function reasons(level: Level, settings: ContainerSettings, more = {}): string[] {

@@ -4,7 +4,7 @@ import {
   composeSettingsOf,
   isRootUser,
   needsHostAccess,
-} from "../../../wherry_api/deploy/compose_settings.ts";
+} from "../../../additions/wherry_api/deploy/compose_settings.ts";
 import { type Check, containersOf, namesOf } from "./checked_pod.ts";
 
 export const hostAccess: Check = ({ annotations, spec }) => {

@@ -3,11 +3,12 @@
  * version, also used if the client requests no subprotocol, sends an error message on the error channel and nothing on
  * success. v4 sends a JSON Status there. v5 adds [255, channel], the half-close that lets `cat` see end of file.
  */
+
+import type { ContainerStream } from "../../../additions/wherry_api/node/kubelet_link.ts";
 import type { WebSocketConnection } from "../../../env/http.ts";
 import { describeError } from "../../../env/log.ts";
 import type { StatusError } from "../../../kinds/meta/status_error.ts";
 import { isRecord } from "../../../lib/record.ts";
-import type { ContainerStream } from "../../../wherry_api/node/kubelet_link.ts";
 import { stringAt } from "../codec/json_value.ts";
 
 export const channelProtocols: readonly string[] = ["v5.channel.k8s.io", "v4.channel.k8s.io"];

@@ -2,10 +2,11 @@
  * pods/portforward over WebSocket, in two forms. kubectl 1.31 and later tunnels SPDY ("SPDY/3.1+portforward.k8s.io"),
  * with a pair of streams for each connection. Other clients use two channels for each requested port.
  */
+
+import type { ByteStream } from "../../../additions/wherry_api/node/kubelet_link.ts";
 import type { WebSocketConnection } from "../../../env/http.ts";
 import { describeError } from "../../../env/log.ts";
 import { SpdySession, type SpdyStream } from "../../../protocols/spdy/session.ts";
-import type { ByteStream } from "../../../wherry_api/node/kubelet_link.ts";
 
 export const tunnelProtocol = "SPDY/3.1+portforward.k8s.io";
 /** The stream protocol for plain SPDY. */

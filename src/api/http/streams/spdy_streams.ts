@@ -2,11 +2,12 @@
  * exec, attach and port-forward over SPDY/3.1, for kubectl 1.30 and earlier and client-go of the same age. The client
  * opens one SPDY stream for each standard stream, and identifies it in a header.
  */
+
+import type { ContainerStream } from "../../../additions/wherry_api/node/kubelet_link.ts";
 import type { ProtocolSwitch, RawConnection } from "../../../env/http.ts";
 import { describeError } from "../../../env/log.ts";
 import { badRequest, StatusError } from "../../../kinds/meta/status_error.ts";
 import { SpdySession, type SpdyStream } from "../../../protocols/spdy/session.ts";
-import type { ContainerStream } from "../../../wherry_api/node/kubelet_link.ts";
 import { type ChannelOptions, exitStatus, failedStatus, terminalSize } from "./channel_stream.ts";
 
 const encoder = new TextEncoder();

@@ -1,14 +1,14 @@
 /** The routes that Wherry adds to Kubernetes' API. */
 
 import type { Hono } from "hono";
-import { archivePath, upgradePath } from "../../../upgrade/status.ts";
+import { archivePath, upgradePath } from "../../../additions/upgrade/status.ts";
 import {
   forecastPath,
   legacyForecastPath,
   legacyTimeSeriesPath,
   timeSeriesPath,
-} from "../../../wherry_api/metrics/forecast.ts";
-import { closedRoutesPath } from "../../../wherry_api/networking/closed_route.ts";
+} from "../../../additions/wherry_api/metrics/forecast.ts";
+import { closedRoutesPath } from "../../../additions/wherry_api/networking/closed_route.ts";
 import { imagePath } from "../../image_service.ts";
 import type { HttpContext } from "../options.ts";
 import type { AuthenticatedRoute, Bindings, Route } from "../route.ts";

@@ -1,5 +1,5 @@
+import { ArchiveChunk, chunkBytes, UpgradeRequest } from "../../../additions/upgrade/status.ts";
 import { badRequest, StatusError } from "../../../kinds/meta/status_error.ts";
-import { ArchiveChunk, chunkBytes, UpgradeRequest } from "../../../upgrade/status.ts";
 import { authorize } from "../../authorization.ts";
 import type { Identity } from "../../core.ts";
 import type { HttpOptions } from "../options.ts";

@@ -1,13 +1,17 @@
 import { Command, Option } from "@commander-js/extra-typings";
-import { closedRouteFindings } from "../../../diagnosis/closed_routes.ts";
-import { type Finding, severities } from "../../../diagnosis/finding.ts";
-import { type ClusterSnapshot, clusterFindings, sharedPorts } from "../../../diagnosis/findings/cluster_findings.ts";
-import { dockerHeapFindings } from "../../../diagnosis/findings/docker_heap.ts";
-import { isPodFinding } from "../../../diagnosis/findings/health_findings.ts";
-import { beforeInstallFindings, hostFindings } from "../../../diagnosis/findings/host_findings.ts";
-import { sourceFindings } from "../../../diagnosis/findings/source_findings.ts";
+import { closedRouteFindings } from "../../../additions/diagnosis/closed_routes.ts";
+import { type Finding, severities } from "../../../additions/diagnosis/finding.ts";
+import {
+  type ClusterSnapshot,
+  clusterFindings,
+  sharedPorts,
+} from "../../../additions/diagnosis/findings/cluster_findings.ts";
+import { dockerHeapFindings } from "../../../additions/diagnosis/findings/docker_heap.ts";
+import { isPodFinding } from "../../../additions/diagnosis/findings/health_findings.ts";
+import { beforeInstallFindings, hostFindings } from "../../../additions/diagnosis/findings/host_findings.ts";
+import { sourceFindings } from "../../../additions/diagnosis/findings/source_findings.ts";
+import { findLocalNode } from "../../../additions/installation/local_node.ts";
 import type { HostDiagnostics } from "../../../env/host_inspector.ts";
-import { findLocalNode } from "../../../installation/local_node.ts";
 import { StatusError } from "../../../kinds/meta/status_error.ts";
 import type { Cli } from "../../cli.ts";
 import { localAgentFindings } from "../../doctor/agent_findings.ts";

@@ -1,10 +1,10 @@
 import { Command } from "@commander-js/extra-typings";
+import { takeInventory } from "../../../additions/inventory/inventory.ts";
+import { readInventoryInput } from "../../../additions/volumes/groups/read_inventory.ts";
+import { readOtherCopies } from "../../../additions/volumes/listing/copy_ages.ts";
 import { describeError } from "../../../env/log.ts";
-import { takeInventory } from "../../../inventory/inventory.ts";
 import { nodeKind } from "../../../kinds/core/node.ts";
 import { replicaRecordOf } from "../../../kinds/storage/replicated.ts";
-import { readInventoryInput } from "../../../volumes/groups/read_inventory.ts";
-import { readOtherCopies } from "../../../volumes/listing/copy_ages.ts";
 import type { Cli } from "../../cli.ts";
 import { readAgents } from "../../status/agents.ts";
 import { readMembers } from "../../status/members.ts";

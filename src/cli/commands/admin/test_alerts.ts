@@ -1,6 +1,6 @@
 import { Command } from "@commander-js/extra-typings";
-import { testAlertAnnotation } from "../../../alerts/report.ts";
-import { alertsObject, readSettings } from "../../../alerts/settings.ts";
+import { testAlertAnnotation } from "../../../additions/alerts/report.ts";
+import { alertsObject, readSettings } from "../../../additions/alerts/settings.ts";
 import { resourcePath } from "../../../client/rest/api_connection.ts";
 import { findObject } from "../../../client/rest/object.ts";
 import { sleep } from "../../../env/clock.ts";

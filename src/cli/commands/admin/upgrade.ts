@@ -1,10 +1,10 @@
 import { Command, Option } from "@commander-js/extra-typings";
+import { findLocalNode } from "../../../additions/installation/local_node.ts";
+import { nodeService, witnessService } from "../../../additions/installation/service.ts";
+import { isRunning, Upgrade, upgradePath } from "../../../additions/upgrade/status.ts";
 import { describeError } from "../../../env/log.ts";
-import { findLocalNode } from "../../../installation/local_node.ts";
-import { nodeService, witnessService } from "../../../installation/service.ts";
 import { StatusError } from "../../../kinds/meta/status_error.ts";
 import { goJson } from "../../../lib/json/go_json.ts";
-import { isRunning, Upgrade, upgradePath } from "../../../upgrade/status.ts";
 import type { Cli } from "../../cli.ts";
 import { UsageError } from "../../errors.ts";
 import { durationMs } from "../../flags.ts";

@@ -1,6 +1,6 @@
 import { Command } from "@commander-js/extra-typings";
 import { z } from "zod";
-import { describeRetention } from "../../../backup/retention.ts";
+import { describeRetention } from "../../../additions/backup/retention.ts";
 import { rfc3339 } from "../../../env/clock.ts";
 import { backupNameIn } from "../../backup/backup_name.ts";
 import { findSchedule, writeSchedule } from "../../backup/schedule.ts";

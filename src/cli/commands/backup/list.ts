@@ -1,5 +1,5 @@
 import { Command } from "@commander-js/extra-typings";
-import { listBackups } from "../../../backup/save.ts";
+import { listBackups } from "../../../additions/backup/save.ts";
 import { formatFileSize } from "../../../lib/byte_size.ts";
 import { ageOf } from "../../../lib/duration.ts";
 import { openDestination } from "../../backup/destination.ts";

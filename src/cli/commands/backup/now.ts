@@ -1,8 +1,8 @@
 import { Command } from "@commander-js/extra-typings";
-import { archivePath } from "../../../backup/archive.ts";
-import { saveBackup } from "../../../backup/save.ts";
+import { archivePath } from "../../../additions/backup/archive.ts";
+import { saveBackup } from "../../../additions/backup/save.ts";
+import { checkDestination } from "../../../additions/volumes/backup/destination_history.ts";
 import { formatFileSize } from "../../../lib/byte_size.ts";
-import { checkDestination } from "../../../volumes/backup/destination_history.ts";
 import { bucketHelp, isBucket, openDestination, resolveLocation, s3AccessOf } from "../../backup/destination.ts";
 import { readEncryptionKey, withinMemory } from "../../backup/keys.ts";
 import { commandLimitOption, dumpLimitOption, memoryLimitOption, prepareVolumeData } from "../../backup/volume_data.ts";

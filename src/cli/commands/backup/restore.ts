@@ -1,21 +1,21 @@
 import { Command, InvalidArgumentError, Option } from "@commander-js/extra-typings";
-import { BackupError } from "../../../backup/backup_error.ts";
-import { keyFileName } from "../../../backup/names.ts";
-import { namesIn } from "../../../backup/objects.ts";
-import { checkEmpty } from "../../../backup/restore.ts";
-import { findLocalNode } from "../../../installation/local_node.ts";
-import { dnsLabelProblems, dnsSubdomainProblems } from "../../../kinds/machinery/names.ts";
-import type { RestoreContext } from "../../../volumes/restore/context.ts";
-import { parseNodeMap } from "../../../volumes/restore/node_map.ts";
-import { planData, UnknownClaimError } from "../../../volumes/restore/plan_data.ts";
-import { DataRestore } from "../../../volumes/restore/restore_data.ts";
+import { BackupError } from "../../../additions/backup/backup_error.ts";
+import { keyFileName } from "../../../additions/backup/names.ts";
+import { namesIn } from "../../../additions/backup/objects.ts";
+import { checkEmpty } from "../../../additions/backup/restore.ts";
+import { findLocalNode } from "../../../additions/installation/local_node.ts";
+import type { RestoreContext } from "../../../additions/volumes/restore/context.ts";
+import { parseNodeMap } from "../../../additions/volumes/restore/node_map.ts";
+import { planData, UnknownClaimError } from "../../../additions/volumes/restore/plan_data.ts";
+import { DataRestore } from "../../../additions/volumes/restore/restore_data.ts";
 import {
   describeNamespacePlan,
   planNamespaceRestore,
   previewObjects,
   restoreNamespace,
-} from "../../../volumes/restore/restore_namespace.ts";
-import { describePlan, readClusterUid, readOrigin, runPlan } from "../../../volumes/restore/run_plan.ts";
+} from "../../../additions/volumes/restore/restore_namespace.ts";
+import { describePlan, readClusterUid, readOrigin, runPlan } from "../../../additions/volumes/restore/run_plan.ts";
+import { dnsLabelProblems, dnsSubdomainProblems } from "../../../kinds/machinery/names.ts";
 import { restoreCluster } from "../../backup/restore_cluster.ts";
 import { restoreContext } from "../../backup/restore_context.ts";
 import { type OpenedSource, openSource, parsePointInTime } from "../../backup/restore_source.ts";

@@ -1,5 +1,5 @@
 import { expect, test } from "bun:test";
-import { BackupSchedule, scheduleKey } from "../../../backup/schedule.ts";
+import { BackupSchedule, scheduleKey } from "../../../additions/backup/schedule.ts";
 import { type Responder, wherry } from "../../cluster.test_support.ts";
 
 const manual = "wherry-20261101T030000Z.tar.gz.age";

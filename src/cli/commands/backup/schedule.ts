@@ -1,9 +1,12 @@
 import { Command } from "@commander-js/extra-typings";
-import { BackupError } from "../../../backup/backup_error.ts";
-import { type BackupSchedule, type BackupState, isSameDestination, keptBackupsOf } from "../../../backup/schedule.ts";
-import type { ScheduleChange } from "../../../backup/schedule_change.ts";
-import type { Client } from "../../../client/client.ts";
-import { scheduleProblem } from "../../../kinds/batch/cron_schedule.ts";
+import { BackupError } from "../../../additions/backup/backup_error.ts";
+import {
+  type BackupSchedule,
+  type BackupState,
+  isSameDestination,
+  keptBackupsOf,
+} from "../../../additions/backup/schedule.ts";
+import type { ScheduleChange } from "../../../additions/backup/schedule_change.ts";
 import {
   findBackupState,
   findReplacedSchedule,
@@ -11,7 +14,9 @@ import {
   plannedSettings,
   removeSchedule,
   setSchedule,
-} from "../../../volumes/backup/schedule_objects.ts";
+} from "../../../additions/volumes/backup/schedule_objects.ts";
+import type { Client } from "../../../client/client.ts";
+import { scheduleProblem } from "../../../kinds/batch/cron_schedule.ts";
 import { backupNameIn } from "../../backup/backup_name.ts";
 import { bucketHelp, isBucket, openDestination, resolveLocation, s3AccessOf } from "../../backup/destination.ts";
 import { type EncryptionFlags, passphraseVariable, readEncryptionKey } from "../../backup/keys.ts";

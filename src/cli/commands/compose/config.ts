@@ -1,8 +1,8 @@
 import { Option } from "@commander-js/extra-typings";
-import { imageOf } from "../../../compose/container.ts";
-import type { LocalDirectories } from "../../../compose/context.ts";
-import { composedObjects } from "../../../compose/objects.ts";
-import { withDependencies } from "../../../compose/selection.ts";
+import { imageOf } from "../../../additions/compose/container.ts";
+import type { LocalDirectories } from "../../../additions/compose/context.ts";
+import { composedObjects } from "../../../additions/compose/objects.ts";
+import { withDependencies } from "../../../additions/compose/selection.ts";
 import type { Cli } from "../../cli.ts";
 import { canonicalForm, serviceSpec } from "../../compose/canonical_form.ts";
 import { profilesOf, requireDefinition } from "../../compose/definition.ts";

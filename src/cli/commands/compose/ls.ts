@@ -1,7 +1,7 @@
 import { Command, Option } from "@commander-js/extra-typings";
+import { projectLabel } from "../../../additions/compose/context.ts";
+import { projectNameIn } from "../../../additions/deploy/compose/project_namespace.ts";
 import { type AnyObject, readAnyList, readList } from "../../../client/rest/object.ts";
-import { projectLabel } from "../../../compose/context.ts";
-import { projectNameIn } from "../../../deploy/compose/project_namespace.ts";
 import { podKind } from "../../../kinds/core/pod.ts";
 import type { Cli } from "../../cli.ts";
 import { containersOf } from "../../compose/containers.ts";

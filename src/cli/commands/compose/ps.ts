@@ -1,6 +1,6 @@
 import { Option } from "@commander-js/extra-typings";
+import { objectName } from "../../../additions/compose/names.ts";
 import { readList } from "../../../client/rest/object.ts";
-import { objectName } from "../../../compose/names.ts";
 import { serviceKind } from "../../../kinds/core/service.ts";
 import type { Cli } from "../../cli.ts";
 import { containerRow, type Row, stoppedRows } from "../../compose/container_rows.ts";

@@ -1,5 +1,5 @@
 import { Option } from "@commander-js/extra-typings";
-import { withDependencies } from "../../../compose/selection.ts";
+import { withDependencies } from "../../../additions/compose/selection.ts";
 import type { Cli } from "../../cli.ts";
 import { serviceSpec } from "../../compose/canonical_form.ts";
 import { requireDefinition } from "../../compose/definition.ts";

@@ -1,9 +1,9 @@
 import { InvalidArgumentError, Option } from "@commander-js/extra-typings";
 import { z } from "zod";
-import { objectName } from "../../../compose/names.ts";
-import { withDependencies } from "../../../compose/selection.ts";
-import { isStopped } from "../../../deploy/execute/stopped.ts";
-import type { Manifest } from "../../../deploy/manifest.ts";
+import { objectName } from "../../../additions/compose/names.ts";
+import { withDependencies } from "../../../additions/compose/selection.ts";
+import { isStopped } from "../../../additions/deploy/execute/stopped.ts";
+import type { Manifest } from "../../../additions/deploy/manifest.ts";
 import type { Cli } from "../../cli.ts";
 import { renewalOf } from "../../compose/anonymous_volumes.ts";
 import { runAttached } from "../../compose/attached.ts";

@@ -1,7 +1,7 @@
 import { Command, Option } from "@commander-js/extra-typings";
+import { type Applied, ApplyFailed, applyObject } from "../../../additions/deploy/objects.ts";
+import { serverSideApply } from "../../../additions/deploy/patch/apply_on_server.ts";
 import type { AnyObject } from "../../../client/rest/object.ts";
-import { type Applied, ApplyFailed, applyObject } from "../../../deploy/objects.ts";
-import { serverSideApply } from "../../../deploy/patch/apply_on_server.ts";
 import type { Cli } from "../../cli.ts";
 import type { Deployment } from "../../compose/deployment.ts";
 import { allowOption } from "../../compose/hazards.ts";

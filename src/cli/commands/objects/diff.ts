@@ -1,10 +1,14 @@
 import { Command, Option } from "@commander-js/extra-typings";
+import type { Target } from "../../../additions/deploy/manifest.ts";
+import { serverSideApply } from "../../../additions/deploy/patch/apply_on_server.ts";
+import {
+  lastApplied,
+  lastAppliedAnnotation,
+  withoutLastApplied,
+} from "../../../additions/deploy/patch/last_applied.ts";
+import { patchType, threeWayPatch } from "../../../additions/deploy/patch/three_way_patch.ts";
 import { type ApiConnection, query, resourcePath } from "../../../client/rest/api_connection.ts";
 import { type AnyObject, anyObject, findObject, withoutManagedFields } from "../../../client/rest/object.ts";
-import type { Target } from "../../../deploy/manifest.ts";
-import { serverSideApply } from "../../../deploy/patch/apply_on_server.ts";
-import { lastApplied, lastAppliedAnnotation, withoutLastApplied } from "../../../deploy/patch/last_applied.ts";
-import { patchType, threeWayPatch } from "../../../deploy/patch/three_way_patch.ts";
 import { secretKind } from "../../../kinds/core/secret.ts";
 import { isRecord } from "../../../lib/record.ts";
 import { goYaml } from "../../../lib/yaml/go_yaml.ts";

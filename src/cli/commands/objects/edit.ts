@@ -1,7 +1,7 @@
 import { Command, Option } from "@commander-js/extra-typings";
+import { patchType, threeWayPatch } from "../../../additions/deploy/patch/three_way_patch.ts";
 import { query, resourcePath } from "../../../client/rest/api_connection.ts";
 import { type AnyObject, anyObject, withoutManagedFields } from "../../../client/rest/object.ts";
-import { patchType, threeWayPatch } from "../../../deploy/patch/three_way_patch.ts";
 import { sameValue } from "../../../kinds/machinery/equality.ts";
 import { qualifiedResource, StatusError } from "../../../kinds/meta/status_error.ts";
 import { isRecord } from "../../../lib/record.ts";

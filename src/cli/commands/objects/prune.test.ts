@@ -1,5 +1,5 @@
 import { describe, expect, test } from "bun:test";
-import { lastAppliedAnnotation } from "../../../deploy/patch/last_applied.ts";
+import { lastAppliedAnnotation } from "../../../additions/deploy/patch/last_applied.ts";
 import { type Responder, wherry } from "../../cluster.test_support.ts";
 import { storedObjects } from "../../compose/stored_objects.test_support.ts";
 

@@ -1,7 +1,7 @@
 import { Command, Option } from "@commander-js/extra-typings";
+import { updateLastApplied, withLastApplied } from "../../../additions/deploy/patch/last_applied.ts";
 import { query, resourcePath } from "../../../client/rest/api_connection.ts";
 import { type AnyObject, anyObject } from "../../../client/rest/object.ts";
-import { updateLastApplied, withLastApplied } from "../../../deploy/patch/last_applied.ts";
 import { isNotFound } from "../../../kinds/meta/status_error.ts";
 import type { Cli } from "../../cli.ts";
 import { waitForDeletion } from "../../client/wait_for_object.ts";

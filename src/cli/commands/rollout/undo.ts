@@ -1,7 +1,7 @@
 import { Command, Option } from "@commander-js/extra-typings";
+import { filesAnnotation } from "../../../additions/compose/context.ts";
 import { query, resourcePath } from "../../../client/rest/api_connection.ts";
 import { anyObject } from "../../../client/rest/object.ts";
-import { filesAnnotation } from "../../../compose/context.ts";
 import { goJson } from "../../../lib/json/go_json.ts";
 import type { Cli } from "../../cli.ts";
 import { podTemplateLines } from "../../describe/pod_template.ts";

@@ -1,5 +1,5 @@
 import { Option } from "@commander-js/extra-typings";
-import { type NewSource, SourceType } from "../../../sources/source.ts";
+import { type NewSource, SourceType } from "../../../additions/sources/source.ts";
 import type { Cli } from "../../cli.ts";
 import { reportSync, requestSource } from "../../sources/source_api.ts";
 import { commandWithSettings, settingsOf } from "../../sources/source_flags.ts";

@@ -1,7 +1,7 @@
 import { Command, Option } from "@commander-js/extra-typings";
+import { releaseHold } from "../../../additions/volumes/hold/hold.ts";
+import { adoptDirectory } from "../../../additions/volumes/move/adopt.ts";
 import { holdOf } from "../../../kinds/storage/volume_hold.ts";
-import { releaseHold } from "../../../volumes/hold/hold.ts";
-import { adoptDirectory } from "../../../volumes/move/adopt.ts";
 import type { Cli } from "../../cli.ts";
 import { UsageError } from "../../errors.ts";
 import { namedVolume } from "../../volumes/named_volume.ts";

@@ -1,7 +1,7 @@
 import { Command, Option } from "@commander-js/extra-typings";
+import { type CopyRow, listCopies } from "../../../additions/volumes/replication/copy_list.ts";
+import { deleteCopy } from "../../../additions/volumes/replication/operations.ts";
 import { humanDuration } from "../../../lib/duration.ts";
-import { type CopyRow, listCopies } from "../../../volumes/replication/copy_list.ts";
-import { deleteCopy } from "../../../volumes/replication/operations.ts";
 import type { Cli } from "../../cli.ts";
 import { UsageError } from "../../errors.ts";
 import { alignTabs, tableStops } from "../../output/tab_writer.ts";

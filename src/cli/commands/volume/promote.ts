@@ -1,9 +1,14 @@
 import { Command } from "@commander-js/extra-typings";
+import { titleOf } from "../../../additions/volumes/replication/groups.ts";
+import {
+  alreadyPromotedTo,
+  type Promotion,
+  preparePromotion,
+  promote,
+} from "../../../additions/volumes/replication/promote.ts";
 import { persistentVolumeKind } from "../../../kinds/core/persistent_volume.ts";
 import { holdOf } from "../../../kinds/storage/volume_hold.ts";
 import { humanDuration } from "../../../lib/duration.ts";
-import { titleOf } from "../../../volumes/replication/groups.ts";
-import { alreadyPromotedTo, type Promotion, preparePromotion, promote } from "../../../volumes/replication/promote.ts";
 import type { Cli } from "../../cli.ts";
 import { UsageError } from "../../errors.ts";
 import { isConfirmed, volumeNameOf } from "../../volumes/replica_prompts.ts";

@@ -1,6 +1,6 @@
 import { Command } from "@commander-js/extra-typings";
+import { lacksData, listDeletions, purgeDeletion } from "../../../additions/volumes/trash/deletions.ts";
 import { readLines } from "../../../client/rest/watch.ts";
-import { lacksData, listDeletions, purgeDeletion } from "../../../volumes/trash/deletions.ts";
 import type { Cli } from "../../cli.ts";
 import { UsageError } from "../../errors.ts";
 import { parseSubject, trashTable, warnOfUnreachable } from "../../volumes/trash_table.ts";

@@ -1,5 +1,5 @@
 import { Command } from "@commander-js/extra-typings";
-import { cancelRollback, rollBack } from "../../../volumes/pool/snapshot_rollback.ts";
+import { cancelRollback, rollBack } from "../../../additions/volumes/pool/snapshot_rollback.ts";
 import type { Cli } from "../../cli.ts";
 import { UsageError } from "../../errors.ts";
 import { volumeCluster } from "../../volumes/volume_cluster.ts";

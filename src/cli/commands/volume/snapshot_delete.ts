@@ -1,5 +1,5 @@
 import { Command } from "@commander-js/extra-typings";
-import { deleteSnapshot } from "../../../volumes/pool/snapshots.ts";
+import { deleteSnapshot } from "../../../additions/volumes/pool/snapshots.ts";
 import type { Cli } from "../../cli.ts";
 import { volumeCluster } from "../../volumes/volume_cluster.ts";
 

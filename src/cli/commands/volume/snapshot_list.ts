@@ -1,6 +1,6 @@
 import { Command, Option } from "@commander-js/extra-typings";
+import { listSnapshots } from "../../../additions/volumes/pool/snapshots.ts";
 import { humanDuration } from "../../../lib/duration.ts";
-import { listSnapshots } from "../../../volumes/pool/snapshots.ts";
 import type { Cli } from "../../cli.ts";
 import { alignTabs, tableStops } from "../../output/tab_writer.ts";
 import { volumeCluster } from "../../volumes/volume_cluster.ts";

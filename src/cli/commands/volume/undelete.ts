@@ -1,6 +1,6 @@
 import { Command, Option } from "@commander-js/extra-typings";
-import { listDeletions } from "../../../volumes/trash/deletions.ts";
-import { undelete } from "../../../volumes/trash/undelete.ts";
+import { listDeletions } from "../../../additions/volumes/trash/deletions.ts";
+import { undelete } from "../../../additions/volumes/trash/undelete.ts";
 import type { Cli } from "../../cli.ts";
 import { ExitError, UsageError } from "../../errors.ts";
 import { parseSubject, printTrashTable, trashJson, warnOfUnreachable } from "../../volumes/trash_table.ts";

@@ -1,8 +1,8 @@
 import { Command, Option } from "@commander-js/extra-typings";
+import { diagnoseDeleted } from "../../../additions/diagnosis/causes/deleted_object.ts";
+import { diagnose } from "../../../additions/diagnosis/causes/diagnose.ts";
+import { diagnoseSavedPod } from "../../../additions/diagnosis/storage/held_volumes.ts";
 import { readList } from "../../../client/rest/object.ts";
-import { diagnoseDeleted } from "../../../diagnosis/causes/deleted_object.ts";
-import { diagnose } from "../../../diagnosis/causes/diagnose.ts";
-import { diagnoseSavedPod } from "../../../diagnosis/storage/held_volumes.ts";
 import { persistentVolumeKind } from "../../../kinds/core/persistent_volume.ts";
 import { StatusError } from "../../../kinds/meta/status_error.ts";
 import type { Cli } from "../../cli.ts";

@@ -1,7 +1,7 @@
 import { expect, test } from "bun:test";
-import { composedObjects } from "../../../compose/objects.ts";
-import { readProject } from "../../../compose/project.ts";
-import { isWorkload } from "../../../deploy/record/workloads.ts";
+import { composedObjects } from "../../../additions/compose/objects.ts";
+import { readProject } from "../../../additions/compose/project.ts";
+import { isWorkload } from "../../../additions/deploy/record/workloads.ts";
 import { planCopies } from "./copies.ts";
 
 const files = { readText: async () => undefined };

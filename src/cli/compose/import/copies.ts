@@ -1,6 +1,7 @@
 /** Decides, without I/O, where the data of each Docker volume goes. */
+
+import { objectName } from "../../../additions/compose/names.ts";
 import type { AnyObject } from "../../../client/rest/object.ts";
-import { objectName } from "../../../compose/names.ts";
 import { podSpecOf } from "../../objects/pod_owner.ts";
 import { containersIn } from "../workload_fields.ts";
 import type { DockerContainer } from "./docker_project.ts";

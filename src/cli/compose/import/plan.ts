@@ -1,20 +1,20 @@
 /** Checks everything that an import needs, without changing anything. */
 
+import { imageOf } from "../../../additions/compose/container.ts";
+import { projectLabel } from "../../../additions/compose/context.ts";
+import { objectName } from "../../../additions/compose/names.ts";
+import type { Project } from "../../../additions/compose/project.ts";
+import { withDependencies } from "../../../additions/compose/selection.ts";
+import { bytes } from "../../../additions/compose/units.ts";
+import { givenName } from "../../../additions/compose/volumes/identity.ts";
+import { listRecords } from "../../../additions/deploy/record/store.ts";
+import { localPathProvisioner } from "../../../additions/wherry_api/storage/local_path.ts";
 import { resourcePath } from "../../../client/rest/api_connection.ts";
 import { type AnyObject, findObject, readList } from "../../../client/rest/object.ts";
-import { imageOf } from "../../../compose/container.ts";
-import { projectLabel } from "../../../compose/context.ts";
-import { objectName } from "../../../compose/names.ts";
-import type { Project } from "../../../compose/project.ts";
-import { withDependencies } from "../../../compose/selection.ts";
-import { bytes } from "../../../compose/units.ts";
-import { givenName } from "../../../compose/volumes/identity.ts";
-import { listRecords } from "../../../deploy/record/store.ts";
 import { persistentVolumeClaimKind } from "../../../kinds/core/persistent_volume_claim.ts";
 import { storageClassKind } from "../../../kinds/storage/storage_class.ts";
 import { formatBytes } from "../../../lib/byte_size.ts";
 import { fieldOf } from "../../../lib/record.ts";
-import { localPathProvisioner } from "../../../wherry_api/storage/local_path.ts";
 import type { Cli } from "../../cli.ts";
 import { inspectImage, localDockerHost } from "../../images/docker_hosts.ts";
 import { readOutput } from "../../ssh.ts";

@@ -1,8 +1,8 @@
 /** The progress of an import. It is stored in the cluster, so that it survives a power failure. See ../DESIGN.md. */
 import { z } from "zod";
+import { objectName } from "../../../additions/compose/names.ts";
 import { resourcePath } from "../../../client/rest/api_connection.ts";
 import { findObject } from "../../../client/rest/object.ts";
-import { objectName } from "../../../compose/names.ts";
 import { configMapKind } from "../../../kinds/core/config_map.ts";
 import { isForbidden } from "../../../kinds/meta/status_error.ts";
 import { fieldOf } from "../../../lib/record.ts";

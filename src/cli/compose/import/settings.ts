@@ -1,8 +1,8 @@
 /** Compares a container with its service in the Compose files, which may have been interpolated differently. Pure. */
 import { z } from "zod";
-import type { Project } from "../../../compose/project.ts";
-import type { ServiceSpec } from "../../../compose/service_spec.ts";
-import { byteCount, seconds } from "../../../compose/units.ts";
+import type { Project } from "../../../additions/compose/project.ts";
+import type { ServiceSpec } from "../../../additions/compose/service_spec.ts";
+import { byteCount, seconds } from "../../../additions/compose/units.ts";
 import { canonicalJson } from "../../../lib/json/fields.ts";
 import { dockerName } from "../canonical_form.ts";
 

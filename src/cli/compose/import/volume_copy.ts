@@ -1,16 +1,17 @@
 /** Creates the volumes of an import on this node, and fills them. */
+
+import { objectName } from "../../../additions/compose/names.ts";
+import { removeAndWait } from "../../../additions/deploy/objects.ts";
+import { clusterLabel, recordImageVolume } from "../../../additions/volumes/move/image_volume.ts";
+import { imageVolumeOf } from "../../../additions/wherry_api/storage/image_volumes.ts";
+import { localPathLocation } from "../../../additions/wherry_api/storage/local_path.ts";
 import { resourcePath } from "../../../client/rest/api_connection.ts";
 import { readList, readObject } from "../../../client/rest/object.ts";
-import { objectName } from "../../../compose/names.ts";
-import { removeAndWait } from "../../../deploy/objects.ts";
 import { nameSuffix } from "../../../env/random.ts";
 import { persistentVolumeKind } from "../../../kinds/core/persistent_volume.ts";
 import { persistentVolumeClaimKind } from "../../../kinds/core/persistent_volume_claim.ts";
 import { volumeAnnotations } from "../../../kinds/storage/volume_annotations.ts";
 import { fieldOf } from "../../../lib/record.ts";
-import { clusterLabel, recordImageVolume } from "../../../volumes/move/image_volume.ts";
-import { imageVolumeOf } from "../../../wherry_api/storage/image_volumes.ts";
-import { localPathLocation } from "../../../wherry_api/storage/local_path.ts";
 import type { Cli } from "../../cli.ts";
 import { waitForObject } from "../../client/wait_for_object.ts";
 import { deleteObject } from "../../objects/delete.ts";

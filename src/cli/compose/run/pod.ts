@@ -1,14 +1,14 @@
 /** Derives a one-off pod, and the policy for it, from a service's workload. Pure. */
 
+import { literal } from "../../../additions/compose/environment.ts";
+import type { PortSpec } from "../../../additions/compose/service_spec.ts";
+import { podTemplateOf } from "../../../additions/deploy/plan/usage.ts";
+import { oneOffCopyLabel, oneOffLabel } from "../../../additions/wherry_api/deploy/compose_label.ts";
+import { composeSettingsAnnotation, composeSettingsOf } from "../../../additions/wherry_api/deploy/compose_settings.ts";
+import { composeServiceLabel } from "../../../additions/wherry_api/storage/image_volumes.ts";
 import type { AnyObject } from "../../../client/rest/object.ts";
-import { literal } from "../../../compose/environment.ts";
-import type { PortSpec } from "../../../compose/service_spec.ts";
-import { podTemplateOf } from "../../../deploy/plan/usage.ts";
 import { equalJson } from "../../../lib/json/fields.ts";
 import { fieldOf, isRecord } from "../../../lib/record.ts";
-import { oneOffCopyLabel, oneOffLabel } from "../../../wherry_api/deploy/compose_label.ts";
-import { composeSettingsAnnotation, composeSettingsOf } from "../../../wherry_api/deploy/compose_settings.ts";
-import { composeServiceLabel } from "../../../wherry_api/storage/image_volumes.ts";
 import { containersIn } from "../workload_fields.ts";
 
 /** The pod's own name, by which its policy selects it. */

@@ -1,18 +1,18 @@
 /** Deploys what a one-off container needs: its dependencies, and the volumes, Secrets and ConfigMaps of its service. */
 
-import { objectName } from "../../../compose/names.ts";
-import { hasHostIp } from "../../../compose/ports.ts";
-import type { Project } from "../../../compose/project.ts";
-import { withDependencies } from "../../../compose/selection.ts";
-import type { PortSpec, VolumeSpec } from "../../../compose/service_spec.ts";
-import type { Manifest } from "../../../deploy/manifest.ts";
-import { planDeploy } from "../../../deploy/plan/deploy.ts";
-import { type Hazard, hazardText } from "../../../deploy/plan/hazard.ts";
-import { keepData } from "../../../deploy/plan/keep_data.ts";
-import { dependenciesOf, selects, uses } from "../../../deploy/plan/usage.ts";
-import { isolates } from "../../../deploy/record/exposure.ts";
-import { observe } from "../../../deploy/record/observe.ts";
-import type { RecordedMount } from "../../../deploy/record/record.ts";
+import { objectName } from "../../../additions/compose/names.ts";
+import { hasHostIp } from "../../../additions/compose/ports.ts";
+import type { Project } from "../../../additions/compose/project.ts";
+import { withDependencies } from "../../../additions/compose/selection.ts";
+import type { PortSpec, VolumeSpec } from "../../../additions/compose/service_spec.ts";
+import type { Manifest } from "../../../additions/deploy/manifest.ts";
+import { planDeploy } from "../../../additions/deploy/plan/deploy.ts";
+import { type Hazard, hazardText } from "../../../additions/deploy/plan/hazard.ts";
+import { keepData } from "../../../additions/deploy/plan/keep_data.ts";
+import { dependenciesOf, selects, uses } from "../../../additions/deploy/plan/usage.ts";
+import { isolates } from "../../../additions/deploy/record/exposure.ts";
+import { observe } from "../../../additions/deploy/record/observe.ts";
+import type { RecordedMount } from "../../../additions/deploy/record/record.ts";
 import type { Cli } from "../../cli.ts";
 import { ExitError, UsageError } from "../../errors.ts";
 import { dockerName, serviceSpec } from "../canonical_form.ts";

@@ -1,8 +1,9 @@
 /** Creates a one-off pod, connects it to the terminal and removes it. */
+
+import type { Target } from "../../../additions/deploy/manifest.ts";
+import { deleteObject, removeAndWait } from "../../../additions/deploy/objects.ts";
 import { query, resourcePath } from "../../../client/rest/api_connection.ts";
 import { type AnyObject, anyObject, readObject } from "../../../client/rest/object.ts";
-import type { Target } from "../../../deploy/manifest.ts";
-import { deleteObject, removeAndWait } from "../../../deploy/objects.ts";
 import { sleep } from "../../../env/clock.ts";
 import type { WebSocketClientConnection } from "../../../env/http.ts";
 import { podKind } from "../../../kinds/core/pod.ts";

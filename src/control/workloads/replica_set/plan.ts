@@ -1,9 +1,9 @@
+import { hasCompleted } from "../../../additions/wherry_api/deploy/compose_settings.ts";
 import { rfc3339 } from "../../../env/clock.ts";
 import type { ReplicaSet, ReplicaSetStatus } from "../../../kinds/apps/replica_set.ts";
 import { editable, type Observed } from "../../../kinds/kind.ts";
 import { matchesMap } from "../../../kinds/meta/label_selector.ts";
 import { timeMs } from "../../../kinds/meta/timestamp.ts";
-import { hasCompleted } from "../../../wherry_api/deploy/compose_settings.ts";
 import {
   isPodActive,
   isPodReady,

@@ -1,8 +1,8 @@
 /** Slows down the replacement of pods that nodes reject, because the next pod is usually rejected too. Pure. */
 
+import { composeSettingsOf } from "../../../additions/wherry_api/deploy/compose_settings.ts";
 import { timeMs } from "../../../kinds/meta/timestamp.ts";
 import { backoffDelayMs } from "../../../lib/backoff.ts";
-import { composeSettingsOf } from "../../../wherry_api/deploy/compose_settings.ts";
 import type { ObservedPod } from "../../pod_state.ts";
 
 const [firstDelayMs, maxDelayMs] = [2000, 5 * 60_000];

@@ -1,9 +1,9 @@
-import { BackupError } from "../../../backup/backup_error.ts";
-import type { BackupSchedule } from "../../../backup/schedule.ts";
+import { BackupError } from "../../../additions/backup/backup_error.ts";
+import type { BackupSchedule } from "../../../additions/backup/schedule.ts";
+import { findSchedule } from "../../../additions/volumes/backup/schedule_objects.ts";
+import type { VolumeCluster } from "../../../additions/volumes/cluster.ts";
 import type { Disk } from "../../../env/disk.ts";
 import type { Random } from "../../../env/random.ts";
-import { findSchedule } from "../../../volumes/backup/schedule_objects.ts";
-import type { VolumeCluster } from "../../../volumes/cluster.ts";
 import type { Destinations } from "./destinations.ts";
 
 /**

@@ -1,8 +1,9 @@
 /** Connects `/wherry/v1/data/` to a server. Its code is loaded on the first request. */
+
+import type { NodeCaller } from "../../../additions/rpc/operation.ts";
+import { dataPath } from "../../../additions/wherry_api/storage/data_api.ts";
 import type { Env } from "../../../env/env.ts";
-import type { NodeCaller } from "../../../rpc/operation.ts";
 import { idText } from "../../../store/membership/members_file.ts";
-import { dataPath } from "../../../wherry_api/storage/data_api.ts";
 import type { ApiServer } from "../../api/api_server.ts";
 import type { CallerRoute } from "../../api/caller_routes.ts";
 import type { Config } from "../../config/config.ts";

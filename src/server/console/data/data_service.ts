@@ -1,19 +1,19 @@
 /** Serves `/wherry/v1/data/`. DESIGN.md describes the permissions. */
 
+import { archivePath } from "../../../additions/backup/archive.ts";
+import { BackupError } from "../../../additions/backup/backup_error.ts";
+import { removeSchedule } from "../../../additions/volumes/backup/schedule_objects.ts";
+import { connectedCluster, type VolumeCluster } from "../../../additions/volumes/cluster.ts";
+import { lacksData, listDeletions, purgeDeletion } from "../../../additions/volumes/trash/deletions.ts";
+import { purgeFromTrash, recoverFromTrash } from "../../../additions/volumes/trash/operations.ts";
+import { undelete } from "../../../additions/volumes/trash/undelete.ts";
+import { type DataJob, dataPath } from "../../../additions/wherry_api/storage/data_api.ts";
 import type { Authorizer } from "../../../api/authorization.ts";
 import type { Identity } from "../../../api/core.ts";
 import { readJson } from "../../../api/http/wherry/json_body.ts";
-import { archivePath } from "../../../backup/archive.ts";
-import { BackupError } from "../../../backup/backup_error.ts";
 import { DiskError } from "../../../env/disk.ts";
 import type { Env } from "../../../env/env.ts";
 import { StatusError } from "../../../kinds/meta/status_error.ts";
-import { removeSchedule } from "../../../volumes/backup/schedule_objects.ts";
-import { connectedCluster, type VolumeCluster } from "../../../volumes/cluster.ts";
-import { lacksData, listDeletions, purgeDeletion } from "../../../volumes/trash/deletions.ts";
-import { purgeFromTrash, recoverFromTrash } from "../../../volumes/trash/operations.ts";
-import { undelete } from "../../../volumes/trash/undelete.ts";
-import { type DataJob, dataPath } from "../../../wherry_api/storage/data_api.ts";
 import type { Caller } from "../../api/caller_routes.ts";
 import type { BackupContext } from "./context.ts";
 import { Destinations } from "./destinations.ts";

@@ -1,7 +1,7 @@
 /** Opens backup destinations for requests that must not wait for ever. */
-import { BackupError } from "../../../backup/backup_error.ts";
-import type { Destination } from "../../../backup/destination.ts";
-import { type BackupSchedule, destinationAt } from "../../../backup/schedule.ts";
+import { BackupError } from "../../../additions/backup/backup_error.ts";
+import type { Destination } from "../../../additions/backup/destination.ts";
+import { type BackupSchedule, destinationAt } from "../../../additions/backup/schedule.ts";
 import type { Env } from "../../../env/env.ts";
 
 type Target = Pick<BackupSchedule, "to" | "s3">;

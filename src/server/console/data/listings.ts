@@ -1,11 +1,12 @@
 /** The volumes and the trash, limited to the namespaces that the caller may see. */
+
+import { describeKeepReason } from "../../../additions/inventory/gate.ts";
+import type { VolumeCluster } from "../../../additions/volumes/cluster.ts";
+import { listVolumes } from "../../../additions/volumes/listing/list_volumes.ts";
+import { listDeletions, volumesIn } from "../../../additions/volumes/trash/deletions.ts";
+import type { DataList, TrashItem, VolumeSummary } from "../../../additions/wherry_api/storage/data_api.ts";
 import { rfc3339 } from "../../../env/clock.ts";
-import { describeKeepReason } from "../../../inventory/gate.ts";
 import { namespaceKind } from "../../../kinds/core/namespace.ts";
-import type { VolumeCluster } from "../../../volumes/cluster.ts";
-import { listVolumes } from "../../../volumes/listing/list_volumes.ts";
-import { listDeletions, volumesIn } from "../../../volumes/trash/deletions.ts";
-import type { DataList, TrashItem, VolumeSummary } from "../../../wherry_api/storage/data_api.ts";
 
 /** `namespace` is undefined to check access to all namespaces, which a volume without a claim also requires. */
 export type IsVisible = (namespace: string | undefined) => boolean;

@@ -2,10 +2,10 @@
  * The request bodies of `/wherry/v1/data/`. No message repeats a value, because a field may hold a misplaced secret.
  */
 import { z } from "zod";
-import { parseBackupName } from "../../../backup/names.ts";
+import { parseBackupName } from "../../../additions/backup/names.ts";
+import { InnerPath } from "../../../additions/volumes/restore/operations.ts";
 import { scheduleProblem } from "../../../kinds/batch/cron_schedule.ts";
 import { dnsLabelProblems, dnsSubdomainProblems } from "../../../kinds/machinery/names.ts";
-import { InnerPath } from "../../../volumes/restore/operations.ts";
 
 const checked = (problemOf: (text: string) => string | undefined) =>
   z.string().superRefine((text, context) => {

@@ -1,15 +1,19 @@
 /** Previews and runs the restore of a namespace, a claim or a path. A preview changes nothing. */
-import { BackupError } from "../../../backup/backup_error.ts";
+import { BackupError } from "../../../additions/backup/backup_error.ts";
+import { podsOfVolume } from "../../../additions/volumes/hold/volume_pods.ts";
+import type { RestoreContext, RestoreSource } from "../../../additions/volumes/restore/context.ts";
+import { labelOf } from "../../../additions/volumes/restore/members.ts";
+import { type DataPlan, planData, type ReadyMember } from "../../../additions/volumes/restore/plan_data.ts";
+import type { DataRestore } from "../../../additions/volumes/restore/restore_data.ts";
+import {
+  planNamespaceRestore,
+  previewObjects,
+  restoreNamespace,
+} from "../../../additions/volumes/restore/restore_namespace.ts";
+import { describePlan, readOrigin, runPlan, shownMembers } from "../../../additions/volumes/restore/run_plan.ts";
+import type { RestorePreview } from "../../../additions/wherry_api/storage/data_api.ts";
 import type { Client } from "../../../client/client.ts";
 import { isReplicated } from "../../../kinds/storage/replicated.ts";
-import { podsOfVolume } from "../../../volumes/hold/volume_pods.ts";
-import type { RestoreContext, RestoreSource } from "../../../volumes/restore/context.ts";
-import { labelOf } from "../../../volumes/restore/members.ts";
-import { type DataPlan, planData, type ReadyMember } from "../../../volumes/restore/plan_data.ts";
-import type { DataRestore } from "../../../volumes/restore/restore_data.ts";
-import { planNamespaceRestore, previewObjects, restoreNamespace } from "../../../volumes/restore/restore_namespace.ts";
-import { describePlan, readOrigin, runPlan, shownMembers } from "../../../volumes/restore/run_plan.ts";
-import type { RestorePreview } from "../../../wherry_api/storage/data_api.ts";
 import type { BackupContext } from "./context.ts";
 import type { JobWork } from "./jobs.ts";
 import type { RestoreRequest } from "./requests.ts";

@@ -1,11 +1,16 @@
 /** `wherry backup now` on a server, with the schedule's destination and key. */
-import { lightWorkFactor } from "../../../backup/encryption.ts";
-import { saveBackup } from "../../../backup/save.ts";
+import { lightWorkFactor } from "../../../additions/backup/encryption.ts";
+import { saveBackup } from "../../../additions/backup/save.ts";
+import { checkDestination, recordBackup } from "../../../additions/volumes/backup/destination_history.ts";
+import { prepareVolumeBackup } from "../../../additions/volumes/backup/prepare_backup.ts";
+import {
+  describeGaps,
+  describeOutcome,
+  describeProgress,
+  verdictOf,
+} from "../../../additions/volumes/backup/report.ts";
 import { sleep } from "../../../env/clock.ts";
 import { formatFileSize } from "../../../lib/byte_size.ts";
-import { checkDestination, recordBackup } from "../../../volumes/backup/destination_history.ts";
-import { prepareVolumeBackup } from "../../../volumes/backup/prepare_backup.ts";
-import { describeGaps, describeOutcome, describeProgress, verdictOf } from "../../../volumes/backup/report.ts";
 import { type BackupContext, requireSchedule } from "./context.ts";
 import type { JobWork } from "./jobs.ts";
 import { checkRestic } from "./schedule.ts";

@@ -1,31 +1,31 @@
 /** Decrypts a backup in the schedule's destination, and lists what it contains. */
 
-import { readArchive } from "../../../backup/archive.ts";
-import { BackupError } from "../../../backup/backup_error.ts";
-import type { Destination } from "../../../backup/destination.ts";
+import { readArchive } from "../../../additions/backup/archive.ts";
+import { BackupError } from "../../../additions/backup/backup_error.ts";
+import type { Destination } from "../../../additions/backup/destination.ts";
 import {
   type Decryption,
   decryptBackup,
   identitiesIn,
   lightWorkFactor,
   WrongKeyError,
-} from "../../../backup/encryption.ts";
-import { namesIn, objectsOf } from "../../../backup/objects.ts";
-import { restorableObjects } from "../../../backup/restored_objects.ts";
-import type { BackupSchedule } from "../../../backup/schedule.ts";
+} from "../../../additions/backup/encryption.ts";
+import { namesIn, objectsOf } from "../../../additions/backup/objects.ts";
+import { restorableObjects } from "../../../additions/backup/restored_objects.ts";
+import type { BackupSchedule } from "../../../additions/backup/schedule.ts";
+import type { ChosenSnapshot } from "../../../additions/volumes/restore/contents.ts";
+import type { RestoreContext, RestoreSource } from "../../../additions/volumes/restore/context.ts";
+import { parseNodeMap } from "../../../additions/volumes/restore/node_map.ts";
+import { describeProgress } from "../../../additions/volumes/restore/progress.ts";
+import { DataRestore, dataOf } from "../../../additions/volumes/restore/restore_data.ts";
+import { labelOf } from "../../../additions/volumes/restore/restore_namespace.ts";
+import { objectsOfKind } from "../../../additions/volumes/restore/saved_inventory.ts";
+import { readSource } from "../../../additions/volumes/restore/source.ts";
+import type { BackupContentsSummary, FileListing } from "../../../additions/wherry_api/storage/data_api.ts";
 import { sleep } from "../../../env/clock.ts";
 import { describeError } from "../../../env/log.ts";
 import { persistentVolumeClaimKind } from "../../../kinds/core/persistent_volume_claim.ts";
 import { StatusError } from "../../../kinds/meta/status_error.ts";
-import type { ChosenSnapshot } from "../../../volumes/restore/contents.ts";
-import type { RestoreContext, RestoreSource } from "../../../volumes/restore/context.ts";
-import { parseNodeMap } from "../../../volumes/restore/node_map.ts";
-import { describeProgress } from "../../../volumes/restore/progress.ts";
-import { DataRestore, dataOf } from "../../../volumes/restore/restore_data.ts";
-import { labelOf } from "../../../volumes/restore/restore_namespace.ts";
-import { objectsOfKind } from "../../../volumes/restore/saved_inventory.ts";
-import { readSource } from "../../../volumes/restore/source.ts";
-import type { BackupContentsSummary, FileListing } from "../../../wherry_api/storage/data_api.ts";
 import { type BackupContext, requireSchedule } from "./context.ts";
 import type { JobOutput } from "./jobs.ts";
 import type { SavedBackup } from "./requests.ts";

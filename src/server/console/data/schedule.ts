@@ -1,32 +1,32 @@
 /** Shows the backup schedule without its secrets, and sets it after checking that a backup can succeed. */
-import { BackupError } from "../../../backup/backup_error.ts";
-import { backupProblem, vanishedPhrase } from "../../../backup/backup_problem.ts";
-import { encryptBackup } from "../../../backup/encryption.ts";
-import { keyFileName, parseBackupName } from "../../../backup/names.ts";
-import { policyOf } from "../../../backup/retention.ts";
-import { type BackupSchedule, keptBackupsOf } from "../../../backup/schedule.ts";
-import type { Client } from "../../../client/client.ts";
-import type { Finding } from "../../../diagnosis/finding.ts";
-import { isLeftOut, volumeBackupFindings } from "../../../diagnosis/storage/volume_backup_findings.ts";
-import { type Backups, scheduleOf } from "../../../diagnosis/storage/volume_protection.ts";
-import { abortAfter } from "../../../env/clock.ts";
-import { describeError } from "../../../env/log.ts";
-import { uuid } from "../../../env/random.ts";
-import { nodeOfVolume } from "../../../inventory/volume_items.ts";
-import { nodeKind } from "../../../kinds/core/node.ts";
-import { persistentVolumeKind } from "../../../kinds/core/persistent_volume.ts";
-import { checkDestination, findLoss } from "../../../volumes/backup/destination_history.ts";
-import { surveyOperation } from "../../../volumes/backup/operations.ts";
-import { readBackupObjects } from "../../../volumes/backup/read_protection.ts";
+import { BackupError } from "../../../additions/backup/backup_error.ts";
+import { backupProblem, vanishedPhrase } from "../../../additions/backup/backup_problem.ts";
+import { encryptBackup } from "../../../additions/backup/encryption.ts";
+import { keyFileName, parseBackupName } from "../../../additions/backup/names.ts";
+import { policyOf } from "../../../additions/backup/retention.ts";
+import { type BackupSchedule, keptBackupsOf } from "../../../additions/backup/schedule.ts";
+import type { Finding } from "../../../additions/diagnosis/finding.ts";
+import { isLeftOut, volumeBackupFindings } from "../../../additions/diagnosis/storage/volume_backup_findings.ts";
+import { type Backups, scheduleOf } from "../../../additions/diagnosis/storage/volume_protection.ts";
+import { nodeOfVolume } from "../../../additions/inventory/volume_items.ts";
+import { checkDestination, findLoss } from "../../../additions/volumes/backup/destination_history.ts";
+import { surveyOperation } from "../../../additions/volumes/backup/operations.ts";
+import { readBackupObjects } from "../../../additions/volumes/backup/read_protection.ts";
 import {
   findBackupState,
   findReplacedSchedule,
   findSchedule,
   plannedSettings,
   setSchedule,
-} from "../../../volumes/backup/schedule_objects.ts";
-import { readInventoryInput } from "../../../volumes/groups/read_inventory.ts";
-import type { BackupsOverview, ScheduleSummary } from "../../../wherry_api/storage/data_api.ts";
+} from "../../../additions/volumes/backup/schedule_objects.ts";
+import { readInventoryInput } from "../../../additions/volumes/groups/read_inventory.ts";
+import type { BackupsOverview, ScheduleSummary } from "../../../additions/wherry_api/storage/data_api.ts";
+import type { Client } from "../../../client/client.ts";
+import { abortAfter } from "../../../env/clock.ts";
+import { describeError } from "../../../env/log.ts";
+import { uuid } from "../../../env/random.ts";
+import { nodeKind } from "../../../kinds/core/node.ts";
+import { persistentVolumeKind } from "../../../kinds/core/persistent_volume.ts";
 import type { BackupContext } from "./context.ts";
 import type { ScheduleRequest } from "./requests.ts";
 

@@ -1,6 +1,6 @@
 /** Deploys and removes a project through each entry point, and reads the result as a user does. */
 import { z } from "zod";
-import { deployPath } from "../../../deploy/route/protocol.ts";
+import { deployPath } from "../../../additions/deploy/route/protocol.ts";
 import type { Checkout, DeployCluster } from "./cluster.ts";
 import type { EntryPoint, Removal } from "./plan.ts";
 import { filesOf, type Project, type Site, workingFilesOf } from "./project.ts";

@@ -2,13 +2,14 @@
  * A StatefulSet on a replicated volume, whose pod appends numbered entries to a file. It checks that an epoch has one
  * holder, that there is at most one writer, that only a failover drops entries, and that dropped entries are kept.
  */
+
+import { snapshotPrefixes } from "../../../additions/volumes/pool/pool.ts";
 import { sleep } from "../../../env/clock.ts";
 import { statefulSetKind } from "../../../kinds/apps/stateful_set.ts";
 import { namespaceKind } from "../../../kinds/core/namespace.ts";
 import { persistentVolumeKind } from "../../../kinds/core/persistent_volume.ts";
 import { type ReplicaRecord, replicaRecordOf, replicatedDriver } from "../../../kinds/storage/replicated.ts";
 import { storageClassKind } from "../../../kinds/storage/storage_class.ts";
-import { snapshotPrefixes } from "../../../volumes/pool/pool.ts";
 import type { SimulatedNode } from "../../node.ts";
 import type { Simulation } from "../../simulation.ts";
 import { Violation } from "../../violation.ts";

@@ -1,0 +1,74 @@
+import { afterAll, expect, test } from "bun:test";
+import { createServer } from "node:http";
+import type { AddressInfo } from "node:net";
+import { realClock } from "../../env/real/clock.ts";
+import { realHttpClient } from "../../env/real/http/client.ts";
+import { type AlertPayload, deliver } from "./deliver.ts";
+import type { WebhookTarget } from "./settings.ts";
+
+const received: { readonly request: string; readonly body: string }[] = [];
+const requestsTo = (path: string) => received.filter(({ request }) => request.endsWith(` ${path}`));
+
+const server = createServer(async (request, response) => {
+  const { method, url = "" } = request;
+  let body = "";
+  for await (const chunk of request) body += chunk;
+  received.push({ request: `${method} ${url}`, body });
+  const [, redirect] = /^\/(30\d)$/.exec(url) ?? [];
+  if (redirect !== undefined) response.writeHead(Number(redirect), { location: `/after-${redirect}` }).end();
+  else if (url === "/no-body") response.writeHead(200, { "content-length": 10 }).flushHeaders();
+  else if (url === "/busy") response.writeHead(requestsTo(url).length === 1 ? 429 : 204).end();
+  else response.writeHead(url === "/broken" ? 500 : 200).end();
+});
+await new Promise<void>((resolve) => server.listen(0, "127.0.0.1", resolve));
+afterAll(() => {
+  server.closeAllConnections();
+  server.close();
+});
+
+const message: AlertPayload = {
+  cluster: "c",
+  status: "test",
+  isHighSeverity: false,
+  title: "Title",
+  body: "one\n\ntwo",
+  alerts: [],
+};
+
+function send(path: string, format: WebhookTarget["format"] = "slack"): Promise<void> {
+  const webhook = `http://127.0.0.1:${(server.address() as AddressInfo).port}${path}`;
+  const mailer = { send: async () => undefined };
+  return deliver({ webhook, format, headers: {} }, message, { clock: realClock, httpClient: realHttpClient, mailer });
+}
+
+test.each([301, 302, 303])("the redirect %d would drop the message, and is a failure", async (status) => {
+  await expect(send(`/${status}`)).rejects.toThrow(`(HTTP status ${status}): put the final URL in alerts.yaml`);
+  expect(requestsTo(`/after-${status}`)).toEqual([]);
+});
+
+test.each([307, 308])("the redirect %d is followed with the message", async (status) => {
+  await send(`/${status}`);
+  expect(requestsTo(`/after-${status}`)).toEqual([
+    { request: `POST /after-${status}`, body: '{"text":"Title\\n\\none\\n\\ntwo"}' },
+  ]);
+});
+
+test("a 200 whose body never arrives counts as delivered", async () => {
+  await send("/no-body");
+  expect(requestsTo("/no-body")).toHaveLength(1);
+});
+
+test("a message is resent after a 429, but not after a 500", async () => {
+  await send("/busy");
+  await expect(send("/broken")).rejects.toThrow("HTTP status 500");
+  expect([requestsTo("/busy").length, requestsTo("/broken").length]).toEqual([2, 1]);
+});
+
+test("Teams gets an Adaptive Card", async () => {
+  await send("/teams", "teams");
+  const body = ["Title", "one", "two"].map((text) => ({ inlines: [{ text }] }));
+  expect(JSON.parse(requestsTo("/teams")[0]?.body ?? "")).toMatchObject({
+    type: "message",
+    attachments: [{ contentType: "application/vnd.microsoft.card.adaptive", content: { type: "AdaptiveCard", body } }],
+  });
+});

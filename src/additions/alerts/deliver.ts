@@ -1,0 +1,153 @@
+/** Sends one message to one target. */
+import type { Clock } from "../../env/clock.ts";
+import { type HttpClient, ResponseTooLarge } from "../../env/http.ts";
+import type { Mailer } from "../../env/mailer.ts";
+import { OutboundError, retryAfterMs } from "../../env/outbound.ts";
+import type { MessageText } from "./message_text.ts";
+import type { NtfyTarget, Target, WebhookTarget } from "./settings.ts";
+import type { Alert } from "./state.ts";
+
+export interface DeliveryContext {
+  readonly clock: Clock;
+  readonly httpClient: HttpClient;
+  readonly mailer: Mailer;
+}
+
+/** A message as text and as data. */
+export interface AlertPayload extends MessageText {
+  readonly cluster: string;
+  readonly status: "firing" | "resolved" | "test";
+  readonly isHighSeverity: boolean;
+  readonly alerts: readonly (Pick<Alert, "key" | "finding" | "risk" | "command"> & {
+    readonly severity: Alert["gravity"];
+    /** The earlier name of `severity`, which existing webhook receivers read. */
+    readonly gravity: Alert["gravity"];
+    readonly status: "firing" | "resolved";
+    /** RFC 3339. */
+    readonly since: string;
+  })[];
+}
+
+/** The target responded, but did not accept the message. */
+export class DeliveryRejected extends Error {
+  override readonly name = "DeliveryRejected";
+  readonly retryAfterMs: number | undefined;
+
+  constructor(message: string, retryAfterMs?: number) {
+    super(message);
+    this.retryAfterMs = retryAfterMs;
+  }
+}
+
+/** The timeout of a whole delivery, including retries. */
+const limitMs = 20_000;
+const [ntfyMaxLength, discordMaxLength, teamsMaxLength] = [3500, 1900, 10_000];
+
+const truncate = (text: string, maxLength: number) =>
+  text.length > maxLength ? `${text.slice(0, maxLength)}...` : text;
+
+/** Errors name the target's host, but never the rest of its URL, which may be secret. */
+export async function deliver(target: Target, message: AlertPayload, context: DeliveryContext): Promise<void> {
+  if ("mail" in target) {
+    const { mail, from, server, user, password, ca, plain } = target;
+    const { title: subject, body: text } = message;
+    const access = user === undefined ? {} : { user, password: password ?? "" };
+    const trust = ca === undefined ? {} : { caPem: ca };
+    await context.mailer.send({
+      server,
+      from,
+      to: mail,
+      subject,
+      text,
+      mustEncrypt: !plain,
+      limitMs,
+      ...access,
+      ...trust,
+    });
+    return;
+  }
+  const [url, headers, body] = "ntfy" in target ? ntfyRequest(target, message) : webhookRequest(target, message);
+  await call(context, url, {
+    method: "POST",
+    headers: { ...headers, "content-type": "application/json" },
+    body: JSON.stringify(body),
+  });
+}
+
+/** Calls the heartbeat URL (a dead man's switch). */
+export async function sendHeartbeat(
+  url: string,
+  context: Pick<DeliveryContext, "clock" | "httpClient">,
+): Promise<void> {
+  await call(context, url, { method: "GET" });
+}
+
+async function call(
+  { clock, httpClient }: Pick<DeliveryContext, "clock" | "httpClient">,
+  url: string,
+  init: RequestInit,
+): Promise<void> {
+  const { host } = new URL(url);
+  // A 2xx status is the acknowledgement, so its body is not awaited. A POST is resent only if it was not processed.
+  const retry = init.method === "GET" ? "always" : "unprocessed";
+  const limits = { totalMs: limitMs, attempts: 3, maxBytes: 1 << 20, stream: true, retry } as const;
+  const response = await httpClient.fetch(url, { ...init, isOutside: true, limits }).catch((error: unknown) => {
+    // The messages of other errors may contain the whole URL.
+    if (error instanceof OutboundError || error instanceof ResponseTooLarge) throw error;
+    throw new Error(`${host} does not respond`);
+  });
+  const { ok, status, headers } = response;
+  if (ok) return void response.body?.cancel().catch(() => undefined);
+  const location = headers.get("location");
+  if (status < 400 && location !== null && URL.canParse(location, url))
+    throw new DeliveryRejected(
+      `${host} redirects to a URL at ${new URL(location, url).origin} (HTTP status ${status}): put the final URL in alerts.yaml`,
+    );
+  const text = truncate((await response.text()).trim(), 200);
+  throw new DeliveryRejected(
+    `${host} responded with HTTP status ${status}: ${text}`,
+    retryAfterMs(headers, clock.now()),
+  );
+}
+
+type Request = readonly [url: string, headers: Readonly<Record<string, string>>, body: unknown];
+
+function ntfyRequest(
+  { ntfy, token, user, password = "" }: NtfyTarget,
+  { title, body, status, isHighSeverity }: AlertPayload,
+): Request {
+  const { origin, pathname } = new URL(ntfy);
+  const basic = user === undefined ? undefined : `Basic ${Buffer.from(`${user}:${password}`).toString("base64")}`;
+  const authorization = token === undefined ? basic : `Bearer ${token}`;
+  const [priority, tag] =
+    status === "firing" ? (isHighSeverity ? [5, "rotating_light"] : [3, "warning"]) : [2, "white_check_mark"];
+  const payload = { topic: pathname.slice(1), title, message: truncate(body, ntfyMaxLength), priority, tags: [tag] };
+  return [origin, authorization === undefined ? {} : { authorization }, payload];
+}
+
+function webhookRequest({ webhook, format, headers }: WebhookTarget, message: AlertPayload): Request {
+  const text = `${message.title}\n\n${message.body}`;
+  if (format === "slack") return [webhook, headers, { text }];
+  if (format === "discord") return [webhook, headers, { content: truncate(text, discordMaxLength) }];
+  if (format === "teams") return [webhook, headers, teamsCard(message)];
+  const { isHighSeverity: _, ...all } = message;
+  return [webhook, headers, { version: 1, ...all, text }];
+}
+
+/** Teams Workflows accept only Adaptive Cards. A TextRun, unlike a TextBlock, is not interpreted as Markdown. */
+function teamsCard({ title, body }: AlertPayload): unknown {
+  const lines = truncate(body, teamsMaxLength)
+    .split("\n")
+    .filter((line) => line !== "");
+  const paragraph = (text: string, weight: string) => ({
+    type: "RichTextBlock",
+    inlines: [{ type: "TextRun", text, weight }],
+  });
+  const content = {
+    type: "AdaptiveCard",
+    $schema: "http://adaptivecards.io/schemas/adaptive-card.json",
+    version: "1.4",
+    body: [paragraph(title, "Bolder"), ...lines.map((line) => paragraph(line, "Default"))],
+  };
+  return { type: "message", attachments: [{ contentType: "application/vnd.microsoft.card.adaptive", content }] };
+}

@@ -1,0 +1,75 @@
+/** The text of an alert message. It must make sense to a reader who has just been woken up. */
+import { humanDuration } from "../../lib/duration.ts";
+import type { Message } from "./plan.ts";
+import type { Alert } from "./state.ts";
+
+export interface MessageText {
+  readonly title: string;
+  readonly body: string;
+}
+
+export interface MessageContext {
+  readonly cluster: string;
+  readonly nowMs: number;
+  /** "Europe/Berlin" */
+  readonly timeZone: string;
+}
+
+/** Alerts beyond this number are only counted. */
+const maxListed = 8;
+
+const sentence = (text: string) => text.slice(0, 1).toUpperCase() + text.slice(1);
+
+export function messageText(message: Message, context: MessageContext): MessageText {
+  const { cluster } = context;
+  const { firing, reminders, resolved } = message;
+  const active = [...firing, ...reminders];
+  const body = [
+    ...active.slice(0, maxListed).map((alert) => activeText(alert, reminders.includes(alert), context)),
+    ...(active.length > maxListed ? [`And ${active.length - maxListed} more: run wherry doctor`] : []),
+    ...resolved.slice(0, maxListed).map((alert) => resolvedText(alert, context)),
+    ...(resolved.length > maxListed ? [`And ${resolved.length - maxListed} more are resolved.`] : []),
+  ].join("\n\n");
+  return { title: `${cluster}: ${titleOf(active, resolved)}`, body };
+}
+
+function titleOf(active: readonly Alert[], over: readonly Alert[]): string {
+  const [first] = active;
+  if (first !== undefined)
+    return active.length === 1
+      ? shortened(first.finding)
+      : `${shortened(first.finding)}, and ${active.length - 1} more`;
+  const [firstResolved] = over;
+  return over.length === 1 && firstResolved
+    ? `resolved: ${shortened(firstResolved.finding)}`
+    : `${over.length} problems resolved`;
+}
+
+/** Shortens a finding for the title, by dropping the details after the first colon. */
+function shortened(text: string): string {
+  const [head = ""] = text.split(": ");
+  return head.length > 100 ? `${head.slice(0, 97)}...` : head;
+}
+
+function activeText({ finding, risk, command, sinceMs }: Alert, isReminder: boolean, context: MessageContext): string {
+  return [
+    `${sentence(finding)}.`,
+    `${isReminder ? "Ongoing since" : "Since"} ${when(sinceMs, context)}.`,
+    `Impact: ${risk}.`,
+    `Run on a server: ${command}`,
+  ].join("\n");
+}
+
+function resolvedText({ finding, sinceMs, goneMs = sinceMs }: Alert, context: MessageContext): string {
+  const lasted = humanDuration(Math.max(0, goneMs - sinceMs));
+  return `Resolved: ${finding}.\nIt lasted ${lasted}, until ${when(goneMs, context)}.`;
+}
+
+/** "03:12 on Sunday, 20 December (Europe/Berlin)" */
+function when(ms: number, { timeZone, nowMs }: MessageContext): string {
+  const part = (options: Intl.DateTimeFormatOptions, of = ms) =>
+    new Intl.DateTimeFormat("en-GB", { timeZone, ...options }).format(of);
+  const day = { weekday: "long", day: "numeric", month: "long" } as const;
+  const time = part({ hour: "2-digit", minute: "2-digit", hourCycle: "h23" });
+  return `${time}${part(day) === part(day, nowMs) ? " today" : ` on ${part(day)}`} (${timeZone})`;
+}

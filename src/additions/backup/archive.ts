@@ -1,0 +1,175 @@
+/**
+ * The format of a backup before encryption: a tar archive, so that standard tools can also read it.
+ *
+ *   manifest.json      describes the backup (Manifest)
+ *   pki/...            the cluster CA, the administrator's token, and the store's encryption keys
+ *   store/000001 ...   the state: one snapshot file (store/snapshot/format.ts), in consecutive chunks
+ *   SHA256SUMS         checksums of all earlier entries, as by sha256sum; if missing, the archive is truncated
+ */
+import { createHash } from "node:crypto";
+import { z } from "zod";
+import { readTar, type TarHeader, TruncatedArchive, tarEnd, tarHeader, tarPadding } from "../../lib/tar.ts";
+import { type LoadedSnapshot, SnapshotDecoder, type SnapshotState } from "../../store/snapshot/format.ts";
+import { BackupError } from "./backup_error.ts";
+
+/** Incremented if older releases could not restore the new format. All earlier versions must stay readable. */
+const formatVersion = 1;
+
+export const Manifest = z.object({
+  version: z.int().min(1),
+  /** RFC 3339. */
+  created: z.string(),
+  /** The UID of the kube-system namespace, which clients use as the cluster's identity. */
+  clusterUid: z.string(),
+  /** The backup can restore any revision from `oldestRevision` to `revision`. */
+  revision: z.int(),
+  oldestRevision: z.int(),
+  /** The Wherry version that wrote the backup, such as "0.1.0". */
+  wherry: z.string(),
+  /** Flags of `wherry up` that a restored server must have too, and their values. */
+  settings: z.record(z.string(), z.string()),
+  /**
+   * True if a key file and a manifest of the volume data belong beside the archive, and false if it has only objects.
+   * Absent if an earlier release took part in the backup.
+   */
+  hasVolumeData: z.boolean().optional(),
+});
+export type Manifest = z.infer<typeof Manifest>;
+
+/** Without these files, clients would not trust the restored cluster, and its Secrets could not be decrypted. */
+export const credentialFiles = ["ca.key", "ca.crt", "admin.token", "encryption.keys"] as const;
+export type CredentialFile = (typeof credentialFiles)[number];
+export type Credentials = Readonly<Record<CredentialFile, Uint8Array>>;
+
+export type BackupInfo = Omit<Manifest, "version" | "revision" | "oldestRevision">;
+
+export interface Backup {
+  readonly manifest: Manifest;
+  readonly credentials: Credentials;
+  readonly snapshot: LoadedSnapshot;
+}
+
+/** The API path that returns a new archive. */
+export const archivePath = (hasVolumeData: boolean): string => `/wherry/v1/backup?hasVolumeData=${hasVolumeData}`;
+
+const encoder = new TextEncoder();
+const sumsPath = "SHA256SUMS";
+const isCredential = (name: string): name is CredentialFile => credentialFiles.some((known) => known === name);
+
+/** Verifies the snapshot while streaming it. Rejects with StoreError Corrupt if it is damaged or incomplete. */
+export async function* writeArchive(
+  info: BackupInfo,
+  credentials: Credentials,
+  snapshot: AsyncIterable<Uint8Array>,
+): AsyncGenerator<Uint8Array> {
+  const modifiedAt = Math.floor(Date.parse(info.created) / 1000);
+  let sums = "";
+  const entry = function* (path: string, pieces: readonly Uint8Array[]): Generator<Uint8Array> {
+    const hash = createHash("sha256");
+    for (const piece of pieces) hash.update(piece);
+    if (path !== sumsPath) sums += `${hash.digest("hex")}  ${path}\n`;
+    const size = pieces.reduce((total, { length }) => total + length, 0);
+    const header: TarHeader = { path, type: "file", mode: 0o600, size, modifiedAt };
+    yield tarHeader(header);
+    yield* pieces;
+    yield tarPadding(size);
+  };
+  const decoder = new SnapshotDecoder("the cluster's state", { versions: "check" });
+  let state: SnapshotState | undefined;
+  let part = 0;
+  let pieces: Uint8Array[] = [];
+  const flush = function* (): Generator<Uint8Array> {
+    if (pieces.length > 0) yield* entry(`store/${String(++part).padStart(6, "0")}`, pieces);
+    pieces = [];
+  };
+  for await (const piece of snapshot) {
+    decoder.push(piece);
+    pieces.push(piece);
+    if (state === undefined && decoder.state !== undefined) {
+      state = decoder.state;
+      const { revision, compactRevision } = state;
+      const manifest: Manifest = {
+        version: formatVersion,
+        ...info,
+        revision,
+        oldestRevision: Math.max(1, compactRevision),
+      };
+      yield* entry("manifest.json", [encoder.encode(`${JSON.stringify(manifest, null, 2)}\n`)]);
+      for (const name of credentialFiles) yield* entry(`pki/${name}`, [credentials[name]]);
+    }
+    if (state !== undefined && pieces.length >= 8) yield* flush();
+  }
+  decoder.finish();
+  yield* flush();
+  yield* entry(sumsPath, [encoder.encode(sums)]);
+  yield tarEnd;
+}
+
+/**
+ * Reads and verifies a backup. `name` is used in error messages. With `versions: "check"`, the state is verified but
+ * only its first frame is retained. Rejects with BackupError if the input is not a backup, is damaged, or has a newer
+ * format.
+ */
+export async function readArchive(
+  name: string,
+  archive: AsyncIterable<Uint8Array>,
+  options?: { readonly versions: "keep" | "check" },
+): Promise<Backup> {
+  let manifest: Manifest | undefined;
+  let sums: string | undefined;
+  const found: Partial<Record<CredentialFile, Uint8Array>> = {};
+  const decoder = new SnapshotDecoder(`the state in ${name}`, options);
+  const actual: string[] = [];
+  try {
+    for await (const { path, content } of readTar(archive)) {
+      const isState = path.startsWith("store/");
+      const hash = createHash("sha256");
+      const pieces: Uint8Array[] = [];
+      for await (const piece of content) {
+        hash.update(piece);
+        if (isState) decoder.push(piece);
+        else pieces.push(piece.slice());
+      }
+      const bytes = new Uint8Array(Buffer.concat(pieces));
+      if (path === sumsPath) sums = new TextDecoder().decode(bytes);
+      else actual.push(`${hash.digest("hex")}  ${path}\n`);
+      if (path === "manifest.json") manifest = readManifest(name, bytes);
+      const file = path.replace(/^pki\//, "");
+      if (file !== path && isCredential(file)) found[file] = bytes;
+    }
+  } catch (cause) {
+    if (cause instanceof TruncatedArchive)
+      throw new BackupError(`${name} is truncated: use another copy of the backup`, { cause });
+    throw cause;
+  }
+  if (manifest === undefined) throw new BackupError(`${name} is not a Wherry backup: it has no manifest.json`);
+  if (sums !== actual.join(""))
+    throw new BackupError(
+      `${name} is ${sums === undefined ? "truncated" : "damaged"}: ${sumsPath} ${sums === undefined ? "is missing" : "does not match the contents"}. Use another copy of the backup`,
+    );
+  const [key, certificate, token, keys] = credentialFiles.map((file) => found[file]);
+  if (!key || !certificate || !token || !keys)
+    throw new BackupError(
+      `${name} cannot be restored because at least one of these files is missing: ${credentialFiles.join(", ")}`,
+    );
+  const credentials = { "ca.key": key, "ca.crt": certificate, "admin.token": token, "encryption.keys": keys };
+  return { manifest, credentials, snapshot: decoder.finish() };
+}
+
+function readManifest(name: string, bytes: Uint8Array): Manifest {
+  let content: unknown;
+  try {
+    content = JSON.parse(new TextDecoder().decode(bytes));
+  } catch (cause) {
+    throw new BackupError(`${name} is not a Wherry backup: its manifest.json is not JSON`, { cause });
+  }
+  const { data: head } = z.object({ version: z.int(), wherry: z.string() }).safeParse(content);
+  if (head !== undefined && head.version > formatVersion)
+    throw new BackupError(
+      `${name} was written by a newer Wherry, ${head.wherry}: its format is version ${head.version}, and this release reads up to version ${formatVersion}. Restore it with that release`,
+    );
+  const parsed = Manifest.safeParse(content);
+  if (parsed.success) return parsed.data;
+  const problems = parsed.error.issues.map(({ path, message }) => `${path.join(".")}: ${message}`);
+  throw new BackupError(`${name} cannot be read: its manifest.json is invalid: ${problems.join("; ")}`);
+}

@@ -1,0 +1,203 @@
+import { beforeAll, describe, expect, test } from "bun:test";
+import { describeError } from "../../env/log.ts";
+import { VirtualClock } from "../../sim/clock.ts";
+import { SimulatedDisk } from "../../sim/devices/disk.ts";
+import { SimulatedPki } from "../../sim/devices/pki.ts";
+import { SeededRandom } from "../../sim/random.ts";
+import { openEmbeddedStore } from "../../store/embedded_store.ts";
+import { silentLog } from "../../store/log.test_support.ts";
+import { type Backup, type Credentials, readArchive, writeArchive } from "./archive.ts";
+import { directoryDestination } from "./directory.ts";
+import { type Decryption, decryptBackup } from "./encryption.ts";
+import { ownerOf } from "./names.ts";
+import { prune } from "./prune.ts";
+import { restoreBackup } from "./restore.ts";
+import { listBackups, saveBackup } from "./save.ts";
+
+const bytes = (text: string) => new TextEncoder().encode(text);
+const text = (value: Uint8Array | undefined) => new TextDecoder().decode(value);
+const everything = { key: Uint8Array.of(0), end: Uint8Array.of(0) };
+const info = { created: "2026-11-23T12:00:00Z", clusterUid: "the-uid", wherry: "0.1.0", settings: {} };
+const credentials: Credentials = {
+  "ca.key": bytes("the key"),
+  "ca.crt": bytes("the certificate"),
+  "admin.token": bytes("the token"),
+  "encryption.keys": bytes("the keys"),
+};
+const passphrase = "correct horse";
+/** A low scrypt work factor keeps the tests fast. */
+const encryption = { passphrase, workFactor: 4 };
+const atMs = Date.parse(info.created);
+
+const envOf = (disk: SimulatedDisk, seed = 1) => {
+  const clock = new VirtualClock();
+  return { disk, clock, random: new SeededRandom(seed), log: silentLog, pki: new SimulatedPki(clock) };
+};
+const openStore = (disk: SimulatedDisk, directory: string) =>
+  openEmbeddedStore({ ...envOf(disk), directory, segmentBytes: 8192, compaction: "off" });
+
+/** Archives a store in which revision 2 puts boat=1, 3 puts boat=2, 4 puts node n1, and 5 deletes boat. */
+async function archive(): Promise<Uint8Array[]> {
+  const store = await openStore(new SimulatedDisk({ random: new SeededRandom(2) }), "/a/store");
+  const put = (key: string, value: string) => ({ type: "put" as const, key: bytes(key), value: bytes(value) });
+  const boat = bytes("/registry/core/configmaps/default/boat");
+  for (const step of [
+    put(text(boat), "1"),
+    put(text(boat), "2"),
+    put("/registry/core/nodes/n1", "node"),
+    { type: "deleteRange" as const, key: boat },
+  ])
+    await store.txn({ compare: [], success: [step], failure: [] });
+  const pieces = await Array.fromAsync(writeArchive(info, credentials, store.backup()));
+  await store.close();
+  return pieces;
+}
+
+async function* from(pieces: readonly Uint8Array[]): AsyncGenerator<Uint8Array> {
+  yield* pieces;
+}
+
+let archived: readonly Uint8Array[];
+beforeAll(async () => {
+  archived = await archive();
+});
+const read = (pieces = archived): Promise<Backup> => readArchive("x", from(pieces));
+const failure = (work: Promise<unknown>) => work.then(() => "no failure", describeError);
+
+describe("a restored data directory", () => {
+  test("contains the state and the credentials, with one member and a new cluster ID", async () => {
+    const disk = new SimulatedDisk({ random: new SeededRandom(3) });
+    const restored = await restoreBackup(await read(), { dataDir: "/b" }, envOf(disk));
+    expect(restored).toEqual({ revision: 5, keys: 1, nodes: ["n1"] });
+    expect(text(await disk.readFile("/b/pki/ca.key"))).toBe("the key");
+    const store = await openStore(disk, "/b/store");
+    const { kvs } = await store.range(everything);
+    expect(kvs.map(({ key }) => text(key))).toEqual(["/registry/core/nodes/n1"]);
+    expect(store.status().revision).toBeGreaterThan(1_000_000);
+    expect(store.members()).toHaveLength(1);
+    const { snapshot } = await read();
+    expect(store.status().clusterId).not.toBe(snapshot.state.clusterId);
+    await store.close();
+  });
+
+  test("has the state of an earlier revision if one is requested", async () => {
+    const disk = new SimulatedDisk({ random: new SeededRandom(3) });
+    await restoreBackup(await read(), { dataDir: "/b", revision: 3 }, envOf(disk));
+    const store = await openStore(disk, "/b/store");
+    expect((await store.range(everything)).kvs.map(({ value }) => text(value))).toEqual(["2"]);
+    await store.close();
+    const later = restoreBackup(await read(), { dataDir: "/c", revision: 6 }, envOf(disk));
+    expect(await failure(later)).toBe("--revision 6 is not in this backup, which has revisions 1 to 5");
+  });
+
+  test("never overwrites a cluster, and a restore can be retried after an interruption at any point", async () => {
+    const disk = new SimulatedDisk({ random: new SeededRandom(3) });
+    await restoreBackup(await read(), { dataDir: "/b" }, envOf(disk));
+    const again = restoreBackup(await read(), { dataDir: "/b" }, envOf(disk));
+    expect(await failure(again)).toContain("/b already contains a cluster (store exists)");
+    for (const capacityBytes of [1000, 3000, 9000, 20_000]) {
+      const small = new SimulatedDisk({ random: new SeededRandom(3), capacityBytes });
+      const cut = await failure(restoreBackup(await read(), { dataDir: "/b" }, envOf(small)));
+      expect(cut).toContain("Cannot restore to /b: its disk is full");
+      expect(await small.exists("/b/store")).toBe(false);
+      small.capacityBytes = 1e9;
+      expect((await restoreBackup(await read(), { dataDir: "/b" }, envOf(small))).keys).toBe(1);
+    }
+  });
+});
+
+describe("an archive", () => {
+  test("is rejected if it is truncated or corrupt", async () => {
+    const complete = Buffer.concat([...archived]);
+    for (let end = 0; end < complete.length - 1024; end += 700)
+      expect(await failure(read([complete.subarray(0, end)]))).toMatch(/truncated|not a Wherry backup/);
+    const wrong = Buffer.from(complete);
+    wrong.write("THE KEY", complete.indexOf("the key"));
+    expect(await failure(read([wrong]))).toContain("SHA256SUMS does not match");
+  });
+
+  test("in a newer format is rejected with the release that wrote it", async () => {
+    const complete = Buffer.concat([...archived]);
+    complete.write('"version": 2', complete.indexOf('"version": 1'));
+    expect(await failure(read([complete]))).toContain("was written by a newer Wherry, 0.1.0: its format is version 2");
+  });
+});
+
+describe("a backup directory", () => {
+  const at = (disk: SimulatedDisk) => directoryDestination(disk, "/backups");
+  const save = (disk: SimulatedDisk) =>
+    saveBackup({ archive: from(archived), encryption, destination: at(disk), nowMs: atMs });
+  const open = async (disk: SimulatedDisk, name: string, decryption: Decryption) =>
+    readArchive(name, await decryptBackup(name, at(disk).read(name), decryption));
+  const empty = async () => {
+    const disk = new SimulatedDisk({ random: new SeededRandom(4) });
+    await disk.makeDirectory("/backups");
+    return disk;
+  };
+
+  test("stores backups that only the correct passphrase decrypts", async () => {
+    const disk = await empty();
+    const { name } = await save(disk);
+    expect(name).toBe("wherry-20261123T120000Z.tar.gz.age");
+    expect((await open(disk, name, { passphrase })).manifest).toMatchObject({ ...info, revision: 5 });
+    expect(await failure(open(disk, name, { passphrase: "wrong" }))).toContain("encrypted with another passphrase");
+    const encryptedBytes = await disk.readFile(`/backups/${name}`);
+    await disk.writeFileAtomic("/backups/cut", encryptedBytes.subarray(0, encryptedBytes.length - 100));
+    expect(await failure(open(disk, "cut", { passphrase }))).toContain("cut is damaged or truncated");
+    await disk.writeFileAtomic("/backups/text", bytes("a letter to my aunt"));
+    expect(await failure(open(disk, "text", { passphrase }))).toContain("it is not an encrypted backup");
+  });
+
+  test("stores backups that are encrypted for age recipients", async () => {
+    const { generateX25519Identity, identityToRecipient } = await import("age-encryption");
+    const identity = await generateX25519Identity();
+    const disk = await empty();
+    const recipients = [await identityToRecipient(identity)];
+    const { name } = await saveBackup({
+      archive: from(archived),
+      encryption: { recipients },
+      destination: at(disk),
+      nowMs: atMs,
+    });
+    expect((await open(disk, name, { identities: [identity] })).manifest.revision).toBe(5);
+    const bad = saveBackup({
+      archive: from(archived),
+      encryption: { recipients: ["age1x"] },
+      destination: at(disk),
+      nowMs: 0,
+    });
+    expect(await failure(bad)).toContain('"age1x" is not an age recipient');
+  });
+
+  test("retains the newest backups, and no incomplete files", async () => {
+    const disk = await empty();
+    const owner = ownerOf("the-uid", "1", "nightly");
+    let latest = "";
+    for (const minute of [0, 1, 2]) {
+      const nowMs = atMs + minute * 60_000;
+      latest = (await saveBackup({ archive: from(archived), encryption, destination: at(disk), nowMs, owner })).name;
+    }
+    await disk.writeFileAtomic("/backups/letter", bytes("mine"));
+    const retention = { schedule: { keep: 2 }, owner, incarnation: "1", latest };
+    expect(await prune(at(disk), retention, new AbortController().signal)).toEqual({ unadopted: 0 });
+    expect((await listBackups(at(disk))).map(({ created }) => created)).toEqual([
+      "2026-11-23T12:02:00Z",
+      "2026-11-23T12:01:00Z",
+    ]);
+    const broken = async function* () {
+      yield* archived.slice(0, 2);
+      throw new Error("the server went away");
+    };
+    const destination = at(disk);
+    expect(await failure(saveBackup({ archive: broken(), encryption, destination, nowMs: 0 }))).toContain(
+      "the server went away",
+    );
+    expect(await disk.list("/backups")).toHaveLength(3);
+  });
+
+  test("must exist, because a missing directory may be an unmounted disk", async () => {
+    expect(await failure(save(new SimulatedDisk({ random: new SeededRandom(4) })))).toContain(
+      "Directory /backups does not exist: mount the backup disk there",
+    );
+  });
+});

@@ -1,0 +1,116 @@
+/** Backups in a local directory, such as a mounted disk. */
+import { type Disk, DiskError } from "../../env/disk.ts";
+import { BackupError } from "./backup_error.ts";
+import type { Destination } from "./destination.ts";
+
+const readBytes = 256 * 1024;
+/** The suffix of a file that is still being written, or whose write was interrupted. */
+const partialSuffix = ".part";
+
+/** The directory must exist. If it is missing, its disk may be unmounted, and backups would fill the wrong disk. */
+export function directoryDestination(disk: Disk, path: string): Destination {
+  const pathOf = (file: string) => `${path}/${file}`;
+  const checkExists = async () => {
+    if (!(await disk.exists(path)))
+      throw new BackupError(
+        `Directory ${path} does not exist: mount the backup disk there, or create the directory (mkdir -p ${path})`,
+      );
+  };
+  return {
+    name: path,
+
+    async list() {
+      await checkExists();
+      const files = [];
+      for (const name of await disk.list(path))
+        if (!name.endsWith(partialSuffix)) files.push({ name, bytes: await sizeOf(disk, pathOf(name)) });
+      return files;
+    },
+
+    contains: (file) =>
+      disk.exists(pathOf(file)).catch((error: unknown) => {
+        // Only root can read a restic repository. For other users, check only that its directory exists.
+        if (error instanceof DiskError && error.code === "EACCES") return disk.exists(pathOf(file.replace(/\/.*/, "")));
+        throw error;
+      }),
+
+    async write(file, content, check) {
+      await checkExists();
+      if (await disk.exists(pathOf(file))) throw new BackupError(`${pathOf(file)} already exists`);
+      const part = pathOf(file) + partialSuffix;
+      try {
+        await disk.remove(part);
+        const target = await disk.open(part, { create: "new" });
+        try {
+          let offset = 0;
+          for await (const piece of content) {
+            await target.write(offset, piece);
+            offset += piece.length;
+          }
+          await target.sync();
+        } finally {
+          await target.close();
+        }
+        await check(readFile(disk, part));
+        await disk.rename(part, pathOf(file));
+        await disk.syncDirectory(path);
+      } catch (cause) {
+        await disk.remove(part).catch(() => undefined);
+        if (cause instanceof DiskError)
+          throw new BackupError(
+            `Cannot write ${pathOf(file)}: ${cause.code === "ENOSPC" ? "the disk is full. Remove old backups, or choose another destination" : cause.message}`,
+            { cause },
+          );
+        throw cause;
+      }
+    },
+
+    read: (file) => readFile(disk, pathOf(file)),
+
+    async remove(file) {
+      await disk.remove(pathOf(file));
+      await disk.syncDirectory(path);
+    },
+
+    async removeIncomplete(isOwn) {
+      for (const name of await disk.list(path))
+        if (name.endsWith(partialSuffix) && isOwn(name.slice(0, -partialSuffix.length)))
+          await disk.remove(pathOf(name));
+    },
+  };
+}
+
+async function sizeOf(disk: Disk, path: string): Promise<number> {
+  try {
+    const file = await disk.open(path, { readOnly: true });
+    try {
+      return await file.size();
+    } finally {
+      await file.close();
+    }
+  } catch (error) {
+    // A directory or an unreadable file is not a backup.
+    if (error instanceof DiskError) return 0;
+    throw error;
+  }
+}
+
+/** Streams a file's content. Rejects with BackupError if the file cannot be read. */
+export async function* readFile(disk: Disk, path: string): AsyncGenerator<Uint8Array> {
+  try {
+    const file = await disk.open(path, { readOnly: true });
+    try {
+      for (let offset = 0; ; ) {
+        const piece = await file.read(offset, readBytes);
+        if (piece.length > 0) yield piece;
+        if (piece.length < readBytes) return;
+        offset += piece.length;
+      }
+    } finally {
+      await file.close();
+    }
+  } catch (cause) {
+    if (!(cause instanceof DiskError)) throw cause;
+    throw new BackupError(cause.code === "ENOENT" ? `File ${path} does not exist` : cause.message, { cause });
+  }
+}

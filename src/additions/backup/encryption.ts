@@ -1,0 +1,123 @@
+/**
+ * Backups are compressed with gzip and encrypted in the age format (age-encryption.org/v1), so `age -d FILE | tar xz`
+ * also extracts them. The library is loaded on first use.
+ */
+import { bodyChunks } from "../../env/http.ts";
+import { describeError } from "../../env/log.ts";
+import { BackupError } from "./backup_error.ts";
+
+/** The passphrase or the public keys to encrypt a backup with. */
+export type Encryption =
+  | {
+      readonly passphrase: string;
+      /** The scrypt cost (log2). The default, 18, takes a second and 256 MiB. Each step down halves both. */
+      readonly workFactor?: number;
+    }
+  /** age public keys ("age1..."). The secret key of any one recipient decrypts the backup. */
+  | { readonly recipients: readonly string[] };
+
+/** For servers, which have other work to do, and for small hosts: scrypt takes a tenth of a second and 32 MiB. */
+export const lightWorkFactor = 15;
+
+/** The passphrase or the secret keys to decrypt a backup with. */
+export type Decryption = { readonly passphrase: string } | { readonly identities: readonly string[] };
+
+/** The passphrase or key is not the one that the backup was encrypted with, or is malformed. */
+export class WrongKeyError extends BackupError {}
+
+/** The keys in the text of an identity file, as age-keygen writes it. */
+export function identitiesIn(text: string): string[] {
+  const lines = text.split("\n").map((line) => line.trim());
+  return lines.filter((line) => line !== "" && !line.startsWith("#"));
+}
+
+/** Throws BackupError if a recipient is invalid. */
+export async function encryptBackup(
+  plain: AsyncIterable<Uint8Array>,
+  encryption: Encryption,
+): Promise<AsyncIterable<Uint8Array>> {
+  const { Encrypter } = await import("age-encryption");
+  const encrypter = new Encrypter();
+  if ("passphrase" in encryption) {
+    encrypter.setPassphrase(encryption.passphrase);
+    if (encryption.workFactor !== undefined) encrypter.setScryptWorkFactor(encryption.workFactor);
+  } else
+    for (const recipient of encryption.recipients)
+      try {
+        encrypter.addRecipient(recipient);
+      } catch (cause) {
+        throw new BackupError(
+          `"${recipient}" is not an age recipient. Use the public key that age-keygen prints, which starts with age1 (the secret key, AGE-SECRET-KEY-1..., is for decryption)`,
+          { cause },
+        );
+      }
+  return bodyChunks(await encrypter.encrypt(streamOf(plain).pipeThrough(new CompressionStream("gzip"))));
+}
+
+/**
+ * Rejects with BackupError if the input is not an age file, the key is wrong, or the content is damaged. Damage may be
+ * detected only while the returned stream is read.
+ */
+export async function decryptBackup(
+  name: string,
+  content: AsyncIterable<Uint8Array>,
+  decryption: Decryption,
+): Promise<AsyncIterable<Uint8Array>> {
+  const { Decrypter } = await import("age-encryption");
+  const decrypter = new Decrypter();
+  if ("passphrase" in decryption) decrypter.addPassphrase(decryption.passphrase);
+  else
+    for (const identity of decryption.identities)
+      try {
+        decrypter.addIdentity(identity);
+      } catch (cause) {
+        // The message omits the identity, because it is secret.
+        throw new WrongKeyError(
+          "the identity is not an age secret key: use the file that age-keygen writes, in which the key starts with AGE-SECRET-KEY-",
+          {
+            cause,
+          },
+        );
+      }
+  let plain: ReadableStream<Uint8Array>;
+  try {
+    plain = await decrypter.decrypt(streamOf(content));
+  } catch (cause) {
+    throw decryptionError(name, decryption, describeError(cause));
+  }
+  return readVerified(name, streamOf(bodyChunks(plain)).pipeThrough(new DecompressionStream("gzip")));
+}
+
+function decryptionError(name: string, decryption: Decryption, reason: string): BackupError {
+  if (!reason.includes("no identity matched"))
+    return new BackupError(
+      `${name} cannot be decrypted: it is not an encrypted backup, or its header is damaged (${reason})`,
+    );
+  return new WrongKeyError(
+    "passphrase" in decryption
+      ? `${name} cannot be decrypted: it was encrypted with another passphrase, or for an age key (in that case, use --identity FILE)`
+      : `${name} cannot be decrypted: it was encrypted for another age key, or with a passphrase`,
+  );
+}
+
+async function* readVerified(name: string, plain: ReadableStream<Uint8Array>): AsyncGenerator<Uint8Array> {
+  try {
+    yield* bodyChunks(plain);
+  } catch (cause) {
+    throw new BackupError(`${name} is damaged or truncated: use another copy of the backup (${describeError(cause)})`);
+  }
+}
+
+function streamOf(content: AsyncIterable<Uint8Array>): ReadableStream<Uint8Array<ArrayBuffer>> {
+  const source = content[Symbol.asyncIterator]();
+  return new ReadableStream<Uint8Array<ArrayBuffer>>({
+    async pull(controller) {
+      const { done, value } = await source.next();
+      if (done === true) controller.close();
+      else controller.enqueue(new Uint8Array(value));
+    },
+    async cancel() {
+      await source.return?.();
+    },
+  });
+}

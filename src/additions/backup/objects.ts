@@ -1,0 +1,85 @@
+/** The Kubernetes objects in a backup, decrypted. */
+
+import { encryptedValueVersion, ValueCipher } from "../../api/registry/storage/encryption.ts";
+import { keyOfName } from "../../api/registry/storage/keys.ts";
+import { decodeStored } from "../../api/registry/storage/stored_value.ts";
+import type { Random } from "../../env/random.ts";
+import { headsAt } from "../../store/recovery/new_cluster.ts";
+import type { Backup } from "./archive.ts";
+import { BackupError } from "./backup_error.ts";
+
+export interface BackedUpObject {
+  /** The resource name, such as "deployments". */
+  readonly plural: string;
+  /** The object in its storage version. */
+  readonly object: Readonly<Record<string, unknown>>;
+}
+
+export interface BackedUpNamespace {
+  /** The namespace itself comes first. */
+  readonly objects: readonly BackedUpObject[];
+  /** All PersistentVolumes of the cluster. */
+  readonly volumes: readonly BackedUpObject[];
+}
+
+/** One namespace as of `revision` (default: the newest). Throws BackupError if it did not exist then. */
+export function objectsOf(
+  { manifest, snapshot, credentials }: Backup,
+  namespace: string,
+  revision: number | undefined,
+  random: Random,
+): BackedUpNamespace {
+  const at = checkRevision(manifest, revision);
+  const keys = new TextDecoder().decode(credentials["encryption.keys"]).trim().split("\n");
+  const encryption = new ValueCipher(
+    random,
+    keys.map((key) => new Uint8Array(Buffer.from(key, "base64"))),
+    [],
+  );
+  const found: BackedUpObject[] = [];
+  const volumes: BackedUpObject[] = [];
+  const names = new Set<string>();
+  for (const head of headsAt(snapshot, at)) {
+    const key = keyOfName(head.name);
+    const [, root, group, plural = "", first, second] = key.split("/");
+    if (root !== "registry") continue;
+    const isNamespace = group === "core" && plural === "namespaces" && second === undefined;
+    if (isNamespace && first !== undefined) names.add(first);
+    const isVolume = group === "core" && plural === "persistentvolumes";
+    if (!isVolume && (first !== namespace || (second === undefined && !isNamespace))) continue;
+    const plain = head.value[0] === encryptedValueVersion ? encryption.decrypt(key, head.value) : head.value;
+    const entry = { plural, object: { ...decodeStored(key, plain, head.modRevision) } };
+    if (isVolume) volumes.push(entry);
+    else if (isNamespace) found.unshift(entry);
+    else found.push(entry);
+  }
+  if (!names.has(namespace))
+    throw new BackupError(
+      `Namespace "${namespace}" did not exist at revision ${at}. The namespaces were: ${[...names].sort().join(", ")}`,
+    );
+  return { objects: found, volumes };
+}
+
+/** The names of the nodes or namespaces as of `revision` (default: the newest). */
+export function namesIn(backup: Backup, plural: "nodes" | "namespaces", revision?: number): string[] {
+  return namesUnder(backup, `/registry/core/${plural}/`, revision);
+}
+
+/** The names of the agents that had a record, with or without a Node. */
+export function agentsIn(backup: Backup, revision?: number): string[] {
+  return namesUnder(backup, "/wherry/agents/members/", revision);
+}
+
+function namesUnder({ manifest, snapshot }: Backup, prefix: string, revision: number | undefined): string[] {
+  const heads = headsAt(snapshot, checkRevision(manifest, revision));
+  return heads.flatMap(({ name }) => (name.startsWith(prefix) ? [name.slice(prefix.length)] : []));
+}
+
+function checkRevision(manifest: Backup["manifest"], revision: number | undefined): number {
+  const at = revision ?? manifest.revision;
+  if (at < manifest.oldestRevision || at > manifest.revision)
+    throw new BackupError(
+      `--revision ${at} is not in this backup, which has revisions ${manifest.oldestRevision} to ${manifest.revision}`,
+    );
+  return at;
+}

@@ -1,0 +1,72 @@
+/** Retention: which backups a schedule may delete, and deleting them. */
+import { describeError } from "../../env/log.ts";
+import type { Destination } from "./destination.ts";
+import { backupOfSidecar, isWrittenBy, type Owner, parseBackupName } from "./names.ts";
+import { policyOf, retainedBackups } from "./retention.ts";
+import type { BackupSchedule } from "./schedule.ts";
+
+export interface Retention {
+  readonly schedule: Pick<BackupSchedule, "keep" | "retention" | "adopted" | "released">;
+  readonly owner: Owner;
+  readonly incarnation: string;
+  /** The backup that was just verified. It is always kept, even if a wrong clock makes others look newer. */
+  readonly latest: string;
+  /** Kept beyond the policy, because of the volume data in them (volumes/backup/retention.ts). */
+  readonly needed?: readonly string[];
+}
+
+export interface PrunePlan {
+  readonly remove: readonly string[];
+  /** The number of this cluster's backups that are kept because an earlier schedule or incarnation wrote them. */
+  readonly unadopted: number;
+}
+
+/** Whether the schedule wrote or adopted the backup with this name. */
+export function isManaged(name: string, { schedule, owner, incarnation }: Retention): boolean {
+  // Backups contain the adoption record. It must not apply to a cluster that was restored from such a backup.
+  const adopted = schedule.adopted?.incarnation === incarnation ? schedule.adopted : undefined;
+  const backup = parseBackupName(name);
+  if (backup === undefined) return false;
+  if (isWrittenBy(name, owner) || adopted?.files.includes(name)) return true;
+  return backup.owner?.cluster === owner.cluster && adopted?.until !== undefined && backup.created <= adopted.until;
+}
+
+export function planPrune(names: readonly string[], retention: Retention): PrunePlan {
+  const { schedule, owner, latest, needed = [] } = retention;
+  const others = names.filter((name) => name !== latest);
+  const managed = others.filter((name) => isManaged(name, retention)).sort();
+  const retained = retainedBackups([latest, ...managed.toReversed()], policyOf(schedule));
+  const ofCluster = others.filter((name) => parseBackupName(name)?.owner?.cluster === owner.cluster);
+  return {
+    remove: managed.filter((name) => !retained.has(name) && !needed.includes(name)),
+    unadopted: ofCluster.filter((name) => !managed.includes(name)).length,
+  };
+}
+
+export interface PruneResult {
+  readonly unadopted: number;
+  /** Why something could not be deleted. The next run tries again. */
+  readonly problem?: string;
+}
+
+/** Deletes the backups beyond the policy, the files beside them, and its own incomplete files. Never rejects. */
+export async function prune(destination: Destination, retention: Retention, signal: AbortSignal): Promise<PruneResult> {
+  const problems: string[] = [];
+  const note = (error: unknown) => void problems.push(describeError(error));
+  const names = (await destination.list().catch(note))?.map(({ name }) => name) ?? [];
+  const { remove, unadopted } = planPrune(names, retention);
+  // One locked file must not keep the others from being deleted.
+  const left = new Set(names);
+  for (const name of remove) if (!signal.aborted) await destination.remove(name).then(() => left.delete(name), note);
+  // A key file or manifest is deleted only after its archive, which may be locked.
+  for (const name of names) {
+    const backup = backupOfSidecar(name);
+    if (backup !== undefined && !left.has(backup) && isManaged(backup, retention) && !signal.aborted)
+      await destination.remove(name).catch(note);
+  }
+  const isOwn = (name: string) => isWrittenBy(backupOfSidecar(name) ?? name, retention.owner);
+  if (!signal.aborted) await destination.removeIncomplete?.(isOwn).catch(note);
+  const [first] = problems;
+  if (first === undefined) return { unadopted };
+  return { unadopted, problem: problems.length === 1 ? first : `${first} (and ${problems.length - 1} more)` };
+}

@@ -1,0 +1,104 @@
+/** Restores a backup into a data directory, from which `wherry up` starts the cluster. */
+import { loadPeerIdentity } from "../../api/credentials.ts";
+import type { Clock } from "../../env/clock.ts";
+import { type Disk, DiskError } from "../../env/disk.ts";
+import type { Log } from "../../env/log.ts";
+import type { Pki } from "../../env/pki.ts";
+import type { Random } from "../../env/random.ts";
+import { formatFileSize } from "../../lib/byte_size.ts";
+import { createClusterFromState, headsAt } from "../../store/recovery/new_cluster.ts";
+import { type Backup, credentialFiles } from "./archive.ts";
+import { BackupError } from "./backup_error.ts";
+
+export interface RestoreEnv {
+  readonly disk: Disk;
+  readonly clock: Clock;
+  readonly random: Random;
+  readonly pki: Pki;
+}
+
+export interface RestoreOptions {
+  readonly dataDir: string;
+  /** Default: the newest revision in the backup. */
+  readonly revision?: number | undefined;
+  /** More files for the data directory, by name. They are durable before the store is. */
+  readonly files?: Readonly<Record<string, Uint8Array>>;
+}
+
+export interface Restored {
+  readonly revision: number;
+  readonly keys: number;
+  /** Names of the nodes that the cluster had. */
+  readonly nodes: readonly string[];
+}
+
+/** Paths whose presence shows that a data directory belongs, or belonged, to a cluster. */
+const clusterMarkers = ["store", "store.recovering", "cluster-uid", "pki/ca.key", "pki/ca.crt"];
+/** If this file exists and the store does not, a restore was interrupted and may be retried. */
+const restoreMarkerPath = (dataDir: string) => `${dataDir}/restore-under-way`;
+const nodePrefix = "/registry/core/nodes/";
+
+/** Rejects with BackupError if the directory already contains a cluster. Writes nothing. */
+export async function checkEmpty(disk: Disk, dataDir: string): Promise<void> {
+  const wasInterrupted = await disk.exists(restoreMarkerPath(dataDir));
+  for (const marker of wasInterrupted ? clusterMarkers.slice(0, 1) : clusterMarkers)
+    if (await disk.exists(`${dataDir}/${marker}`))
+      throw new BackupError(
+        `${dataDir} already contains a cluster (${marker} exists), and a restore never overwrites one. Choose another --data-dir, or move store, pki and cluster-uid out of it. Leave storage in place: it contains the pods' volumes`,
+      );
+}
+
+/**
+ * The store is renamed into place only after everything else is durable. If the restore is interrupted before that,
+ * `wherry up` does not create a new cluster in the directory, and a second restore accepts the directory.
+ */
+export async function restoreBackup(backup: Backup, options: RestoreOptions, env: RestoreEnv): Promise<Restored> {
+  const { disk } = env;
+  const { dataDir } = options;
+  const { manifest, credentials, snapshot } = backup;
+  const revision = options.revision ?? manifest.revision;
+  if (revision < manifest.oldestRevision || revision > manifest.revision)
+    throw new BackupError(
+      `--revision ${revision} is not in this backup, which has revisions ${manifest.oldestRevision} to ${manifest.revision}`,
+    );
+  await checkEmpty(disk, dataDir);
+  const heads = headsAt(snapshot, revision);
+  try {
+    await disk.makeDirectory(dataDir);
+    await disk.writeFileAtomic(restoreMarkerPath(dataDir), new Uint8Array(0));
+    await disk.writeFileAtomic(`${dataDir}/cluster-uid`, new TextEncoder().encode(`${manifest.clusterUid}\n`));
+    await disk.makeDirectory(`${dataDir}/pki`);
+    for (const file of credentialFiles)
+      await disk.writeFileAtomic(`${dataDir}/pki/${file}`, credentials[file], { mode: 0o600 });
+    for (const [name, content] of Object.entries(options.files ?? {}))
+      await disk.writeFileAtomic(`${dataDir}/${name}`, content, { mode: 0o600 });
+    // Use a new peer identity, because the original server may still be running.
+    const identity = await loadPeerIdentity(env.pki, "restored", { ...env, dataDir });
+    const [staging, directory] = [`${dataDir}/store.restoring`, `${dataDir}/store`];
+    for (const path of [staging, `${staging}/wal`])
+      if (await disk.exists(path))
+        for (const name of await disk.list(path)) if (name !== "wal") await disk.remove(`${path}/${name}`);
+    const founder = { name: "", peerAddresses: [], clientUrls: [], publicKey: identity.publicKeySha256 };
+    await createClusterFromState({ ...env, log: silentLog, directory }, staging, founder, snapshot.state, heads);
+    await disk.syncDirectory(staging);
+    await disk.rename(staging, directory);
+    await disk.syncDirectory(dataDir);
+    await disk.remove(restoreMarkerPath(dataDir));
+    await disk.syncDirectory(dataDir);
+  } catch (cause) {
+    if (!(cause instanceof DiskError)) throw cause;
+    const why =
+      cause.code === "ENOSPC" ? `its disk is full (the backup needs ${formatFileSize(snapshot.bytes)})` : cause.message;
+    throw new BackupError(
+      `Cannot restore to ${dataDir}: ${why}. Free up space or choose another --data-dir, then run the command again`,
+      {
+        cause,
+      },
+    );
+  }
+  const nodes = heads.flatMap(({ name }) => (name.startsWith(nodePrefix) ? [name.slice(nodePrefix.length)] : []));
+  return { revision, keys: heads.length, nodes };
+}
+
+/** Discards the new store's log messages, because the caller reports the result. */
+const silentLog: Log = { debug() {}, info() {}, warn() {}, error() {}, with: () => silentLog };

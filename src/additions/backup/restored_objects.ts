@@ -1,0 +1,158 @@
+/** Decides which objects of a backed-up namespace are re-created, in which order and with which fields. Pure. */
+
+import { isRecord } from "../../lib/record.ts";
+import type { BackedUpObject } from "./objects.ts";
+
+export interface RestorableObject {
+  readonly plural: string;
+  readonly object: AnyRecord;
+}
+
+/** Resources that the cluster generates itself, or that were valid only when they were written. */
+const transientResources = new Set([
+  "events",
+  "endpointslices",
+  "leases",
+  "controllerrevisions",
+  "podmetrics",
+  "podcertificaterequests",
+]);
+const defaultObjects: Readonly<Record<string, string>> = { serviceaccounts: "default", configmaps: "kube-root-ca.crt" };
+/** Dependencies are created first, and objects that restrict others last. */
+const createdFirst = ["namespaces", "serviceaccounts", "secrets", "configmaps", "persistentvolumeclaims", "services"];
+const createdLast = ["pods", "limitranges", "resourcequotas"];
+
+const jobLabels = ["controller-uid", "job-name", "batch.kubernetes.io/controller-uid", "batch.kubernetes.io/job-name"];
+const claimAnnotations = /^(pv\.kubernetes\.io|volume\.(beta\.)?kubernetes\.io)\//;
+
+/** These are restored even if they have an owner, which would generate new passwords that do not fit the old data. */
+export const hasGeneratedData = (plural: string): boolean => plural === "secrets" || plural === "configmaps";
+
+/** Returns the objects to restore, in creation order. */
+export function restorableObjects(objects: readonly BackedUpObject[]): RestorableObject[] {
+  const uids = new Set(objects.map(({ object }) => record(object.metadata).uid));
+  const services = new Set(
+    objects.filter(({ plural }) => plural === "services").map(({ object }) => record(object.metadata).name),
+  );
+  const idle = new Set(objects.flatMap(idleTarget));
+  const isIdle = ({ apiVersion, kind, metadata, spec }: AnyRecord) =>
+    record(spec).replicas === 0 && idle.has(targetKey({ apiVersion, kind, name: record(metadata).name }));
+  const rank = (plural: string) => {
+    const early = createdFirst.indexOf(plural);
+    return early >= 0 ? early - createdFirst.length : createdLast.indexOf(plural) + 1;
+  };
+  return objects
+    .filter(({ plural, object }) => {
+      const metadata = record(object.metadata);
+      const owners = Array.isArray(metadata.ownerReferences) ? metadata.ownerReferences.map(record) : [];
+      // Its controller re-creates it. A re-created claim would be empty, so only a pod's ephemeral claim is skipped.
+      const isControlled =
+        !hasGeneratedData(plural) &&
+        owners.some(
+          ({ controller, uid, kind }) =>
+            controller === true && uids.has(uid) && (plural !== "persistentvolumeclaims" || kind === "Pod"),
+        );
+      const belongsToService = plural === "endpoints" && services.has(metadata.name);
+      const isTerminating = metadata.deletionTimestamp !== undefined && plural !== "namespaces";
+      return !(
+        isControlled ||
+        belongsToService ||
+        isTerminating ||
+        transientResources.has(plural) ||
+        defaultObjects[plural] === metadata.name ||
+        hasFinished(plural, record(object.status))
+      );
+    })
+    .map(({ plural, object }) => ({
+      plural,
+      object: withoutClusterState(plural, isIdle(object) ? withOneReplica(object) : object),
+    }))
+    .sort((a, b) => rank(a.plural) - rank(b.plural));
+}
+
+/** The target of an autoscaler that has scaled it to zero. */
+function idleTarget({ plural, object: { spec, status } }: BackedUpObject): string[] {
+  const { conditions } = record(status);
+  if (plural !== "horizontalpodautoscalers" || !Array.isArray(conditions)) return [];
+  const isAtZero = conditions.map(record).some(({ type, status }) => type === "ScaledToZero" && status === "True");
+  return isAtZero ? [targetKey(record(record(spec).scaleTargetRef))] : [];
+}
+
+function targetKey({ apiVersion, kind, name }: AnyRecord): string {
+  const [, group = ""] = String(apiVersion).split("/").reverse();
+  return `${group}/${kind}/${name}`;
+}
+
+/** A new autoscaler has no status, so it would treat zero replicas as paused by the user and never scale up. */
+const withOneReplica = (object: AnyRecord): AnyRecord => ({ ...object, spec: { ...record(object.spec), replicas: 1 } });
+
+/** A finished workload is skipped, because it would run again if it were re-created. */
+function hasFinished(plural: string, { phase, conditions }: AnyRecord): boolean {
+  if (plural === "pods") return phase === "Succeeded" || phase === "Failed";
+  if (plural !== "jobs" || !Array.isArray(conditions)) return false;
+  return conditions
+    .map(record)
+    .some(({ type, status }) => status === "True" && (type === "Complete" || type === "Failed"));
+}
+
+export type AnyRecord = Readonly<Record<string, unknown>>;
+const record = (value: unknown): AnyRecord => (isRecord(value) ? value : {});
+
+function without(value: unknown, ...names: readonly string[]): Record<string, unknown> {
+  return Object.fromEntries(Object.entries(record(value)).filter(([name]) => !names.includes(name)));
+}
+
+/** Removes the object's identity, node and binding. The caller decides which volume a claim gets. */
+function withoutClusterState(plural: string, object: AnyRecord): AnyRecord {
+  const { name, namespace, labels, annotations, finalizers } = record(object.metadata);
+  const metadata = { name, namespace, labels, annotations, finalizers };
+  const base = { ...without(object, "status"), metadata };
+  const { spec } = object;
+  switch (plural) {
+    case "namespaces":
+      return { ...without(base, "spec"), metadata: { name, labels, annotations } };
+    case "pods":
+      return { ...base, spec: without(spec, "nodeName") };
+    case "persistentvolumeclaims": {
+      const kept = Object.entries(record(annotations)).filter(([key]) => !claimAnnotations.test(key));
+      const newMetadata = { name, namespace, labels, annotations: Object.fromEntries(kept) };
+      return { ...base, metadata: newMetadata, spec: without(spec, "volumeName") };
+    }
+    case "secrets": {
+      if (object.type !== "kubernetes.io/service-account-token") return base;
+      // The restored ServiceAccount has a new UID. The token controller fills in the Secret again.
+      const newMetadata = { ...metadata, annotations: without(annotations, "kubernetes.io/service-account.uid") };
+      return { ...without(base, "data"), metadata: newMetadata };
+    }
+    case "jobs": {
+      const { manualSelector, template } = record(spec);
+      if (manualSelector === true) return base;
+      const { metadata: newMetadata, ...rest } = record(template);
+      const podLabels = without(record(newMetadata).labels, ...jobLabels);
+      return {
+        ...base,
+        metadata: { ...metadata, labels: without(labels, ...jobLabels) },
+        spec: {
+          ...without(spec, "selector"),
+          template: { ...rest, metadata: { ...record(newMetadata), labels: podLabels } },
+        },
+      };
+    }
+    default:
+      return base;
+  }
+}
+
+/** A Service's spec without its cluster IPs and node ports. */
+export function withoutAllocatedAddresses(spec: unknown): AnyRecord {
+  if (!isRecord(spec)) return {};
+  const { clusterIP: _ip, clusterIPs: _ips, healthCheckNodePort: _port, ports, ...rest } = spec;
+  const free = Array.isArray(ports)
+    ? ports.map((port: unknown) => {
+        if (!isRecord(port)) return port;
+        const { nodePort: _, ...others } = port;
+        return others;
+      })
+    : ports;
+  return { ...rest, ports: free };
+}

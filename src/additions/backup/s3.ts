@@ -1,0 +1,169 @@
+/** Backups in a bucket of an S3-compatible store. */
+import type { HttpClient } from "../../env/http.ts";
+import { BackupError } from "./backup_error.ts";
+import type { Destination, StoredFile } from "./destination.ts";
+import { type S3Access, S3Client, S3Error } from "./s3_client.ts";
+import { elements, escapeXml, textIn } from "./s3_xml.ts";
+
+export type { S3Access };
+
+/** S3 requires at least 5 MiB for every part but the last, and accepts 10,000 parts. */
+const partBytes = 16 * 1024 * 1024;
+
+/** `url` is s3://BUCKET/PREFIX. `signal` cancels requests in flight. */
+export function s3Destination(
+  httpClient: HttpClient,
+  url: string,
+  access: S3Access,
+  signal?: AbortSignal,
+): Destination {
+  const [, bucket, path = ""] = /^s3:\/\/([^/]+)\/?(.*?)\/*$/.exec(url) ?? [];
+  if (bucket === undefined) throw new BackupError(`"${url}" is not a bucket: use s3://BUCKET or s3://BUCKET/PREFIX`);
+  // URLs resolve dot segments, so the object would be written outside the prefix that is listed.
+  if (path.split("/").some((segment) => segment === "." || segment === ".."))
+    throw new BackupError(`"${url}" has "." or ".." in its prefix: write the prefix without them`);
+  const prefix = path === "" ? "" : `${path}/`;
+  const name = url.replace(/\/+$/, "");
+  const client = new S3Client(httpClient, bucket, access, signal);
+
+  const list = async (start: string, directory = prefix): Promise<StoredFile[]> => {
+    const found: StoredFile[] = [];
+    let query: Record<string, string> = { "list-type": "2", prefix: directory + start, delimiter: "/" };
+    for (;;) {
+      const { text } = await client.send({ method: "GET", query });
+      if (!/<ListBucket\w*Result/.test(text))
+        throw new BackupError(`${access.endpoint} did not return a bucket listing: check that it is an S3 endpoint`);
+      for (const entry of elements(text, "Contents")) {
+        const key = textIn(entry, "Key");
+        const file = key.slice(directory.length);
+        if (key.startsWith(directory) && !file.slice(start.length).includes("/"))
+          found.push({ name: file, bytes: Number(textIn(entry, "Size")) });
+      }
+      if (textIn(text, "IsTruncated") !== "true") return found.sort((a, b) => (a.name < b.name ? -1 : 1));
+      const token = textIn(text, "NextContinuationToken");
+      if (token === "" || token === query["continuation-token"])
+        throw new BackupError(`${access.endpoint} truncated the listing of ${name} and returned no continuation token`);
+      query = { ...query, "continuation-token": token };
+    }
+  };
+
+  return {
+    name,
+    list: () => list(""),
+    async contains(file) {
+      // Only restic writes to subdirectories, and it removes repeated slashes from the prefix.
+      const directory = file.includes("/") ? prefix.replace(/\/+/g, "/") : prefix;
+      return (await list(file, directory)).some((found) => found.name === file);
+    },
+
+    async write(file, content, check) {
+      if ((await list(file)).some((found) => found.name === file))
+        throw new BackupError(`${name}/${file} already exists`);
+      await upload(client, prefix + file, content);
+      try {
+        await check(client.download(prefix + file));
+      } catch (error) {
+        // Also after a cancellation: an unverified object must not count as a backup.
+        await remove(new S3Client(httpClient, bucket, access), prefix + file).catch(() => undefined);
+        throw error;
+      }
+    },
+
+    read: (file) => client.download(prefix + file),
+    remove: (file) => remove(client, prefix + file),
+  };
+}
+
+async function upload(client: S3Client, key: string, content: AsyncIterable<Uint8Array>): Promise<void> {
+  const parts = inParts(content);
+  try {
+    const first = await parts.next();
+    const second = await parts.next();
+    if (first.done === true || second.done === true)
+      await client.send({ method: "PUT", key, body: first.value ?? new Uint8Array() });
+    else await uploadParts(client, key, [[first.value, second.value], parts]);
+  } finally {
+    // Releases the store's snapshot if the upload failed early.
+    await parts.return(undefined);
+  }
+}
+
+type Part = Uint8Array<ArrayBuffer>;
+
+async function uploadParts(
+  client: S3Client,
+  key: string,
+  batches: readonly (Iterable<Part> | AsyncIterable<Part>)[],
+): Promise<void> {
+  const uploadId = textIn((await client.send({ method: "POST", key, query: { uploads: "" } })).text, "UploadId");
+  try {
+    const uploaded: string[] = [];
+    for (const batch of batches)
+      for await (const body of batch) {
+        const partNumber = String(uploaded.length + 1);
+        const { headers } = await client.send({ method: "PUT", key, query: { partNumber, uploadId }, body });
+        const etag = escapeXml(headers.get("etag") ?? "");
+        uploaded.push(`<Part><PartNumber>${partNumber}</PartNumber><ETag>${etag}</ETag></Part>`);
+      }
+    const body = `<CompleteMultipartUpload>${uploaded.join("")}</CompleteMultipartUpload>`;
+    await client.send({ method: "POST", key, query: { uploadId }, body }).catch((error: unknown) => {
+      // If the response was lost, the retry finds the upload already completed. The read-back check verifies it.
+      if (!(error instanceof S3Error && error.code === "NoSuchUpload")) throw error;
+    });
+  } catch (error) {
+    await client.send({ method: "DELETE", key, query: { uploadId }, isCleanup: true }).catch(() => undefined);
+    throw error;
+  }
+}
+
+/**
+ * In a versioned bucket, which every Backblaze B2 bucket is, a plain DELETE only hides the object, so its versions are
+ * deleted instead. A locked object stays visible, so that it is deleted once its retention period is over.
+ */
+async function remove(client: S3Client, key: string): Promise<void> {
+  const versions = await versionsOf(client, key);
+  try {
+    for (const versionId of versions) await client.send({ method: "DELETE", key, query: { versionId } });
+    if (versions.length > 0) return;
+  } catch (error) {
+    const isDenied = error instanceof S3Error && (error.status === 403 || error.status === 401);
+    if (!isDenied || /\block|WORM|retention|legal hold/i.test(error.reason)) throw error;
+  }
+  const { headers } = await client.send({ method: "DELETE", key });
+  if (headers.get("x-amz-delete-marker") === "true")
+    throw new BackupError(
+      `${key} is hidden but still uses space, because the bucket is versioned: allow s3:ListBucketVersions and s3:DeleteObjectVersion, or expire noncurrent versions with a lifecycle rule`,
+    );
+}
+
+/** The version IDs of one key. Empty if the bucket is not versioned, or if versions cannot be listed. */
+async function versionsOf(client: S3Client, key: string): Promise<string[]> {
+  try {
+    const { text } = await client.send({ method: "GET", query: { versions: "", prefix: key } });
+    const ids = [...elements(text, "Version"), ...elements(text, "DeleteMarker")]
+      .filter((entry) => textIn(entry, "Key") === key)
+      .map((entry) => textIn(entry, "VersionId"));
+    return ids.every((id) => id === "null" || id === "") ? [] : ids;
+  } catch (error) {
+    if (error instanceof S3Error && (error.status < 500 || error.status === 501)) return [];
+    throw error;
+  }
+}
+
+/** Splits a stream into parts of equal size, except for the last one. */
+async function* inParts(content: AsyncIterable<Uint8Array>): AsyncGenerator<Uint8Array<ArrayBuffer>, undefined> {
+  let part = new Uint8Array(partBytes);
+  let filled = 0;
+  for await (let piece of content)
+    while (piece.length > 0) {
+      const taken = piece.subarray(0, partBytes - filled);
+      part.set(taken, filled);
+      filled += taken.length;
+      piece = piece.subarray(taken.length);
+      if (filled < partBytes) continue;
+      yield part;
+      part = new Uint8Array(partBytes);
+      filled = 0;
+    }
+  if (filled > 0) yield part.slice(0, filled);
+}

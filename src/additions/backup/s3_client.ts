@@ -1,0 +1,169 @@
+/** Signed requests to one bucket. The HTTP client applies timeouts and retries. The signer is loaded on first use. */
+import { createHash } from "node:crypto";
+import { bodyChunks, type HttpClient } from "../../env/http.ts";
+import { describeError } from "../../env/log.ts";
+import { BackupError } from "./backup_error.ts";
+import { textIn } from "./s3_xml.ts";
+
+export interface S3Access {
+  /** "https://s3.example.com:9000", without the bucket. */
+  readonly endpoint: string;
+  readonly region: string;
+  readonly accessKeyId: string;
+  readonly secretAccessKey: string;
+  readonly sessionToken?: string | undefined;
+  /** Whether the bucket goes into the path or the host name. Default: "path". */
+  readonly addressingStyle?: "path" | "virtual" | "auto" | undefined;
+  /** The CA of the store's certificate, PEM. Default: the system's CAs. */
+  readonly caPem?: string | undefined;
+}
+
+export interface S3Request {
+  readonly method: "GET" | "PUT" | "POST" | "DELETE";
+  /** Absent for a request about the bucket. */
+  readonly key?: string;
+  readonly query?: Readonly<Record<string, string>>;
+  readonly body?: Uint8Array<ArrayBuffer> | string;
+  /** Sent even after the operation was cancelled. */
+  readonly isCleanup?: boolean;
+}
+
+/** An error response from the store. */
+export class S3Error extends BackupError {
+  readonly status: number;
+  /** "AccessDenied", or "" if the response had no code. */
+  readonly code: string;
+  readonly reason: string;
+
+  constructor(message: string, status: number, code: string, reason: string) {
+    super(message);
+    this.status = status;
+    this.code = code;
+    this.reason = reason;
+  }
+}
+
+/** Allows 16 MiB at 200 kbit/s, and is shorter than the 15 minutes for which a signature is valid. */
+const uploadTimeoutMs = 12 * 60_000;
+/** Transient errors that S3 reports with status 200 or 400, which the HTTP client does not retry. */
+const transientCodes = new Set(["RequestTimeout", "InternalError", "SlowDown", "BadDigest", "IncompleteBody"]);
+const transientAttempts = 3;
+/** Providers that require virtual-hosted style, or have deprecated path style. */
+const virtualHosts = /^s3[.-].*amazonaws\.com(\.cn)?$|^oss-.*\.aliyuncs\.com$|^cos\..*\.myqcloud\.com$/;
+
+const encode = (text: string) =>
+  encodeURIComponent(text).replace(/[!'()*]/g, (character) => `%${character.charCodeAt(0).toString(16).toUpperCase()}`);
+
+/** The bucket's URL, without a trailing slash. */
+export function bucketUrl({ endpoint, addressingStyle = "path" }: S3Access, bucket: string): string {
+  const url = URL.canParse(endpoint) ? new URL(endpoint) : undefined;
+  if (url === undefined || !/^https?:$/.test(url.protocol))
+    throw new BackupError(`AWS_ENDPOINT_URL is "${endpoint}": use a URL such as https://s3.example.com`);
+  const base = url.pathname.replace(/\/+$/, "");
+  // A wildcard certificate does not cover a name with dots.
+  const isLabel = /^[a-z0-9]([a-z0-9-]*[a-z0-9])?$/.test(bucket);
+  const isVirtual =
+    addressingStyle === "virtual" || (addressingStyle === "auto" && isLabel && virtualHosts.test(url.hostname));
+  if (!isVirtual) return `${url.origin}${base}/${encode(bucket)}`;
+  if (!/^[a-z0-9.-]+$/.test(bucket) || /^[\d.]+$|^\[/.test(url.hostname))
+    throw new BackupError(
+      `"${bucket}.${url.hostname}" is not a host name, so virtual-hosted style cannot work: set AWS_S3_ADDRESSING_STYLE=path`,
+    );
+  return `${url.protocol}//${bucket}.${url.host}${base}`;
+}
+
+export class S3Client {
+  readonly #httpClient: HttpClient;
+  readonly #bucket: string;
+  readonly #access: S3Access;
+  readonly #url: string;
+  readonly #signal: AbortSignal | undefined;
+
+  constructor(httpClient: HttpClient, bucket: string, access: S3Access, signal?: AbortSignal) {
+    this.#httpClient = httpClient;
+    this.#bucket = bucket;
+    this.#access = access;
+    this.#url = bucketUrl(access, bucket);
+    this.#signal = signal;
+  }
+
+  /** Rejects with S3Error for an error response, and with BackupError if there is no response. */
+  async send(request: S3Request): Promise<{ readonly headers: Headers; readonly text: string }> {
+    for (let attempt = 1; ; attempt++) {
+      const response = await this.#fetch(request, false);
+      const text = await response.text();
+      // CompleteMultipartUpload can fail after it has sent status 200.
+      if (response.ok && !text.includes("<Error>")) return { headers: response.headers, text };
+      const error = this.#errorOf(request, response, text);
+      const isTransient = transientCodes.has(error.code) && (response.ok || response.status === 400);
+      if (!isTransient || attempt === transientAttempts) throw error;
+    }
+  }
+
+  async *download(key: string): AsyncGenerator<Uint8Array> {
+    const request = { method: "GET", key } as const;
+    const response = await this.#fetch(request, true);
+    if (!response.ok) throw this.#errorOf(request, response, await response.text().catch(() => ""));
+    try {
+      yield* bodyChunks(response.body);
+    } catch (cause) {
+      throw new BackupError(`${this.#describe(request)} was interrupted: ${describeError(cause)}`);
+    }
+  }
+
+  async #fetch(request: S3Request, stream: boolean): Promise<Response> {
+    const { method, key, query = {}, body, isCleanup } = request;
+    const { endpoint, region, accessKeyId, secretAccessKey, sessionToken, caPem } = this.#access;
+    const path = key === undefined ? "" : `/${key.split("/").map(encode).join("/")}`;
+    const search = Object.entries(query).map(([name, value]) => `${name}=${encode(value)}`);
+    const { AwsV4Signer } = await import("aws4fetch");
+    const signed = await new AwsV4Signer({
+      service: "s3",
+      method,
+      url: `${this.#url}${path}${search.length === 0 ? "" : `?${search.join("&")}`}`,
+      // Buckets with Object Lock reject uploads without a checksum. Content-MD5 is the one that every store accepts.
+      headers: body === undefined ? {} : { "content-md5": createHash("md5").update(body).digest("base64") },
+      region,
+      accessKeyId,
+      secretAccessKey,
+      ...(sessionToken === undefined ? {} : { sessionToken }),
+    }).sign();
+    try {
+      return await this.#httpClient.fetch(signed.url.href, {
+        method,
+        headers: signed.headers,
+        isOutside: true,
+        redirect: "manual",
+        // Repeating either POST is safe: at worst it leaves an empty multipart upload behind.
+        limits: { retry: "always", stream, ...(body === undefined ? {} : { totalMs: uploadTimeoutMs }) },
+        ...(this.#signal === undefined || isCleanup ? {} : { signal: this.#signal }),
+        ...(caPem === undefined ? {} : { tls: { caPem } }),
+        ...(body === undefined ? {} : { body }),
+      });
+    } catch (cause) {
+      throw new BackupError(
+        `${endpoint} did not respond to ${this.#describe(request)} (check the address, and that the store is up)`,
+        { cause },
+      );
+    }
+  }
+
+  #errorOf(request: S3Request, { status, headers }: Response, text: string): S3Error {
+    const { endpoint, region } = this.#access;
+    const code = textIn(text, "Code");
+    const reason = textIn(text, "Message") || code || "no reason given";
+    const actual = headers.get("x-amz-bucket-region") ?? textIn(text, "Region");
+    const hint =
+      actual !== "" && actual !== region ? ` (the bucket is in ${actual}: check AWS_REGION and AWS_ENDPOINT_URL)` : "";
+    return new S3Error(
+      `${endpoint} rejected ${this.#describe(request)}: ${status}, ${reason}${hint}`,
+      status,
+      code,
+      reason,
+    );
+  }
+
+  #describe({ method, key }: S3Request): string {
+    return `${method} s3://${this.#bucket}${key === undefined ? "" : `/${key}`}`;
+  }
+}

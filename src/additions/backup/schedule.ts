@@ -1,0 +1,162 @@
+/**
+ * The backup schedule: a Secret in kube-system that `wherry backup schedule` writes and the leader executes. The
+ * results are recorded in a ConfigMap of the same name.
+ */
+import { z } from "zod";
+import type { Disk } from "../../env/disk.ts";
+import type { HttpClient } from "../../env/http.ts";
+import { BackupError } from "./backup_error.ts";
+import type { Destination } from "./destination.ts";
+import { directoryDestination } from "./directory.ts";
+import { s3Destination } from "./s3.ts";
+
+export const scheduleObject = { namespace: "kube-system", name: "wherry-backup" };
+/** The key in the Secret's data that holds the schedule. */
+export const scheduleKey = "schedule.json";
+
+export const VolumeSettings = z.object({
+  memoryLimitBytes: z.int().positive().optional(),
+  /** Whether Compose's bind mounts are saved. Absent in a schedule of an earlier release, which saves none. */
+  bindMounts: z.boolean().optional(),
+  /** Upper limits for the duration of a pod's backup command and the size of its dump. Pods cannot raise them. */
+  commandLimitMs: z.int().positive().optional(),
+  dumpLimitBytes: z.int().positive().optional(),
+});
+export type VolumeSettings = z.infer<typeof VolumeSettings>;
+
+export const BackupSchedule = z.object({
+  version: z.literal(1),
+  /** RFC 3339: when the schedule was last set. Setting it triggers an immediate backup. */
+  set: z.string(),
+  /** Stays the same when the schedule is changed. If absent, `set` identifies the schedule. */
+  id: z.string().optional(),
+  /** A cron expression, as in a CronJob. */
+  schedule: z.string(),
+  to: z.string(),
+  /** The number of backups to retain. */
+  keep: z.int().min(1),
+  /** Replaces `keep` (retention.ts). */
+  retention: z
+    .object({ last: z.int().min(1), daily: z.int().min(0), weekly: z.int().min(0), monthly: z.int().min(0) })
+    .optional(),
+  /** False after --no-volumes, and absent in a schedule of an earlier release. Both save only the objects. */
+  volumes: z.union([z.literal(false), VolumeSettings]).optional(),
+  /** While `volumes` is false: the settings that apply again after --volumes. */
+  pausedVolumes: VolumeSettings.optional(),
+  /** Backups that retention may delete although they are the last good backup of an item (`--release`). */
+  released: z.array(z.string()).optional(),
+  /** Backups in `to` that the schedule did not write but may prune (`wherry backup adopt`). */
+  adopted: z
+    .object({
+      /** The store's cluster ID at the time of the adoption. */
+      incarnation: z.string(),
+      /** RFC 3339: this cluster's scheduled backups up to this time. */
+      until: z.string().optional(),
+      files: z.array(z.string()),
+    })
+    .optional(),
+  seal: z.union([z.object({ passphrase: z.string() }), z.object({ recipients: z.array(z.string()).min(1) })]),
+  s3: z
+    .object({
+      endpoint: z.string(),
+      region: z.string(),
+      accessKeyId: z.string(),
+      secretAccessKey: z.string(),
+      sessionToken: z.string().optional(),
+      addressingStyle: z.enum(["path", "virtual", "auto"]).optional(),
+      caPem: z.string().optional(),
+    })
+    .optional(),
+});
+export type BackupSchedule = z.infer<typeof BackupSchedule>;
+
+export const scheduleIdOf = ({ id, set }: BackupSchedule) => id ?? set;
+
+export const isSameDestination = (a: string, b: string): boolean => a.replace(/\/+$/, "") === b.replace(/\/+$/, "");
+
+/** The ConfigMap's data. */
+export const BackupState = z.object({
+  /** `BackupSchedule.set` of the schedule that this state belongs to. */
+  set: z.string(),
+  to: z.string(),
+  /** When the next backup is due. It may be in the past. */
+  due: z.string(),
+  /** The time and the file name of the last successful backup. */
+  last: z.string().optional(),
+  file: z.string().optional(),
+  /** Set if the cluster was restored from that backup. The next one is then due at once. */
+  restored: z.literal("true").optional(),
+  /** The error and the time of the last attempt, if it failed. */
+  problem: z.string().optional(),
+  tried: z.string().optional(),
+  /** Why old backups could not be deleted after the last backup. */
+  pruneProblem: z.string().optional(),
+  /** A count: `PrunePlan.unadopted`. */
+  unadopted: z.string().optional(),
+  /** Renewed every ten minutes while a long backup is in progress. */
+  active: z.string().optional(),
+  /** Whether the schedule saves volume data. Absent for a schedule of an earlier release. */
+  volumes: z.enum(["on", "off"]).optional(),
+  /** Whether it saves bind mounts too. Absent for a schedule of an earlier release. */
+  bindMounts: z.enum(["on", "off"]).optional(),
+  /** `KeptBackup[]` as JSON. */
+  kept: z.string().optional(),
+  /** The first volume, dump or image that the last backup did not save, or saved inconsistently. */
+  volumeProblem: z.string().optional(),
+  /** When part of the volume data was last read back successfully, and the number of that part. */
+  checked: z.string().optional(),
+  checkedPart: z.string().optional(),
+  /** Why the volume data could not be read back since then. */
+  checkProblem: z.string().optional(),
+});
+export type BackupState = z.infer<typeof BackupState>;
+export type VolumeState = Pick<BackupState, "volumeProblem" | "checked" | "checkedPart" | "checkProblem">;
+
+/** A backup that stays although the policy alone would delete it. `reason` completes "It is kept because ...". */
+const KeptBackup = z.object({ backup: z.string(), reason: z.string(), namespace: z.string().optional() });
+export type KeptBackup = z.infer<typeof KeptBackup>;
+
+export function keptBackupsOf(state: BackupState | undefined): KeptBackup[] {
+  try {
+    return z.array(KeptBackup).parse(JSON.parse(state?.kept ?? "[]"));
+  } catch {
+    return [];
+  }
+}
+
+/** The fields of the state that repeat the schedule, for readers who may not read its Secret. */
+export function stateOfSchedule({ set, to, volumes }: BackupSchedule) {
+  const onOrOff = (isOn: boolean) => (isOn ? ("on" as const) : ("off" as const));
+  return {
+    set,
+    to,
+    ...(volumes === undefined ? {} : { volumes: onOrOff(volumes !== false) }),
+    ...(volumes && volumes.bindMounts !== undefined ? { bindMounts: onOrOff(volumes.bindMounts) } : {}),
+  };
+}
+
+export function readSchedule(data: Readonly<Record<string, string>> | undefined): BackupSchedule {
+  const text = Buffer.from(data?.[scheduleKey] ?? "", "base64").toString();
+  try {
+    return BackupSchedule.parse(JSON.parse(text));
+  } catch {
+    // The error omits the content, because it is secret.
+    throw new BackupError(
+      `the Secret ${scheduleObject.namespace}/${scheduleObject.name} does not contain a schedule that this release can read: set it again with wherry backup schedule`,
+    );
+  }
+}
+
+export function destinationAt(
+  to: string,
+  access: BackupSchedule["s3"],
+  { disk, httpClient }: { readonly disk: Disk; readonly httpClient: HttpClient },
+  signal?: AbortSignal,
+): Destination {
+  if (!to.startsWith("s3://")) return directoryDestination(disk, to);
+  if (access === undefined)
+    throw new BackupError(
+      `${to} needs AWS_ENDPOINT_URL, AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY in the environment`,
+    );
+  return s3Destination(httpClient, to, access, signal);
+}

@@ -1,0 +1,124 @@
+/** Coolify's extensions of Compose: variables that get generated values or declare domains, and implicit volumes. */
+import { isRecord } from "../../lib/record.ts";
+import type { Tree } from "./short_syntax.ts";
+
+type Values = Readonly<Record<string, string | undefined>>;
+
+export interface Generator {
+  readonly type: "secret" | "user";
+  readonly encoding: "alphanumeric" | "symbols" | "lowercase" | "hex" | "base64";
+  /** In characters; for base64, in bytes before encoding. */
+  readonly length: number;
+}
+
+/** Coolify's BASE64 is alphanumeric, despite its name. */
+const encodings: Readonly<Record<string, Generator["encoding"]>> = {
+  PASSWORD: "alphanumeric",
+  PASSWORDWITHSYMBOLS: "symbols",
+  BASE64: "alphanumeric",
+  REALBASE64: "base64",
+  HEX: "hex",
+};
+
+export function generatorOf(variable: string): Generator | undefined {
+  const [, command = "", length = 32] = /^SERVICE_([A-Z0-9]+)(?:_(32|64|128))?_\w+$/.exec(variable) ?? [];
+  if (command === "USER") return { type: "user", encoding: "alphanumeric", length: 16 };
+  if (command === "LOWERCASEUSER") return { type: "user", encoding: "lowercase", length: 16 };
+  const encoding = encodings[command];
+  return encoding === undefined ? undefined : { type: "secret", encoding, length: Number(length) };
+}
+
+const domainName = /^SERVICE_(FQDN|URL)_([\w-]+?)(?:_([1-9]\d{1,4}))?$/;
+const namesIn = (text: string) => text.match(/\bSERVICE_\w+/g) ?? [];
+
+/** Maps SERVICE_FQDN_APP, SERVICE_URL_APP and SERVICE_URL_APP_3000 to one ID. Other names are returned unchanged. */
+export const domainId = (variable: string) => variable.replace(domainName, "domain $2");
+
+/** Whether the text has a generated secret, or an entry of `environment` that is only a domain variable. */
+export function isCoolifyTemplate(text: string): boolean {
+  return (
+    namesIn(text).some((name) => generatorOf(name)?.type === "secret") ||
+    /[-[,]\s*["']?SERVICE_(FQDN_\w+|URL_\w+_[1-9]\d{1,4})["']?\s*([,\]#]|$)/m.test(text)
+  );
+}
+
+/** The route that an entry of a service's `environment` declares. `value` is null if the entry is only a name. */
+export function declaredDomain(service: string, variable: string, value: string | null, isCoolify: boolean) {
+  const [, form, id = "", port] = domainName.exec(variable) ?? [];
+  if (form === undefined || (value !== null && !value.startsWith("/"))) return undefined;
+  const letters = (text: string) => text.toUpperCase().replaceAll(/[^A-Z0-9]/g, "");
+  // Other projects pass on variables such as SERVICE_URL_PAYMENTS, which must not publish the service.
+  const isCertain = isCoolify || form === "FQDN" || port !== undefined || letters(id) === letters(service);
+  return isCertain ? { port: port === undefined ? undefined : Number(port), path: value ?? "" } : undefined;
+}
+
+export interface Domain {
+  readonly hosts: readonly string[];
+  /** Empty, or without a trailing slash. */
+  readonly path: string;
+  /** True if the domain is served over plain HTTP. */
+  readonly isPlain: boolean;
+}
+
+/** The domain of `variable`, from its own value or from another form. A value is a list of hostnames or URLs. */
+export function domainOf(variable: string, values: Values): Domain | undefined {
+  const [, , id, port] = domainName.exec(variable) ?? [];
+  if (id === undefined) return undefined;
+  const forms = [port === undefined ? id : `${id}_${port}`, id].flatMap((rest) => [
+    `SERVICE_URL_${rest}`,
+    `SERVICE_FQDN_${rest}`,
+  ]);
+  const others = Object.keys(values).filter((name) => domainId(name) === domainId(variable));
+  const value = [variable, ...forms, ...others.sort()].map((name) => values[name]?.trim()).find(Boolean);
+  if (value === undefined) return undefined;
+  const urls = value
+    .split(/\s*,\s*/)
+    .map((one) => /^(?:(https?):\/\/)?([^/]*?)(?::\d+)?(\/.*?)?\/*$/is.exec(one) ?? []);
+  const [, scheme, host = "", path = ""] = urls[0] ?? [];
+  return {
+    hosts: urls.map(([, , name = ""]) => name.toLowerCase()),
+    path: path.replace(/\/+$/, ""),
+    // These names usually have a private address, for which no certificate is issued.
+    isPlain: scheme === undefined ? /(^|\.)(sslip\.io|nip\.io|localhost)$/.test(host) : scheme.toLowerCase() === "http",
+  };
+}
+
+/** Values for the domain variables in `text` that have none, if another form of the same domain has one. */
+export function derivedDomains(text: string, values: Values): Record<string, string> {
+  const missing = [...new Set(namesIn(text))].filter((name) => !values[name]);
+  return Object.fromEntries(
+    missing.flatMap((name) => {
+      const domain = domainOf(name, values);
+      if (domain === undefined) return [];
+      const { hosts, path, isPlain } = domain;
+      const scheme = name.startsWith("SERVICE_URL_") ? (isPlain ? "http://" : "https://") : "";
+      return [[name, `${scheme}${hosts[0]}${path}`]];
+    }),
+  );
+}
+
+interface Template {
+  readonly services: Readonly<Record<string, Tree>>;
+  readonly volumes: Readonly<Record<string, Tree>>;
+  readonly isCoolify?: boolean;
+}
+
+/** Declares the named volumes that a template only mounts, and removes the keys that only Coolify's dashboard reads. */
+export function withCoolifyExtensions<T extends Template>(project: T): T {
+  const entries = Object.entries(project.services);
+  const declaresDomain = entries.some(([service, { environment }]) =>
+    Object.entries(isRecord(environment) ? environment : {}).some(
+      ([name, value]) => value === null && declaredDomain(service, name, null, false) !== undefined,
+    ),
+  );
+  if (project.isCoolify !== true && !declaresDomain) return project;
+  const volumesOf = ({ volumes }: Tree) => (Array.isArray(volumes) ? volumes : []).filter(isRecord);
+  const implicit = entries
+    .flatMap(([, service]) => volumesOf(service))
+    .flatMap(({ type, source }) => (type === "volume" && typeof source === "string" ? [[source, {}] as const] : []));
+  return {
+    ...project,
+    services: Object.fromEntries(entries.map(([name, { exclude_from_hc: _, ...service }]) => [name, service])),
+    volumes: { ...Object.fromEntries(implicit), ...project.volumes },
+  };
+}

@@ -1,0 +1,50 @@
+import { isRecord } from "../../lib/record.ts";
+import type { Tree } from "./short_syntax.ts";
+
+/** Lists that a later file replaces instead of extending. */
+const replaced = new Set(["command", "entrypoint", "test"]);
+
+/** The merge key of each list. Entries with the same key are merged, and other entries are appended. */
+const mergeKeys: Readonly<Record<string, (entry: Tree) => string>> = {
+  ports: ({ host_ip, target, published, protocol }) => [host_ip, target, published, protocol ?? "tcp"].join(" "),
+  volumes: ({ target }) => String(target),
+  devices: ({ source, target }) => String(target ?? source),
+  secrets: ({ source, target }) => String(target ?? source),
+  configs: ({ source, target }) => String(target ?? source),
+  env_file: ({ path }) => String(path),
+};
+
+/** A merge tag in the later file: !reset removes the value, and !override replaces it entirely. */
+export interface Directive {
+  readonly path: readonly string[];
+  readonly kind: "reset" | "override";
+}
+
+/** Merges two Compose files. If they conflict, the later file wins. */
+export function merged(earlier: Tree, later: Tree, directives: readonly Directive[] = []): Tree {
+  const out: Record<string, unknown> = { ...earlier };
+  const inner = (key: string) =>
+    directives.filter(({ path }) => path[0] === key).map((one) => ({ ...one, path: one.path.slice(1) }));
+  for (const [key, value] of Object.entries(later)) {
+    const below = inner(key);
+    const own = below.find(({ path }) => path.length === 0)?.kind;
+    if (own === "reset") delete out[key];
+    else out[key] = own === "override" ? value : mergedValue(key, out[key], value, below);
+  }
+  return out;
+}
+
+function mergedValue(key: string, earlier: unknown, later: unknown, below: readonly Directive[]): unknown {
+  if (later === null || later === undefined) return earlier ?? later;
+  if (isRecord(earlier) && isRecord(later)) return merged(earlier, later, below);
+  if (!Array.isArray(earlier) || !Array.isArray(later) || replaced.has(key)) return later;
+  const mergeKey = mergeKeys[key];
+  const nameOf = (entry: unknown) =>
+    mergeKey !== undefined && isRecord(entry) ? mergeKey(entry) : JSON.stringify(entry);
+  const entries = new Map<string, unknown>(earlier.map((entry) => [nameOf(entry), entry]));
+  for (const entry of later) {
+    const before = entries.get(nameOf(entry));
+    entries.set(nameOf(entry), isRecord(before) && isRecord(entry) ? merged(before, entry) : entry);
+  }
+  return [...entries.values()];
+}

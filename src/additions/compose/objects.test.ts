@@ -1,0 +1,476 @@
+import { describe, expect, test } from "bun:test";
+import { isRecord } from "../../lib/record.ts";
+import { composeSettingsOf } from "../wherry_api/deploy/compose_settings.ts";
+import type { ComposedObject, LocalFile } from "./context.ts";
+import { composedObjects } from "./objects.ts";
+import { readProject } from "./project.ts";
+import type { Tree } from "./short_syntax.ts";
+
+interface Given {
+  readonly files?: Readonly<Record<string, string>>;
+  readonly node?: string;
+  readonly mode?: number;
+}
+
+/** Converts a Compose file in /app. `files` maps absolute paths to their content, and implies their directories. */
+async function composed(text: string, { files = {}, node, mode = 0o644 }: Given = {}) {
+  const reader = { readText: async (path: string) => files[path] };
+  const project = await readProject([{ path: "/app/compose.yaml", text }], {
+    environment: {},
+    profiles: [],
+    files: reader,
+  });
+  const read = async (path: string) => {
+    const of = (name: string, content: string): LocalFile => ({
+      path: name,
+      mode,
+      bytes: new TextEncoder().encode(content),
+    });
+    const one = files[path];
+    if (one !== undefined) return { kind: "file" as const, files: [of("", one)] };
+    const inside = Object.entries(files).filter(([name]) => name.startsWith(`${path}/`));
+    const found = inside.map(([name, content]) => of(name.slice(path.length + 1), content));
+    return found.length === 0 ? undefined : { kind: "directory" as const, files: found };
+  };
+  const { objects, notes, generalNotes } = await composedObjects(project, {
+    files: reader,
+    directories: { node: async () => node, read },
+  });
+  const find = (kind: string, name: string): ComposedObject => {
+    const object = objects.find((one) => one.kind === kind && one.metadata.name === name);
+    if (object === undefined)
+      throw new Error(
+        `no ${kind} ${name} among ${objects.map((one) => `${one.kind}/${one.metadata.name}`).join(", ")}`,
+      );
+    return object;
+  };
+  const pod = (name: string, kind = "Deployment"): Tree => {
+    const spec = find(kind, name).spec as { readonly template: { readonly spec: Tree } };
+    return spec.template.spec;
+  };
+  const container = (name: string, kind?: string): Tree => ((pod(name, kind).containers as Tree[])[0] ?? {}) as Tree;
+  const settings = (name: string) => {
+    const { template } = find("Deployment", name).spec as { readonly template: object };
+    return composeSettingsOf(template)?.containers[name];
+  };
+  return { objects, notes, generalNotes, find, pod, container, settings };
+}
+
+const fails = (text: string) =>
+  composed(text).then(
+    () => "no error",
+    (error: unknown) => String(error),
+  );
+
+test("a service becomes a Deployment, a ClusterIP Service and a LoadBalancer Service", async () => {
+  const { find, container, pod } = await composed(`
+services:
+  web:
+    image: shop:1
+    entrypoint: /bin/shop
+    command: [serve, "$$(date)"]
+    environment: {PORT: 80, DEBUG: true}
+    ports: ["8080:80", "53:53/udp"]
+    user: "1000:1001"
+    cap_add: [NET_ADMIN]
+    read_only: true
+    extra_hosts: ["printer:192.0.2.9"]
+    stop_grace_period: 1m30s
+    healthcheck: {test: curl -f http://localhost, interval: 5s, retries: 2}
+    deploy: {replicas: 2, resources: {limits: {cpus: "0.5", memory: 64M}, reservations: {memory: 32M}}}
+`);
+  expect(container("web")).toEqual({
+    name: "web",
+    image: "shop:1",
+    imagePullPolicy: "IfNotPresent",
+    command: ["/bin/shop"],
+    // Escaped, because Kubernetes would otherwise expand $(date) as a variable.
+    args: ["serve", "$$(date)"],
+    env: [
+      { name: "PORT", value: "80" },
+      { name: "DEBUG", value: "true" },
+    ],
+    ports: [
+      { containerPort: 80, protocol: "TCP" },
+      { containerPort: 53, protocol: "UDP" },
+    ],
+    resources: { limits: { cpu: "500m", memory: "64Mi" }, requests: { cpu: "0", memory: "32Mi" } },
+    readinessProbe: {
+      exec: { command: ["/bin/sh", "-c", "curl -f http://localhost"] },
+      periodSeconds: 5,
+      timeoutSeconds: 30,
+      failureThreshold: 2,
+    },
+    securityContext: {
+      runAsUser: 1000,
+      runAsGroup: 1001,
+      readOnlyRootFilesystem: true,
+      capabilities: { add: ["NET_ADMIN"] },
+    },
+  });
+  expect(pod("web")).toMatchObject({
+    hostAliases: [{ ip: "192.0.2.9", hostnames: ["printer"] }],
+    terminationGracePeriodSeconds: 90,
+  });
+  expect(find("Deployment", "web").spec).toMatchObject({ replicas: 2 });
+  expect(find("Service", "web-published").spec).toMatchObject({
+    type: "LoadBalancer",
+    ports: [
+      { port: 8080, targetPort: 80, protocol: "TCP" },
+      { port: 53, targetPort: 53, protocol: "UDP" },
+    ],
+  });
+});
+
+describe("a service's ClusterIP Service", () => {
+  const ports = (object: ComposedObject) => {
+    const { spec } = object;
+    return isRecord(spec) && Array.isArray(spec.ports) ? spec.ports.map(({ port }: { port: number }) => port) : spec;
+  };
+  test("lists the ports that are declared, or mentioned in other services' settings and mounted files", async () => {
+    const { find } = await composed(
+      `
+services:
+  proxy: {image: nginx, volumes: ["./nginx.conf:/etc/nginx/nginx.conf:ro"]}
+  app: {image: shop, expose: ["3000"], environment: {QUEUE: "amqp://queue:5672"}}
+  queue: {image: rabbitmq:3-management, ports: ["15672:15672"]}
+`,
+      { files: { "/app/nginx.conf": "proxy_pass http://app:9000;" } },
+    );
+    expect(ports(find("Service", "app"))).toEqual([3000, 9000]);
+    expect(ports(find("Service", "queue"))).toEqual([5672, 15672]);
+  });
+  test("forwards all ports even if no port is known", async () => {
+    const { find } = await composed("services: {app: {image: 'app:16'}}");
+    expect(find("Service", "app").spec).toEqual({ selector: expect.anything() });
+    expect(find("Service", "app").metadata.annotations).toMatchObject({ "wherry.io/all-ports": "true" });
+  });
+  test("is also created for each alias", async () => {
+    const { find } = await composed(`
+services:
+  web: {image: a, links: ["db:database"]}
+  db: {image: b, container_name: shop_db, networks: {back: {aliases: [store]}}}
+networks: {back: }
+`);
+    for (const name of ["db", "database", "store", "shop-db"]) expect(find("Service", name)).toBeDefined();
+  });
+});
+
+describe("volumes", () => {
+  const text = `
+services:
+  db:
+    image: db
+    volumes: ["data:/data", "./conf:/conf:ro", "./init.sql:/init.sql", "/var/run/docker.sock:/sock", "./state:/state"]
+    tmpfs: /tmp
+    secrets: [password]
+volumes: {data: }
+secrets: {password: {file: ./password.txt}}
+`;
+  const files = { "/app/conf/a/b.conf": "x", "/app/init.sql": "select 1", "/app/password.txt": "swordfish" };
+  const sources = (pod: Tree) => (pod.volumes as Tree[]).map(({ name: _, ...source }) => source);
+
+  test("become claims and copied files if the host is not a node", async () => {
+    const { pod, find, container } = await composed(text, { files });
+    expect(sources(pod("db"))).toEqual([
+      { persistentVolumeClaim: { claimName: "data" } },
+      {
+        configMap: {
+          name: expect.stringMatching(/^app-conf-\w{6}$/),
+          items: [{ key: "0-a_b.conf", path: "a/b.conf", mode: 0o444 }],
+        },
+      },
+      {
+        configMap: {
+          name: expect.stringMatching(/^app-init-sql-\w{6}$/),
+          items: [{ key: "content", path: "content", mode: 0o444 }],
+        },
+      },
+      { hostPath: { path: "/var/run/docker.sock" } },
+      { persistentVolumeClaim: { claimName: "db-state" } },
+      { emptyDir: { medium: "Memory" } },
+      { secret: { secretName: "password", items: [{ key: "content", path: "content", mode: 0o644 }] } },
+    ]);
+    expect(find("Deployment", "db").spec).toMatchObject({ strategy: { type: "Recreate" } });
+    const mounts = container("db").volumeMounts as Tree[];
+    expect(mounts.at(-1)).toEqual({
+      name: "v6",
+      mountPath: "/run/secrets/password",
+      subPath: "content",
+      readOnly: true,
+    });
+  });
+  test("mount existing directories in place if the host is a node", async () => {
+    const { pod } = await composed(text, { files, node: "n1" });
+    expect(sources(pod("db"))[4]).toEqual({ hostPath: { path: "/app/state", type: "DirectoryOrCreate" } });
+    expect(pod("db").nodeSelector).toEqual({ "kubernetes.io/hostname": "n1" });
+  });
+  test("change the pod template if a copied file changes", async () => {
+    const one = await composed(text, { files });
+    const other = await composed(text, { files: { ...files, "/app/init.sql": "select 2" } });
+    expect(one.find("Deployment", "db").spec).not.toEqual(other.find("Deployment", "db").spec);
+  });
+});
+
+test("a one-off service becomes a Job, and workloads are in dependency order", async () => {
+  const { objects, find } = await composed(`
+services:
+  web: {image: a, depends_on: {db: {condition: service_healthy}, migrate: {condition: service_completed_successfully}}}
+  migrate: {image: b, depends_on: [db]}
+  db: {image: c}
+  once: {image: d, restart: "no"}
+`);
+  expect(
+    objects.flatMap(({ kind, metadata }) => (/Service|Policy/.test(kind) ? [] : [`${kind}/${metadata.name}`])),
+  ).toEqual(["Deployment/db", "Job/migrate", "Deployment/web", "Job/once"]);
+  expect(find("Deployment", "web").metadata.annotations).toEqual({
+    "compose.wherry.io/depends-on": '{"db":"service_healthy","migrate":"service_completed_successfully"}',
+  });
+});
+
+test("unsupported keys are reported with a reason, and keys outside the specification are rejected", async () => {
+  const { notes, generalNotes } = await composed(`
+services:
+  my_web: {image: a, logging: {driver: syslog}, cpuset: '0', ports: ["127.0.0.1:80:80"], x-own: 1}
+`);
+  expect(notes).toEqual([
+    "services.my_web.logging is not supported and is ignored: the node stores container logs; read them with wherry logs",
+    "services.my_web.cpuset is not supported and is ignored: containers cannot be pinned to CPUs",
+    expect.stringContaining("a port with a host IP is published on the node that runs the pod"),
+  ]);
+  expect(generalNotes).toEqual([
+    expect.stringContaining("services.my_web.restart is not set"),
+    expect.stringContaining("files outside volumes are also lost"),
+  ]);
+  expect(await fails("services: {web: {image: a, prots: []}}")).toContain(
+    "services.web.prots: the Compose specification has no",
+  );
+  expect(await fails("services: {web: {}}")).toContain("services.web has neither image nor build");
+  expect(await fails("services: {a: {image: a, depends_on: [b]}, b: {image: b, depends_on: [a]}}")).toContain(
+    "services have a dependency cycle: a, b, a",
+  );
+});
+
+test("a service keeps the names that Kubernetes does not allow, so no setting has to change", async () => {
+  const { container, find } = await composed(`
+services:
+  web: {image: a, command: [wait, "my_db:5432"]}
+  my_db: {image: b, hostname: Warehouse, networks: {default: {aliases: [db.shop]}}}
+`);
+  expect(container("web").args).toEqual(["wait", "my_db:5432"]);
+  expect(find("Service", "my-db").metadata.annotations?.["wherry.io/dns-aliases"]).toBe(
+    "my_db,db.shop,app-my_db-1,warehouse",
+  );
+});
+
+test("values from .env and env_file are only in a Secret, whose name changes with them", async () => {
+  const text = `
+services:
+  db:
+    image: a
+    env_file: db.env
+    environment: ["URL=pg://me:$PASSWORD@db", PLAIN=visible]
+    command: run --password=$PASSWORD
+    healthcheck: {test: "ping -p $PASSWORD"}
+    labels: {auth: $PASSWORD}
+`;
+  const convert = (word: string) =>
+    composed(text, { files: { "/app/.env": `PASSWORD=${word}`, "/app/db.env": "A=hidden" } });
+  const [one, other] = [await convert("swordfish"), await convert("marlin")];
+  expect(JSON.stringify(one.find("Deployment", "db"))).not.toMatch(/swordfish|hidden/);
+  expect(one.container("db").env).toContainEqual({ name: "PLAIN", value: "visible" });
+  expect(one.container("db").args).toEqual(["run", "$(WHERRY_SECRET_1)"]);
+  expect(one.objects[0]?.data).toMatchObject({ A: btoa("hidden"), URL: btoa("pg://me:swordfish@db") });
+  expect(one.objects[0]?.metadata.name).not.toBe(other.objects[0]?.metadata.name);
+});
+
+test("a difference that would lose data or a protection is rejected", async () => {
+  for (const [service, rest, key] of [
+    ["network_mode: 'container:vpn'", "", "network_mode"],
+    ["security_opt: ['seccomp=strict.json']", "", "security_opt"],
+    ["userns_mode: auto", "", "userns_mode"],
+    ["volumes_from: ['container:old']", "", "volumes_from"],
+    ["volumes: ['v:/v']", "volumes: {v: {driver: rclone}}", "volumes.v.driver"],
+    ["volumes: ['v:/v']", "volumes: {v: {driver_opts: {type: cifs}}}", "volumes.v.driver_opts"],
+    ["volumes: ['a_b:/v', 'a-b:/w']", "volumes: {a_b: , a-b: }", "a_b and a-b"],
+    ["volumes: ['/data', 'a_data:/w']", "volumes: {a_data: }", "/data of a and a_data"],
+    ["volumes: ['./d:/d']}, b: {image: b, volumes: ['./d/e:/e']", "", "is shared with b"],
+    [
+      "ports: ['80:80']",
+      "networks: {default: {driver_opts: {com.docker.network.bridge.host_binding_ipv4: 127.0.0.1}}}",
+      "host_binding_ipv4",
+    ],
+  ] as const)
+    expect(await fails(`services: {a: {image: a, ${service}}}\n${rest}`)).toMatch(
+      new RegExp(`nothing was changed[^]*${key}`),
+    );
+});
+
+test("a service without a network, or with only internal ones, cannot connect out", async () => {
+  const { find, objects } = await composed(`
+services:
+  alone: {image: a, network_mode: none}
+  db: {image: a, networks: [back], ports: ["5432:5432"]}
+networks: {back: {internal: true}}
+`);
+  const policyTypes = ["Ingress", "Egress"];
+  expect(find("NetworkPolicy", "alone-networks").spec).toEqual({ podSelector: expect.anything(), policyTypes });
+  expect(find("NetworkPolicy", "db-networks").spec).toMatchObject({ policyTypes });
+  expect(objects.filter(({ kind }) => kind === "Service").map(({ metadata }) => metadata.name)).toEqual(["db"]);
+});
+
+test("routing labels become an Ingress, unless that would leave out a restriction", async () => {
+  const { find, objects, notes } = await composed(`
+services:
+  page:
+    image: a
+    labels:
+      - traefik.http.routers.page.rule=Host(\`page.example.com\`) && PathPrefix(\`/a\`)
+      - traefik.http.routers.page.tls.certresolver=le
+      - traefik.http.services.page.loadbalancer.server.port=3000
+  blog: {image: a, labels: {caddy: "http://blog.example.com", caddy.reverse_proxy: "{{upstreams 8000}}"}}
+  admin:
+    image: nginx
+    labels: {traefik.http.routers.a.rule: "Host(\`admin.example.com\`)", traefik.http.routers.a.middlewares: auth@file}
+`);
+  const paths = (path: string, name: string, number: number) => [
+    { path, backend: { service: { name, port: { number } } } },
+  ];
+  expect(find("Ingress", "page-routes")).toMatchObject({
+    metadata: { annotations: { "wherry.io/tls": "auto" } },
+    spec: { rules: [{ host: "page.example.com", http: { paths: paths("/a", "page", 3000) } }] },
+  });
+  expect(find("Service", "page").spec).toMatchObject({ ports: [{ port: 3000 }] });
+  expect(find("Ingress", "blog-routes").spec).toMatchObject({ rules: [{ http: { paths: paths("/", "blog", 8000) } }] });
+  expect(objects.filter(({ kind }) => kind === "Ingress")).toHaveLength(2);
+  expect(notes.join("\n")).toMatch(
+    /auth@file.*wherry expose deployment admin --name admin-http --host admin.example.com/,
+  );
+});
+
+test("unsupported nested and top-level keys are reported too", async () => {
+  const { notes } = await composed(`
+volume: {}
+services:
+  web:
+    build: {context: ., ssh: [default]}
+    restart: always
+    ports: ["192.0.2.7:80:80", "9000"]
+    networks: {back: {ipv4_address: 10.0.0.2, aliases: [web.example]}}
+    deploy: {update_config: {delay: 1s}, resources: {reservations: {devices: [{capabilities: [gpu]}]}}, replica: 2}
+volumes: {share: {driver: rclone}}
+networks: {back: {driver: bridge, ipam: {}}}
+`);
+  expect(notes.map((note) => note.replace(/ (is|are|cannot) .*/, "")).sort()).toEqual([
+    "networks.back.ipam",
+    "services.web.build.ssh",
+    "services.web.deploy.replica",
+    "services.web.deploy.update_config.delay",
+    "services.web.networks.back.ipv4_address",
+    "services.web.ports: 9000",
+    "services.web.ports: a port with a host IP",
+    "volume",
+    "volumes.share.driver",
+  ]);
+  expect(notes.filter((note) => note.endsWith("the key is unknown"))).toHaveLength(2);
+});
+
+test("a container gets the values that Docker would give it, and no others", async () => {
+  const { container, pod, objects } = await composed(
+    `
+name: shop
+services:
+  web:
+    image: a
+    entrypoint: ""
+    command: [run, "$\{COMPOSE_PROJECT_NAME}"]
+    env_file: [{path: raw.env, format: raw}]
+    environment: {HASH: $2a$14$1x, PATTERN: "^a$", TWO: "a$$$$b"}
+`,
+    { files: { "/app/raw.env": '# as it is\r\nRAW="$A" # b\r\n' } },
+  );
+  // Unescape "$$", as the kubelet does.
+  const { env, command, args } = container("web") as { env: { name: string; value: string }[] } & Tree;
+  expect(Object.fromEntries(env.slice(1).map(({ name, value }) => [name, value.replaceAll("$$", () => "$")]))).toEqual({
+    HASH: "$2a$14$1x",
+    PATTERN: "^a$",
+    TWO: "a$$b",
+  });
+  expect(objects[0]?.data).toEqual({ RAW: btoa('"$A" # b') });
+  expect([command, args]).toEqual([["run", "shop"], undefined]);
+  expect(pod("web")).toMatchObject({ enableServiceLinks: false, automountServiceAccountToken: false });
+});
+
+test("a port that is listed for several addresses is published once", async () => {
+  const { find } = await composed(`services: {web: {image: a, ports: ["0.0.0.0:80:80", "[::]:80:80", "::1:81:81"]}}`);
+  expect(find("Service", "web-published").spec).toMatchObject({ ports: [{ port: 80 }] });
+});
+
+test("a health check that is infrequent, or uses the service's own name, does not block traffic", async () => {
+  const { container, find } = await composed(`
+services:
+  my_web: {image: a, healthcheck: {test: "curl http://my_web/", interval: 5m}}
+  pg: {image: a, healthcheck: {test: [CMD, pg, ready], interval: 2s}}
+`);
+  expect(container("my-web")).toMatchObject({
+    startupProbe: { exec: { command: ["/bin/sh", "-c", "curl http://my_web/"] }, periodSeconds: 5 },
+    readinessProbe: { periodSeconds: 300 },
+  });
+  expect(find("Service", "my-web").metadata.annotations).toMatchObject({ "wherry.io/serve-unready": "true" });
+  expect(container("pg")).not.toHaveProperty("startupProbe");
+});
+
+test("an invalid value is reported with its path", async () => {
+  const deploying = (replicas: string) => fails(`services: {web: {image: a, deploy: {replicas: ${replicas}}}}`);
+  expect(await deploying("")).toContain("services.web.deploy.replicas is empty: give it a value");
+  expect(await deploying("two")).toContain('services.web.deploy.replicas cannot be "two"');
+});
+
+test("ulimits and GPUs are passed on, and Pod Security sees a hostPath if they exceed a container's rights", async () => {
+  const { settings, pod } = await composed(`
+services:
+  web: {image: a, ulimits: {nofile: {soft: 20000, hard: 65536}, nproc: 9}}
+  search: {image: a, ulimits: {memlock: -1}}
+  model: {image: a, gpus: all, devices: [nvidia.com/gpu=0]}
+  video: {image: a, deploy: {resources: {reservations: {devices: [{driver: nvidia, count: 1, capabilities: [gpu]}]}}}}
+`);
+  expect(settings("web")?.ulimits).toEqual([
+    { name: "nofile", soft: 20000, hard: 65536 },
+    { name: "nproc", soft: 9, hard: 9 },
+  ]);
+  expect(settings("model")?.deviceRequests).toEqual([
+    { count: -1, capabilities: ["gpu"] },
+    { driver: "cdi", ids: ["nvidia.com/gpu=0"] },
+  ]);
+  expect(settings("video")?.deviceRequests).toEqual([{ driver: "nvidia", count: 1, capabilities: ["gpu"] }]);
+  expect(pod("web").volumes).toBeUndefined();
+  for (const name of ["search", "model", "video"]) expect(pod(name).volumes).toMatchObject([{ hostPath: {} }]);
+  expect(await fails("services: {a: {image: a, ulimits: {nofile: {soft: 2, hard: 1}}}}")).toContain("above the hard");
+  expect(await fails("services: {a: {image: a, ulimits: {files: 1}}}")).toContain("services.a.ulimits.files");
+});
+
+test("a privileged service keeps no-new-privileges, which its spec may not have", async () => {
+  const { container, settings } = await composed(
+    "services: {a: {image: a, privileged: true, security_opt: ['no-new-privileges:true']}}",
+  );
+  expect([container("a").securityContext, settings("a")?.noNewPrivileges]).toEqual([{ privileged: true }, true]);
+});
+
+test("an external volume is never created, however the file marks it", async () => {
+  const { objects, pod } = await composed(`
+services: {db: {image: a, volumes: ["one:/one", "two:/two"]}}
+volumes: {one: {external: {name: old_data}}, two: {external: "true"}}
+`);
+  expect(objects.filter(({ kind }) => kind === "PersistentVolumeClaim")).toEqual([]);
+  expect(pod("db").volumes).toMatchObject(
+    ["old-data", "two"].map((claimName) => ({ persistentVolumeClaim: { claimName } })),
+  );
+});
+
+test("a private secret file keeps its owner on a server, and a note reports a copy that all users can read", async () => {
+  const text = "services: {db: {image: a, secrets: [key]}}\nsecrets: {key: {file: key}}";
+  const given = { files: { "/app/key": "oar" }, mode: 0o600 };
+  const onServer = await composed(text, { ...given, node: "n1" });
+  expect(onServer.pod("db").volumes).toMatchObject([{ hostPath: { path: "/app/key" } }]);
+  expect((await composed(text, given)).notes.join()).toContain("key is owned by root and readable by all users");
+});

@@ -1,0 +1,139 @@
+import { isRecord } from "../../lib/record.ts";
+import { ComposeError } from "./compose_error.ts";
+import { imageOf } from "./container.ts";
+import { type ComposedObject, type Context, type LocalDirectories, projectLabel } from "./context.ts";
+import { withCoolifyExtensions } from "./coolify.ts";
+import { parseEnvFile } from "./env_file.ts";
+import type { ServiceInfo } from "./mounts.ts";
+import { objectName, objectNames } from "./names.ts";
+import { projectNamespace } from "./namespace.ts";
+import { ownerOf } from "./pod_groups.ts";
+import type { Project, ProjectFiles } from "./project.ts";
+import { readService, type ServiceSpec } from "./service_spec.ts";
+import { networkObjectsOf } from "./services.ts";
+import { ignoredProjectKeyNotes } from "./unsupported.ts";
+import { type Workload, workloadOf } from "./workload.ts";
+
+export interface Composed {
+  readonly project: string;
+  /** The project's dedicated namespace, if it uses one. The objects themselves do not specify a namespace. */
+  readonly ownNamespace: string;
+  /** In the order in which to apply them: a service's dependencies come before it. */
+  readonly objects: readonly ComposedObject[];
+  readonly services: readonly ServiceInfo[];
+  /** The object names of all services of the files, including those of inactive profiles. */
+  readonly declared: readonly string[];
+  /** How this project differs from Compose. */
+  readonly notes: readonly string[];
+  /** Differences that nearly every project has. They are shown only at the first deploy. */
+  readonly generalNotes: readonly string[];
+  /** Images that are to be built first. */
+  readonly builds: readonly { readonly image: string; readonly build: NonNullable<ServiceSpec["build"]> }[];
+}
+
+/**
+ * Converts a project to Kubernetes objects. Rejects with ComposeError, also if the result would lose data or lack a
+ * protection that the file asks for. `isLenient` allows that, for callers that do not apply the objects.
+ */
+export async function composedObjects(
+  given: Project,
+  effects: { readonly files: ProjectFiles; readonly directories: LocalDirectories },
+  { isLenient = false }: { readonly isLenient?: boolean | undefined } = {},
+): Promise<Composed> {
+  const project = withCoolifyExtensions(given);
+  const generalNotes = new Set<string>();
+  const notes = new Set([...project.notes, ...ignoredProjectKeyNotes(project)]);
+  const note = (text: string) => void notes.add(text);
+  const specs = new Map(Object.entries(project.services).map(([name, one]) => [name, readService(name, one, note)]));
+  if (specs.size === 0)
+    throw new ComposeError(
+      "no service is defined, or all services are in profiles: select a profile with --profile NAME",
+    );
+  const names = objectNames([...specs.keys()]);
+  for (const [service, spec] of specs) specs.set(service, await withLabelFiles(effects.files, spec));
+  const rejections = new Set<string>();
+  const supporting = new Map<string, ComposedObject>();
+  const context: Context = {
+    project,
+    directories: effects.directories,
+    specs,
+    names,
+    labels: { [projectLabel]: objectName(project.name) },
+    add: (object) => void supporting.set(`${object.kind}/${object.metadata.name}`, object),
+    origins: new Map(),
+    note,
+    generalNote: (text) => void generalNotes.add(text),
+    reject: (text) => void rejections.add(text),
+  };
+  const workloads: [string, ServiceSpec, Workload][] = [];
+  for (const [service, spec] of inDependencyOrder(specs))
+    workloads.push([service, spec, await workloadOf(context, effects.files, service, spec)]);
+  const configText = [
+    ...workloads.map(([, , workload]) => workload.configText),
+    ...[...supporting.values()].map(textIn),
+  ].join("\n");
+  const network = workloads.flatMap(([service, spec]) => networkObjectsOf(context, service, spec, configText));
+  if (rejections.size > 0 && !isLenient)
+    throw new ComposeError(
+      `nothing was changed, because the project would lose data or a protection:\n  ${[...rejections].join("\n  ")}`,
+    );
+  return {
+    project: objectName(project.name),
+    ownNamespace: projectNamespace(project.name),
+    objects: [...supporting.values(), ...network, ...workloads.map(([, , { object }]) => object)],
+    services: workloads.flatMap(([, , { services }]) => services),
+    declared: [...names.values(), ...Object.keys(project.inactive ?? {}).map(objectName)],
+    notes: grouped([...notes]),
+    generalNotes: grouped([...generalNotes]),
+    builds: [...specs].flatMap(([service, spec]) =>
+      spec.build === undefined ? [] : [{ image: imageOf(context, service, spec), build: spec.build }],
+    ),
+  };
+}
+
+async function withLabelFiles(files: ProjectFiles, spec: ServiceSpec): Promise<ServiceSpec> {
+  const labels: Record<string, string> = {};
+  for (const path of spec.label_file ?? []) {
+    const text = await files.readText(path);
+    if (text === undefined) throw new ComposeError(`label_file ${path} does not exist`);
+    Object.assign(labels, parseEnvFile(text, path, {}));
+  }
+  return { ...spec, labels: { ...labels, ...spec.labels } };
+}
+
+/** Merges identical notes about several services into one note. */
+function grouped(notes: readonly string[]): string[] {
+  const counts = new Map<string, { readonly first: string; count: number }>();
+  for (const note of notes) {
+    const rest = note.replace(/^services\.[^.]+\./, "");
+    const same = counts.get(rest);
+    if (same === undefined) counts.set(rest, { first: note, count: 1 });
+    else same.count++;
+  }
+  return [...counts.values()].map(({ first, count }) =>
+    count === 1 ? first : `${first} (also applies to ${count - 1} other service${count === 2 ? "" : "s"})`,
+  );
+}
+
+/** Returns the text of a ConfigMap, because copied files such as a proxy's configuration can refer to services. */
+function textIn(object: ComposedObject): string {
+  return isRecord(object.data) && object.kind === "ConfigMap" ? Object.values(object.data).join("\n") : "";
+}
+
+/** The services that have a pod, in dependency order. Throws ComposeError for a dependency cycle. */
+function inDependencyOrder(specs: ReadonlyMap<string, ServiceSpec>): [string, ServiceSpec][] {
+  const done = new Map<string, ServiceSpec>();
+  const visit = (name: string, path: readonly string[]) => {
+    const spec = specs.get(name);
+    if (spec === undefined || done.has(name)) return;
+    if (path.includes(name)) throw new ComposeError(`services have a dependency cycle: ${[...path, name].join(", ")}`);
+    for (const other of Object.keys(spec.depends_on ?? {})) visit(other, [...path, name]);
+    done.set(name, spec);
+  };
+  for (const name of specs.keys()) visit(name, []);
+  // A pod is ordered by the last of its services.
+  const owners = [...done.keys()].map((service) => ownerOf(specs, service));
+  return [...done]
+    .filter(([service]) => owners.includes(service))
+    .sort(([a], [b]) => owners.lastIndexOf(a) - owners.lastIndexOf(b));
+}

@@ -1,0 +1,153 @@
+/** The settings that apply to a whole pod: its namespaces, hostname, DNS and sysctls. */
+
+import { isDnsAlias } from "../../kinds/core/service/annotations.ts";
+import type { ComposeSettings } from "../wherry_api/deploy/compose_settings.ts";
+import { ComposeError } from "./compose_error.ts";
+import { fieldIfSet } from "./container.ts";
+import type { Context } from "./context.ts";
+import type { ServiceSpec } from "./service_spec.ts";
+import { knownNames, serviceNamesOf } from "./services.ts";
+import { seconds } from "./units.ts";
+
+type Fields = Readonly<Record<string, unknown>>;
+type Members = readonly (readonly [string, ServiceSpec])[];
+
+/** Docker's default. */
+const graceSeconds = 10;
+const plainModes = ["", "host", "none", "bridge", "default"];
+
+/** `members` are the services in the pod, starting with `service`. */
+export function podSettings(
+  context: Context,
+  service: string,
+  members: Members,
+): { readonly fields: Fields; readonly hosts: Omit<ComposeSettings, "containers"> } {
+  const specs = members.map(([, spec]) => spec);
+  const [spec = {}] = specs;
+  for (const [member, own] of members) checkNamespaces(context, member, own, spec);
+  const sysctls = Object.entries(Object.assign({}, ...specs.map((own) => own.sysctls)));
+  // These apply to all containers, so services that share a pod have their groups in the settings annotation.
+  const groups = members.length > 1 ? [] : (spec.group_add ?? []).filter((group) => /^\d+$/.test(group)).map(Number);
+  const security = {
+    seccompProfile: { type: "RuntimeDefault" },
+    ...fieldIfSet(
+      "sysctls",
+      sysctls.map(([name, value]) => ({ name, value: value ?? "" })),
+    ),
+    ...fieldIfSet("supplementalGroups", [...new Set(groups)]),
+  };
+  const graces = members.map(([member, own]) => seconds(own.stop_grace_period, `services.${member}.stop_grace_period`));
+  const extra = Object.entries(spec.extra_hosts ?? {});
+  const nodeHosts = extra.flatMap(([name, ip]) => (ip === "host-gateway" && /^[\w.-]+$/.test(name) ? [name] : []));
+  const entries = extra.flatMap(([name, ip]) => {
+    if (nodeHosts.includes(name)) return [];
+    if (ip !== null && /^[\d.]+$|^[\da-f.]*:[\da-f.:]+$/i.test(ip)) return [[name, ip] as const];
+    throw new ComposeError(`services.${service}.extra_hosts: ${name} is "${ip}", which is not an IP address`);
+  });
+  const others = entries.filter(([name]) => /^[\w.-]+$/.test(name) && /[A-Z_]/.test(name));
+  const aliases = entries.filter((one) => !others.includes(one)).map(([name, ip]) => ({ ip, hostnames: [name] }));
+  const hasOwnDns = (spec.dns ?? []).length > 0;
+  const serviceHosts = hasOwnDns
+    ? [...context.specs].flatMap(([other, own]) => serviceNamesOf(context, other, own))
+    : [];
+  const isHost = spec.network_mode === "host";
+  const sharesProcesses = specs.some(({ pid }) => members.some(([name]) => pid === `service:${name}`));
+  const fields = {
+    ...(isHost ? { hostNetwork: true } : hostnameOf(context, service, spec)),
+    ...fieldIfSet("hostAliases", aliases),
+    ...fieldIfSet("dnsPolicy", hasOwnDns ? "None" : isHost ? "ClusterFirstWithHostNet" : undefined),
+    ...dnsConfigOf(spec),
+    ...(spec.pid === "host" ? { hostPID: true } : {}),
+    ...(spec.ipc === "host" ? { hostIPC: true } : {}),
+    ...(sharesProcesses ? { shareProcessNamespace: true } : {}),
+    ...fieldIfSet("runtimeClassName", runtimeClassOf(context, service, spec)),
+    // Kubernetes accepts a stop signal only for a known operating system.
+    ...(specs.some((own) => own.stop_signal !== undefined) ? { os: { name: "linux" } } : {}),
+    terminationGracePeriodSeconds: Math.max(...graces.map((grace) => grace ?? graceSeconds)),
+    securityContext: security,
+  };
+  const hosts = {
+    ...fieldIfSet("nodeHosts", nodeHosts),
+    ...fieldIfSet(
+      "ownHosts",
+      ownHostsOf(context, service, spec).filter((name) => !(name in (spec.extra_hosts ?? {}))),
+    ),
+    ...fieldIfSet("otherHosts", others.length === 0 ? undefined : Object.fromEntries(others)),
+    ...fieldIfSet("serviceHosts", serviceHosts),
+  };
+  return { fields, hosts };
+}
+
+/** In Docker, a single container's names resolve to its own address, and servers such as Kafka bind to them. */
+function ownHostsOf(context: Context, service: string, spec: ServiceSpec): string[] {
+  const { deploy, scale, network_mode: mode } = spec;
+  if (mode === "host" || mode === "none" || deploy?.mode === "global" || (deploy?.replicas ?? scale ?? 1) > 1)
+    return [];
+  const names = [...serviceNamesOf(context, service, spec), ...knownNames(context, service, spec)];
+  return [...new Set(names.filter(isDnsAlias))];
+}
+
+/** `owner` is the service whose pod it is. */
+function checkNamespaces({ note, reject }: Context, service: string, spec: ServiceSpec, owner: ServiceSpec): void {
+  const where = `services.${service}`;
+  const { network_mode: mode = "", userns_mode: users = "" } = spec;
+  const isGuest = spec !== owner;
+  if (!isGuest && !plainModes.includes(mode))
+    reject(
+      `${where}.network_mode: ${mode} is not supported, and the service would get its own network. Use service:NAME`,
+    );
+  if (isGuest && (spec.ports ?? []).length > 0)
+    throw new ComposeError(`${where}.ports cannot be used with network_mode: ${mode}. Publish them in that service`);
+  if (isGuest)
+    note(
+      `${where} runs as a container in the pod of the service whose network it uses, and is replaced and scaled with it`,
+    );
+  if (isGuest && owner.network_mode === "none")
+    note(`${where}.network_mode: the services have no network, except that they can connect to their own node`);
+  if (isGuest && owner.cap_add?.some((name) => /NET_ADMIN$/i.test(name)))
+    note(
+      `${where}.network_mode: other services and the DNS server are outside the pod's subnet, in the Service CIDR (default: 10.43.0.0/16). If a VPN routes or filters all traffic, exempt that range`,
+    );
+  if (users !== "" && users !== "host")
+    reject(`${where}.userns_mode: user namespaces are not supported. Remove the key`);
+  if (isGuest && spec.runtime !== undefined && spec.runtime !== owner.runtime)
+    reject(`${where}.runtime: services that share a network need the same runtime`);
+  for (const key of ["pid", "ipc"] as const) {
+    const value = spec[key] ?? "";
+    const isSupported =
+      ["", "private", "shareable"].includes(value) ||
+      (isGuest ? value === mode || value === owner[key] : value === "host");
+    if (!isSupported) note(`${where}.${key}: ${value} is not supported and is ignored: it needs the same network_mode`);
+    if (isGuest && owner[key] === "host" && value !== "host")
+      reject(
+        `${where} would share the host's ${key} namespace with the service whose network it uses. Set ${key}: host in both or in neither`,
+      );
+  }
+}
+
+function hostnameOf({ note }: Context, service: string, { hostname, domainname }: ServiceSpec): Fields {
+  if (domainname) note(`services.${service}.domainname is used only for DNS; the container's domain name is not set`);
+  if (!hostname) return {};
+  const valid = hostname.toLowerCase().replaceAll("_", "-");
+  if (valid !== hostname) note(`services.${service}.hostname: the container's own hostname is ${valid}`);
+  return valid.includes(".") ? { hostnameOverride: valid } : { hostname: valid };
+}
+
+function dnsConfigOf({ dns, dns_search: searches, dns_opt: given }: ServiceSpec): Fields {
+  const options = given?.map((option) => {
+    const [name, value] = option.split(":");
+    return { name, ...fieldIfSet("value", value) };
+  });
+  const config = {
+    ...fieldIfSet("nameservers", dns?.slice(0, 3)),
+    ...fieldIfSet("searches", searches),
+    ...fieldIfSet("options", options),
+  };
+  return Object.keys(config).length === 0 ? {} : { dnsConfig: config };
+}
+
+function runtimeClassOf({ note }: Context, service: string, { runtime }: ServiceSpec): string | undefined {
+  if (!runtime || runtime === "runc") return undefined;
+  note(`services.${service}.runtime: the pod starts only if there is a RuntimeClass named ${runtime}`);
+  return runtime;
+}

@@ -1,0 +1,392 @@
+import { isRecord } from "../../lib/record.ts";
+import { ComposeError } from "./compose_error.ts";
+import { derivedDomains, isCoolifyTemplate } from "./coolify.ts";
+import { parseEnvFile } from "./env_file.ts";
+import { interpolate, interpolateAll, Uses, type Variables } from "./interpolation.ts";
+import { type Directive, merged } from "./merge.ts";
+import { longForm, type Tree } from "./short_syntax.ts";
+import { type YamlNumber, yamlNumber } from "./yaml_scalars.ts";
+
+/** The interface for reading the files that a Compose file refers to. */
+export interface ProjectFiles {
+  /** `path` is absolute. Returns undefined if the file does not exist. */
+  readText(path: string): Promise<string | undefined>;
+}
+
+export interface Source {
+  /** An absolute path. For standard input, it is a placeholder in the current directory. */
+  readonly path: string;
+  readonly text: string;
+}
+
+export interface ProjectOptions {
+  readonly environment: Readonly<Record<string, string | undefined>>;
+  readonly profiles: readonly string[];
+  readonly files: ProjectFiles;
+  /** `--project-directory`, absolute (default: the directory of the first file). */
+  readonly directory?: string | undefined;
+  /** `--env-file`, absolute. They are read in place of .env, and later ones override earlier ones. */
+  readonly envFiles?: readonly string[] | undefined;
+}
+
+/** All files merged, in the long syntax, without the services of inactive profiles. */
+export interface Project {
+  readonly name: string;
+  /** The file's `name`, if COMPOSE_PROJECT_NAME in .env overrides it. Earlier releases used this name. */
+  readonly formerName?: string | undefined;
+  /** The project directory (default: the directory of the first file). */
+  readonly directory: string;
+  readonly services: Readonly<Record<string, Tree>>;
+  /** The names of all services, in the order of the files. */
+  readonly order?: readonly string[];
+  /** The services of inactive profiles. */
+  readonly inactive?: Readonly<Record<string, Tree>>;
+  readonly volumes: Readonly<Record<string, Tree>>;
+  readonly configs: Readonly<Record<string, Tree>>;
+  readonly secrets: Readonly<Record<string, Tree>>;
+  readonly networks: Readonly<Record<string, Tree>>;
+  /** The other top-level keys of the files, except for `x-` extensions. */
+  readonly otherKeys: readonly string[];
+  /** The variables from the shell and from .env. */
+  readonly environment: Readonly<Record<string, string | undefined>>;
+  /** The strings of the files that contain the value of a variable. */
+  readonly substituted?: ReadonlySet<string>;
+  /** The values of the substituted variables whose names suggest a password or a key. */
+  readonly credentials?: readonly string[];
+  /** The variables of each service and config, by a key such as "services.web". */
+  readonly uses?: ReadonlyMap<string, Uses>;
+  /** The resolved paths that the files give relative to a directory. */
+  readonly relativePaths?: ReadonlySet<string>;
+  /** The files use Coolify's variables, so Coolify's other extensions apply too. */
+  readonly isCoolify?: boolean;
+  readonly notes: readonly string[];
+}
+
+export const credentialName = /PASS|SECRET|TOKEN|KEY|AUTH|CREDENTIAL|_PWD?$|DSN|(DATABASE|DB|REDIS)_UR[LI]/i;
+const parts = ["services", "volumes", "configs", "secrets", "networks"] as const;
+
+/** Reads and merges the files that were given with -f. Rejects with ComposeError. */
+export async function readProject(sources: readonly Source[], options: ProjectOptions): Promise<Project> {
+  const [first] = sources;
+  if (first === undefined) throw new ComposeError("no Compose file was given");
+  const directory = options.directory ?? directoryOf(first.path);
+  const notes = new Set<string>();
+  const unset = (variable: string) => void notes.add(`the variable ${variable} is not set, so an empty string is used`);
+  const rewritten = (where: string, { source, text }: YamlNumber) =>
+    void notes.add(`${where}: YAML reads ${source} as the number ${text}; quote it to keep it as written`);
+  const shell = withoutUndefined(options.environment);
+  const dotEnv: Record<string, string> = {};
+  for (const path of options.envFiles ?? [`${directory}/.env`]) {
+    const text = await options.files.readText(path);
+    if (text === undefined && options.envFiles !== undefined)
+      throw new ComposeError(`the environment file ${path} does not exist`);
+    Object.assign(dotEnv, parseEnvFile(text ?? "", path, shell, { earlier: dotEnv, unset }));
+  }
+  const given = { ...dotEnv, ...shell };
+  const nameInFile = await nameIn(sources, { values: given, unset });
+  const name = given.COMPOSE_PROJECT_NAME || nameInFile || directory.slice(directory.lastIndexOf("/") + 1);
+  const allText = sources.map(({ text }) => text).join("\n");
+  const domains = derivedDomains(allText, given);
+  const environment: Readonly<Record<string, string>> = { ...given, ...domains, COMPOSE_PROJECT_NAME: name };
+  const texts = new Set<string>();
+  const credentials = new Set<string>();
+  const substituted = (text: string, variables: readonly string[]) => {
+    texts.add(text);
+    for (const variable of variables) {
+      const value = environment[variable] ?? "";
+      if (credentialName.test(variable) && value.length >= 4) credentials.add(value);
+    }
+  };
+  const found: Findings = { uses: new Map(), relativePaths: new Set() };
+  const reader = new Reader(options.files, { values: environment, unset, rewritten, substituted }, found);
+  let combined: Tree = {};
+  for (const source of sources) {
+    const { tree, directives } = await reader.read(source, directory);
+    combined = merged(combined, tree, directives);
+  }
+  const profiles = [...options.profiles, ...(environment.COMPOSE_PROFILES ?? "").split(",")];
+  const sections = Object.fromEntries(parts.map((part) => [part, section(combined, part)])) as Pick<
+    Project,
+    (typeof parts)[number]
+  >;
+  // Earlier releases had no --env-file, and read COMPOSE_PROJECT_NAME only from the shell.
+  const isNamedByDotEnv = !shell.COMPOSE_PROJECT_NAME && !options.envFiles?.length;
+  const services = active(sections.services, profiles);
+  return {
+    ...sections,
+    ...found,
+    name,
+    formerName: isNamedByDotEnv && nameInFile !== name ? nameInFile || undefined : undefined,
+    otherKeys: Object.keys(combined).filter(
+      (key) => !key.startsWith("x-") && ![...parts, "name", "version"].includes(key),
+    ),
+    directory,
+    services,
+    order: Object.keys(sections.services),
+    inactive: Object.fromEntries(Object.entries(sections.services).filter(([service]) => !(service in services))),
+    isCoolify: isCoolifyTemplate(allText),
+    environment,
+    substituted: texts,
+    credentials: [...credentials],
+    notes: [...notes],
+  };
+}
+
+/** The `name` of the last file that sets one. It is read first, because the files can use it as a variable. */
+async function nameIn(sources: readonly Source[], variables: Variables): Promise<string | undefined> {
+  for (const { path, text } of sources.toReversed()) {
+    const { value } = await parse(path, text);
+    if (isRecord(value) && value.name) return interpolate(String(value.name), variables, "name");
+  }
+  return undefined;
+}
+
+function withoutUndefined(values: Readonly<Record<string, string | undefined>>): Record<string, string> {
+  return Object.fromEntries(
+    Object.entries(values).flatMap(([name, value]) => (value === undefined ? [] : [[name, value]])),
+  );
+}
+
+function section(combined: Tree, part: string): Readonly<Record<string, Tree>> {
+  const found = combined[part] ?? {};
+  if (!isRecord(found)) throw new ComposeError(`${part} must be a map of names`);
+  return Object.fromEntries(
+    Object.entries(found).map(([name, entry]) => {
+      if (entry !== null && !isRecord(entry)) throw new ComposeError(`${part}.${name} must be a map`);
+      return [name, entry ?? {}];
+    }),
+  );
+}
+
+/** The services that have no profile, or an enabled profile. */
+function active(services: Readonly<Record<string, Tree>>, profiles: readonly string[]): Readonly<Record<string, Tree>> {
+  const isActive = ({ profiles: own }: Tree) =>
+    !Array.isArray(own) ||
+    own.length === 0 ||
+    own.some((one) => profiles.includes(String(one)) || profiles.includes("*"));
+  const found = Object.fromEntries(Object.entries(services).filter(([, service]) => isActive(service)));
+  for (const [name, service] of Object.entries(found)) {
+    const needs = isRecord(service.depends_on) ? service.depends_on : {};
+    for (const [other, how] of Object.entries(needs)) {
+      if (found[other] !== undefined || (isRecord(how) && how.required === false)) continue;
+      const left = services[other]?.profiles;
+      throw new ComposeError(
+        left === undefined
+          ? `services.${name}.depends_on: there is no service ${other}`
+          : `services.${name} depends on ${other}, which is enabled only with --profile ${[left].flat().join(" or ")}`,
+      );
+    }
+  }
+  return found;
+}
+
+const directoryOf = (path: string) => path.slice(0, Math.max(1, path.lastIndexOf("/")));
+
+/** Resolves a path such as "../a/./b" against a directory, and normalises it. */
+export function resolvePath(directory: string, path: string, home: string | undefined): string {
+  const absolute = path.startsWith("~")
+    ? `${home ?? ""}${path.slice(1)}`
+    : path.startsWith("/")
+      ? path
+      : `${directory}/${path}`;
+  const out: string[] = [];
+  for (const part of absolute.split("/")) {
+    if (part === "..") out.pop();
+    else if (part !== "" && part !== ".") out.push(part);
+  }
+  return `/${out.join("/")}`;
+}
+
+/** The `device` of a volume with bind options may be relative. */
+function withResolvedDevices(volumes: Tree, resolve: (path: string) => string): Tree {
+  return Object.fromEntries(
+    Object.entries(volumes).map(([name, entry]) => {
+      if (!isRecord(entry) || !isRecord(entry.driver_opts)) return [name, entry];
+      const { o, device } = entry.driver_opts;
+      if (!String(o).split(",").includes("bind") || typeof device !== "string" || /^(\/|$)/.test(device))
+        return [name, entry];
+      return [name, { ...entry, driver_opts: { ...entry.driver_opts, device: resolve(device) } }];
+    }),
+  );
+}
+
+interface Read {
+  readonly tree: Tree;
+  readonly directives: readonly Directive[];
+}
+
+interface Findings {
+  readonly uses: Map<string, Uses>;
+  readonly relativePaths: Set<string>;
+}
+
+/** Reads Compose files, and resolves `include` and `extends`. */
+class Reader {
+  readonly #files: ProjectFiles;
+  readonly #variables: Variables;
+  readonly #home: string | undefined;
+  readonly #open: string[];
+  readonly #found: Findings;
+  /** The variables of each service and config, by its tree after interpolation. */
+  readonly #usesOf = new Map<unknown, Uses>();
+
+  constructor(files: ProjectFiles, variables: Variables, found: Findings, open: string[] = []) {
+    this.#found = found;
+    this.#open = open;
+    this.#files = files;
+    this.#variables = variables;
+    this.#home = variables.values.HOME;
+  }
+
+  async read({ path, text }: Source, directory: string): Promise<Read> {
+    if (this.#open.includes(path))
+      throw new ComposeError(`${path} includes itself: ${[...this.#open, path].join(", ")}`);
+    this.#open.push(path);
+    const { value, directives } = await parse(path, text);
+    const filled = this.#interpolated(value);
+    if (!isRecord(filled) || !isRecord(filled.services ?? {}))
+      throw new ComposeError(`${path} is not a map with services`);
+    const resolve = (name: string) => this.#resolve(directory, name);
+    const services: Record<string, unknown> = {};
+    for (const [name, service] of Object.entries(isRecord(filled.services) ? filled.services : {})) {
+      if (service !== null && !isRecord(service)) throw new ComposeError(`${path}: services.${name} must be a map`);
+      const uses = this.#usesIn(`services.${name}`, service);
+      services[name] = await this.#extended(
+        longForm(service ?? {}, `services.${name}`, resolve),
+        name,
+        filled,
+        directory,
+        uses,
+      );
+    }
+    for (const [name, config] of Object.entries(isRecord(filled.configs) ? filled.configs : {}))
+      this.#usesIn(`configs.${name}`, config);
+    const files = (part: string) =>
+      Object.fromEntries(
+        Object.entries(isRecord(filled[part]) ? filled[part] : {}).map(([name, entry]) => [
+          name,
+          isRecord(entry) && typeof entry.file === "string" ? { ...entry, file: resolve(entry.file) } : entry,
+        ]),
+      );
+    const resolved = { services, configs: files("configs"), secrets: files("secrets") };
+    const volumes = isRecord(filled.volumes) ? { volumes: withResolvedDevices(filled.volumes, resolve) } : {};
+    const { include, ...own } = { ...filled, ...resolved, ...volumes } as Tree;
+    let tree: Tree = {};
+    for (const one of include === undefined ? [] : [include].flat())
+      tree = merged(tree, await this.#included(one, directory));
+    this.#open.pop();
+    return { tree: merged(tree, own), directives };
+  }
+
+  #resolve(directory: string, path: string): string {
+    const resolved = resolvePath(directory, path, this.#home);
+    if (!/^[/~]/.test(path)) this.#found.relativePaths.add(resolved);
+    return resolved;
+  }
+
+  #interpolated(file: unknown): unknown {
+    const filled = interpolateAll(file, this.#variables, "");
+    if (!isRecord(file) || !isRecord(filled)) return filled;
+    for (const part of ["services", "configs"]) {
+      const [before, after] = [file[part], filled[part]];
+      if (!isRecord(before) || !isRecord(after)) continue;
+      for (const [name, entry] of Object.entries(before)) {
+        const uses = new Uses();
+        interpolateAll(entry, { values: this.#variables.values, unset: () => undefined, used: uses.add }, "");
+        this.#usesOf.set(after[name], uses);
+      }
+    }
+    return filled;
+  }
+
+  /** Adds the variables of `entry` to those that other files have given to `key`. */
+  #usesIn(key: string, entry: unknown): Uses {
+    const uses = this.#found.uses.get(key) ?? new Uses();
+    this.#found.uses.set(key, uses);
+    uses.addAll(this.#usesOf.get(entry));
+    return uses;
+  }
+
+  async #source(path: string, why: string): Promise<Source> {
+    const text = await this.#files.readText(path);
+    if (text === undefined) throw new ComposeError(`file ${path} does not exist (${why})`);
+    return { path, text };
+  }
+
+  /**
+   * Reads an included project. Its paths are relative to the directory of its first file, and its .env supplies the
+   * variables that the including project does not set.
+   */
+  async #included(entry: unknown, directory: string): Promise<Tree> {
+    const { path, project_directory: other, env_file: envFiles }: Tree = isRecord(entry) ? entry : { path: entry };
+    const resolve = (one: unknown) => resolvePath(directory, String(one), this.#home);
+    const paths = [path].flat().map(resolve);
+    const base = other === undefined ? directoryOf(paths[0] ?? directory) : resolve(other);
+    const { values: outer } = this.#variables;
+    const own: Record<string, string> = {};
+    for (const file of envFiles === undefined ? [`${base}/.env`] : [envFiles].flat().map(resolve)) {
+      const text =
+        envFiles === undefined
+          ? await this.#files.readText(file)
+          : (await this.#source(file, "referenced by include")).text;
+      Object.assign(own, parseEnvFile(text ?? "", file, outer, { earlier: own, unset: this.#variables.unset }));
+    }
+    const variables = { ...this.#variables, values: { ...own, ...outer } };
+    const reader = new Reader(this.#files, variables, this.#found, this.#open);
+    let tree: Tree = {};
+    for (const one of paths) {
+      const read = await reader.read(await this.#source(one, "referenced by include"), base);
+      tree = merged(tree, read.tree, read.directives);
+    }
+    return tree;
+  }
+
+  /** Resolves `extends`. The service's own settings override the inherited ones. */
+  async #extended(service: Tree, name: string, file: Tree, directory: string, uses: Uses): Promise<Tree> {
+    const { extends: from, ...own } = service;
+    if (from === undefined) return service;
+    const { file: other, service: base = name } = isRecord(from) ? from : { file: undefined, service: from };
+    const where = `services.${name}.extends`;
+    let tree = file;
+    let origin = directory;
+    if (typeof other === "string") {
+      const source = await this.#source(resolvePath(directory, other, this.#home), `referenced by ${where}`);
+      origin = directoryOf(source.path);
+      tree = this.#interpolated((await parse(source.path, source.text)).value) as Tree;
+    } else if (base === name) throw new ComposeError(`${where}: it extends itself`);
+    const found = isRecord(tree.services) ? tree.services[String(base)] : undefined;
+    if (!isRecord(found)) throw new ComposeError(`${where}: there is no service ${String(base)}`);
+    uses.addAll(this.#usesOf.get(found));
+    const resolve = (path: string) => this.#resolve(origin, path);
+    const long = longForm(found, `services.${String(base)}`, resolve);
+    return merged(await this.#extended(long, String(base), tree, origin, uses), own);
+  }
+}
+
+/** High enough for files that use YAML aliases heavily, but rejects a "billion laughs" file. */
+const maxAliasCount = 1_000_000;
+
+async function parse(path: string, text: string): Promise<{ value: unknown; directives: Directive[] }> {
+  const { parseDocument, visit, isScalar, isPair } = await import("yaml");
+  const document = parseDocument(text.replaceAll(/\r\n?/g, "\n"), { merge: true, logLevel: "silent" });
+  const [error] = document.errors;
+  if (error !== undefined) throw new ComposeError(`${path} is not valid YAML: ${error.message.split("\n")[0]}`);
+  const directives: Directive[] = [];
+  visit(document, {
+    Node: (position, node, ancestors) => {
+      if (isScalar(node) && node.type === "PLAIN" && node.tag === undefined && node.source !== undefined) {
+        const number = position === "key" ? undefined : yamlNumber(node.source);
+        if (number !== undefined) node.value = number;
+        else if (typeof node.value === "number") node.value = node.source;
+      }
+      if (node.tag !== "!reset" && node.tag !== "!override") return;
+      const keys = ancestors.flatMap((one) => (isPair(one) && isScalar(one.key) ? [String(one.key.value)] : []));
+      directives.push({ path: keys, kind: node.tag === "!reset" ? "reset" : "override" });
+    },
+  });
+  try {
+    return { value: document.toJS({ maxAliasCount }), directives };
+  } catch (error) {
+    throw new ComposeError(`${path} cannot be read: ${error instanceof Error ? error.message : error}`);
+  }
+}

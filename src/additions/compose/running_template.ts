@@ -1,0 +1,49 @@
+/** Avoids moving or restarting a running service that mounts a volume with bind options. The planner calls this. */
+import { goJson } from "../../lib/json/go_json.ts";
+import { isRecord } from "../../lib/record.ts";
+import type { Mount } from "./mounts.ts";
+
+/** The parts of a converted pod template that are changed here. */
+interface Template {
+  readonly spec: {
+    volumes?: { readonly name: string; readonly hostPath?: { readonly path: string; type?: string } }[];
+    nodeSelector?: Record<string, string>;
+  };
+}
+
+const hostname = "kubernetes.io/hostname";
+
+/** Returns a copy of the workload's pod template, which the caller may modify. */
+function templateOf(workload: unknown): Template | undefined {
+  const template = isRecord(workload) && isRecord(workload.spec) ? workload.spec.template : undefined;
+  return isRecord(template) && isRecord(template.spec) ? (structuredClone(template) as unknown as Template) : undefined;
+}
+
+function withTemplate<T extends object>(workload: T, template: Template): T {
+  return { ...workload, spec: { ...("spec" in workload && isRecord(workload.spec) ? workload.spec : {}), template } };
+}
+
+/**
+ * For a workload that mounts a volume with bind options. It stays on its node if it is applied from a laptop.
+ * A template that was applied with DirectoryOrCreate and without a node is kept until something else in it changes, so
+ * that an unchanged project does not restart. `applied` is the last applied workload, and `mounts` are those of its
+ * services.
+ */
+export function withRunningTemplate<T extends object>(workload: T, applied: unknown, mounts: readonly Mount[]): T {
+  const next = templateOf(workload);
+  const mustExist = (template: Template) =>
+    template.spec.volumes?.flatMap(({ hostPath }) =>
+      hostPath?.type === "Directory" && !hostPath.path.startsWith("/dev/") ? [hostPath] : [],
+    ) ?? [];
+  const running = templateOf(applied);
+  if (next === undefined || running === undefined || mustExist(next).length === 0) return workload;
+  const node = running.spec.nodeSelector?.[hostname];
+  const isMounted = ({ path }: { readonly path: string }) =>
+    running.spec.volumes?.some(({ hostPath }) => hostPath?.path === path);
+  if (node !== undefined && mustExist(next).some(isMounted)) next.spec.nodeSelector ??= { [hostname]: node };
+  const relaxed = structuredClone(next);
+  for (const hostPath of mustExist(relaxed)) hostPath.type = "DirectoryOrCreate";
+  const isPinnedByMount = mounts.some(({ backing }) => backing.type === "hostPath" && backing.node !== undefined);
+  if (isPinnedByMount && running.spec.nodeSelector === undefined) delete relaxed.spec.nodeSelector;
+  return withTemplate(workload, goJson(relaxed) === goJson(running) ? relaxed : next);
+}

@@ -1,0 +1,50 @@
+/** Which services of a project are converted, besides those of its active profiles. */
+import { isRecord } from "../../lib/record.ts";
+import { objectName } from "./names.ts";
+import type { Project } from "./project.ts";
+
+/** Returns `wanted` and their transitive dependencies, with dependencies first. */
+export function withDependencies({ services }: Pick<Project, "services">, wanted: readonly string[]): string[] {
+  const [seen, ordered] = [new Set<string>(), new Set<string>()];
+  const visit = (name: string) => {
+    const service = services[name];
+    if (service === undefined || seen.has(name)) return;
+    seen.add(name);
+    const { depends_on: needs, links, volumes_from: volumesFrom, network_mode: network } = service;
+    if (isRecord(needs)) Object.keys(needs).forEach(visit);
+    for (const entry of [links, volumesFrom, String(network).startsWith("service:") ? network : []].flat())
+      if (typeof entry === "string") visit(entry.replace(/^service:/, "").split(":")[0] ?? "");
+    ordered.add(name);
+  };
+  wanted.forEach(visit);
+  return [...ordered];
+}
+
+/** The guests of inactive profiles. A guest is a service that runs in another service's pod. */
+export function inactiveGuests({ inactive = {} }: Project): string[] {
+  return Object.keys(inactive).filter((name) => String(inactive[name]?.network_mode).startsWith("service:"));
+}
+
+/**
+ * Enables the inactive guests that are among the `running` containers. Compose leaves them alone, but their pod would
+ * be replaced without them.
+ */
+export function withRunningGuests(project: Project, running: readonly string[]): Project {
+  const guests = inactiveGuests(project).filter((name) => running.includes(objectName(name)));
+  if (guests.length === 0) return project;
+  return withServices(project, withDependencies({ services: { ...project.services, ...project.inactive } }, guests));
+}
+
+/** Also enables these services of inactive profiles, but not their dependencies. */
+export function withServices(project: Project, names: readonly string[]): Project {
+  const entries = Object.entries(project.inactive ?? {});
+  const all = { ...project.services, ...Object.fromEntries(entries.filter(([name]) => names.includes(name))) };
+  return {
+    ...project,
+    // In the order of the files, which is the order of a pod's containers.
+    services: Object.fromEntries(
+      Object.entries(all).toSorted(([a], [b]) => (project.order?.indexOf(a) ?? 0) - (project.order?.indexOf(b) ?? 0)),
+    ),
+    inactive: Object.fromEntries(entries.filter(([name]) => !names.includes(name))),
+  };
+}

@@ -1,0 +1,204 @@
+import {
+  allAddressesAnnotation,
+  allPortsAnnotation,
+  dnsAliasesAnnotation,
+  isDnsAlias,
+  networksAnnotation,
+  serveUnreadyAnnotation,
+} from "../../kinds/core/service/annotations.ts";
+import { imagePortName } from "../wherry_api/deploy/image_ports.ts";
+import { type ComposedObject, type Context, selectorOf } from "./context.ts";
+import { objectName } from "./names.ts";
+import { networkNames, policyOf } from "./networks.ts";
+import { membersOf, ownerOf } from "./pod_groups.ts";
+import { isLoopback, portsOf } from "./ports.ts";
+import { imagePortService, ingressesOf, routesOf } from "./routes.ts";
+import type { ServiceSpec } from "./service_spec.ts";
+import { range } from "./short_syntax.ts";
+
+/** Default ports of well-known images. Other services often refer to these by hostname only. */
+const wellKnownPorts: readonly (readonly [RegExp, readonly number[]])[] = [
+  [/postgres|postgis|pgvector|timescale/, [5432]],
+  [/mysql|mariadb|percona/, [3306]],
+  [/redis|valkey|keydb/, [6379]],
+  [/mongo/, [27017]],
+  [/rabbitmq/, [5672]],
+  [/memcached/, [11211]],
+  [/elasticsearch|opensearch/, [9200]],
+  [/\bnats\b/, [4222]],
+];
+
+interface ExposedPort {
+  readonly port: number;
+  readonly protocol: "tcp" | "udp";
+}
+
+/**
+ * The Services, the NetworkPolicy and the Ingresses of one pod. As in a Compose network, all ports are reachable. Known
+ * ports are also listed, for Ingresses and `port-forward`. A port is known if the file declares it or `configText`
+ * refers to it.
+ */
+export function networkObjectsOf(
+  context: Context,
+  service: string,
+  spec: ServiceSpec,
+  configText: string,
+): ComposedObject[] {
+  const { names, labels, specs, note } = context;
+  const name = names.get(service) ?? service;
+  const selector = selectorOf(context, service);
+  const members = membersOf(specs, service);
+  const routes = members.map(([member, own]) => [member, routesOf(context, member, own)] as const);
+  const routed = routes.flatMap(([, own]) => own.flatMap(({ port }) => port ?? []));
+  const known = knownNames(context, service, spec);
+  const exposedPorts = exposedPortsOf(service, spec, known, configText, routed);
+  const serviceNames = serviceNamesOf(context, service, spec);
+  const aliases = [...new Set(known.map((one) => one.toLowerCase()))].filter((one) => !serviceNames.includes(one));
+  for (const alias of aliases.filter((one) => !isDnsAlias(one)))
+    note(`services.${service}: ${alias} is not a valid DNS name, so other services must use ${name}`);
+  const networks = networkNames(context, service, spec);
+  noteNameDifferences(context, service, spec);
+  const clusterIpService = (serviceName: string): ComposedObject => ({
+    apiVersion: "v1",
+    kind: "Service",
+    metadata: {
+      name: serviceName,
+      labels,
+      annotations: {
+        [allPortsAnnotation]: "true",
+        [serveUnreadyAnnotation]: "true",
+        ...(networks.length === 0 ? {} : { [networksAnnotation]: networks.join(",") }),
+        ...(serviceName === name ? { [dnsAliasesAnnotation]: aliases.filter(isDnsAlias).join(",") } : {}),
+      },
+    },
+    spec: {
+      selector,
+      ...(spec.deploy?.endpoint_mode === "dnsrr" ? { clusterIP: "None" } : {}),
+      ...(exposedPorts.length === 0 ? {} : { ports: exposedPorts.map((exposed) => portOf(exposed, exposed.port)) }),
+    },
+  });
+  const { balanced, onHost } = portsOf(context, service, spec);
+  const published: ComposedObject = {
+    apiVersion: "v1",
+    kind: "Service",
+    metadata: {
+      name: `${name.slice(0, 53)}-published`,
+      labels,
+      annotations: { [serveUnreadyAnnotation]: "true", [allAddressesAnnotation]: "true" },
+    },
+    spec: {
+      type: "LoadBalancer",
+      // A node port would publish the service on a port that the file does not list.
+      allocateLoadBalancerNodePorts: false,
+      selector,
+      ports: balanced.map(({ target, published: port = target, protocol }) => portOf({ port, protocol }, target)),
+    },
+  };
+  const toImagePort: ComposedObject = {
+    apiVersion: "v1",
+    kind: "Service",
+    metadata: { name: imagePortService(name), labels, annotations: { [serveUnreadyAnnotation]: "true" } },
+    spec: { selector, ports: [{ name: "http", port: 80, targetPort: imagePortName, protocol: "TCP" }] },
+  };
+  const usesImagePort = routes.some(([, own]) => own.some(({ port }) => port === undefined));
+  if (usesImagePort)
+    note(`services.${service}.labels: no port is given, so requests go to the lowest port that the image exposes`);
+  const open = [...balanced, ...onHost.filter((port) => !isLoopback(port))].map(({ target, protocol }) => ({
+    port: target,
+    protocol: protocol.toUpperCase(),
+  }));
+  return [
+    ...policyOf(context, service, spec, selector, open),
+    ...serviceNames.map(clusterIpService),
+    ...(balanced.length === 0 ? [] : [published]),
+    ...(usesImagePort ? [toImagePort] : []),
+    ...routes.flatMap(([member, own]) => ingressesOf(context, member, name, own)),
+  ];
+}
+
+function noteNameDifferences(context: Context, service: string, spec: ServiceSpec): void {
+  const { specs, note } = context;
+  if ((spec.deploy?.replicas ?? spec.scale ?? 1) > 1 && spec.deploy?.endpoint_mode !== "dnsrr")
+    note(
+      `services.${service}.deploy.replicas: the service's name is one address for all replicas, which have no numbered names. For one address per replica, set deploy.endpoint_mode: dnsrr`,
+    );
+  const networksOf = (name: string, own: ServiceSpec) => networkNames(context, name, own).sort().join();
+  for (const alias of aliasesOf(context, service, spec))
+    for (const [other, otherSpec] of specs) {
+      const isShared = other !== service && [other, ...aliasesOf(context, other, otherSpec)].includes(alias);
+      if (isShared && (other === alias || networksOf(other, otherSpec) !== networksOf(service, spec)))
+        note(
+          `services.${service}: ${alias} is also a name of ${other}, and it does not depend on the client's networks or links as in Docker. Use distinct names`,
+        );
+    }
+}
+
+/** The names of the service's ClusterIP Services. Each valid alias gets one, unless another service shares it. */
+export function serviceNamesOf(context: Context, service: string, spec: ServiceSpec): string[] {
+  const { specs, names } = context;
+  if (spec.network_mode === "none" || ownerOf(specs, service) !== service) return [];
+  const asNames = (owner: string, own: ServiceSpec) =>
+    aliasesOf(context, owner, own).flatMap((alias) => (/^[A-Za-z][\w-]*$/.test(alias) ? [objectName(alias)] : []));
+  const own = asNames(service, spec);
+  const others =
+    own.length === 0
+      ? []
+      : [...specs].flatMap(([other, otherSpec]) => (other === service ? [] : asNames(other, otherSpec)));
+  const taken = new Set([...names.values(), ...others]);
+  return [...new Set([names.get(service) ?? service, ...own.filter((alias) => !taken.has(alias))])];
+}
+
+/** All names that Docker's DNS server would resolve to the service. */
+export function knownNames(context: Context, service: string, spec: ServiceSpec): string[] {
+  const { hostname, domainname, container_name: containerName } = spec;
+  return [
+    service,
+    ...aliasesOf(context, service, spec),
+    ...(containerName === undefined ? [`${context.project.name}-${service}-1`] : []),
+    ...(hostname ? [hostname] : []),
+    ...(hostname && domainname ? [`${hostname}.${domainname}`] : []),
+  ];
+}
+
+function portOf({ port, protocol }: ExposedPort, targetPort: number) {
+  return { name: `${protocol}-${port}`, port, targetPort, protocol: protocol.toUpperCase() };
+}
+
+/** The service's network aliases, link aliases and container name. */
+function aliasesOf({ specs }: Context, service: string, spec: ServiceSpec): string[] {
+  const own = Object.values(spec.networks ?? {}).flatMap(({ aliases = [] }) => aliases);
+  const linked = [...specs.values()].flatMap(({ links = [] }) =>
+    links.flatMap((link) => {
+      const [other, alias] = link.split(":");
+      return other === service && alias !== undefined ? [alias] : [];
+    }),
+  );
+  const all = [...own, ...linked, ...(spec.container_name === undefined ? [] : [spec.container_name])];
+  return [...new Set(all)];
+}
+
+function exposedPortsOf(
+  service: string,
+  spec: ServiceSpec,
+  names: readonly string[],
+  configText: string,
+  routed: readonly number[],
+): ExposedPort[] {
+  const exposedPorts = new Map<string, ExposedPort>();
+  const add = (port: number, protocol: ExposedPort["protocol"] = "tcp") => {
+    if (port > 0 && port <= 65535) exposedPorts.set(`${protocol} ${port}`, { port, protocol });
+  };
+  for (const { target, protocol } of spec.ports ?? []) add(target, protocol);
+  for (const port of routed) add(port);
+  for (const text of spec.expose ?? []) {
+    const [ports = "", protocol] = text.split("/");
+    for (const port of range(ports, `services.${service}.expose`)) add(port, protocol === "udp" ? "udp" : "tcp");
+  }
+  for (const name of names) {
+    const pattern = new RegExp(`(?<![\\w.-])${name.replaceAll(/[^\w-]/g, "\\$&")}:(\\d{2,5})(?!\\d)`, "g");
+    for (const [, port] of configText.matchAll(pattern)) add(Number(port));
+  }
+  const image = spec.image?.replace(/^.*\//, "").replace(/[:@].*$/, "") ?? "";
+  for (const [pattern, ports] of wellKnownPorts) if (pattern.test(image)) for (const port of ports) add(port);
+  return [...exposedPorts.values()].sort((a, b) => a.port - b.port);
+}

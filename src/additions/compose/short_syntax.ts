@@ -1,0 +1,146 @@
+/** Converts Compose's short syntax to the long syntax, so that files can be merged and other code reads one form. */
+
+import { isRecord } from "../../lib/record.ts";
+import { ComposeError } from "./compose_error.ts";
+import { shellSplit } from "./shell_split.ts";
+
+export type Tree = Readonly<Record<string, unknown>>;
+
+/** `where` is the location for messages, such as "services.web". `resolve` makes a relative path absolute. */
+export function longForm(service: Tree, where: string, resolve: (path: string) => string): Tree {
+  const out: Record<string, unknown> = { ...service };
+  const change = (key: string, to: (value: unknown, at: string) => unknown) => {
+    if (service[key] !== undefined && service[key] !== null) out[key] = to(service[key], `${where}.${key}`);
+  };
+  for (const key of ["environment", "labels", "annotations", "sysctls"]) change(key, pairs("="));
+  change("extra_hosts", hosts);
+  for (const key of ["depends_on", "networks"]) change(key, names);
+  for (const key of ["command", "entrypoint"])
+    change(key, (value) => (typeof value === "string" ? shellSplit(value) : value));
+  for (const key of ["dns", "dns_opt", "dns_search", "tmpfs", "profiles"]) change(key, (value) => [value].flat());
+  change("ports", (value, at) => list(value, at).flatMap((one) => port(one, at)));
+  change("volumes", (value, at) => list(value, at).map((one) => volume(one, at, resolve)));
+  for (const key of ["secrets", "configs"])
+    change(key, (value, at) => list(value, at).map((one) => (typeof one === "string" ? { source: one } : one)));
+  change("devices", (value, at) => list(value, at).map(device));
+  change("deploy", (value, at) =>
+    isRecord(value) && value.labels ? { ...value, labels: pairs("=")(value.labels, `${at}.labels`) } : value,
+  );
+  change("label_file", (value) => [value].flat().map((path) => resolve(String(path))));
+  change("env_file", (value) =>
+    [value].flat().map((one) => {
+      const entry = isRecord(one) ? one : { path: one };
+      return { ...entry, path: resolve(String(entry.path)) };
+    }),
+  );
+  change("build", (value) => {
+    const build = typeof value === "string" ? { context: value } : (value as Tree);
+    const context = String(build.context ?? ".");
+    const args = build.args === undefined ? {} : { args: pairs("=")(build.args, `${where}.build.args`) };
+    return { ...build, ...args, context: /^[\w+]+:\/\/|^git@/.test(context) ? context : resolve(context) };
+  });
+  return out;
+}
+
+function list(value: unknown, where: string): readonly unknown[] {
+  if (Array.isArray(value)) return value;
+  throw new ComposeError(`${where} must be a list`);
+}
+
+/** Converts ["A=b", "C"] to { A: "b", C: null }. */
+const pairs =
+  (separator: string) =>
+  (value: unknown, where: string): Tree => {
+    if (isRecord(value)) return value;
+    return Object.fromEntries(
+      list(value, where).map((one) => {
+        const text = String(one);
+        const at = text.indexOf(separator);
+        return at < 0 ? [text, null] : [text.slice(0, at), text.slice(at + 1)];
+      }),
+    );
+  };
+
+/** Parses "name:1.2.3.4" and "name=1.2.3.4". An IPv6 address may be in brackets. */
+function hosts(value: unknown, where: string): Tree {
+  if (isRecord(value)) return value;
+  return Object.fromEntries(
+    list(value, where).map((one) => {
+      const [, name, address] = /^([^:=]+)[:=]\[?([^\]]+)\]?$/.exec(String(one)) ?? [];
+      if (name === undefined) throw new ComposeError(`${where}: "${String(one)}" is not of the form NAME:ADDRESS`);
+      return [name, address];
+    }),
+  );
+}
+
+/** "/dev/ttyUSB0:/dev/zigbee:rw". The target and the permissions are optional. */
+function device(value: unknown): unknown {
+  if (typeof value !== "string") return value;
+  const [source = "", ...rest] = value.split(":");
+  const permissions = /^[rwm]{1,3}$/.test(rest.at(-1) ?? "") ? rest.pop() : undefined;
+  return { source, target: rest[0] ?? source, ...(permissions === undefined ? {} : { permissions }) };
+}
+
+/** Converts ["a"] to { a: {} }. */
+function names(value: unknown, where: string): Tree {
+  if (isRecord(value)) return Object.fromEntries(Object.entries(value).map(([name, entry]) => [name, entry ?? {}]));
+  return Object.fromEntries(list(value, where).map((name) => [String(name), {}]));
+}
+
+/** Expands a mapping such as "127.0.0.1:8080-8081:80-81/udp" to one entry per port. */
+function port(value: unknown, where: string): Tree[] {
+  if (isRecord(value)) {
+    if (value.published === undefined) return [value];
+    // Docker picks a free port from a range. Use the first port.
+    return [{ ...value, published: value.published === "" ? undefined : range(String(value.published), where)[0] }];
+  }
+  const text = String(value);
+  const [, ip, published, target = "", protocol] =
+    /^(?:(?:(\[[^\]]+\]|[\d.]*|[\da-f]*:[\da-f:]+):)?([\d-]*):)?([\d-]+)(?:\/(\w+))?$/.exec(text) ?? [];
+  if (target === "") throw new ComposeError(`${where}: "${text}" is not a port mapping such as "8080:80"`);
+  const targets = range(target, where);
+  const publishedPorts = published ? range(published, where) : [];
+  if (publishedPorts.length > 0 && publishedPorts.length !== targets.length && targets.length !== 1)
+    throw new ComposeError(
+      `${where}: "${text}" maps ${publishedPorts.length} published ports to ${targets.length} container ports`,
+    );
+  return targets.map((inner, at) => ({
+    target: inner,
+    ...(publishedPorts[at] === undefined ? {} : { published: publishedPorts[at] }),
+    ...(ip === undefined || ip === "" ? {} : { host_ip: ip.replace(/^\[|\]$/g, "") }),
+    ...(protocol === undefined ? {} : { protocol }),
+  }));
+}
+
+export function range(text: string, where: string): number[] {
+  const [first = Number.NaN, last = first] = text.split("-").map(Number);
+  if (!(first >= 1 && last >= first && last <= 65535))
+    throw new ComposeError(`${where}: "${text}" is not a valid port`);
+  return Array.from({ length: last - first + 1 }, (_, at) => first + at);
+}
+
+/** "./site:/usr/share/nginx/html:ro", "data:/var/lib/data", "/var/cache". */
+function volume(value: unknown, where: string, resolve: (path: string) => string): Tree {
+  if (isRecord(value)) {
+    const isPath = value.type === "bind" && typeof value.source === "string";
+    return isPath ? { ...value, source: resolve(String(value.source)) } : value;
+  }
+  const text = String(value);
+  const parts = text.split(":");
+  if (parts.length > 3) throw new ComposeError(`${where}: "${text}" is not of the form SOURCE:TARGET:MODE`);
+  const [first = "", second, mode = ""] = parts;
+  if (second === undefined) return { type: "volume", target: first };
+  const readOnly = mode.split(",").includes("ro") ? { read_only: true } : {};
+  const isPath = /^[./~]/.test(first);
+  const propagation = mode.split(",").find((option) => /^r?(shared|slave)$/.test(option));
+  const selinux = isPath ? mode.split(",").find((option) => /^z$/i.test(option)) : undefined;
+  const bind = { ...(propagation === undefined ? {} : { propagation }), ...(selinux === undefined ? {} : { selinux }) };
+  return {
+    type: isPath ? "bind" : "volume",
+    source: isPath ? resolve(first) : first,
+    target: second,
+    ...readOnly,
+    ...(mode.split(",").includes("nocopy") ? { volume: { nocopy: true } } : {}),
+    ...(Object.keys(bind).length === 0 ? {} : { bind }),
+  };
+}

@@ -1,0 +1,116 @@
+/** Compose keys that Kubernetes or Wherry does not support, with advice for each. Every ignored key is reported. */
+
+import { isRecord } from "../../lib/record.ts";
+import type { Project } from "./project.ts";
+import type { Tree } from "./short_syntax.ts";
+
+/** Keys of a service. */
+export const unsupportedKeys: Readonly<Record<string, string>> = {
+  attach: "use wherry logs -f to follow the output",
+  blkio_config: "disk I/O cannot be limited",
+  cgroup: "the node assigns cgroups to containers",
+  cgroup_parent: "the node assigns cgroups to containers",
+  cpu_count: "use cpus",
+  cpu_percent: "use cpus",
+  cpu_rt_period: "containers cannot use real-time scheduling",
+  cpu_rt_runtime: "containers cannot use real-time scheduling",
+  cpu_shares: "use deploy.resources.reservations.cpus",
+  cpuset: "containers cannot be pinned to CPUs",
+  credential_spec: "it applies only to Windows",
+  develop: "it is for local development; rebuild the image instead",
+  external_links: "reach Services in other namespaces as NAME.NAMESPACE",
+  isolation: "it applies only to Windows",
+  logging: "the node stores container logs; read them with wherry logs",
+  mac_address: "the node assigns each pod's MAC address",
+  mem_swappiness: "the host's setting applies",
+  memswap_limit: "containers cannot use swap beyond their memory limit",
+  models: "run the model as a separate service",
+  oom_kill_disable: "a container that exceeds its memory limit is killed",
+  oom_score_adj: "the score is derived from the memory reservation",
+  platform: "the node's platform is used",
+  post_start: "set lifecycle.postStart in the Deployment",
+  pre_start: "add an init container to the Deployment",
+  pre_stop: "set lifecycle.preStop in the Deployment",
+  provider: "run it as a service",
+  pull_refresh_after: "use pull_policy: always to pull at every start",
+  storage_opt: "set an ephemeral-storage limit in the Deployment",
+  use_api_socket: "mount /var/run/docker.sock if the container needs it",
+  uts: "each pod has its own hostname",
+};
+
+const singleNetworkAdvice = "all pods use the cluster network and get their IP addresses from it";
+
+/** Advice for nested keys, matched by their path without entry names and indexes. The first match applies. */
+const nestedKeys: readonly (readonly [RegExp, string])[] = [
+  [
+    /^build\./,
+    "--build supports only context, dockerfile, target and args; for other options, use docker build and wherry push",
+  ],
+  [/^depends_on\.restart$/, "a service is not restarted with its dependencies; use wherry rollout restart"],
+  [/^deploy\.placement\./, "set affinity and topologySpreadConstraints in the Deployment"],
+  [/^deploy\.resources\./, "install a device plugin, and add its resource to the container's limits"],
+  [/^deploy\.restart_policy\./, "a container that exits is restarted without a limit, after a delay of up to a minute"],
+  [/^deploy\.rollback_config$/, "there is no automatic rollback; use wherry rollout undo"],
+  [/^deploy\.update_config\./, "only order is used"],
+  [
+    /^networks\.ipv[46]_address$/,
+    "nothing responds at that address. Use the service's name instead, wherever a setting refers to the address",
+  ],
+  [/^networks\./, singleNetworkAdvice],
+  [/^ports\.(name|app_protocol)$/, "ports are named after their numbers"],
+  [/^volumes\.bind\.selinux$/, "the files are not relabelled. If Docker uses SELinux, label them with chcon"],
+  [/^volumes\.bind\./, "the directory is mounted unchanged"],
+  [/^volumes\.consistency$/, "it applies only to Docker Desktop"],
+];
+
+const unknown = "the key is unknown";
+const isSet = (key: string, value: unknown) => value !== null && value !== undefined && !key.startsWith("x-");
+
+/** Notes for nested keys that are in `given` but not in `read`: "deploy.update_config is not supported ...". */
+export function ignoredKeyNotes(given: unknown, read: unknown, path: readonly string[] = []): string[] {
+  if (Array.isArray(given) && Array.isArray(read))
+    return given.flatMap((one, at) => ignoredKeyNotes(one, read[at], path));
+  if (!isRecord(given) || !isRecord(read)) return [];
+  return Object.entries(given).flatMap(([key, value]) => {
+    if (key in read) return ignoredKeyNotes(value, read[key], [...path, key]);
+    if (path.length === 0 || !isSet(key, value)) return [];
+    const [first = ""] = path;
+    const general = ["depends_on", "networks"].includes(first) ? `${first}.${key}` : [...path, key].join(".");
+    const why = nestedKeys.find(([pattern]) => pattern.test(general))?.[1] ?? unknown;
+    return [`${[...path, key].join(".")} is not supported and is ignored: ${why}`];
+  });
+}
+
+const fileKeys = ["file", "environment", "content", "external", "name"];
+const sections = {
+  volumes: [
+    ["name", "external", "driver_opts"],
+    "the volume becomes a PersistentVolumeClaim of the default storage class",
+  ],
+  configs: [fileKeys, "it becomes a plain ConfigMap"],
+  secrets: [fileKeys, "it becomes a plain Secret"],
+  networks: [["name", "internal", "external"], singleNetworkAdvice],
+} as const;
+
+/** Notes for ignored keys outside `services`. */
+export function ignoredProjectKeyNotes(project: Project): string[] {
+  const isDefaultDriver = (key: string, value: unknown) =>
+    key === "driver" && ["local", "default", "bridge", "overlay"].includes(String(value));
+  const of = (part: keyof typeof sections, name: string, entry: Tree) => {
+    const [known, why]: readonly [readonly string[], string] = sections[part];
+    return Object.entries(entry)
+      .filter(([key, value]) => isSet(key, value) && !known.includes(key) && !isDefaultDriver(key, value))
+      .map(([key]) => `${part}.${name}.${key} is not supported and is ignored: ${why}`);
+  };
+  return [
+    ...(["volumes", "configs", "secrets", "networks"] as const).flatMap((part) =>
+      Object.entries(project[part]).flatMap(([name, entry]) => of(part, name, entry)),
+    ),
+    ...Object.entries(project.networks)
+      .filter(([, { external }]) => Boolean(external) && external !== "false")
+      .map(
+        ([name]) => `networks.${name} connects to other projects in this cluster, but not to plain Docker containers`,
+      ),
+    ...project.otherKeys.map((key) => `${key} is not supported and is ignored: ${unsupportedKeys[key] ?? unknown}`),
+  ];
+}

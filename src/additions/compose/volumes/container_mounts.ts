@@ -1,0 +1,105 @@
+/** Collects all mounts of one container, by dispatching each entry to the module for its type. */
+
+import { isRecord } from "../../../lib/record.ts";
+import type { ContainerSettings } from "../../wherry_api/deploy/compose_settings.ts";
+import { ComposeError } from "../compose_error.ts";
+import type { Context } from "../context.ts";
+import type { Mount } from "../mounts.ts";
+import type { ServiceSpec, VolumeSpec } from "../service_spec.ts";
+import { byteCount } from "../units.ts";
+import { bind, propagationOf } from "./binds.ts";
+import { Collected, type Fields, type PodVolumes } from "./collected.ts";
+import { mountFile } from "./configs.ts";
+import { mountDevices } from "./devices.ts";
+import { mountVolume } from "./docker_volumes.ts";
+import type { ServiceNames } from "./identity.ts";
+import { mountTmpfs } from "./tmpfs.ts";
+
+/** Adds the service's volumes to `pod`. */
+export async function mountsOf(
+  context: Context,
+  pod: PodVolumes,
+  service: string,
+  spec: ServiceSpec,
+): Promise<{
+  readonly mounts: readonly Fields[];
+  readonly settings: ContainerSettings;
+  readonly data: readonly Mount[];
+}> {
+  const collected = new Collected(pod);
+  const volumes = volumesOf(context, service, []);
+  const hasClass = ({ source = "" }: VolumeSpec) => {
+    const options = context.project.volumes[source]?.driver_opts;
+    return isRecord(options) && options.class !== undefined;
+  };
+  const { deploy, scale } = spec;
+  collected.isPlaced = deploy?.mode === "global" || deploy?.placement !== undefined;
+  collected.isMobile =
+    collected.isPlaced || (deploy?.replicas ?? scale ?? 1) > 1 || volumes.some(({ volume }) => hasClass(volume));
+  for (const { from, volume } of volumes)
+    await mount(context, collected, { service: from, name: context.names.get(from) ?? from }, volume);
+  for (const entry of spec.tmpfs ?? []) {
+    const [target = "", options = ""] = entry.split(":");
+    mountTmpfs(context, collected, service, target, options.split(",").filter(Boolean));
+  }
+  const shmBytes = byteCount(spec.shm_size ?? 0, `services.${service}.shm_size`);
+  if (shmBytes > 0) mountTmpfs(context, collected, service, "/dev/shm", [`size=${shmBytes}`, "mode=1777"]);
+  await mountDevices(context, collected, service, spec);
+  for (const kind of ["configs", "secrets"] as const)
+    for (const file of spec[kind] ?? []) await mountFile(context, collected, { service, kind }, file);
+  const { mounts, data, fill, tmpfs, devices } = collected;
+  const settings = Object.entries({ fill, tmpfs, devices }).filter(([, value]) => Object.keys(value).length > 0);
+  return { mounts, data, settings: Object.fromEntries(settings) };
+}
+
+/** The service's volumes and those of its `volumes_from`, each with the service that declares it. */
+function volumesOf(context: Context, service: string, path: readonly string[]): { from: string; volume: VolumeSpec }[] {
+  const { volumes = [], volumes_from: others = [] } = context.specs.get(service) ?? {};
+  const where = `services.${service}.volumes_from`;
+  const inherited = others.flatMap((entry) => {
+    const [other = "", mode] = entry.replace(/^service:/, "").split(":");
+    if (other === "container") {
+      context.reject(`${where}: ${entry} is not part of the project, so its data would be missing. List its volumes`);
+      return [];
+    }
+    if (!context.specs.has(other)) throw new ComposeError(`${where}: there is no service ${other}`);
+    if (path.includes(other)) throw new ComposeError(`${where} forms a cycle: ${[...path, other].join(", ")}`);
+    const shared = volumesOf(context, other, [...path, service]);
+    if (shared.length === 0)
+      context.reject(
+        `${where}: ${other} lists no volumes, and those of its image cannot be shared. List them in ${other}`,
+      );
+    else context.note(`${where} shares the volumes that ${other} lists, but not other VOLUMEs of its image`);
+    return shared.map(({ from, volume }) => ({
+      from,
+      volume: mode === "ro" ? { ...volume, read_only: true } : volume,
+    }));
+  });
+  const all = [...inherited, ...volumes.map((volume) => ({ from: service, volume }))];
+  return [...new Map(all.map((one) => [one.volume.target, one])).values()];
+}
+
+async function mount(
+  context: Context,
+  collected: Collected,
+  serviceNames: ServiceNames,
+  volume: VolumeSpec,
+): Promise<void> {
+  const { type, target, read_only: readOnly } = volume;
+  const { service } = serviceNames;
+  const mountFields = { mountPath: target, ...(readOnly === true ? { readOnly } : {}) };
+  if (type === "tmpfs") {
+    const { size, mode } = volume.tmpfs ?? {};
+    return mountTmpfs(context, collected, service, target, [
+      ...(size === undefined ? [] : [`size=${byteCount(size, `services.${service}`)}`]),
+      ...(mode === undefined ? [] : [`mode=${mode.toString(8)}`]),
+      ...(readOnly === true ? ["ro"] : []),
+    ]);
+  }
+  if (type === "bind")
+    return bind(context, collected, serviceNames, volume, {
+      ...mountFields,
+      ...propagationOf(context, service, volume),
+    });
+  return mountVolume(context, collected, serviceNames, volume, mountFields);
+}

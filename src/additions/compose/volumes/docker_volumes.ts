@@ -1,0 +1,120 @@
+/** Named and anonymous volumes. They become claims, unless the driver options specify an NFS share or a directory. */
+import { isRecord } from "../../../lib/record.ts";
+import { ComposeError } from "../compose_error.ts";
+import type { Context } from "../context.ts";
+import type { Backing } from "../mounts.ts";
+import type { VolumeSpec } from "../service_spec.ts";
+import type { Tree } from "../short_syntax.ts";
+import { storageClassOf } from "../storage_class.ts";
+import { bytes } from "../units.ts";
+import type { Collected, Fields } from "./collected.ts";
+import { anonymous, cleanPath, givenName, isExternal, nameFor, type ServiceNames } from "./identity.ts";
+
+/** A claim must request a size. Local volumes use only the space that they need, but other classes allocate it. */
+const claimSize = "10Gi";
+
+export async function mountVolume(
+  context: Context,
+  collected: Collected,
+  serviceNames: ServiceNames,
+  volume: VolumeSpec,
+  mountFields: Fields,
+): Promise<void> {
+  const { source, target, read_only: readOnly, volume: inner } = volume;
+  const { service } = serviceNames;
+  if (inner?.nocopy !== true && inner?.subpath === undefined) collected.fill.push(target);
+  const subPath = inner?.subpath === undefined ? {} : { subPath: inner.subpath };
+  if (source === undefined) {
+    // An anonymous volume also outlives its container, so it gets a claim.
+    const claim = nameFor(context, "volume", `${serviceNames.name}${target}`, `${target} of ${service}`);
+    claimOf(context, claim);
+    const { deploy, scale } = context.specs.get(service) ?? {};
+    collected.report(volume, anonymous(serviceNames, target), { type: "claim", name: claim });
+    if ((deploy?.replicas ?? scale ?? 1) > 1)
+      context.note(`services.${service}.volumes: unlike in Docker, all replicas share the volume at ${target}`);
+    collected.pod.isSingle = true;
+    return collected.add({ persistentVolumeClaim: { claimName: claim } }, mountFields);
+  }
+  const described = context.project.volumes[source];
+  if (described === undefined)
+    throw new ComposeError(
+      `services.${serviceNames.service}.volumes: the volume ${source} is not declared in the top-level volumes`,
+    );
+  const options = isRecord(described.driver_opts) ? described.driver_opts : {};
+  const dockerName = givenName(described, isExternal(described) ? source : `${context.project.name}_${source}`);
+  const identity = { type: "volume", name: dockerName } as const;
+  const direct = await volumeFromDriverOptions(context, collected, source, options);
+  if (direct !== undefined) {
+    // An NFS share is meant to be used by replicas on several nodes.
+    collected.pod.isSingle ||= readOnly !== true && (direct.backing.type === "hostPath" || !collected.isMobile);
+    collected.report(volume, identity, direct.backing);
+    return collected.add(direct.source, { ...mountFields, ...subPath });
+  }
+  const unsupported = Object.keys(options).filter((key) => !["size", "class", "failover"].includes(key));
+  const instead = "the service would get an empty local volume instead";
+  if (unsupported.length > 0)
+    context.reject(
+      `volumes.${source}.driver_opts (${unsupported.join(", ")}): only NFS and bind options are supported, so ${instead}. Mount the storage on the host and bind-mount it, or remove the options`,
+    );
+  else if (!["local", "default"].includes(String(described.driver ?? "local")))
+    context.reject(
+      `volumes.${source}.driver: ${String(described.driver)} is not supported, so ${instead}. Use a CSI driver with driver_opts.class, or remove the key`,
+    );
+  const claim = nameFor(context, "volume", givenName(described, source));
+  if (!isExternal(described)) claimOf(context, claim, options.size, storageClassOf(source, options));
+  collected.pod.isSingle = true;
+  collected.report(volume, identity, {
+    type: "claim",
+    name: claim,
+    ...(isExternal(described) ? { isExternal: true } : {}),
+  });
+  collected.add({ persistentVolumeClaim: { claimName: claim } }, { ...mountFields, ...subPath });
+}
+
+/** The options of Docker's local driver are those of mount(8): an NFS share, or a directory of the host. */
+async function volumeFromDriverOptions(
+  { directories, project, reject }: Context,
+  collected: Collected,
+  volume: string,
+  { type, o, device }: Tree,
+): Promise<{ readonly source: Fields; readonly backing: Backing } | undefined> {
+  const options = String(o ?? "").split(",");
+  const server = options.find((one) => one.startsWith("addr="))?.slice("addr=".length);
+  if (/^nfs/.test(String(type)) && server !== undefined) {
+    const share = { server, path: String(device).replace(/^:/, "") };
+    const nfs = { ...share, ...(options.includes("ro") ? { readOnly: true } : {}) };
+    return { source: { nfs }, backing: { type: "nfs", ...share } };
+  }
+  if (!options.includes("bind")) return undefined;
+  const path = String(device ?? "");
+  const where = `volumes.${volume}.driver_opts.device`;
+  const localNode = await directories.node();
+  const node = collected.isPlaced ? undefined : localNode;
+  // The directory may belong to another user. If it cannot be read, the node checks it.
+  const isMissing = async () => (await directories.read(path).catch(() => null)) === undefined;
+  if (!path.startsWith("/")) reject(`${where} is "${path}", but bind options need a directory. Set it to a path`);
+  else if (localNode === undefined && project.relativePaths?.has(path) === true)
+    reject(`${where} is relative, but the file is not applied on a node. Give the absolute path on the node`);
+  else if (node !== undefined && (await isMissing()))
+    reject(
+      `${where}: ${path} does not exist on ${node}. Mount its disk or create it. If it is on another node, apply the file there`,
+    );
+  collected.pod.node ??= node;
+  // Unlike a bind mount, the directory is never created: its disk may not be mounted.
+  const backing = { type: "hostPath", path: cleanPath(path), ...(node === undefined ? {} : { node }) } as const;
+  return { source: { hostPath: { path, type: "Directory" } }, backing };
+}
+
+export function claimOf({ add, labels }: Context, name: string, size?: unknown, storageClassName?: string): void {
+  const storage = size === undefined ? claimSize : bytes(String(size), `volumes.${name}`);
+  add({
+    apiVersion: "v1",
+    kind: "PersistentVolumeClaim",
+    metadata: { name, labels },
+    spec: {
+      accessModes: ["ReadWriteOnce"],
+      resources: { requests: { storage } },
+      ...(storageClassName === undefined ? {} : { storageClassName }),
+    },
+  });
+}

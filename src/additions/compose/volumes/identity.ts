@@ -1,0 +1,47 @@
+/** How Docker identifies data, and the names of the objects that hold it. */
+import { isRecord } from "../../../lib/record.ts";
+import type { Context } from "../context.ts";
+import type { DataIdentity } from "../mounts.ts";
+import { objectName } from "../names.ts";
+import { resolvePath } from "../project.ts";
+import type { Tree } from "../short_syntax.ts";
+
+export const cleanPath = (path: string) => resolvePath("/", path, "~");
+
+export interface ServiceNames {
+  readonly service: string;
+  readonly name: string;
+}
+
+export const anonymous = ({ name }: ServiceNames, target: string): DataIdentity => ({
+  type: "anonymous",
+  service: name,
+  path: cleanPath(target),
+});
+
+/** A path of the project is identified relative to it, so that it is the same in every checkout. */
+export function pathIdentity({ project: { directory, relativePaths } }: Context, path: string): DataIdentity {
+  if (relativePaths?.has(path) !== true && !`${path}/`.startsWith(`${directory}/`))
+    return { type: "path", source: path };
+  const [from = [], to = []] = [directory, path].map((one) => one.split("/").filter(Boolean));
+  const differs = from.findIndex((part, at) => part !== to[at]);
+  const common = differs < 0 ? from.length : differs;
+  const up = from.slice(common).map(() => "..");
+  return { type: "path", source: [...(up.length === 0 ? ["."] : up), ...to.slice(common)].join("/") };
+}
+
+export const isExternal = ({ external }: Tree) => isRecord(external) || String(external) === "true";
+
+/** Older files write `external: {name: NAME}`. */
+export const givenName = ({ external, name }: Tree, key: string) =>
+  String((isRecord(external) && external.name) || name || key);
+
+/** The object name for `text`. Rejects if another origin has it too, as db_data and db-data would. */
+export function nameFor({ origins, reject }: Context, kind: string, text: string, origin = text): string {
+  const name = objectName(text);
+  const other = origins.get(`${kind}/${name}`) ?? origin;
+  if (other !== origin)
+    reject(`the ${kind}s ${other} and ${origin} would both be named ${name}, and share their data. Rename one of them`);
+  origins.set(`${kind}/${name}`, other);
+  return name;
+}

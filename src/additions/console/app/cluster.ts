@@ -1,0 +1,111 @@
+/** Watches the objects that several views share. */
+
+import { useEffect, useMemo, useRef } from "preact/hooks";
+import type { DaemonSet } from "../../../kinds/apps/daemon_set.ts";
+import type { Deployment } from "../../../kinds/apps/deployment.ts";
+import type { ReplicaSet } from "../../../kinds/apps/replica_set.ts";
+import type { StatefulSet } from "../../../kinds/apps/stateful_set.ts";
+import type { CronJob } from "../../../kinds/batch/cron_job.ts";
+import type { Job } from "../../../kinds/batch/job.ts";
+import type { Event } from "../../../kinds/core/event_versions.ts";
+import type { Pod } from "../../../kinds/core/pod.ts";
+import type { Service } from "../../../kinds/core/service.ts";
+import type { Observed } from "../../../kinds/kind.ts";
+import type { Ingress } from "../../../kinds/networking/ingress.ts";
+import {
+  ingressEventSelector,
+  metadataList,
+  requestsCertificate,
+  tlsSecretSelector,
+} from "../../diagnosis/causes/ingress_causes.ts";
+import type { Named } from "../../diagnosis/observation.ts";
+import type { RouteChecks } from "../../diagnosis/reachability.ts";
+import { type ClosedRoute, closedRoutesPath } from "../../wherry_api/networking/closed_route.ts";
+import type { ApiFailure } from "./api.ts";
+import { useLive, usePolled } from "./hooks.ts";
+import { type App, appsOf, type ClusterObjects } from "./model/apps.ts";
+import { pathOf } from "./model/paths.ts";
+import { useClosedPorts } from "./port_probes.ts";
+
+export interface Cluster {
+  readonly objects: ClusterObjects;
+  readonly apps: readonly App[];
+  readonly checks: RouteChecks;
+  readonly loaded: boolean;
+  /** True when everything that the apps' health depends on has been read. */
+  readonly isChecked: boolean;
+  readonly failure: ApiFailure | undefined;
+}
+
+interface List<T> {
+  readonly items?: readonly T[];
+}
+
+const certificatePollMs = 15_000;
+const closedRoutesPollMs = 30_000;
+
+/** An undefined namespace means all namespaces. */
+export function useCluster(namespace: string | undefined, nowMs: number): Cluster {
+  const deployments = useLive<Observed<Deployment>>(pathOf("apps/v1", "deployments", namespace));
+  const statefulSets = useLive<Observed<StatefulSet>>(pathOf("apps/v1", "statefulsets", namespace));
+  const daemonSets = useLive<Observed<DaemonSet>>(pathOf("apps/v1", "daemonsets", namespace));
+  const replicaSets = useLive<Observed<ReplicaSet>>(pathOf("apps/v1", "replicasets", namespace));
+  const jobs = useLive<Observed<Job>>(pathOf("batch/v1", "jobs", namespace));
+  const cronJobs = useLive<Observed<CronJob>>(pathOf("batch/v1", "cronjobs", namespace));
+  const pods = useLive<Observed<Pod>>(pathOf("v1", "pods", namespace));
+  const services = useLive<Observed<Service>>(pathOf("v1", "services", namespace));
+  const ingresses = useLive<Observed<Ingress>>(pathOf("networking.k8s.io/v1", "ingresses", namespace));
+  const needsCertificates = ingresses.items.some(requestsCertificate);
+  const selected = (plural: string, selector: string, isNeeded = needsCertificates) =>
+    isNeeded ? `${pathOf("v1", plural, namespace)}?fieldSelector=${encodeURIComponent(selector)}` : undefined;
+  const events = usePolled<List<Observed<Event>>>(
+    selected("events", ingressEventSelector, ingresses.items.length > 0),
+    certificatePollMs,
+  );
+  const secrets = usePolled<List<Named>>(selected("secrets", tlsSecretSelector), certificatePollMs, metadataList);
+  // The events are needed to distinguish a certificate that has just failed from one that is being ordered.
+  const hasRoutes = [pods, services, ingresses].every(({ loaded, failure }) => loaded || failure !== undefined);
+  const routes = { pods: pods.items, services: services.items, ingresses: ingresses.items };
+  const closedPorts = useClosedPorts(routes, hasRoutes, nowMs);
+  const mayHaveIngresses = ingresses.items.length > 0 || !(ingresses.loaded || ingresses.failure);
+  const closed = usePolled<List<ClosedRoute>>(mayHaveIngresses ? closedRoutesPath : undefined, closedRoutesPollMs);
+  const hadIngresses = useRef(false);
+  useEffect(() => {
+    if (hadIngresses.current) closed.refresh();
+    hadIngresses.current = ingresses.loaded;
+  }, [ingresses.items]);
+  const checks = {
+    closedPorts,
+    closedRoutes: closed.value?.items?.filter((route) => namespace === undefined || route.namespace === namespace),
+    events: events.value?.items,
+    tlsSecrets: events.value && secrets.value && (secrets.value.items ?? []),
+  };
+  const needed = [deployments, statefulSets, daemonSets, replicaSets, pods];
+  const objects = {
+    deployments: deployments.items,
+    statefulSets: statefulSets.items,
+    daemonSets: daemonSets.items,
+    replicaSets: replicaSets.items,
+    jobs: jobs.items,
+    cronJobs: cronJobs.items,
+    pods: pods.items,
+    services: services.items,
+    ingresses: ingresses.items,
+  };
+  const apps = useMemo(
+    () => appsOf(objects, nowMs, checks),
+    [...Object.values(objects), nowMs, events.value, secrets.value, closedPorts, closed.value],
+  );
+  return {
+    objects,
+    apps,
+    checks,
+    isChecked:
+      closedPorts !== undefined &&
+      (!mayHaveIngresses || (closed.value ?? closed.failure) !== undefined) &&
+      [jobs, cronJobs].every(({ loaded, failure }) => loaded || failure !== undefined) &&
+      (!needsCertificates || [events, secrets].every(({ value, failure }) => (value ?? failure) !== undefined)),
+    loaded: needed.every(({ loaded, failure }) => loaded || failure !== undefined),
+    failure: needed.find(({ failure }) => failure !== undefined)?.failure,
+  };
+}

@@ -1,0 +1,99 @@
+/** Follows container logs across container restarts and server outages, without duplicate lines. */
+import type { Pod } from "../../../kinds/core/pod.ts";
+import type { Observed } from "../../../kinds/kind.ts";
+import { call } from "./api.ts";
+import { linesOf } from "./live_objects.ts";
+import { parseTimestamp } from "./model/log_lines.ts";
+import { pathOf, withoutQuorum } from "./model/paths.ts";
+
+export interface LogSource {
+  /** Consists of the pod's UID and the container's name. */
+  readonly key: string;
+  /** The prefix that is displayed before each line. */
+  readonly label: string;
+  readonly path: string;
+  readonly restarts: number;
+  readonly isRunning: boolean;
+}
+
+/** The containers that have started, with the running ones first. */
+export function sourcesOf(pods: readonly Observed<Pod>[]): LogSource[] {
+  return pods
+    .flatMap(({ metadata: { uid, namespace, name: pod }, status }) => {
+      const all = [...(status.initContainerStatuses ?? []), ...(status.containerStatuses ?? [])];
+      return all
+        .filter(({ state, lastState }) => state?.running ?? state?.terminated ?? lastState?.terminated)
+        .map(({ name, state, restartCount = 0 }) => ({
+          key: `${uid}/${name}`,
+          label: all.length > 1 ? `${pod}/${name}` : pod,
+          path: withoutQuorum(`${pathOf("v1", "pods", namespace, pod)}/log?container=${name}&timestamps=true`),
+          restarts: restartCount,
+          isRunning: state?.running !== undefined,
+        }));
+    })
+    .sort((a, b) => Number(b.isRunning) - Number(a.isRunning));
+}
+
+const retryDelayMs = 2000;
+const tailLines = 200;
+
+export class LiveLogs {
+  readonly #onLine: (label: string, text: string, atMs: number) => void;
+  readonly #followed = new Map<string, { source: LogSource; readonly abortController: AbortController }>();
+
+  constructor(onLine: (label: string, text: string, atMs: number) => void) {
+    this.#onLine = onLine;
+  }
+
+  /** Follows these sources, and stops following all others. */
+  follow(sources: readonly LogSource[]): void {
+    const wanted = new Set(sources.map(({ key }) => key));
+    for (const [key, { abortController }] of this.#followed) {
+      if (wanted.has(key)) continue;
+      abortController.abort();
+      this.#followed.delete(key);
+    }
+    for (const source of sources) {
+      const known = this.#followed.get(source.key);
+      if (known !== undefined) known.source = source;
+      else {
+        const followed = { source, abortController: new AbortController() };
+        this.#followed.set(source.key, followed);
+        void this.#run(() => followed.source, followed.abortController.signal);
+      }
+    }
+  }
+
+  async #run(currentSource: () => LogSource, signal: AbortSignal): Promise<void> {
+    let last = "";
+    const read = async (query: string) => {
+      const { path, label } = currentSource();
+      const known = last;
+      const from = known === "" ? `tailLines=${tailLines}` : `sinceTime=${known.slice(0, 19)}Z`;
+      for await (const line of linesOf(await call(`${path}&${from}&${query}`, { accept: "*/*", signal }))) {
+        const { time, text } = parseTimestamp(line) ?? {};
+        if (time === undefined || text === undefined || time <= known) continue;
+        last = time;
+        this.#onLine(label, text, Date.parse(time));
+      }
+    };
+    // The restart counts at which the current log was last read to its end, and the previous container's log was read.
+    let [currentRead, previousRead] = [-1, 0];
+    let lastError = "";
+    while (!signal.aborted) {
+      const { restarts, isRunning, label } = currentSource();
+      try {
+        // The previous container may already have been removed.
+        if (restarts > previousRead) await read("previous=true").catch(() => undefined);
+        previousRead = restarts;
+        if (isRunning || currentRead !== restarts) await read("follow=true");
+        currentRead = restarts;
+      } catch (error) {
+        const message = error instanceof Error ? error.message : String(error);
+        if (!signal.aborted && message !== lastError) this.#onLine(label, `[${message}]`, Date.now());
+        lastError = message;
+      }
+      await new Promise((resolve) => setTimeout(resolve, retryDelayMs));
+    }
+  }
+}

@@ -1,0 +1,84 @@
+/** Lists the changes to an app's objects, each with its author, fields and time. Pure. */
+
+import type { Event } from "../../../../kinds/core/event_versions.ts";
+import type { Observed } from "../../../../kinds/kind.ts";
+import type { ObjectMeta } from "../../../../kinds/meta/meta.ts";
+import { formatTime } from "../../../../kinds/meta/timestamp.ts";
+import type { DeepReadonly } from "../../../../kinds/schema.ts";
+import { lastSeenMs } from "../../../diagnosis/pod_view.ts";
+import { changeReason } from "../../../wherry_api/cluster/event_history.ts";
+import { strings } from "../strings.ts";
+
+export interface Changed {
+  /** The kind and name, such as "Deployment web". */
+  readonly object: string;
+  /** The user, or the tool if the user is unknown. */
+  readonly by: string;
+  readonly isUser: boolean;
+  /** Undefined for a change through the scale subresource. */
+  readonly at: string | undefined;
+  /** Empty for the creation of the object. */
+  readonly fields: readonly string[];
+}
+
+export interface Managed {
+  readonly kind: string;
+  readonly metadata: DeepReadonly<ObjectMeta>;
+}
+
+/** Fields that controllers and kubectl set for their own use. */
+const bookkeeping =
+  /^status\b|last-applied-configuration|deployment\.kubernetes\.io\/|\.kubernetes\.io\/(bind|bound|storage-prov|selected)/;
+
+/**
+ * Newest first. The event history names the user of each change to a workload. For other objects there are only
+ * managedFields, which name the last writer of each field.
+ */
+export function appChanges(app: Managed, events: readonly Observed<Event>[], related: readonly Managed[]): Changed[] {
+  const recorded = events.flatMap((event): Changed[] => {
+    const { kind, name } = event.involvedObject;
+    const [, by, fields] = /^(.*?) changed (.*)$/s.exec(event.message ?? "") ?? [];
+    if (event.reason !== changeReason || kind !== app.kind || name !== app.metadata.name || !by || !fields) return [];
+    const at = formatTime(lastSeenMs(event));
+    return [{ object: `${kind} ${name}`, by, isUser: true, at, fields: fields.split(", ") }];
+  });
+  const isRecorded = ({ at }: Changed) =>
+    recorded.some((one) => at === undefined || Math.abs(Date.parse(one.at ?? "") - Date.parse(at)) <= 1000);
+  const own = managedChanges(app).filter((change) => change.fields.length === 0 || !isRecorded(change));
+  return [...recorded, ...related.flatMap(managedChanges), ...own].sort((a, b) =>
+    (b.at ?? "9").localeCompare(a.at ?? "9"),
+  );
+}
+
+function managedChanges({ kind, metadata }: Managed): Changed[] {
+  return (metadata.managedFields ?? []).flatMap(({ manager = "", time, fieldsV1 }) => {
+    const fields = fieldsOf(fieldsV1, "")
+      .filter((field) => !bookkeeping.test(field))
+      .map((field) => field.replace(/^spec\.(template\.spec\.)?/, ""));
+    if (fields.length === 0) return [];
+    const user = /^(.+) \(console\)$/.exec(manager)?.[1];
+    return {
+      object: `${kind} ${metadata.name}`,
+      // The wherry CLI uses kubectl's manager names.
+      by: user ?? (/^kubectl\b/.test(manager) ? strings.attachments.commandLine : manager),
+      isUser: user !== undefined,
+      at: time ?? undefined,
+      fields: time === metadata.creationTimestamp ? [] : fields,
+    };
+  });
+}
+
+/** The leaves of the tree. A list entry that the manager created counts as one leaf. */
+function fieldsOf(tree: unknown, path: string): string[] {
+  const entries = typeof tree === "object" && tree !== null ? Object.entries(tree) : [];
+  const below = entries.filter(([key]) => key !== ".");
+  if (below.length === 0 || (path.endsWith("]") && below.length < entries.length)) return path === "" ? [] : [path];
+  return below.flatMap(([key, value]) => fieldsOf(value, path + stepOf(key, path === "")));
+}
+
+function stepOf(key: string, isFirst: boolean): string {
+  const rest = key.slice(2);
+  if (key.startsWith("f:")) return isFirst ? rest : `.${rest}`;
+  // The other keys have the forms k:{"name":"web"}, v:"value" and i:0.
+  return `[${rest.replace(/"[^"]*":|[{}"]/g, "")}]`;
+}

@@ -1,0 +1,26 @@
+import { expect, test } from "bun:test";
+import { parse } from "yaml";
+import { startControlPlane } from "../../../../../sim/scenarios/control_plane.test_support.ts";
+import { simulate } from "../../../../../sim/simulation.ts";
+import { templateKinds, templateOf } from "./templates.ts";
+
+test("the API accepts every template as it is", async () => {
+  await simulate(1, async (sim) => {
+    const { core, kinds, complete } = await startControlPlane(sim, { onlyApi: true });
+    for (const [group = "", kind = ""] of templateKinds.map((key) => key.split(" "))) {
+      const resource = kinds.byKind(group, kind);
+      if (resource === undefined) throw new Error(`${kind} is not served`);
+      const { object } = await complete(
+        core.call({
+          identity: { name: "test", groups: ["system:masters"] },
+          verb: "create",
+          resource,
+          namespace: resource.namespaced ? "default" : undefined,
+          query: { dryRun: "All", fieldValidation: "Strict" },
+          body: parse(templateOf({ group, kind, isNamespaced: resource.namespaced }, "default")),
+        }),
+      );
+      expect(object).toMatchObject({ kind, metadata: { name: "example" } });
+    }
+  });
+});

@@ -1,0 +1,48 @@
+/** Renders an object as YAML, and computes the patch for an edit. Pure. */
+import { isRecord } from "../../../../lib/record.ts";
+import { goYaml } from "../../../../lib/yaml/go_yaml.ts";
+
+export type Json = Readonly<Record<string, unknown>>;
+
+/** Removes managedFields and kubectl's last-applied annotation, which are not meant for users. */
+export function withoutManagers(object: Json): Json {
+  const { managedFields: _, annotations: all, ...others } = isRecord(object.metadata) ? object.metadata : {};
+  const { "kubectl.kubernetes.io/last-applied-configuration": __, ...annotations } = isRecord(all) ? all : {};
+  const metadata = Object.keys(annotations).length === 0 ? others : { ...others, annotations };
+  const { apiVersion, kind, status, ...rest } = object;
+  return {
+    apiVersion,
+    kind,
+    ...{ metadata: undefined },
+    ...rest,
+    metadata,
+    ...(status === undefined ? {} : { status }),
+  };
+}
+
+/** Formats YAML as kubectl does, but without sorting keys or folding lines. */
+export const yamlOf = (value: unknown): string => goYaml(value, { width: Number.POSITIVE_INFINITY, sortsKeys: false });
+
+/** The JSON merge patch (RFC 7386) that turns `from` into `to`. */
+export function patchOf(from: Json, to: Json): Json {
+  const keys = [...new Set([...Object.keys(from), ...Object.keys(to)])];
+  return Object.fromEntries(
+    keys.flatMap((key): [string, unknown][] => {
+      const [before, after] = [from, to].map((one) => (Object.hasOwn(one, key) ? (one[key] ?? null) : null));
+      if (!isRecord(before) || !isRecord(after))
+        return JSON.stringify(before) === JSON.stringify(after) ? [] : [[key, after]];
+      const below = patchOf(before, after);
+      return Object.keys(below).length === 0 ? [] : [[key, below]];
+    }),
+  );
+}
+
+/** Fields to which two patches give different values. */
+export function conflictsOf(mine: Json, theirs: Json): string[] {
+  return Object.entries(mine).flatMap(([key, value]) => {
+    if (!Object.hasOwn(theirs, key)) return [];
+    const other = theirs[key];
+    if (isRecord(value) && isRecord(other)) return conflictsOf(value, other).map((below) => `${key}.${below}`);
+    return JSON.stringify(value) === JSON.stringify(other) ? [] : [key];
+  });
+}

@@ -1,0 +1,35 @@
+/** Resource usage of pods and nodes, from metrics.k8s.io. */
+import { integerValue, milliValue, parseQuantity } from "../../../../../kinds/machinery/quantity.ts";
+
+export interface UsageOfPod {
+  readonly metadata: { readonly name: string; readonly namespace: string };
+  readonly containers: readonly { readonly usage: { readonly cpu: string; readonly memory: string } }[];
+}
+
+export interface UsageOfNode {
+  readonly metadata: { readonly name: string };
+  readonly usage: { readonly cpu: string; readonly memory: string };
+}
+
+export interface Usage {
+  readonly cpuMilli: number;
+  readonly memoryBytes: number;
+}
+
+export function usageOf(parts: readonly { readonly cpu: string; readonly memory: string }[]): Usage {
+  let cpuMilli = 0;
+  let memoryBytes = 0;
+  for (const { cpu, memory } of parts) {
+    cpuMilli += milliValue(parseQuantity(cpu));
+    memoryBytes += integerValue(parseQuantity(memory));
+  }
+  return { cpuMilli, memoryBytes };
+}
+
+/** Formats CPU usage, such as "120m" or "1.2 cores". */
+export function cpuText(milli: number): string {
+  return milli < 1000 ? `${Math.round(milli)}m` : `${(milli / 1000).toFixed(1)} cores`;
+}
+
+/** As in `docker stats`, 100% is one core. */
+export const cpuPercentText = (milli: number) => `${milli < 100 ? (milli / 10).toFixed(1) : Math.round(milli / 10)}%`;

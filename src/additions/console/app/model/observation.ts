@@ -1,0 +1,71 @@
+/** Builds the input of an app's diagnosis from the objects that the page has loaded. */
+
+import type { Event } from "../../../../kinds/core/event_versions.ts";
+import type { Node } from "../../../../kinds/core/node.ts";
+import type { PersistentVolume } from "../../../../kinds/core/persistent_volume.ts";
+import type { PersistentVolumeClaim } from "../../../../kinds/core/persistent_volume_claim.ts";
+import type { Observed } from "../../../../kinds/kind.ts";
+import type { Observation } from "../../../diagnosis/observation.ts";
+import type { App } from "./apps.ts";
+
+export interface RelatedObjects extends Pick<Observation, "tlsSecrets" | "sources"> {
+  readonly closedPorts?: Observation["closedPorts"] | undefined;
+  readonly closedRoutes?: Observation["closedRoutes"] | undefined;
+  readonly events: readonly Observed<Event>[];
+  /** From the event history. */
+  readonly past: readonly Observed<Event>[];
+  readonly nodes: readonly Observed<Node>[];
+  readonly claims: readonly Observed<PersistentVolumeClaim>[];
+  readonly volumes: readonly Observed<PersistentVolume>[];
+}
+
+/** The app as the subject of a diagnosis. */
+export function subjectOf(app: App): Pick<Observation, "subject" | "workload"> {
+  const { kind, typeName, name, namespace, uid, createdAt, replicas, template, labels, parts } = app;
+  const subject = { kind, typeName, name, namespace };
+  const workload = {
+    ...subject,
+    uid,
+    createdAt,
+    replicas: kind === "DaemonSet" ? app.wanted : replicas,
+    template,
+    labels,
+    parts,
+    revisions: [],
+    rollout: app.status.rollout,
+  };
+  return { subject, workload: typeName === "pod" ? undefined : workload };
+}
+
+export function observationOf(
+  app: App,
+  { events, past, nodes, claims, volumes, tlsSecrets, sources, closedPorts = [], closedRoutes = [] }: RelatedObjects,
+  nowMs: number,
+): Observation {
+  const mounted = new Set(
+    app.pods.flatMap(({ spec }) => spec.volumes?.flatMap((volume) => volume.persistentVolumeClaim?.claimName ?? [])),
+  );
+  return {
+    nowMs,
+    ...subjectOf(app),
+    pods: app.pods,
+    events,
+    past,
+    nodes,
+    services: app.services,
+    ingresses: app.ingresses,
+    jobs: app.jobs,
+    tlsSecrets,
+    sources,
+    claims: claims.filter(({ metadata }) => mounted.has(metadata.name)),
+    volumes,
+    storageClasses: [],
+    settings: [],
+    lastLogLines: [],
+    closedPorts: closedPorts.filter(({ namespace }) => namespace === app.namespace),
+    closedRoutes: closedRoutes.filter(
+      ({ namespace, name }) => namespace === app.namespace && app.ingresses.some((one) => one.metadata.name === name),
+    ),
+    usage: [],
+  };
+}

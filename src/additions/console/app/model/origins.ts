@@ -1,0 +1,54 @@
+/** Where apps come from: a Git source, and the record of a deployment. Pure. */
+
+import { fieldOf } from "../../../../lib/record.ts";
+import type { DeploymentRecord } from "../../../deploy/record/record.ts";
+import type { Source } from "../../../sources/source.ts";
+
+export interface Origins {
+  readonly sources: readonly Source[];
+  readonly records: readonly DeploymentRecord[];
+}
+
+interface Identified {
+  readonly kind: string;
+  readonly namespace?: string | undefined;
+  readonly name: string;
+}
+
+export interface Origin {
+  readonly source: Source | undefined;
+  readonly record: DeploymentRecord | undefined;
+  /** The app is no longer in the files, but still exists. */
+  readonly isOrphan: boolean;
+}
+
+export function originOf({ sources, records }: Origins, app: Identified): Origin {
+  const isApp = ({ kind, namespace, name }: Identified) =>
+    kind === app.kind && namespace === app.namespace && name === app.name;
+  const source = sources.find(({ status }) => status.objects.some(isApp));
+  const record = records.find(({ objects }) => objects.some(isApp));
+  const isOrphan = source?.status.removed.some(isApp) || record?.objects.find(isApp)?.isOrphan;
+  return { source, record, isOrphan: isOrphan === true };
+}
+
+/** The name of the only saved set of manifests that lists any of the apps. `objects` may have been edited by hand. */
+export function savedNameOf(
+  saved: readonly { readonly name: string | undefined; readonly objects: unknown }[],
+  apps: readonly Identified[],
+): string | undefined {
+  const isApp = (one: unknown) =>
+    apps.some((app) => (["kind", "namespace", "name"] as const).every((key) => fieldOf(one, key) === app[key]));
+  const [only, other] = saved.filter(({ objects }) => Array.isArray(objects) && objects.some(isApp));
+  return other === undefined ? only?.name : undefined;
+}
+
+/** Every editor of a namespace can write its records, so a malformed one must not break the page. */
+export function parseRecord(text = ""): DeploymentRecord[] {
+  try {
+    const record: DeploymentRecord = JSON.parse(text);
+    const names = [record.id.name, record.id.namespace, ...record.objects.map(({ name }) => name)];
+    return names.every((name) => typeof name === "string") ? [record] : [];
+  } catch {
+    return [];
+  }
+}

@@ -1,0 +1,126 @@
+/** An app's domains, and the objects that add or remove one. Pure. */
+
+import { hasAllPorts } from "../../../../../kinds/core/service/annotations.ts";
+import type { Observed } from "../../../../../kinds/kind.ts";
+import type { Ingress } from "../../../../../kinds/networking/ingress.ts";
+import { composeProjectLabel } from "../../../../wherry_api/deploy/compose_label.ts";
+import { imagePortsOf } from "../../../../wherry_api/deploy/image_ports.ts";
+import { exposedService, withTcpPort } from "../../../../wherry_api/networking/exposed_service.ts";
+import {
+  type HostTls,
+  hostIngress,
+  hostnameProblem,
+  obviousHttpPort,
+  serviceBackend,
+  tcpPortsOf,
+} from "../../../../wherry_api/networking/host_ingress.ts";
+import type { App, ClusterObjects } from "../apps.ts";
+import type { Workload } from "./workload.ts";
+
+type RoutedApp = Pick<App, "name" | "namespace" | "metadata" | "template" | "services" | "ingresses">;
+type Path = NonNullable<NonNullable<Observed<Ingress>["spec"]["rules"]>[number]["http"]>["paths"][number];
+
+export interface Domain {
+  readonly host: string;
+  readonly ingress: Observed<Ingress>;
+  /** The host's paths that go to this app. */
+  readonly paths: readonly Path[];
+}
+
+const routesTo = ({ services }: Pick<App, "services">, { backend }: Path) =>
+  services.some(({ metadata }) => metadata.name === backend.service?.name);
+
+export function domainsOf(app: Pick<App, "services" | "ingresses">): Domain[] {
+  return app.ingresses.flatMap((ingress) =>
+    [...Map.groupBy(ingress.spec.rules ?? [], ({ host = "" }) => host)].flatMap(([host, rules]) => {
+      const paths = rules.flatMap(({ http }) => http?.paths ?? []).filter((path) => routesTo(app, path));
+      return host === "" || paths.length === 0 ? [] : [{ host, ingress, paths }];
+    }),
+  );
+}
+
+/** The ports to offer, and the one to preselect if it is obvious. */
+export function portsOf({ services, template, pods }: Pick<App, "services" | "template" | "pods">) {
+  // Prefer ClusterIP Services, because a LoadBalancer only repeats their ports under the host's port numbers.
+  const inner = services.filter(({ spec }) => (spec.type ?? "ClusterIP") === "ClusterIP");
+  const ofServices = (inner.length > 0 ? inner : services).flatMap(({ spec }) => spec.ports ?? []);
+  const ofContainers = [...template.containers, { ports: pods.flatMap(imagePortsOf) }].flatMap(({ ports = [] }) =>
+    ports.map(({ containerPort, name, protocol }) => ({ port: containerPort, name, protocol })),
+  );
+  const all = tcpPortsOf<{ port: number; protocol?: string | undefined }>(
+    ofServices.length > 0 ? ofServices : ofContainers,
+  );
+  const unique = all.filter(({ port }, at) => all.findIndex((other) => other.port === port) === at);
+  return { ports: unique.map(({ port }) => port), obvious: obviousHttpPort(unique)?.port };
+}
+
+/** A second Ingress for a host would not be served, or would bypass the access control of the first. */
+export function domainProblem(host: string, ingresses: readonly Observed<Ingress>[]): string | undefined {
+  const problem = hostnameProblem(host);
+  if (problem !== undefined) return `"${host}" ${problem}`;
+  const other = ingresses.find(({ spec }) => spec.rules?.some((rule) => rule.host === host))?.metadata;
+  return other && `${host} is already a host of the Ingress ${other.namespace}/${other.name}`;
+}
+
+export interface NewDomain {
+  readonly host: string;
+  readonly port: number;
+  readonly tls: HostTls | undefined;
+}
+
+/** The objects of `wherry expose --host`. If their names are taken, a suffix is appended. */
+export function planDomain(
+  app: RoutedApp,
+  workload: Workload,
+  { host, port, tls }: NewDomain,
+  objects: Pick<ClusterObjects, "services" | "ingresses">,
+) {
+  const freeName = (wanted: string, taken: readonly { readonly metadata: App["metadata"] }[]) => {
+    for (let number = 1; ; number++) {
+      const name = number === 1 ? wanted : `${wanted.slice(0, 58)}-${number}`;
+      if (!taken.some(({ metadata }) => metadata.namespace === app.namespace && metadata.name === name)) return name;
+    }
+  };
+  const candidates = app.services.flatMap(({ metadata, spec }) =>
+    tcpPortsOf(spec.ports ?? []).map((one) => ({ ...one, service: metadata.name })),
+  );
+  const existing = candidates.find((one) => one.port === port) ?? candidates.find((one) => one.targetPort === port);
+  const compose = app.services.find((service) => hasAllPorts(service) && service.metadata.name === app.name);
+  if (existing === undefined && compose !== undefined) {
+    const { name, resourceVersion } = compose.metadata;
+    const patch = { metadata: { resourceVersion }, spec: { ports: withTcpPort(compose.spec.ports ?? [], port) } };
+    const ingress = hostIngress(freeName(name, objects.ingresses), host, serviceBackend(name, port), tls);
+    return { ingress, servicePatch: { name, patch } };
+  }
+  const wanted = app.name.replaceAll(".", "-").slice(0, 58);
+  const isFree = freeName(wanted, objects.services) === wanted;
+  const serviceName = existing?.service ?? (isFree ? wanted : freeName(`${wanted}-http`, objects.services));
+  const backend = serviceBackend(serviceName, existing?.port ?? port);
+  const ingress = hostIngress(freeName(serviceName, objects.ingresses), host, backend, tls);
+  if (existing !== undefined) return { ingress };
+  // With the project's label, the next Compose apply would report the Service as an orphan.
+  const { [composeProjectLabel]: _, ...labels } = app.metadata.labels ?? {};
+  const { matchLabels: selector = labels, matchExpressions = [] } = workload.spec?.selector ?? {};
+  if (Object.keys(selector).length === 0 || matchExpressions.length > 0)
+    throw new Error(`A Service cannot select the pods of ${app.name} by labels alone. Create a Service for it first.`);
+  return {
+    ingress,
+    service: exposedService({ name: serviceName, labels, selector, ports: [{ port, protocol: "TCP" }] }),
+  };
+}
+
+/** The Ingress's rules and TLS entries without the app's paths on `host`. Undefined if nothing else remains. */
+export function withoutDomain(app: Pick<App, "services">, { spec }: Observed<Ingress>, host: string) {
+  const rules = (spec.rules ?? []).flatMap((rule) => {
+    if (rule.host !== host) return [rule];
+    const paths = rule.http?.paths.filter((path) => !routesTo(app, path)) ?? [];
+    return paths.length === 0 ? [] : [{ host, http: { paths } }];
+  });
+  if (rules.length === 0 && spec.defaultBackend === undefined) return undefined;
+  const isGone = !rules.some((rule) => rule.host === host);
+  const tls = spec.tls?.flatMap((entry) => {
+    if (!isGone || !entry.hosts?.includes(host)) return [entry];
+    return entry.hosts.length === 1 ? [] : [{ ...entry, hosts: entry.hosts.filter((one) => one !== host) }];
+  });
+  return { rules, tls };
+}

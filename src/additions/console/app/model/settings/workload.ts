@@ -1,0 +1,160 @@
+/** Changes to an app's workload, as merge patches against its latest version. Pure. */
+
+import type { PodSpec } from "../../../../../kinds/core/pod/spec.ts";
+import { compareQuantities, tryParseQuantity } from "../../../../../kinds/machinery/quantity.ts";
+import type { DeepReadonly } from "../../../../../kinds/schema.ts";
+import { type Scalable, sharedVolumes } from "../../../../diagnosis/app_settings/scale_warning.ts";
+import { stoppedKey } from "../../../../wherry_api/deploy/compose_label.ts";
+import type { App, ClusterObjects } from "../apps.ts";
+
+export type Spec = DeepReadonly<PodSpec>;
+export type Container = Spec["containers"][number];
+export type Patch = { readonly metadata?: object; readonly spec?: object };
+
+/** The fields that the settings need, of any kind of workload. */
+export interface Workload extends Scalable {
+  readonly spec?: NonNullable<Scalable["spec"]> & {
+    readonly jobTemplate?: { readonly spec?: { readonly template?: { readonly spec?: Spec } } };
+    readonly selector?: {
+      readonly matchLabels?: Readonly<Record<string, string>>;
+      readonly matchExpressions?: readonly unknown[];
+    };
+    readonly strategy?: { readonly type?: string; readonly rollingUpdate?: { readonly maxSurge?: number | string } };
+    readonly updateStrategy?: { readonly type?: string };
+    readonly paused?: boolean;
+    readonly suspend?: boolean;
+  };
+}
+
+/** The pods of a Job, a ReplicaSet or a single Pod do not follow a changed template. */
+export const isEditable = (typeName: string) =>
+  ["deployment", "statefulset", "daemonset", "cronjob"].includes(typeName);
+
+export const containersOf = ({ containers, initContainers = [] }: Spec) => [...containers, ...initContainers];
+
+/** Another client has changed a value since the user began to edit it. */
+export class EditConflict extends Error {
+  override readonly name = "EditConflict";
+
+  constructor(names: readonly string[]) {
+    super(
+      `Nothing was saved, because another user or tool changed ${names.join(", ")} while you were editing. Discard your changes to see the current values.`,
+    );
+  }
+}
+
+/** Replaces the containers that `edited` names. `change` may throw EditConflict. */
+export function containersPatch(
+  { spec }: Workload,
+  edited: readonly string[],
+  change: (container: Container) => object,
+): Patch {
+  const pod = (spec?.jobTemplate?.spec ?? spec)?.template?.spec ?? { containers: [] };
+  const missing = edited.filter((name) => !containersOf(pod).some((one) => one.name === name));
+  if (missing.length > 0) throw new EditConflict(missing.map((name) => `the container ${name}`));
+  const changed = (list: readonly Container[] | undefined) =>
+    list?.map((one) => (edited.includes(one.name) ? change(one) : one));
+  const template = { spec: { containers: changed(pod.containers), initContainers: changed(pod.initContainers) } };
+  return { spec: spec?.jobTemplate === undefined ? { template } : { jobTemplate: { spec: { template } } } };
+}
+
+export const containerFields = ["image", "requests.cpu", "limits.cpu", "requests.memory", "limits.memory"] as const;
+export type ContainerField = (typeof containerFields)[number];
+
+export interface FieldEdit {
+  readonly container: string;
+  readonly field: ContainerField;
+  /** The value when the user began to edit it. */
+  readonly before: string;
+  /** Empty removes a request or a limit. */
+  readonly value: string;
+}
+
+const pathOfField = (field: ContainerField) => field.split(".") as ["requests" | "limits", string];
+
+export function fieldValue({ image = "", resources }: Container, field: ContainerField): string {
+  if (field === "image") return image;
+  const [part, name] = pathOfField(field);
+  return `${resources?.[part]?.[name] ?? ""}`;
+}
+
+/** `values` has the form's text for each field. Undefined if the field is valid. */
+export function fieldProblem(field: ContainerField, values: (field: ContainerField) => string): string | undefined {
+  const text = values(field);
+  if (field === "image") return /^\S+$/.test(text) ? undefined : "Enter an image, such as nginx:1.27";
+  if (text === "") return undefined;
+  const [part, name] = pathOfField(field);
+  const quantity = tryParseQuantity(text);
+  if (quantity === undefined || quantity.nanos < 0n)
+    return name === "cpu" ? "Enter cores, such as 0.5 or 250m" : "Enter a size, such as 256Mi or 2Gi";
+  // "512" is 512 bytes and "512m" is half a byte. Docker rejects a limit below 6 MiB.
+  if (
+    name === "memory" &&
+    quantity.nanos > 0n &&
+    quantity.nanos < 6n * 2n ** 20n * 10n ** 9n &&
+    (part === "limits" || !/[kKMG]/.test(text))
+  )
+    return `${text} is less than 6Mi. Use the unit Mi or Gi`;
+  const limit = tryParseQuantity(values(name === "cpu" ? "limits.cpu" : "limits.memory"));
+  return limit !== undefined && compareQuantities(quantity, limit) > 0
+    ? "The request must not exceed the limit"
+    : undefined;
+}
+
+function withField(container: Container, { field, value }: FieldEdit): Container {
+  if (field === "image") return { ...container, image: value };
+  const [part, name] = pathOfField(field);
+  const { [name]: _, ...others } = container.resources?.[part] ?? {};
+  return { ...container, resources: { ...container.resources, [part]: value ? { ...others, [name]: value } : others } };
+}
+
+/** Throws EditConflict. */
+export function fieldsPatch(workload: Workload, edits: readonly FieldEdit[]): Patch {
+  const names = edits.map(({ container }) => container);
+  return containersPatch(workload, names, (container) => {
+    const own = edits.filter((edit) => edit.container === container.name);
+    const conflicts = own.filter(({ field, before }) => fieldValue(container, field) !== before);
+    if (conflicts.length > 0) throw new EditConflict(conflicts.map(({ field }) => field));
+    return own.reduce(withField, container);
+  });
+}
+
+/** The volumes on which a rolling update would briefly run two pods of an app that has one replica. */
+export function volumesAtRisk(workload: Workload): string[] {
+  const { strategy, replicas = 1 } = workload.spec ?? {};
+  const surges = strategy?.type === "RollingUpdate" && Number.parseInt(`${strategy.rollingUpdate?.maxSurge}`, 10) !== 0;
+  return surges && replicas === 1 ? sharedVolumes(workload) : [];
+}
+
+export const recreateStrategy = { strategy: { type: "Recreate", rollingUpdate: null } };
+
+/** When the pods get a changed template. */
+export function rolloutOf({ spec }: Workload): "now" | "nextStart" | "paused" | "onDelete" {
+  if (spec?.jobTemplate !== undefined || isStopped({ ...(spec && { spec }) })) return "nextStart";
+  return spec?.paused ? "paused" : spec?.updateStrategy?.type === "OnDelete" ? "onDelete" : "now";
+}
+
+export function isStopped({ spec }: Workload): boolean {
+  return (
+    spec?.replicas === 0 || spec?.suspend === true || spec?.template?.spec?.nodeSelector?.[stoppedKey] !== undefined
+  );
+}
+
+export function isAppStopped({ uid, replicas, template }: App, cronJobs: ClusterObjects["cronJobs"]): boolean {
+  const cronJob = cronJobs.find(({ metadata }) => metadata.uid === uid);
+  return cronJob ? cronJob.spec.suspend === true : isStopped({ spec: { replicas, template: { spec: template } } });
+}
+
+/** Stops or starts the workload as `wherry compose stop` and `start` do, so that either can undo the other. */
+export function stopPatch(workload: Workload, stops: boolean): Patch {
+  const { metadata, spec } = workload;
+  if (isStopped(workload) === stops) return {};
+  if (spec?.jobTemplate !== undefined) return { spec: { suspend: stops } };
+  if (spec?.replicas === undefined)
+    return { spec: { template: { spec: { nodeSelector: { [stoppedKey]: stops ? "true" : null } } } } };
+  const earlier = metadata?.annotations?.[stoppedKey] ?? "";
+  return {
+    metadata: { annotations: { [stoppedKey]: stops ? `${spec.replicas}` : null } },
+    spec: { replicas: stops ? 0 : /^[1-9]\d{0,3}$/.test(earlier) ? Number(earlier) : 1 },
+  };
+}

@@ -1,0 +1,57 @@
+/** Filters and sorts a server-side Table, the format that kubectl also prints. Pure. */
+import { ageOf } from "../../../../lib/duration.ts";
+
+export interface Column {
+  readonly name: string;
+  readonly priority: number;
+}
+
+export interface Row {
+  readonly cells: readonly unknown[];
+  readonly metadata: {
+    readonly name: string;
+    readonly namespace?: string;
+    readonly uid?: string;
+    readonly creationTimestamp?: string;
+  };
+}
+
+export interface Order {
+  /** The index of a cell, or -1 for the namespace. */
+  readonly column: number;
+  readonly isDescending: boolean;
+}
+
+interface Named {
+  readonly metadata: { readonly [Key in "uid" | "namespace" | "name"]?: string | undefined };
+}
+
+/** Falls back to the name, because objects from metrics.k8s.io have no UID. */
+export const keyOfRow = ({ metadata }: Named) => metadata.uid ?? `${metadata.namespace}/${metadata.name}`;
+
+/** Computes ages in the browser, because the server sends a row only when its object changes. */
+export function cellOf({ cells, metadata }: Row, columns: readonly Column[], at: number, nowMs: number): string {
+  if (at === -1) return metadata.namespace ?? "";
+  if (columns[at]?.name !== "Age") return String(cells[at] ?? "");
+  // An object may be newer than `nowMs`, which is updated only every few seconds.
+  return ageOf(metadata.creationTimestamp, Math.max(nowMs, Date.parse(metadata.creationTimestamp ?? "") || 0));
+}
+
+/** Created on first use, because it is slow and the first page does not need it. */
+let cachedCollator: Intl.Collator | undefined;
+const collator = () => (cachedCollator ??= new Intl.Collator("en", { numeric: true }));
+
+/** The rows that contain every term of `filter`, and none of the terms that start with "!". */
+export function rowsOf(rows: readonly Row[], columns: readonly Column[], filter: string, order: Order): Row[] {
+  const terms = filter.toLowerCase().match(/!?[^\s!]\S*/g) ?? [];
+  const matches = ({ cells, metadata }: Row) => {
+    const text = `${metadata.namespace ?? ""} ${cells.join(" ")}`.toLowerCase();
+    return terms.every((term) => (term.startsWith("!") ? !text.includes(term.slice(1)) : text.includes(term)));
+  };
+  const isAge = columns[order.column]?.name === "Age";
+  const sign = order.isDescending === isAge ? 1 : -1;
+  const textOf = (row: Row) => (isAge ? (row.metadata.creationTimestamp ?? "") : cellOf(row, columns, order.column, 0));
+  return (terms.length === 0 ? [...rows] : rows.filter(matches)).sort(
+    (a, b) => sign * collator().compare(textOf(a), textOf(b)) || collator().compare(a.metadata.name, b.metadata.name),
+  );
+}

@@ -1,0 +1,46 @@
+/** How well a volume is protected, and which app uses it. Pure. */
+import type { PersistentVolumeClaim } from "../../../../kinds/core/persistent_volume_claim.ts";
+import type { Observed } from "../../../../kinds/kind.ts";
+import { ageOf, humanDuration } from "../../../../lib/duration.ts";
+import { isImageVolumeOf } from "../../../wherry_api/deploy/compose_label.ts";
+import type { VolumeSummary } from "../../../wherry_api/storage/data_api.ts";
+import type { App } from "./apps.ts";
+
+export interface Rating {
+  readonly tone: "good" | "warning" | "bad" | "neutral";
+  readonly text: string;
+}
+
+/** A day more than a weekly schedule's interval. */
+const staleMs = 8 * 86_400_000;
+
+export function backupRating({ lastGoodBackup, lastBackupResult }: VolumeSummary, nowMs: number): Rating {
+  if (lastBackupResult === "excluded") return { tone: "neutral", text: "Excluded" };
+  const age = lastGoodBackup === undefined ? "Never" : `${ageOf(lastGoodBackup, nowMs)} ago`;
+  if (lastBackupResult !== undefined && lastBackupResult !== "good")
+    return { tone: "bad", text: `${age}, latest ${lastBackupResult}` };
+  const isRecent = lastGoodBackup !== undefined && nowMs - Date.parse(lastGoodBackup) < staleMs;
+  return { tone: isRecent ? "good" : "warning", text: age };
+}
+
+export function replicaRating({ replication }: VolumeSummary): Rating {
+  if (replication === undefined) return { tone: "neutral", text: "Not replicated" };
+  const { state, standby, copyAgeSeconds } = replication;
+  if (state === "Conflict" || state === "Fencing") return { tone: "bad", text: state };
+  if (standby === undefined) return { tone: "warning", text: "No standby" };
+  if (copyAgeSeconds === undefined) return { tone: "warning", text: `${standby}: no copy yet` };
+  const age = `${humanDuration(copyAgeSeconds * 1000)} old`;
+  return { tone: state === "Behind" ? "warning" : "good", text: `${standby}: ${age}` };
+}
+
+export function usesVolume(
+  app: Pick<App, "namespace" | "metadata" | "template" | "pods">,
+  { namespace, claim: name }: VolumeSummary,
+  claims: readonly Observed<PersistentVolumeClaim>[],
+): boolean {
+  if (app.namespace !== namespace || name === undefined) return false;
+  const mounted = [app.template, ...app.pods.map(({ spec }) => spec)].flatMap(({ volumes = [] }) => volumes);
+  if (mounted.some(({ persistentVolumeClaim }) => persistentVolumeClaim?.claimName === name)) return true;
+  const claim = claims.find(({ metadata }) => metadata.namespace === namespace && metadata.name === name);
+  return claim !== undefined && isImageVolumeOf(claim.metadata, app.metadata);
+}

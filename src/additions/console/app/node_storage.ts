@@ -1,0 +1,50 @@
+/** Requests each node's report on restic, its volume pool and its retained data, as `wherry doctor` does. */
+import { useEffect, useState } from "preact/hooks";
+import type { Node } from "../../../kinds/core/node.ts";
+import type { PersistentVolume } from "../../../kinds/core/persistent_volume.ts";
+import type { Observed } from "../../../kinds/kind.ts";
+import { isReplicated } from "../../../kinds/storage/replicated.ts";
+import { isUnreachable } from "../../diagnosis/causes/node_causes.ts";
+import type { NodeStorage } from "../../diagnosis/storage/node_storage_findings.ts";
+import { volumeProtection } from "../../diagnosis/storage/volume_protection.ts";
+import { nodeOperationPath } from "../../wherry_api/storage/node_operations.ts";
+import { call } from "./api.ts";
+import { linesOf } from "./live_objects.ts";
+
+const timeoutMs = 5000;
+const everyMs = 60_000;
+
+async function readReport(node: string): Promise<NodeStorage[]> {
+  const options = { method: "POST", body: "{}", signal: AbortSignal.timeout(timeoutMs) };
+  for await (const line of linesOf(await call(nodeOperationPath(node, "health"), options))) {
+    const { type, value } = JSON.parse(line) as { readonly type: string; readonly value: Omit<NodeStorage, "node"> };
+    if (type === "result") return [{ ...value, node }];
+  }
+  return [];
+}
+
+/** Undefined until the first round has finished. Omits a node that does not respond, or that the user may not query. */
+export function useNodeStorage(
+  nodes: readonly Observed<Node>[],
+  volumes: readonly Observed<PersistentVolume>[],
+  nowMs: number,
+): readonly NodeStorage[] | undefined {
+  const [reports, setReports] = useState<readonly NodeStorage[]>();
+  const holders = new Set(volumeProtection({ volumes }).map(({ node }) => node));
+  // Any node may be the former holder of a replicated volume.
+  const isAnyReplicated = volumes.some(isReplicated);
+  const names = nodes
+    .filter((node) => !isUnreachable(node) && (isAnyReplicated || holders.has(node.metadata.name)))
+    .map(({ metadata }) => metadata.name);
+  useEffect(() => {
+    if (names.length === 0) return undefined;
+    let isCurrent = true;
+    void Promise.all(names.map((name) => readReport(name).catch(() => []))).then(
+      (all) => isCurrent && setReports(all.flat()),
+    );
+    return () => {
+      isCurrent = false;
+    };
+  }, [names.join(), Math.floor(nowMs / everyMs)]);
+  return names.length === 0 ? [] : reports;
+}

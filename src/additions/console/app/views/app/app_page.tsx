@@ -1,0 +1,114 @@
+import { useEffect, useMemo, useRef } from "preact/hooks";
+import type { ControllerRevision } from "../../../../../kinds/apps/controller_revision.ts";
+import type { Event } from "../../../../../kinds/core/event_versions.ts";
+import type { Node } from "../../../../../kinds/core/node.ts";
+import type { PersistentVolume } from "../../../../../kinds/core/persistent_volume.ts";
+import type { PersistentVolumeClaim } from "../../../../../kinds/core/persistent_volume_claim.ts";
+import type { Observed } from "../../../../../kinds/kind.ts";
+import { historyPath } from "../../../../wherry_api/cluster/event_history.ts";
+import { AppStatus } from "../../components.tsx";
+import { linkTo, useLive, usePolled } from "../../hooks.ts";
+import { observationOf } from "../../model/observation.ts";
+import { originOf } from "../../model/origins.ts";
+import { pathOf } from "../../model/paths.ts";
+import { linkToProject, projectOf } from "../../model/projects.ts";
+import { recordedRevisionsOf, revisionsOf } from "../../model/revisions.ts";
+import { useOrigins } from "../../origins.ts";
+import { strings } from "../../strings.ts";
+import { Empty, Icon, PageHeader, Tabs } from "../../ui/index.ts";
+import type { ViewProps } from "../../view_props.ts";
+import { StateNotice } from "../sources/source_parts.tsx";
+import { eventsOf } from "./events.tsx";
+import { appTabs, overviewTab } from "./tabs.ts";
+import { Why } from "./why.tsx";
+
+export function AppPage({ cluster, nowMs, rest: [namespace = "", typeName = "", name = "", tabName] }: ViewProps) {
+  const events = useLive<Observed<Event>>(pathOf("v1", "events", namespace));
+  const nodes = useLive<Observed<Node>>(pathOf("v1", "nodes", undefined));
+  const claims = useLive<Observed<PersistentVolumeClaim>>(pathOf("v1", "persistentvolumeclaims", namespace));
+  const volumes = useLive<Observed<PersistentVolume>>(pathOf("v1", "persistentvolumes", undefined));
+  const history = usePolled<{ readonly items: readonly Observed<Event>[] }>(
+    `${historyPath}?namespace=${encodeURIComponent(namespace)}`,
+    30_000,
+  );
+  const origins = useOrigins(namespace);
+  const isRecorded = typeName === "statefulset" || typeName === "daemonset";
+  const recorded = useLive<Observed<ControllerRevision>>(
+    isRecorded ? pathOf("apps/v1", "controllerrevisions", namespace) : undefined,
+  );
+  const app = cluster.apps.find((one) => one.namespace === namespace && one.typeName === typeName && one.name === name);
+  const { replicaSets } = cluster.objects;
+  const uid = app?.uid ?? "";
+  const revisions = useMemo(
+    () => (isRecorded ? recordedRevisionsOf(recorded.items, uid) : revisionsOf(replicaSets, uid)),
+    [recorded.items, replicaSets, uid],
+  );
+  // Poll the history when the app changes, because it has the change's record and cannot be watched.
+  const generation = app?.metadata.generation;
+  const seenGeneration = useRef(generation);
+  useEffect(() => {
+    const isChanged = seenGeneration.current !== undefined && seenGeneration.current !== generation;
+    seenGeneration.current = generation;
+    const timer = isChanged ? setTimeout(history.refresh, 500) : undefined;
+    return () => clearTimeout(timer);
+  }, [generation]);
+  const past = history.value?.items ?? [];
+  const own = useMemo(() => (app ? eventsOf(app, events.items, past) : []), [uid, events.items, history.value]);
+  if (app === undefined && !cluster.loaded) return <p class="loading">{strings.loading}</p>;
+  if (app === undefined)
+    return (
+      <Empty icon="search" title={strings.app.gone}>
+        <p>{strings.app.goneHint}</p>
+        <a class="button" href={linkTo("apps")}>
+          {strings.app.all}
+        </a>
+      </Empty>
+    );
+  const related = {
+    events: events.items,
+    past,
+    sources: origins.sources,
+    nodes: nodes.items,
+    claims: claims.items,
+    volumes: volumes.items,
+    tlsSecrets: cluster.checks.tlsSecrets,
+    closedPorts: cluster.checks.closedPorts,
+    closedRoutes: cluster.checks.closedRoutes,
+  };
+  const { source } = originOf(origins, app);
+  const url = app.addresses.find((address) => address.url)?.url;
+  const tabs = appTabs.filter(({ appliesTo }) => appliesTo?.(app) ?? true);
+  const tab = tabs.find((one) => one.name === tabName) ?? overviewTab;
+  return (
+    <>
+      <PageHeader
+        back={{ title: projectOf(app).name, href: linkToProject(app) }}
+        title={
+          <>
+            {app.name} <AppStatus app={app} />
+          </>
+        }
+        subtitle={strings.app.summary(app.typeName, app.namespace, app.images)}
+      >
+        {url && (
+          <a class="button" href={url} target="_blank" rel="noreferrer">
+            <Icon name="external" />
+            {strings.app.open}
+          </a>
+        )}
+      </PageHeader>
+      <Tabs
+        tabs={tabs.map((one) => ({
+          title: one.title,
+          href: linkTo("app", namespace, typeName, name, ...(one === overviewTab ? [] : [one.name])),
+          isCurrent: one === tab,
+        }))}
+      />
+      {source?.state === "Failed" && tab === overviewTab && <StateNotice source={source} />}
+      {app.health === "bad" && tab === overviewTab && (
+        <Why app={app} observation={observationOf(app, related, nowMs)} canRollBack={revisions.length > 1} />
+      )}
+      <tab.View app={app} cluster={cluster} nowMs={nowMs} events={own} revisions={revisions} claims={claims.items} />
+    </>
+  );
+}

@@ -1,0 +1,55 @@
+import type { Event } from "../../../../../kinds/core/event_versions.ts";
+import type { Observed } from "../../../../../kinds/kind.ts";
+import { concerns } from "../../../../diagnosis/causes/event_history.ts";
+import { lastSeenMs } from "../../../../diagnosis/pod_view.ts";
+import { lastLinesAnnotation } from "../../../../wherry_api/cluster/event_history.ts";
+import { Age, useShowMore } from "../../components.tsx";
+import type { App } from "../../model/apps.ts";
+import { subjectOf } from "../../model/observation.ts";
+import { strings } from "../../strings.ts";
+import { Badge } from "../../ui/index.ts";
+
+/** The app's events, newest first. `events` are the live ones; `past` are from the event history. */
+export function eventsOf(
+  app: App,
+  events: readonly Observed<Event>[],
+  past: readonly Observed<Event>[],
+): Observed<Event>[] {
+  const isOwn = concerns({ ...subjectOf(app), pods: app.pods, claims: [] });
+  const present = new Set(events.map(({ metadata }) => metadata.uid));
+  return [...events, ...past.filter(({ metadata }) => !present.has(metadata.uid))]
+    .filter(({ involvedObject }) => isOwn(involvedObject.name ?? ""))
+    .map((event) => ({ event, atMs: lastSeenMs(event) }))
+    .sort((a, b) => b.atMs - a.atMs)
+    .map(({ event }) => event);
+}
+
+/** A crash's event includes the container's last log lines. */
+export function Events({ events, nowMs }: { readonly events: readonly Observed<Event>[]; readonly nowMs: number }) {
+  const [first, more] = useShowMore(events, 10);
+  if (first.length === 0) return <p class="quiet">{strings.app.noEvents}</p>;
+  return (
+    <>
+      <ul class="events">
+        {first.map((event) => {
+          const lines = event.metadata.annotations?.[lastLinesAnnotation];
+          return (
+            <li key={event.metadata.uid}>
+              <Age since={new Date(lastSeenMs(event)).toISOString()} nowMs={nowMs} />
+              <div>
+                <Badge tone={event.type === "Warning" ? "warning" : "neutral"}>{event.reason}</Badge> {event.message}
+                {lines !== undefined && (
+                  <details>
+                    <summary>{strings.app.lastLines}</summary>
+                    <pre class="last-lines">{lines}</pre>
+                  </details>
+                )}
+              </div>
+            </li>
+          );
+        })}
+      </ul>
+      {more}
+    </>
+  );
+}

@@ -1,0 +1,63 @@
+import { useMemo } from "preact/hooks";
+import { formatBytes } from "../../../../../lib/byte_size.ts";
+import {
+  formatTimeSeriesQuery,
+  legacyTimeSeriesPath,
+  type TimeSeries,
+} from "../../../../wherry_api/metrics/forecast.ts";
+import { Age, Card, Failure } from "../../components.tsx";
+import { usePolled } from "../../hooks.ts";
+import { loadOf, spanOf } from "../../model/metrics/load.ts";
+import { plotMarkersOf } from "../../model/metrics/plot_markers.ts";
+import { cpuPercentText } from "../../model/metrics/usage.ts";
+import { strings } from "../../strings.ts";
+import { Empty } from "../../ui/index.ts";
+import { Plot } from "./plot.tsx";
+import type { AppTabProps } from "./tab_props.ts";
+
+const { load: texts } = strings;
+const countText = (count: number) => count.toLocaleString("en", { maximumFractionDigits: 1, notation: "compact" });
+
+/** A line needs two points. */
+const isLine = (values: readonly (number | null)[]) => values.filter((value) => value !== null).length > 1;
+const hasCounts = (values: readonly number[]) => values.some((value) => value > 0);
+
+/** An app's CPU, memory, requests and restarts over a day, with its rollouts and warnings. Empty charts are omitted. */
+export function MetricsTab({ app, revisions, events, nowMs }: AppTabProps) {
+  const span = spanOf(nowMs - Date.parse(app.createdAt));
+  const { value, failure } = usePolled<TimeSeries>(
+    `${legacyTimeSeriesPath}?${formatTimeSeriesQuery({ ...span, namespace: app.namespace })}`,
+    30_000,
+  );
+  const load = useMemo(() => loadOf(app, value?.nodes ?? [], span.steps, Date.now()), [value]);
+  if (value === undefined) return failure ? <Failure failure={failure} /> : <p class="loading">{strings.loading}</p>;
+  const within = plotMarkersOf(revisions, events).filter(({ atMs }) => atMs >= (load.times[0] ?? 0) * 1000);
+  const plots = [
+    isLine(load.cpuMillis) && { name: strings.apps.cpu, values: load.cpuMillis, text: cpuPercentText },
+    isLine(load.memoryBytes) && { name: strings.apps.memory, values: load.memoryBytes, text: formatBytes },
+    hasCounts(load.requestsPerMinute) && { name: texts.requests, values: load.requestsPerMinute, text: countText },
+    hasCounts(load.restarts) && { name: strings.app.restarts, values: load.restarts, text: countText, isCount: true },
+  ].filter((plot) => plot !== false);
+  return (
+    <Card title={texts.title(strings.minutes(span.minutes))}>
+      {plots.length === 0 && (
+        <Empty icon="chart" title={texts.none}>
+          <p>{texts.noneHint}</p>
+        </Empty>
+      )}
+      <div class="plots">
+        {plots.map((plot) => (
+          <Plot key={plot.name} times={load.times} marks={within} {...plot} />
+        ))}
+      </div>
+      <ul class="marks">
+        {within.slice(0, 8).map(({ atMs, kind, text }) => (
+          <li key={`${atMs}${text}`} class={kind}>
+            {text}, <Age since={new Date(atMs).toISOString()} nowMs={nowMs} /> {strings.ago}
+          </li>
+        ))}
+      </ul>
+      {value.silent.length > 0 && <p class="quiet">{strings.traffic.silent + value.silent.join(", ")}</p>}
+    </Card>
+  );
+}

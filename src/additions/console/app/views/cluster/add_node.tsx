@@ -1,0 +1,164 @@
+import { useState } from "preact/hooks";
+import type { Secret } from "../../../../../kinds/core/secret.ts";
+import type { Observed } from "../../../../../kinds/kind.ts";
+import { humanDuration } from "../../../../../lib/duration.ts";
+import type { JoinRole } from "../../../../wherry_api/cluster/bootstrap_token.ts";
+import { call, read } from "../../api.ts";
+import { Card, Command, Failure, TableHead } from "../../components.tsx";
+import { linkTo, usePolled } from "../../hooks.ts";
+import { joinCommand, roles, serverUrl, type TokenSummary, tokenSummary } from "../../model/joining.ts";
+import { confirmAction, Field, Notice, PageHeader, useAction } from "../../ui/index.ts";
+import type { ViewProps } from "../../view_props.ts";
+import { Choice } from "../data/choice.tsx";
+import { isNodeReady, useNodes } from "./nodes.ts";
+import { strings } from "./strings.ts";
+
+const text = strings.add;
+const secretsPath = "/api/v1/namespaces/kube-system/secrets";
+const tokensPath = `${secretsPath}?fieldSelector=${encodeURIComponent("type=bootstrap.kubernetes.io/token")}`;
+
+interface Invitation {
+  readonly role: JoinRole;
+  readonly token: string;
+  /** The hosts that were in the cluster before the token was created. */
+  readonly known: ReadonlySet<string>;
+}
+
+export function AddNode({ members, nowMs }: ViewProps) {
+  const nodes = useNodes();
+  const secrets = usePolled<{ readonly items?: readonly Observed<Secret>[] }>(tokensPath, 30_000);
+  const [role, setRole] = useState<JoinRole>("agent");
+  const [ttlSeconds, setTtlSeconds] = useState(3600);
+  const [invitation, setInvitation] = useState<Invitation>();
+  const { run, isBusy, failure } = useAction();
+  const voters = members.value?.members ?? [];
+  // A server is ready when its Node is. A witness has no Node.
+  const hosts = new Map([
+    ...voters.map(({ name, role, connected }) => [name, role === "witness" && connected] as const),
+    ...nodes.items.map((node) => [node.metadata.name, isNodeReady(node)] as const),
+  ]);
+  const create = (event: SubmitEvent) => {
+    event.preventDefault();
+    void run(async () => {
+      const body = JSON.stringify({ ttlSeconds, role, description: text.description });
+      const { token } = await read<{ readonly token: string }>("/wherry/v1/tokens", { method: "POST", body });
+      setInvitation({ role, token, known: new Set(hosts.keys()) });
+      secrets.refresh();
+    });
+  };
+  const revoked = (id: string) => {
+    if (invitation?.token.includes(`.${id}.`)) setInvitation(undefined);
+    secrets.refresh();
+  };
+  const isLoading = [nodes.loaded || nodes.failure, members.value ?? members.failure].some((state) => !state);
+  const tokens = secrets.value && (secrets.value.items ?? []).flatMap(({ data }) => tokenSummary(data) ?? []);
+  return (
+    <>
+      <PageHeader title={text.title} back={{ title: strings.title, href: linkTo("servers") }} />
+      <Card title={text.role}>
+        <form onSubmit={create}>
+          {voters.length > 0 && <Notice tone="info">{text.advice(voters.length)}</Notice>}
+          <fieldset class="choices" aria-label={text.role}>
+            {roles.map((name) => (
+              <Choice key={name} group="role" checked={role === name} set={() => setRole(name)}>
+                <b>{text.roles[name][0]}</b> <small>{text.roles[name][1]}</small>
+              </Choice>
+            ))}
+          </fieldset>
+          <Field label={text.validity}>
+            <select value={ttlSeconds} onChange={({ currentTarget }) => setTtlSeconds(Number(currentTarget.value))}>
+              {Object.entries(text.lifetimes).map(([seconds, title]) => (
+                <option key={seconds} value={seconds}>
+                  {title}
+                </option>
+              ))}
+            </select>
+          </Field>
+          <button type="submit" class="primary" disabled={isBusy || isLoading}>
+            {text.create}
+          </button>
+          <Failure failure={failure} />
+        </form>
+      </Card>
+      {invitation && <Joining {...invitation} server={serverUrl(members.value, location.origin)} hosts={hosts} />}
+      <Card title={strings.tokens.title}>
+        <Failure failure={secrets.failure} />
+        {tokens && <Tokens tokens={tokens} revoked={revoked} nowMs={nowMs} />}
+      </Card>
+    </>
+  );
+}
+
+interface JoiningProps extends Invitation {
+  readonly server: string;
+  /** Whether each host is ready, by name. */
+  readonly hosts: ReadonlyMap<string, boolean>;
+}
+
+function Joining({ role, token, known, server, hosts }: JoiningProps) {
+  const arrivals = [...hosts].filter(([name]) => !known.has(name));
+  const unit = role === "witness" ? "wherry-witness" : "wherry";
+  return (
+    <Card title={text.run}>
+      <p>{text.runText}</p>
+      <p>
+        <Command line={joinCommand(role, server, token)} />
+      </p>
+      <p>
+        {text.systemd}
+        <Command line={`systemctl enable --now ${unit}`} />
+      </p>
+      {arrivals.length === 0 && <Notice tone="info">{text.waiting}</Notice>}
+      {arrivals.map(([name, isReady]) => (
+        <Notice key={name} tone={isReady ? "good" : "info"}>
+          {isReady ? text.arrived(name) : text.joined(name)}
+        </Notice>
+      ))}
+    </Card>
+  );
+}
+
+interface TokensProps {
+  readonly tokens: readonly TokenSummary[];
+  readonly revoked: (id: string) => void;
+  readonly nowMs: number;
+}
+
+function Tokens({ tokens, revoked, nowMs }: TokensProps) {
+  const texts = strings.tokens;
+  const { run, isBusy, failure } = useAction();
+  const revoke = async (id: string) => {
+    if (!(await confirmAction({ title: texts.revokeTitle(id), text: texts.revokeText, verb: texts.revoke }))) return;
+    const path = `${secretsPath}/bootstrap-token-${encodeURIComponent(id)}`;
+    if (await run(() => call(path, { method: "DELETE" }))) revoked(id);
+  };
+  const expiry = (time: string) => {
+    const leftMs = Date.parse(time) - nowMs;
+    return time === "" ? texts.never : leftMs > 0 ? texts.within(humanDuration(leftMs)) : texts.expired;
+  };
+  if (tokens.length === 0) return <p class="quiet">{texts.none}</p>;
+  const [, role, expires, description] = texts.columns;
+  return (
+    <>
+      <table>
+        <TableHead names={texts.columns} />
+        <tbody>
+          {tokens.map((token) => (
+            <tr key={token.id}>
+              <td class="mono">{token.id}</td>
+              <td data-name={role}>{token.roles.length === roles.length ? texts.anyRole : token.roles.join(", ")}</td>
+              <td data-name={expires}>{expiry(token.expiresAt)}</td>
+              <td data-name={description}>{token.description}</td>
+              <td class="number">
+                <button type="button" class="danger" disabled={isBusy} onClick={() => revoke(token.id)}>
+                  {texts.revoke}
+                </button>
+              </td>
+            </tr>
+          ))}
+        </tbody>
+      </table>
+      <Failure failure={failure} />
+    </>
+  );
+}

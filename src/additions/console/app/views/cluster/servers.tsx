@@ -1,0 +1,173 @@
+import { useState } from "preact/hooks";
+import { integerValue, milliValue, parseQuantity } from "../../../../../kinds/machinery/quantity.ts";
+import { formatBytes } from "../../../../../lib/byte_size.ts";
+import { versionInKubelet } from "../../../../../lib/version.ts";
+import { isDone, isReady } from "../../../../diagnosis/pod_view.ts";
+import { isRunning, upgradePath } from "../../../../upgrade/paths.ts";
+import type { UpgradeOverview } from "../../../../upgrade/status.ts";
+import { type Forecast, legacyForecastPath } from "../../../../wherry_api/metrics/forecast.ts";
+import type { Cluster } from "../../cluster.ts";
+import { Failure } from "../../components.tsx";
+import { linkTo, type Polled, usePolled } from "../../hooks.ts";
+import type { App } from "../../model/apps.ts";
+import type { Members } from "../../model/members.ts";
+import { lagOf } from "../../model/metrics/forecast.ts";
+import { cpuText, type UsageOfNode, usageOf } from "../../model/metrics/usage.ts";
+import { strings } from "../../strings.ts";
+import { Badge, Icon, Notice, PageHeader } from "../../ui/index.ts";
+import { keyOfApp, Traffic } from "../traffic.tsx";
+import { isNodeReady, useNodes, versionsOf } from "./nodes.ts";
+import { strings as text } from "./strings.ts";
+
+interface ServersProps {
+  readonly cluster: Cluster;
+  readonly members: Polled<Members>;
+}
+
+/** The servers: each one's Raft role, its pods and its free capacity. */
+export function Servers({ cluster, members }: ServersProps) {
+  const nodes = useNodes();
+  const versions = versionsOf(nodes.items);
+  const upgrade = usePolled<UpgradeOverview>(upgradePath, 10_000).value?.upgrade;
+  const metrics = usePolled<{ readonly items: readonly UsageOfNode[] }>("/apis/metrics.k8s.io/v1beta1/nodes", 10_000);
+  const { value: forecast } = usePolled<Forecast>(legacyForecastPath, 10_000);
+  const others = members.value?.members.filter(
+    ({ name }) => !nodes.items.some(({ metadata }) => metadata.name === name),
+  );
+  const [chosen, choose] = useState<string>();
+  const apps = cluster.apps;
+  return (
+    <>
+      <PageHeader title={text.title}>
+        <a class="button" href={linkTo("servers", "upgrade")}>
+          <Icon name="upgrade" />
+          {text.upgrade.title}
+        </a>
+        <a class="button primary" href={linkTo("servers", "add")}>
+          <Icon name="plus" />
+          {text.add.title}
+        </a>
+      </PageHeader>
+      <Failure failure={nodes.failure} />
+      {upgrade !== undefined && isRunning(upgrade) ? (
+        <Notice tone="info">
+          {text.upgrade.inProgress} <a href={linkTo("servers", "upgrade")}>{text.upgrade.follow}</a>
+        </Notice>
+      ) : (
+        versions.length > 1 && <Notice tone="warning">{text.versions(versions)}</Notice>
+      )}
+      <div class="servers">
+        {nodes.items.map((node) => {
+          const { name } = node.metadata;
+          const usage = metrics.value?.items.find(({ metadata }) => metadata.name === name)?.usage;
+          const pods = cluster.objects.pods.filter(({ spec }) => spec.nodeName === name);
+          const ready = isNodeReady(node);
+          const { cpu = "0", memory = "0" } = node.status.allocatable ?? {};
+          const version = versionInKubelet(node.status.nodeInfo?.kubeletVersion);
+          const used = usage === undefined ? undefined : usageOf([usage]);
+          return (
+            <section class={`card server ${ready ? "" : "bad"}`} key={name}>
+              <div class="card-header">
+                <h2>{name}</h2>
+                <Badge tone={ready ? "good" : "bad"}>{ready ? text.ready : text.notReady}</Badge>
+              </div>
+              <Role members={members.value} name={name} lag={forecast && lagOf(forecast, name)} />
+              {version !== undefined && <p class="quiet">{strings.servers.version(version)}</p>}
+              {used !== undefined && (
+                <>
+                  <Meter
+                    name={strings.servers.cpu}
+                    share={used.cpuMilli / milliValue(parseQuantity(cpu))}
+                    text={`${cpuText(used.cpuMilli)} / ${cpu}`}
+                  />
+                  <Meter
+                    name={strings.servers.memory}
+                    share={used.memoryBytes / integerValue(parseQuantity(memory))}
+                    text={`${formatBytes(used.memoryBytes)} / ${formatBytes(integerValue(parseQuantity(memory)))}`}
+                  />
+                </>
+              )}
+              <p>{strings.servers.pods(pods.length)}</p>
+              <Pods apps={apps} node={name} chosen={chosen} choose={choose} />
+            </section>
+          );
+        })}
+        {others?.map(({ id, name }) => (
+          <section class="card server" key={id}>
+            <h2>{name}</h2>
+            <Role members={members.value} name={name} />
+          </section>
+        ))}
+      </div>
+      <Traffic apps={apps} chosen={chosen} choose={choose} />
+      {members.failure !== undefined && <p class="quiet">{strings.servers.noMembers}</p>}
+    </>
+  );
+}
+
+interface PodsProps {
+  readonly apps: readonly App[];
+  readonly node: string;
+  readonly chosen: string | undefined;
+  readonly choose: (key: string | undefined) => void;
+}
+
+/** The pods on a node, grouped by app. */
+function Pods({ apps, node, chosen, choose }: PodsProps) {
+  const here = apps.flatMap((app) => {
+    const pods = app.pods.filter((pod) => pod.spec.nodeName === node && !isDone(pod));
+    return pods.length === 0
+      ? []
+      : [{ app, key: keyOfApp(app), count: pods.length, ready: pods.filter(isReady).length }];
+  });
+  return (
+    <ul class="pods">
+      {here.map(({ app, key, count, ready }) => (
+        <li key={key}>
+          <button
+            type="button"
+            class={ready === count ? "up" : "down"}
+            aria-pressed={key === chosen}
+            title={`${app.namespace}/${app.name}: ${ready}/${count}`}
+            onClick={() => choose(key === chosen ? undefined : key)}
+          >
+            {app.name}
+            {ready < count ? ` ${ready}/${count}` : count > 1 ? ` \u00d7${count}` : ""}
+          </button>
+        </li>
+      ))}
+    </ul>
+  );
+}
+
+interface RoleProps {
+  readonly members: Members | undefined;
+  readonly name: string;
+  readonly lag?: number | undefined;
+}
+
+function Role({ members, name, lag }: RoleProps) {
+  const member = members?.members.find((one) => one.name === name);
+  if (member === undefined) return null;
+  const { connected, isLeader, role, roundTripMs } = member;
+  const state = !connected ? strings.servers.unreachable : isLeader ? strings.servers.leader : strings.servers.follower;
+  const trip = roundTripMs === undefined || isLeader || !connected ? "" : `, ${roundTripMs.toFixed(1)} ms`;
+  return (
+    <p class={connected ? "role" : "role away"}>
+      {strings.servers.member}: {role === "witness" ? `${strings.servers.witness}, ` : ""}
+      {state}
+      {connected && !isLeader && lag !== undefined && `, ${strings.servers.lag(lag)}`}
+      {trip}
+    </p>
+  );
+}
+
+function Meter({ name, share, text }: { readonly name: string; readonly share: number; readonly text: string }) {
+  return (
+    <label class="meter">
+      {name}
+      <meter min={0} max={1} high={0.85} value={Number.isFinite(share) ? share : 0} />
+      <span>{text}</span>
+    </label>
+  );
+}

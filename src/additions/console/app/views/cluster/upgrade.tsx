@@ -1,0 +1,177 @@
+import { useEffect, useState } from "preact/hooks";
+import { ageOf } from "../../../../../lib/duration.ts";
+import { isRunning, upgradePath } from "../../../../upgrade/paths.ts";
+import type { Upgrade, UpgradeOverview } from "../../../../upgrade/status.ts";
+import { read } from "../../api.ts";
+import { Card, Failure, TableHead } from "../../components.tsx";
+import { linkTo, usePolled } from "../../hooks.ts";
+import { Badge, confirmAction, Field, Notice, PageHeader, useAction } from "../../ui/index.ts";
+import type { ViewProps } from "../../view_props.ts";
+import { Choice } from "../data/choice.tsx";
+import { useNodes, versionsOf } from "./nodes.ts";
+import { strings } from "./strings.ts";
+import { uploadArchives, verifyArchive } from "./upload.ts";
+
+const text = strings.upgrade;
+const stateTones = {
+  pending: "neutral",
+  staged: "neutral",
+  restarting: "info",
+  done: "good",
+  unchanged: "neutral",
+  failed: "bad",
+} as const;
+
+const start = (request: object) => read<Upgrade>(upgradePath, { method: "POST", body: JSON.stringify(request) });
+
+export function UpgradePage({ nowMs }: ViewProps) {
+  const versions = versionsOf(useNodes().items);
+  const { value, failure } = usePolled<UpgradeOverview>(upgradePath, 2000);
+  // The server may restart before it is polled again, so the response to the start is shown until then.
+  const [started, setStarted] = useState<{ readonly upgrade: Upgrade; readonly replaces: string | undefined }>();
+  const upgrade = started !== undefined && started.replaces === value?.upgrade?.id ? started.upgrade : value?.upgrade;
+  const begin = async (request: object) => setStarted({ upgrade: await start(request), replaces: value?.upgrade?.id });
+  const isBusy = upgrade !== undefined && isRunning(upgrade);
+  const [hasRun, setHasRun] = useState(false);
+  useEffect(() => setHasRun((before) => before || isBusy), [isBusy]);
+  const rollback = useAction();
+  const rollBack = async ({ version }: Upgrade) => {
+    if (await confirmAction({ title: text.rollbackTitle(version), text: text.rollbackText, verb: text.rollback }))
+      await rollback.run(() => begin({ rollback: true, skipBackup: upgrade?.backup === undefined }));
+  };
+  const canRollBack =
+    upgrade?.archive !== undefined || upgrade?.phase === "failed" || upgrade?.nodes.some(({ skipped }) => skipped);
+  const hasChanged = upgrade?.nodes.some(({ state }) => state === "done" || upgrade.archive === undefined);
+  return (
+    <>
+      <PageHeader
+        title={text.title}
+        subtitle={versions.length > 0 && text.subtitle(versions)}
+        back={{ title: strings.title, href: linkTo("servers") }}
+      >
+        {hasRun && !isBusy && (
+          <button type="button" class="primary" onClick={() => location.reload()}>
+            {text.reload}
+          </button>
+        )}
+        {upgrade !== undefined && !isBusy && canRollBack && hasChanged && (
+          <button type="button" class="danger" disabled={rollback.isBusy} onClick={() => rollBack(upgrade)}>
+            {text.rollback}
+          </button>
+        )}
+      </PageHeader>
+      {isBusy && failure !== undefined ? <Notice tone="info">{text.restarting}</Notice> : <Failure failure={failure} />}
+      <Failure failure={rollback.failure} />
+      {upgrade !== undefined && <Progress upgrade={upgrade} nowMs={nowMs} />}
+      {value !== undefined && !isBusy && <UpgradeForm begin={begin} />}
+    </>
+  );
+}
+
+function Progress({ upgrade, nowMs }: { readonly upgrade: Upgrade; readonly nowMs: number }) {
+  const { archive, version, phase, error, backup, nodes, startedBy, startedAt } = upgrade;
+  const [, role, from, to, state] = text.columns;
+  const badge = (
+    <span role="status">
+      <Badge tone={phase === "failed" ? "bad" : phase === "succeeded" ? "good" : "info"}>{text.phases[phase]}</Badge>
+    </span>
+  );
+  return (
+    <Card title={archive === undefined ? text.from(version) : text.to(version)} actions={badge}>
+      <p class="quiet lines">
+        {text.started(startedBy, ageOf(startedAt, Math.max(nowMs, Date.parse(startedAt))))}{" "}
+        {isRunning(upgrade) && text.continues} {backup && text.saved(backup.path, backup.node, backup.passphraseFile)}
+      </p>
+      {error !== undefined && <p class="failure">{`${error}\n${text.retry}`}</p>}
+      {nodes.map(
+        ({ name, skipped }) =>
+          skipped !== undefined && (
+            <p key={name} class="failure">
+              {text.skipped(name, skipped, version)}
+            </p>
+          ),
+      )}
+      <table>
+        <TableHead names={text.columns} />
+        <tbody>
+          {nodes.map((node) => (
+            <tr key={node.name}>
+              <td>
+                <b>{node.name}</b>
+              </td>
+              <td data-name={role}>{node.role}</td>
+              <td data-name={from}>{node.from}</td>
+              <td data-name={to}>{node.to}</td>
+              <td data-name={state}>
+                <Badge tone={stateTones[node.state]}>{text.states[node.state]}</Badge>
+              </td>
+            </tr>
+          ))}
+        </tbody>
+      </table>
+    </Card>
+  );
+}
+
+function UpgradeForm({ begin }: { readonly begin: (request: object) => Promise<void> }) {
+  const [files, setFiles] = useState<readonly File[]>([]);
+  const [sums, setSums] = useState<File>();
+  const [checksum, setChecksum] = useState("");
+  const [backUp, setBackUp] = useState(true);
+  const [step, setStep] = useState<{ readonly title: string; readonly fraction?: number }>();
+  const { run, isBusy, failure } = useAction();
+  const upgrade = async () => {
+    setStep({ title: text.verifying });
+    const archives = [];
+    for (const file of files) archives.push({ file, sha256: await verifyArchive(file, sums, checksum) });
+    setStep(undefined);
+    const question = {
+      title: text.confirmTitle,
+      text: text.confirmText(files.map(({ name }) => name).join(" and ")),
+      verb: text.title,
+    };
+    if (!(await confirmAction({ ...question, button: "primary" }))) return;
+    const uploaded = await uploadArchives(archives, (fraction) => setStep({ title: text.uploading, fraction }));
+    setStep({ title: text.checking });
+    await begin({ ...uploaded, skipBackup: !backUp });
+  };
+  const submit = (event: SubmitEvent) => {
+    event.preventDefault();
+    if (files.length > 0) void run(upgrade);
+  };
+  return (
+    <Card title={text.form}>
+      <form onSubmit={submit}>
+        <Field label={text.archive} hint={text.archiveHint}>
+          <input
+            type="file"
+            required
+            multiple
+            onChange={({ currentTarget }) => setFiles(Array.from(currentTarget.files ?? []))}
+          />
+        </Field>
+        <Field label={text.sums}>
+          <input type="file" onChange={({ currentTarget }) => setSums(currentTarget.files?.[0])} />
+        </Field>
+        <Field label={text.checksum} hint={text.checksumHint}>
+          <input class="mono" value={checksum} onInput={({ currentTarget }) => setChecksum(currentTarget.value)} />
+        </Field>
+        <div class="choices">
+          <Choice checked={backUp} set={setBackUp}>
+            {text.backup}
+          </Choice>
+        </div>
+        {isBusy && step !== undefined && (
+          <p role="status">
+            <progress key={step.title} class="wide" aria-label={step.title} value={step.fraction} />
+            {step.title}
+          </p>
+        )}
+        <button type="submit" class="primary" disabled={isBusy}>
+          {text.start}
+        </button>
+        <Failure failure={failure} />
+      </form>
+    </Card>
+  );
+}

@@ -1,0 +1,53 @@
+/** Verifies a release archive in the browser, and uploads it. Each node verifies it again. */
+import { checksumInList } from "../../../../../lib/checksum_list.ts";
+import { archivePath, chunkBytes } from "../../../../upgrade/paths.ts";
+import { read } from "../../api.ts";
+import { strings } from "./strings.ts";
+
+const text = strings.upgrade;
+
+/** Resolves to the archive's checksum. Rejects unless it is the pasted one, and the one that `sums` lists. */
+export async function verifyArchive(archive: File, sums: File | undefined, pasted: string): Promise<string> {
+  const { name, size } = archive;
+  if (size === 0 || size > 2 ** 30) throw new Error(text.tooLarge(name));
+  if (sums !== undefined && sums.size > 2 ** 20) throw new Error(text.tooLarge(sums.name));
+  const typed = /^\s*([0-9a-f]{64})(\s|$)/i.exec(pasted)?.[1]?.toLowerCase();
+  if (typed === undefined && (sums === undefined || pasted.trim() !== "")) throw new Error(text.noChecksum(name));
+  const listed = sums && checksumInList(await sums.text(), name);
+  if (sums !== undefined && listed === undefined) throw new Error(text.notListed(name));
+  const digest = new Uint8Array(await crypto.subtle.digest("SHA-256", await archive.arrayBuffer()));
+  const found = Array.from(digest, (byte) => byte.toString(16).padStart(2, "0")).join("");
+  for (const wanted of [typed, listed])
+    if (wanted !== undefined && wanted !== found) throw new Error(text.damaged(name, found, wanted));
+  return found;
+}
+
+function base64Of(blob: Blob): Promise<string> {
+  return new Promise((resolve, reject) => {
+    const reader = new FileReader();
+    reader.onload = () => resolve(String(reader.result).replace(/^[^,]*,/, ""));
+    reader.onerror = () => reject(reader.error);
+    reader.readAsDataURL(blob);
+  });
+}
+
+/** Resolves to the fields of the request that starts the upgrade. */
+export async function uploadArchives(
+  archives: readonly { readonly file: File; readonly sha256: string }[],
+  onProgress: (fraction: number) => void,
+) {
+  const uploaded: { readonly sha256: string; readonly size: number }[] = [];
+  let node: string | undefined;
+  for (const { file, sha256 } of archives) {
+    const [size, keep] = [file.size, uploaded.map((one) => one.sha256)];
+    for (let offset = 0; offset < size; offset += chunkBytes) {
+      onProgress((uploaded.length + offset / size) / archives.length);
+      const data = await base64Of(file.slice(offset, offset + chunkBytes));
+      const body = JSON.stringify({ sha256, size, offset, node, keep, data });
+      ({ node } = await read<{ readonly node: string }>(archivePath, { method: "PUT", body }));
+    }
+    uploaded.push({ sha256, size });
+  }
+  const [first, ...otherArchives] = uploaded;
+  return { archive: { ...first, node }, ...(otherArchives.length > 0 && { otherArchives }) };
+}

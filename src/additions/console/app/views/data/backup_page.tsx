@@ -1,0 +1,166 @@
+/** One backup: its namespaces, and the volumes, files and objects of one of them. */
+import { useState } from "preact/hooks";
+import { formatBytes } from "../../../../../lib/byte_size.ts";
+import type { BackupContentsSummary, FileListing } from "../../../../wherry_api/storage/data_api.ts";
+import { Card, Failure, useShowMore } from "../../components.tsx";
+import { linkTo } from "../../hooks.ts";
+import { timeOfBackup } from "../../model/backups.ts";
+import { Badge, Field, Icon, Notice, PageHeader } from "../../ui/index.ts";
+import { localTime } from "./backups.tsx";
+import { KeyPrompt } from "./keys.tsx";
+import { type BackupAccess, useQuery } from "./requests.ts";
+import { RestoreForm, type RestoreScope } from "./restore_form.tsx";
+import { strings } from "./strings.ts";
+
+const text = strings.browse;
+/** The HTTP status that means that the key is missing or wrong. */
+const needsKey = 422;
+
+export function BackupPage({ backup }: { readonly backup: string }) {
+  const [key, setKey] = useState<string>();
+  const [namespace, setNamespace] = useState("");
+  const access = { backup, key };
+  const { value, failure } = useQuery<BackupContentsSummary>("backups/contents", access);
+  const time = timeOfBackup(backup);
+  return (
+    <>
+      <PageHeader
+        title={text.title(time === undefined ? backup : localTime(time))}
+        subtitle={backup}
+        back={{ title: strings.backups.title, href: linkTo("data", "backups") }}
+      />
+      {failure?.status === needsKey ? (
+        <KeyPrompt reason={failure.message} wasRejected={key !== undefined} submit={setKey} />
+      ) : (
+        <Failure failure={failure} />
+      )}
+      {value === undefined && failure === undefined && <p class="loading">{strings.loading}</p>}
+      {value !== undefined && (
+        <Field label={text.namespace}>
+          <select value={namespace} onChange={({ currentTarget }) => setNamespace(currentTarget.value)}>
+            <option value="">{text.choose}</option>
+            {value.namespaces.map((name) => (
+              <option key={name}>{name}</option>
+            ))}
+          </select>
+        </Field>
+      )}
+      {value !== undefined && namespace !== "" && <Namespace key={namespace} access={access} namespace={namespace} />}
+    </>
+  );
+}
+
+type SavedClaim = BackupContentsSummary["claims"][number];
+
+function Namespace({ access, namespace }: { readonly access: BackupAccess; readonly namespace: string }) {
+  const { value, failure } = useQuery<BackupContentsSummary>("backups/contents", { ...access, namespace });
+  const [browsed, setBrowsed] = useState<SavedClaim>();
+  const [scope, setScope] = useState<RestoreScope>();
+  if (value === undefined)
+    return failure === undefined ? <p class="loading">{strings.loading}</p> : <Failure failure={failure} />;
+  if (scope !== undefined) return <RestoreForm access={access} scope={scope} cancel={() => setScope(undefined)} />;
+  const { claims, objects, dataProblem } = value;
+  return (
+    <>
+      <div class="bar">
+        <button type="button" class="primary" onClick={() => setScope({ namespace })}>
+          {text.restoreNamespace}
+        </button>
+      </div>
+      {dataProblem !== undefined && <Notice tone="bad">{dataProblem}</Notice>}
+      <Card title={text.volumes}>
+        {claims.length === 0 && <p class="quiet">{text.noVolumes}</p>}
+        <ul class="entries">
+          {claims.map((claim) => (
+            <li key={claim.name}>
+              <span>
+                <b>{claim.name}</b>{" "}
+                <Badge tone={claim.hasData ? "good" : "warning"}>{claim.hasData ? text.saved : text.notSaved}</Badge>
+                {claim.warnings.length > 0 && <small class="problem">{claim.warnings.join("; ")}</small>}
+              </span>
+              <button type="button" disabled={!claim.hasData} onClick={() => setBrowsed(claim)}>
+                {text.files}
+              </button>
+              <button
+                type="button"
+                aria-label={text.restoreItem(claim.name)}
+                disabled={!claim.hasData}
+                onClick={() => setScope({ namespace, claim: claim.name })}
+              >
+                {text.restore}
+              </button>
+            </li>
+          ))}
+        </ul>
+      </Card>
+      {browsed !== undefined && (
+        <Files
+          key={browsed.name}
+          access={access}
+          claim={browsed}
+          restore={(path) => setScope({ namespace, claim: browsed.name, path })}
+        />
+      )}
+      <Card title={text.objects(objects.length)}>
+        <div class="lines mono">{objects.join("\n")}</div>
+      </Card>
+    </>
+  );
+}
+
+interface FilesProps {
+  readonly access: BackupAccess;
+  readonly claim: SavedClaim;
+  readonly restore: (path: string) => void;
+}
+
+function Files({ access, claim, restore }: FilesProps) {
+  const [directory, setDirectory] = useState("");
+  const request = { ...access, volume: claim.volume, path: directory || undefined };
+  const { value, failure } = useQuery<FileListing>("backups/files", request);
+  const entries = value?.entries.toSorted((a, b) => Number(b.type === "dir") - Number(a.type === "dir")) ?? [];
+  const [shown, more] = useShowMore(entries, 50);
+  const parts = directory === "" ? [] : directory.split("/");
+  return (
+    <Card title={text.filesOf(claim.name)}>
+      <div class="path">
+        {[claim.name, ...parts].map((part, depth) => {
+          const path = parts.slice(0, depth).join("/");
+          return (
+            <button key={path} type="button" class="quiet" onClick={() => setDirectory(path)}>
+              {part} /
+            </button>
+          );
+        })}
+      </div>
+      <Failure failure={failure} />
+      {value === undefined && failure === undefined && <p class="loading">{strings.loading}</p>}
+      {value?.entries.length === 0 && <p class="quiet">{text.emptyDirectory}</p>}
+      <ul class="entries">
+        {shown.map(({ path, type, bytes }) => {
+          const name = path.slice(path.lastIndexOf("/") + 1);
+          return (
+            <li key={path}>
+              <Icon name={type === "dir" ? "directory" : "file"} />
+              <span>
+                {type === "dir" ? (
+                  <button type="button" class="link" onClick={() => setDirectory(path)}>
+                    {name}
+                  </button>
+                ) : (
+                  name
+                )}
+              </span>
+              {type !== "dir" && <small>{type === "file" ? formatBytes(bytes) : type}</small>}
+              <button type="button" class="quiet" aria-label={text.restoreItem(name)} onClick={() => restore(path)}>
+                {text.restore}
+              </button>
+            </li>
+          );
+        })}
+      </ul>
+      {more}
+      {value !== undefined && value.omitted > 0 && <p class="quiet">{text.omitted(value.omitted)}</p>}
+    </Card>
+  );
+}

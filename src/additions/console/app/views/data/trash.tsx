@@ -1,0 +1,111 @@
+import { formatBytes } from "../../../../../lib/byte_size.ts";
+import { ageOf, humanDuration } from "../../../../../lib/duration.ts";
+import { type DataList, dataPath, type TrashItem } from "../../../../wherry_api/storage/data_api.ts";
+import { Failure, TableHead } from "../../components.tsx";
+import { usePolled } from "../../hooks.ts";
+import { Badge, confirmAction, Empty, useAction } from "../../ui/index.ts";
+import type { ViewProps } from "../../view_props.ts";
+import { Choice } from "./choice.tsx";
+import { JobCards, useJobs } from "./jobs.tsx";
+import { send } from "./requests.ts";
+import { strings } from "./strings.ts";
+import { ListState } from "./volumes.tsx";
+
+const text = strings.trash;
+const dayMs = 86_400_000;
+
+const contentsOf = ({ volumes, objects, bytes }: TrashItem) =>
+  `${text.contents(volumes.length, objects)}${bytes === undefined ? "" : ` (${formatBytes(bytes)})`}`;
+
+export function Trash({ namespace, nowMs }: ViewProps) {
+  const listing = usePolled<DataList<TrashItem>>(`${dataPath}/trash`, 15_000);
+  const { jobs, refresh } = useJobs(["undelete"], listing.refresh);
+  const { run, isBusy, failure } = useAction();
+  const items = listing.value?.items.filter((item) => namespace === undefined || item.namespace === namespace);
+  const isDisabled = isBusy || jobs.some(({ state }) => state === "running");
+  const undelete = async ({ id, name, kind }: TrashItem) => {
+    const options = { replace: false, partial: false, allowMixed: false };
+    const forNamespace = kind === "namespace" ? (["allowSecondWriter", "allowNewUsers"] as const) : [];
+    const question = (
+      <>
+        <p>{text.undeleteText}</p>
+        {(["replace", "partial", "allowMixed", ...forNamespace] as const).map((option) => (
+          <Choice key={option} set={(checked) => Object.assign(options, { [option]: checked })}>
+            {text[option]}
+          </Choice>
+        ))}
+      </>
+    );
+    if (
+      await confirmAction({ title: text.undeleteTitle(name), text: question, verb: text.undelete, button: "primary" })
+    )
+      await run(() => send("POST", "trash/undelete", { id, ...options }).then(refresh));
+  };
+  const purge = async (item: TrashItem) => {
+    const { id, name } = item;
+    const question = { title: text.purgeTitle(name), text: text.purgeText(contentsOf(item)), verb: text.purge };
+    if (await confirmAction({ ...question, typeToConfirm: name }))
+      await run(() => send("POST", "trash/purge", { id }).finally(listing.refresh));
+  };
+  const [, contents, deleted, expires] = text.columns;
+  return (
+    <>
+      <Failure failure={failure} />
+      <JobCards jobs={jobs} nowMs={nowMs} />
+      <ListState listing={listing} />
+      {items?.length === 0 && (
+        <Empty icon="trash" title={text.none}>
+          <p>{text.noneText}</p>
+        </Empty>
+      )}
+      {items !== undefined && items.length > 0 && (
+        <table class="data">
+          <TableHead names={text.columns} />
+          <tbody>
+            {items.map((item) => {
+              const leftMs = Date.parse(item.expiresAt) - nowMs;
+              return (
+                <tr key={item.id}>
+                  <td>
+                    <b>{item.kind === "pvc" ? `${item.namespace}/${item.name}` : item.name}</b>
+                    <small>
+                      {text.kinds[item.kind]}
+                      {item.reason !== "deleted" && `, ${text.replacedBy(item.reason)}`}
+                    </small>
+                  </td>
+                  <td data-name={contents}>{contentsOf(item)}</td>
+                  <td data-name={deleted}>
+                    {strings.ago(ageOf(item.deletedAt, Math.max(nowMs, Date.parse(item.deletedAt))))}
+                  </td>
+                  <td data-name={expires}>
+                    {item.keptBecause === undefined ? (
+                      <Badge tone={leftMs < dayMs ? "warning" : "neutral"}>
+                        {leftMs > 0 ? strings.within(humanDuration(leftMs)) : text.soon}
+                      </Badge>
+                    ) : (
+                      <>
+                        <Badge tone="neutral">{text.kept}</Badge>
+                        <small>{text.keptBecause(item.keptBecause)}</small>
+                      </>
+                    )}
+                  </td>
+                  <td>
+                    <div class="buttons">
+                      <button type="button" disabled={isDisabled} onClick={() => undelete(item)}>
+                        {text.undelete}
+                      </button>
+                      <button type="button" class="danger" disabled={isDisabled} onClick={() => purge(item)}>
+                        {text.purge}
+                      </button>
+                    </div>
+                  </td>
+                </tr>
+              );
+            })}
+          </tbody>
+        </table>
+      )}
+      {listing.value?.isFiltered && <p class="quiet">{strings.filtered}</p>}
+    </>
+  );
+}

@@ -1,0 +1,129 @@
+import type { PersistentVolumeClaim } from "../../../../../kinds/core/persistent_volume_claim.ts";
+import type { Observed } from "../../../../../kinds/kind.ts";
+import { formatBytes } from "../../../../../lib/byte_size.ts";
+import { type DataList, dataPath, type VolumeSummary } from "../../../../wherry_api/storage/data_api.ts";
+import { Failure, TableHead, useShowMore } from "../../components.tsx";
+import { linkTo, type Polled, useLive, usePolled } from "../../hooks.ts";
+import type { App } from "../../model/apps.ts";
+import { pathOf } from "../../model/paths.ts";
+import { backupRating, type Rating, replicaRating, usesVolume } from "../../model/volumes.ts";
+import { Badge, Empty, Notice } from "../../ui/index.ts";
+import type { ViewProps } from "../../view_props.ts";
+import type { AppTabProps } from "../app/tab_props.ts";
+import { strings } from "./strings.ts";
+
+const text = strings.volumes;
+
+export const useVolumes = (namespace = "") =>
+  usePolled<DataList<VolumeSummary>>(`${dataPath}/volumes?namespace=${encodeURIComponent(namespace)}`, 30_000);
+
+export function Volumes({ namespace, cluster, nowMs }: ViewProps) {
+  const listing = useVolumes(namespace);
+  const claims = useLive<Observed<PersistentVolumeClaim>>(pathOf("v1", "persistentvolumeclaims", namespace)).items;
+  const appsOf = (volume: VolumeSummary) => cluster.apps.filter((app) => usesVolume(app, volume, claims));
+  return (
+    <>
+      <ListState listing={listing} />
+      {listing.value && (
+        <VolumeTable volumes={listing.value.items} appsOf={appsOf} none={text.noneText} nowMs={nowMs} />
+      )}
+      {listing.value?.isFiltered && <p class="quiet">{strings.filtered}</p>}
+    </>
+  );
+}
+
+export function VolumesTab({ app, claims, nowMs }: AppTabProps) {
+  const listing = useVolumes(app.namespace);
+  const volumes = listing.value?.items.filter((volume) => usesVolume(app, volume, claims));
+  return (
+    <>
+      <ListState listing={listing} />
+      {volumes && <VolumeTable volumes={volumes} none={text.noneOfApp} nowMs={nowMs} />}
+    </>
+  );
+}
+
+export function ListState({ listing: { value, failure } }: { readonly listing: Polled<DataList<unknown>> }) {
+  return (
+    <>
+      <Failure failure={failure} />
+      {value === undefined && failure === undefined && <p class="loading">{strings.loading}</p>}
+      {value?.warnings.map((warning) => (
+        <Notice key={warning} tone="warning">
+          {warning}
+        </Notice>
+      ))}
+    </>
+  );
+}
+
+interface VolumeTableProps {
+  readonly volumes: readonly VolumeSummary[];
+  /** Without it, the column of apps is left out. */
+  readonly appsOf?: (volume: VolumeSummary) => readonly App[];
+  readonly none: string;
+  readonly nowMs: number;
+}
+
+export function VolumeTable({ volumes, appsOf, none, nowMs }: VolumeTableProps) {
+  const [shown, more] = useShowMore(volumes, 100);
+  if (volumes.length === 0)
+    return (
+      <Empty icon="volume" title={text.none}>
+        <p>{none}</p>
+      </Empty>
+    );
+  const [, app, used, node, storageClass, replica, backup] = text.columns;
+  const unsaved = volumes.filter((each) => !each.lastGoodBackup && each.lastBackupResult !== "excluded").length;
+  return (
+    <>
+      {unsaved > 0 && (
+        <Notice tone="warning">
+          {text.neverSaved(unsaved)} <a href={linkTo("data", "backups")}>{text.toBackups}</a>
+        </Notice>
+      )}
+      <table class="data">
+        <TableHead names={text.columns.filter((name) => appsOf !== undefined || name !== app)} />
+        <tbody>
+          {shown.map((volume) => (
+            <tr key={volume.name}>
+              <td>
+                <b>{volume.claim ?? volume.name}</b>{" "}
+                {volume.phase !== "Bound" && <Badge tone="warning">{volume.phase}</Badge>}
+                <small>{volume.namespace}</small>
+                {volume.hold && <small class="problem">{volume.hold.message}</small>}
+              </td>
+              {appsOf && (
+                <td data-name={app}>
+                  {appsOf(volume).map((each) => (
+                    <a key={each.name} class="address" href={linkTo("app", each.namespace, each.typeName, each.name)}>
+                      {each.name}
+                    </a>
+                  ))}
+                </td>
+              )}
+              <td data-name={used}>
+                {volume.usedBytes === undefined ? "–" : formatBytes(volume.usedBytes)}
+                {volume.capacity && <small>{text.of(volume.capacity)}</small>}
+              </td>
+              <td data-name={node}>{volume.node}</td>
+              <td data-name={storageClass}>{volume.storageClass}</td>
+              <td data-name={replica}>
+                <div>
+                  <Rated {...replicaRating(volume)} />
+                  {volume.replication?.reason && <small>{volume.replication.reason}</small>}
+                </div>
+              </td>
+              <td data-name={backup}>
+                <Rated {...backupRating(volume, nowMs)} />
+              </td>
+            </tr>
+          ))}
+        </tbody>
+      </table>
+      {more}
+    </>
+  );
+}
+
+const Rated = ({ tone, text }: Rating) => <Badge tone={tone}>{text}</Badge>;

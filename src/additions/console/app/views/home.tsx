@@ -1,0 +1,138 @@
+import type { ConfigMap } from "../../../../kinds/core/config_map.ts";
+import type { Event } from "../../../../kinds/core/event_versions.ts";
+import type { Namespace } from "../../../../kinds/core/namespace.ts";
+import type { Node } from "../../../../kinds/core/node.ts";
+import type { PersistentVolume } from "../../../../kinds/core/persistent_volume.ts";
+import type { PersistentVolumeClaim } from "../../../../kinds/core/persistent_volume_claim.ts";
+import type { Observed } from "../../../../kinds/kind.ts";
+import { type BackupView, backupProblem } from "../../../backup/backup_problem.ts";
+import type { ClusterSnapshot } from "../../../diagnosis/findings/cluster_findings.ts";
+import type { ScheduleState } from "../../../diagnosis/storage/volume_protection.ts";
+import { itemStatusObject, parseItemStatuses } from "../../../inventory/backup_status.ts";
+import type { Source } from "../../../sources/source.ts";
+import { sourcesPath } from "../../../sources/sources_path.ts";
+import { type Forecast, legacyForecastPath } from "../../../wherry_api/metrics/forecast.ts";
+import { Age, Failure, Stat } from "../components.tsx";
+import { linkTo, useLive, usePolled } from "../hooks.ts";
+import { backupStatePath, mountFailuresPath } from "../model/first_requests.ts";
+import { overviewFindings } from "../model/overview.ts";
+import { pathOf } from "../model/paths.ts";
+import { useNodeStorage } from "../node_storage.ts";
+import { strings } from "../strings.ts";
+import { Empty } from "../ui/index.ts";
+import type { ViewProps } from "../view_props.ts";
+import { NoApps, ProjectCards } from "./apps.tsx";
+import { Findings, Verdict } from "./findings.tsx";
+import { ForecastStats, ForecastTables } from "./forecast.tsx";
+
+const { home: texts } = strings;
+const itemStatusPath = pathOf("v1", "configmaps", itemStatusObject.namespace, itemStatusObject.name);
+
+/** The overview: whether the cluster is healthy, what is wrong, and then the apps and disks. */
+export function Home({ cluster, members, nowMs }: ViewProps) {
+  const nodes = useLive<Observed<Node>>(pathOf("v1", "nodes", undefined));
+  const claims = useLive<Observed<PersistentVolumeClaim>>(pathOf("v1", "persistentvolumeclaims", undefined));
+  const volumes = useLive<Observed<PersistentVolume>>(pathOf("v1", "persistentvolumes", undefined));
+  const mountFailures = usePolled<{ readonly items: readonly Observed<Event>[] }>(mountFailuresPath, 30_000);
+  const backup = usePolled<{ readonly data?: BackupView & ScheduleState }>(backupStatePath, 60_000);
+  const savesVolumes = backup.value?.data?.volumes === "on";
+  const items = usePolled<Observed<ConfigMap>>(savesVolumes ? itemStatusPath : undefined, 60_000);
+  const namespaces = usePolled<{ readonly items: readonly Observed<Namespace>[] }>(
+    savesVolumes ? pathOf("v1", "namespaces", undefined) : undefined,
+    60_000,
+  );
+  const { value: forecast, failure: forecastFailure } = usePolled<Forecast>(legacyForecastPath, 30_000);
+  const sources = usePolled<{ readonly items: readonly Source[] }>(sourcesPath, 30_000);
+  const nodeStorage = useNodeStorage(nodes.items, volumes.items, nowMs);
+  if (nodes.failure?.status === 403) return <Forbidden />;
+  if (!nodes.loaded || !cluster.loaded || (members.value ?? members.failure) === undefined)
+    return nodes.failure ? <Failure failure={nodes.failure} /> : <Verdict findings={[]} isComplete={false} />;
+  const backupState = backup.value?.data;
+  const isUnscheduled = backup.failure?.status === 404;
+  const snapshot: ClusterSnapshot = {
+    nowMs,
+    servers: members.value,
+    nodes: nodes.items,
+    // Leases would be compared with the browser's clock. The forecast compares the servers' clocks instead.
+    leases: [],
+    pods: cluster.objects.pods,
+    claims: claims.items,
+    volumes: volumes.items,
+    events: mountFailures.value?.items ?? [],
+    services: cluster.objects.services,
+    backups: backupState
+      ? { problem: backupProblem(backupState, nowMs), state: backupState }
+      : isUnscheduled
+        ? "none"
+        : undefined,
+    backupObjects: {
+      ...cluster.objects,
+      namespaces: namespaces.value?.items,
+      itemStatuses: parseItemStatuses(items.value?.data),
+    },
+    nodeStorage: nodeStorage ?? [],
+    certificates: forecast?.certificates ?? [],
+  };
+  const findings = overviewFindings({
+    snapshot,
+    apps: cluster.failure === undefined ? cluster.apps : undefined,
+    objects: cluster.objects,
+    closedRoutes: cluster.checks.closedRoutes ?? [],
+    sources: sources.value?.items ?? [],
+    forecast,
+  });
+  const isComplete =
+    [forecast ?? forecastFailure, backup.value ?? backup.failure, sources.value ?? sources.failure, nodeStorage].every(
+      (one) => one !== undefined,
+    ) &&
+    [claims, volumes].every(({ loaded, failure }) => loaded || failure !== undefined) &&
+    (!savesVolumes || [items, namespaces].every(({ value, failure }) => (value ?? failure) !== undefined)) &&
+    cluster.isChecked &&
+    members.failure?.status !== 0;
+  const active = cluster.apps.filter(({ health }) => health !== "idle");
+  // Without quorum, the Nodes of unreachable servers cannot be marked as not ready.
+  const unreachable = new Set(members.value?.members.flatMap(({ name, connected }) => (connected ? [] : [name])));
+  const ready = nodes.items.filter((node) => isReady(node) && !unreachable.has(node.metadata.name)).length;
+  return (
+    <>
+      <Verdict findings={findings} isComplete={isComplete} />
+      <Findings findings={findings} />
+      <dl class="facts">
+        <Stat name={texts.apps} tone={active.some(({ health }) => health === "bad") ? "bad" : undefined}>
+          {active.filter(({ health }) => health === "good").length}/{active.length}
+        </Stat>
+        <Stat name={texts.nodes} tone={ready < nodes.items.length ? "bad" : undefined}>
+          {ready}/{nodes.items.length}
+        </Stat>
+        <Stat name={texts.tolerates}>{members.value?.tolerates ?? "?"}</Stat>
+        <Stat name={texts.backup} tone={isUnscheduled ? "warning" : undefined}>
+          {backupState?.last !== undefined ? (
+            <>
+              <Age since={backupState.last} nowMs={nowMs} /> {strings.ago}
+            </>
+          ) : snapshot.backups === undefined ? (
+            "?"
+          ) : (
+            texts.noBackup
+          )}
+        </Stat>
+        {forecast && <ForecastStats forecast={forecast} nowMs={nowMs} />}
+      </dl>
+      {cluster.apps.length > 0 ? <ProjectCards apps={cluster.apps} /> : cluster.failure === undefined && <NoApps />}
+      {forecast && <ForecastTables forecast={forecast} nowMs={nowMs} />}
+    </>
+  );
+}
+
+const isReady = ({ status }: Observed<Node>) =>
+  status.conditions?.some((condition) => condition.type === "Ready" && condition.status === "True") === true;
+
+function Forbidden() {
+  return (
+    <Empty icon="lock" title={texts.unknown}>
+      <a class="button" href={linkTo("apps")}>
+        {texts.showApps}
+      </a>
+    </Empty>
+  );
+}

@@ -1,0 +1,185 @@
+import type { PersistentVolumeClaim } from "../../../../../kinds/core/persistent_volume_claim.ts";
+import type { Observed } from "../../../../../kinds/kind.ts";
+import { composeProjectLabel } from "../../../../wherry_api/deploy/compose_label.ts";
+import { Card } from "../../components.tsx";
+import { linkTo, useLive } from "../../hooks.ts";
+import type { App } from "../../model/apps.ts";
+import { originOf } from "../../model/origins.ts";
+import { pathOf } from "../../model/paths.ts";
+import { type Project, projectsOf } from "../../model/projects.ts";
+import { sourcesOf, variablesOf } from "../../model/settings/environment.ts";
+import { containersOf } from "../../model/settings/workload.ts";
+import { usesVolume } from "../../model/volumes.ts";
+import { useOrigins } from "../../origins.ts";
+import { useAppUsage } from "../../pod_usage.ts";
+import { strings as shared } from "../../strings.ts";
+import { Empty } from "../../ui/index.ts";
+import type { ViewProps } from "../../view_props.ts";
+import { AddressLink, AppTable, linkToApp } from "../apps.tsx";
+import { ListState, useVolumes, VolumeTable } from "../data/volumes.tsx";
+import { useStores } from "../settings/stores.ts";
+import { Commits, SourceLine, StateNotice } from "../sources/source_parts.tsx";
+import { ProjectHeader } from "./project_header.tsx";
+import { SavedDeployments, useSavedFiles, useUnrecordedId } from "./saved_files.tsx";
+import { strings } from "./strings.ts";
+
+/** #/project/NAMESPACE/NAME */
+export function ProjectPage({ cluster, nowMs, rest: [namespace, name] }: ViewProps) {
+  const project = projectsOf(cluster.apps).find(({ key }) => key === `${namespace}/${name}`);
+  if (project !== undefined) return <ProjectView key={project.key} project={project} cluster={cluster} nowMs={nowMs} />;
+  if (!cluster.loaded) return <p class="loading">{shared.loading}</p>;
+  return (
+    <Empty icon="search" title={strings.gone}>
+      <p>{shared.app.goneHint}</p>
+    </Empty>
+  );
+}
+
+interface ProjectProps {
+  readonly project: Project;
+  readonly nowMs: number;
+}
+
+function ProjectView({ project, cluster, nowMs }: ProjectProps & Pick<ViewProps, "cluster">) {
+  const { namespace } = project;
+  const apps = project.apps.toSorted((a, b) => a.name.localeCompare(b.name));
+  const origins = useOrigins(namespace);
+  const ofApps = apps.map((app) => originOf(origins, app));
+  const sources = [...new Set(ofApps.flatMap(({ source }) => source ?? []))];
+  // A namespace or a label may group the apps of several deployments, and no single one can then be edited.
+  const [record, otherRecord] = new Set(ofApps.flatMap((origin) => origin.record ?? []));
+  const id = otherRecord ? undefined : record?.id;
+  const isCompose = project.origin === "compose";
+  const unrecorded = useUnrecordedId(project, origins.loaded && !isCompose && !record && sources.length === 0);
+  const saved = useSavedFiles(isCompose ? project : (id ?? unrecorded.id), sources.length === 0);
+  const isLoaded = origins.loaded && unrecorded.loaded && saved.loaded;
+  const addresses = apps.flatMap((app) => app.addresses.filter(({ isInternal }) => !isInternal));
+  const variables = sources.flatMap((source) => source.variables).concat(saved.files?.variables ?? []);
+  return (
+    <>
+      <ProjectHeader
+        project={project}
+        exactName={isCompose ? (id?.name ?? project.name) : undefined}
+        cronJobs={cluster.objects.cronJobs}
+        sources={sources}
+        saved={saved.files}
+        isReady={isLoaded}
+      />
+      <section class="card project">
+        <div class="project-header">
+          <h2>{strings.services}</h2>
+        </div>
+        <AppTable apps={apps} origins={origins} usageOf={useAppUsage(namespace)} />
+      </section>
+      <Card title={strings.source}>
+        {sources.map((source) => (
+          <div key={source.name}>
+            <SourceLine source={source} />
+            <StateNotice source={source} />
+          </div>
+        ))}
+        {sources.length === 0 && isLoaded && <p>{saved.files ? strings.saved : strings.notSaved}</p>}
+      </Card>
+      <Card title={strings.deployments}>
+        {sources.map((source) => (
+          <Commits key={source.name} source={source} nowMs={nowMs} />
+        ))}
+        <SavedDeployments history={saved.files?.history ?? []} nowMs={nowMs} />
+        <TabLinks title={strings.revisions} apps={apps} tab="history" />
+      </Card>
+      <Card title={strings.domains}>
+        <p>
+          {addresses.length === 0 && strings.noDomains}
+          {addresses.map((address) => (
+            <AddressLink key={address.text} address={address} />
+          ))}
+        </p>
+        <TabLinks
+          title={strings.addDomain}
+          apps={apps.filter(({ typeName }) => !typeName.endsWith("job"))}
+          tab="domains"
+        />
+      </Card>
+      <Volumes project={project} nowMs={nowMs} />
+      <Variables apps={apps} namespace={namespace} ofProject={variables} />
+    </>
+  );
+}
+
+interface TabLinksProps {
+  readonly title: string;
+  readonly apps: readonly App[];
+  readonly tab: string;
+}
+
+function TabLinks({ title, apps, tab }: TabLinksProps) {
+  return (
+    <p class="buttons quiet">
+      {title}
+      {apps.map((app) => (
+        <a key={app.uid} href={linkToApp(app, tab)}>
+          {app.name}
+        </a>
+      ))}
+    </p>
+  );
+}
+
+function Volumes({ project: { namespace, name, apps }, nowMs }: ProjectProps) {
+  const listing = useVolumes(namespace);
+  const claims = useLive<Observed<PersistentVolumeClaim>>(pathOf("v1", "persistentvolumeclaims", namespace)).items;
+  // The volume of a removed service still has data.
+  const own = claims.filter(({ metadata }) => metadata.labels?.[composeProjectLabel] === name);
+  const volumes = listing.value?.items.filter(
+    (volume) =>
+      own.some(({ metadata }) => metadata.name === volume.claim) || apps.some((app) => usesVolume(app, volume, claims)),
+  );
+  return (
+    <Card title={strings.volumes} actions={<a href={linkTo("data", "backups")}>{strings.backups}</a>}>
+      <ListState listing={listing} />
+      {volumes?.length === 0 && <p>{strings.noVolumes}</p>}
+      {volumes?.[0] && (
+        <VolumeTable
+          volumes={volumes}
+          appsOf={(volume) => apps.filter((app) => usesVolume(app, volume, claims))}
+          none={strings.noVolumes}
+          nowMs={nowMs}
+        />
+      )}
+    </Card>
+  );
+}
+
+interface VariablesProps {
+  readonly apps: readonly App[];
+  readonly namespace: string;
+  readonly ofProject: readonly string[];
+}
+
+/** Only names. Each service's Environment tab shows and changes the values. */
+function Variables({ apps, namespace, ofProject }: VariablesProps) {
+  const containers = (app: App) => containersOf(app.template);
+  const { storeOf } = useStores(namespace, apps.flatMap(containers).flatMap(sourcesOf));
+  const namesOf = (app: App) => containers(app).flatMap((one) => variablesOf(one, storeOf).map(({ name }) => name));
+  const list = (names: readonly string[]) => <dd class="mono">{[...new Set(names)].join(", ") || strings.none}</dd>;
+  return (
+    <Card title={strings.variables}>
+      <dl class="project-variables">
+        {ofProject.length > 0 && (
+          <div>
+            <dt>{strings.ofProject}</dt>
+            {list(ofProject)}
+          </div>
+        )}
+        {apps.map((app) => (
+          <div key={app.uid}>
+            <dt>
+              <a href={linkToApp(app, "environment")}>{app.name}</a>
+            </dt>
+            {list(namesOf(app))}
+          </div>
+        ))}
+      </dl>
+    </Card>
+  );
+}

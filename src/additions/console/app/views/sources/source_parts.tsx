@@ -1,0 +1,99 @@
+import type { ComponentChildren } from "preact";
+import { ageOf } from "../../../../../lib/duration.ts";
+import type { Commit } from "../../../../sources/git/git.ts";
+import type { Source } from "../../../../sources/source.ts";
+import { shortCommit, stateText } from "../../../../sources/source_text.ts";
+import { linkTo } from "../../hooks.ts";
+import { Badge, Notice } from "../../ui/index.ts";
+import { strings } from "./strings.ts";
+
+const tones = {
+  Synced: "good",
+  Syncing: "info",
+  Progressing: "info",
+  Drifted: "warning",
+  Waiting: "warning",
+  Degraded: "bad",
+  Failed: "bad",
+  Paused: "neutral",
+} as const;
+
+export function StateBadge({ source }: { readonly source: Parameters<typeof stateText>[0] }) {
+  return <Badge tone={tones[stateText(source)]}>{stateText(source)}</Badge>;
+}
+
+/** The source with its state and its deployed commit. */
+export function SourceLine({ source }: { readonly source: Source }) {
+  const { name, spec, status } = source;
+  return (
+    <p class="source-commit">
+      <a href={linkTo("sources", name)}>{name}</a> <StateBadge source={source} />{" "}
+      {status.applied && <CommitLine commit={status.applied.commit} />}
+      <small>{`${spec.url} ${spec.ref}`}</small>
+    </p>
+  );
+}
+
+interface StateNoticeProps {
+  readonly source: Source;
+  /** Shown if a commit waits for approval (default: a link to the source's page). */
+  readonly children?: ComponentChildren;
+}
+
+export function StateNotice({ source: { name, pausedBy, state, status }, children }: StateNoticeProps) {
+  const { applying, error, rollouts = [] } = status;
+  if (pausedBy !== undefined) return <Notice tone="info">{strings.pausedBy(pausedBy)}</Notice>;
+  if (applying !== undefined)
+    return (
+      <Notice tone="info">
+        {strings.applying} <CommitLine commit={applying} />
+      </Notice>
+    );
+  if (state !== "Failed" || error === undefined)
+    return rollouts[0] ? (
+      <Notice tone="info">
+        <div class="source-message">{rollouts.map((one) => `${one.object.name}: ${one.message}`).join("\n")}</div>
+      </Notice>
+    ) : null;
+  const { commit, hazards, reason, message } = error;
+  const title = hazards ? strings.waiting : reason === "Degraded" ? strings.degraded : strings.rejected;
+  return (
+    <Notice tone={hazards ? "warning" : "bad"}>
+      <strong>
+        {commit === undefined && reason !== "Degraded" ? strings.failed : `${title} `}
+        {commit && <CommitLine commit={commit} />}
+      </strong>
+      <div class="source-message">{hazards?.map((hazard) => hazard.message).join("\n") ?? message}</div>
+      {hazards && (children ?? <a href={linkTo("sources", name)}>{strings.approve}</a>)}
+    </Notice>
+  );
+}
+
+export function Commits({ source, nowMs }: { readonly source: Source; readonly nowMs: number }) {
+  return (
+    <ul class="deploy-changes">
+      {source.status.history?.map(({ commit, at, isOk }) => (
+        <li key={at} class="row">
+          <Badge tone={isOk ? "good" : "bad"}>{isOk ? strings.applied : strings.notApplied}</Badge>
+          <span>
+            <CommitLine commit={commit} />
+          </span>
+          <small>{strings.byAuthor(commit.author, ago(at, nowMs))}</small>
+        </li>
+      ))}
+    </ul>
+  );
+}
+
+export function CommitLine({ commit }: { readonly commit: Commit }) {
+  return (
+    <>
+      <code title={commit.id}>{shortCommit(commit)}</code> {commit.subject}
+    </>
+  );
+}
+
+/** The server's clock may be ahead of the browser's. */
+export function ago(time: string | undefined, nowMs: number): string {
+  return time === undefined ? strings.never : strings.ago(ageOf(time, Math.max(nowMs, Date.parse(time))));
+}

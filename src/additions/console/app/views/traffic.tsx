@@ -1,0 +1,223 @@
+import { useEffect, useRef, useState } from "preact/hooks";
+import { formatBytes } from "../../../../lib/byte_size.ts";
+import type { ClusterTraffic, TrafficFlow, TrafficPeer } from "../../../wherry_api/metrics/traffic_report.ts";
+import { Health } from "../components.tsx";
+import { linkTo, usePolled } from "../hooks.ts";
+import type { App } from "../model/apps.ts";
+import { boxHeight, boxWidth, callsOf, keyOf, trafficGraphOf } from "../model/metrics/traffic_graph.ts";
+import { strings } from "../strings.ts";
+
+const { traffic: texts } = strings;
+
+interface TrafficProps {
+  readonly apps: readonly App[];
+  readonly chosen: string | undefined;
+  readonly choose: (key: string | undefined) => void;
+}
+
+export const keyOfApp = ({ kind, namespace, name }: App) => keyOf({ kind, namespace, name });
+
+/** Traffic between apps, as a graph and as a table. */
+export function Traffic({ apps, chosen, choose }: TrafficProps) {
+  const traffic = usePolled<ClusterTraffic>("/wherry/v1/traffic", 5000);
+  const known = new Map(apps.map((app) => [keyOfApp(app), app]));
+  const calls = (traffic.value?.calls ?? []).filter(({ from, to }) => known.has(keyOf(from)) || known.has(keyOf(to)));
+  return (
+    <section class="card traffic">
+      <h2>{texts.title}</h2>
+      {traffic.value === undefined && traffic.failure === undefined && <p class="quiet">{strings.home.wait}</p>}
+      {traffic.failure !== undefined && <p class="quiet">{texts.failed}</p>}
+      {traffic.value !== undefined && calls.length === 0 && <p class="quiet">{texts.none}</p>}
+      {calls.length > 0 && (
+        <>
+          <p class="quiet">{texts.hint}</p>
+          <Drawing calls={calls} known={known} chosen={chosen} choose={choose} />
+          <details>
+            <summary>{texts.table}</summary>
+            <Table calls={calls} />
+          </details>
+        </>
+      )}
+      {(traffic.value?.silent.length ?? 0) > 0 && (
+        <p class="quiet">
+          {texts.silent}
+          {traffic.value?.silent.join(", ")}
+        </p>
+      )}
+    </section>
+  );
+}
+
+interface DrawingProps extends Omit<TrafficProps, "apps"> {
+  readonly calls: readonly TrafficFlow[];
+  readonly known: ReadonlyMap<string, App>;
+}
+
+function Drawing({ calls, known, chosen, choose }: DrawingProps) {
+  const [ref, width] = useWidth();
+  const [hovered, setHovered] = useState<string>();
+  const ends = new Map(calls.flatMap(({ from, to }) => [from, to].map((peer) => [keyOf(peer), peer] as const)));
+  const { boxes, lines, height } = trafficGraphOf([...ends.keys()].sort(outsideFirst), callsOf(calls), width);
+  const focused = hovered ?? (chosen !== undefined && ends.has(chosen) ? chosen : undefined);
+  const near = new Set(
+    lines.filter(({ from, to }) => from === focused || to === focused).flatMap(({ from, to }) => [from, to]),
+  );
+  const isDimmed = (...keys: readonly string[]) => focused !== undefined && !keys.includes(focused);
+  const showsLabels = lines.length <= maxLabelledLines && width > 600;
+  const rates = new Map(calls.map((call) => [`${keyOf(call.from)} ${keyOf(call.to)}`, rateText(call)]));
+  return (
+    <>
+      <div class="drawing" ref={ref} style={{ height: `${height}px` }}>
+        <svg width={width} height={height} aria-hidden="true">
+          <defs>
+            <marker
+              id="tip"
+              viewBox="0 0 8 8"
+              refX="4"
+              refY="4"
+              markerWidth="9"
+              markerHeight="9"
+              markerUnits="userSpaceOnUse"
+              orient="auto"
+            >
+              <path d="M0 0L8 4L0 8z" />
+            </marker>
+          </defs>
+          {lines.map(({ from, to, path, width: thickness }) => (
+            <path
+              key={`${from} ${to}`}
+              class={isDimmed(from, to) ? "line far" : "line"}
+              d={path}
+              stroke-width={thickness}
+              marker-end="url(#tip)"
+            />
+          ))}
+          {showsLabels &&
+            lines.map(({ from, to, middle: [x, y] }) => (
+              <text key={`${from} ${to}`} x={x} y={y + 4} text-anchor="middle">
+                {rates.get(`${from} ${to}`)}
+              </text>
+            ))}
+        </svg>
+        {boxes.map(({ key, x, y }) => (
+          <button
+            type="button"
+            key={key}
+            class={`box ${focused !== undefined && key !== focused && !near.has(key) ? "far" : ""}`}
+            aria-pressed={key === chosen}
+            style={{ left: `${x}px`, top: `${y}px`, width: `${boxWidth}px`, height: `${boxHeight}px` }}
+            onClick={() => choose(key === chosen ? undefined : key)}
+            onMouseEnter={() => setHovered(key)}
+            onMouseLeave={() => setHovered(undefined)}
+          >
+            <BoxText peer={ends.get(key)} app={known.get(key)} />
+          </button>
+        ))}
+      </div>
+      <div aria-live="polite">
+        {chosen !== undefined && <Chosen calls={calls} chosen={chosen} app={known.get(chosen)} />}
+      </div>
+    </>
+  );
+}
+
+/** With more lines than this, their labels would be unreadable and are omitted. */
+const maxLabelledLines = 12;
+
+const outsideFirst = (a: string, b: string) => Number(a.includes("/")) - Number(b.includes("/")) || a.localeCompare(b);
+
+const nameOf = (peer: TrafficPeer) => ("name" in peer ? peer.name : texts.ends[peer.kind]);
+
+function BoxText({ peer, app }: { readonly peer: TrafficPeer | undefined; readonly app: App | undefined }) {
+  if (peer === undefined) return null;
+  return (
+    <>
+      <b class="box-name" title={nameOf(peer)}>
+        {nameOf(peer)}
+      </b>
+      {app !== undefined ? <Health health={app.health} /> : <small>{"name" in peer ? peer.namespace : ""}</small>}
+    </>
+  );
+}
+
+function rateText({ bytesPerSecond, requestsPerSecond }: TrafficFlow): string {
+  if (requestsPerSecond !== undefined) return `${amount(requestsPerSecond)}/s`;
+  return `${formatBytes(bytesPerSecond)}/s`;
+}
+
+const amount = (value: number) => (value < 10 ? value.toFixed(1) : String(Math.round(value)));
+
+interface ChosenProps {
+  readonly calls: readonly TrafficFlow[];
+  readonly chosen: string;
+  readonly app: App | undefined;
+}
+
+function Chosen({ calls, chosen, app }: ChosenProps) {
+  const called = calls.filter(({ from }) => keyOf(from) === chosen).map((call) => ({ peer: call.to, call }));
+  const callers = calls.filter(({ to }) => keyOf(to) === chosen).map((call) => ({ peer: call.from, call }));
+  const list = (title: string, all: typeof called) =>
+    all.length > 0 && (
+      <p>
+        {title} {all.map(({ peer, call }) => `${nameOf(peer)} (${rateText(call)})`).join(", ")}
+      </p>
+    );
+  return (
+    <div class="chosen">
+      {app !== undefined && (
+        <a href={linkTo("app", app.namespace, app.typeName, app.name)}>{`${texts.open} ${app.name}`}</a>
+      )}
+      {list(texts.calledBy, callers)}
+      {list(texts.calls, called)}
+      {called.length + callers.length === 0 && <p>{texts.noTraffic}</p>}
+    </div>
+  );
+}
+
+function Table({ calls }: { readonly calls: readonly TrafficFlow[] }) {
+  const fullName = (peer: TrafficPeer) => ("name" in peer ? `${peer.namespace}/${peer.name}` : nameOf(peer));
+  return (
+    <table>
+      <thead>
+        <tr>
+          <th>{texts.caller}</th>
+          <th>{texts.called}</th>
+          <th class="number">{texts.connections}</th>
+          <th class="number">{texts.bytes}</th>
+          <th class="number">{texts.requests}</th>
+        </tr>
+      </thead>
+      <tbody>
+        {calls.map((call) => (
+          <tr key={`${keyOf(call.from)} ${keyOf(call.to)}`}>
+            <td data-name={texts.caller}>{fullName(call.from)}</td>
+            <td data-name={texts.called}>{fullName(call.to)}</td>
+            <td class="number" data-name={texts.connections}>
+              {call.connections}
+            </td>
+            <td class="number" data-name={texts.bytes}>
+              {formatBytes(call.bytesPerSecond)}
+            </td>
+            <td class="number" data-name={texts.requests}>
+              {call.requestsPerSecond === undefined ? "" : amount(call.requestsPerSecond)}
+            </td>
+          </tr>
+        ))}
+      </tbody>
+    </table>
+  );
+}
+
+/** Returns a ref, and the current width of its element. */
+function useWidth() {
+  const ref = useRef<HTMLDivElement>(null);
+  const [width, setWidth] = useState(600);
+  useEffect(() => {
+    const element = ref.current;
+    if (element === null) return undefined;
+    const observer = new ResizeObserver(() => setWidth(element.clientWidth));
+    observer.observe(element);
+    return () => observer.disconnect();
+  }, []);
+  return [ref, width] as const;
+}

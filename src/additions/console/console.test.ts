@@ -1,0 +1,191 @@
+import { expect, test } from "bun:test";
+import { gunzipSync } from "node:zlib";
+import { VirtualClock } from "../../sim/clock.ts";
+import { SeededRandom } from "../../sim/random.ts";
+import { withConsole } from "./console.ts";
+
+const host = "192.0.2.11:6443";
+
+function server(caKeyPem = "key") {
+  const clock = new VirtualClock();
+  const authorizations: (string | null)[] = [];
+  const received: Headers[] = [];
+  const record = (request: Request) => {
+    received.push(request.headers);
+    authorizations.push(request.headers.get("authorization"));
+    return Promise.resolve(new Response("from the API"));
+  };
+  const handler = withConsole({
+    api: { fetch: record, upgrade: record },
+    app: async () => ({ "app.js": "script", "app.css": "style", "part-1.js": "part" }),
+    address: host,
+    isValidToken: async (token) => token.startsWith("good"),
+    caKeyPem,
+    clock,
+    random: new SeededRandom(1),
+  });
+  const request = (method: string, path: string, headers: Record<string, string> = {}, body?: unknown) =>
+    new Request(`https://${host}${path}`, {
+      method,
+      headers: { host, ...headers },
+      ...(body === undefined ? {} : { body: JSON.stringify(body) }),
+    });
+  const peer = { address: "192.0.2.1" };
+  return {
+    clock,
+    authorizations,
+    received,
+    send: (...args: Parameters<typeof request>) => handler.fetch(request(...args), peer),
+    upgrade: (headers: Record<string, string>) => handler.upgrade(request("GET", "/api/v1/x", headers), peer),
+  };
+}
+
+const origin = { origin: `https://${host}` };
+
+async function sessionOf(instance: ReturnType<typeof server>) {
+  const response = await instance.send("POST", "/console/session", origin, { token: "good" });
+  expect(response.status).toBe(200);
+  const { key }: { key: string } = await response.json();
+  const cookie = (response.headers.get("set-cookie") ?? "").split(";")[0] ?? "";
+  const socket = { "sec-websocket-protocol": `v5.channel.k8s.io, wherry-session-key.${key}` };
+  return { cookie, key, own: { "x-wherry-console": key }, socket };
+}
+
+const cookieOf = async (instance: ReturnType<typeof server>) => (await sessionOf(instance)).cookie;
+
+test("the cookie is useless without its own key, and no response to the cookie reveals the key", async () => {
+  const instance = server();
+  const [{ cookie, key, own }, other] = [await sessionOf(instance), await sessionOf(instance)];
+  for (const guess of ["1", "", "null", other.key, key.slice(1), `${key}0`]) {
+    await instance.send("GET", "/api/v1/pods", { cookie, ...origin, "x-wherry-console": guess });
+    await instance.upgrade({ cookie, ...origin, "sec-websocket-protocol": `wherry-session-key.${guess}` });
+  }
+  await instance.upgrade({ cookie, ...origin });
+  await instance.send("GET", "/api/v1/pods", own);
+  expect(new Set(instance.authorizations)).toEqual(new Set([null]));
+  expect(await (await instance.send("GET", "/console/", { cookie })).text()).not.toContain(key);
+});
+
+test("the API receives neither the cookie nor the key", async () => {
+  const instance = server();
+  const { cookie, key, own, socket } = await sessionOf(instance);
+  await instance.send("GET", "/api/v1/namespaces/a/pods/b/proxy/", { cookie, ...own });
+  await instance.upgrade({ cookie, ...origin, ...socket });
+  expect(instance.authorizations).toEqual(["Bearer good", "Bearer good"]);
+  expect(JSON.stringify(instance.received.map((headers) => [...headers]))).not.toMatch(new RegExp(`${key}|__Host`));
+  expect(instance.received[1]?.get("sec-websocket-protocol")).toBe("v5.channel.k8s.io");
+});
+
+test("a link signs in once, and not after two minutes", async () => {
+  const instance = server();
+  const code = async () => {
+    const response = await instance.send("POST", "/console/code", { authorization: "Bearer good" });
+    const given: { code: string; address: string } = await response.json();
+    expect(given.address).toBe(host);
+    return given.code;
+  };
+  const enter = async (body: unknown) => (await instance.send("POST", "/console/session", origin, body)).status;
+  const first = await code();
+  expect(await enter({ code: first })).toBe(200);
+  expect(await enter({ code: first })).toBe(401);
+  // The same page may reuse its code, because the first response may have been lost.
+  const [second, page] = [await code(), "a page"];
+  expect([await enter({ code: second, page }), await enter({ code: second, page })]).toEqual([200, 200]);
+  expect([await enter({ code: second, page: "another" }), await enter({ code: second })]).toEqual([401, 401]);
+  const late = await code();
+  await instance.clock.advance(120_000);
+  expect(await enter({ code: late })).toBe(401);
+  expect((await instance.send("POST", "/console/code", { authorization: "Bearer bad" })).status).toBe(401);
+  expect((await instance.send("POST", "/console/code")).status).toBe(400);
+});
+
+test("a session is valid only for the page's own requests, on every server of the cluster, for twelve hours", async () => {
+  const instance = server();
+  const { cookie, own, socket } = await sessionOf(instance);
+  await instance.send("GET", "/api/v1/pods", { cookie, ...own });
+  // Without the key, this could be a link, an image or a form on any site.
+  await instance.send("GET", "/api/v1/pods", { cookie });
+  await instance.upgrade({ cookie, ...socket, ...origin });
+  await instance.upgrade({ cookie, ...socket, origin: "https://elsewhere.example" });
+  await instance.upgrade({ cookie, ...socket });
+  expect(instance.authorizations).toEqual(["Bearer good", null, "Bearer good", null, null]);
+
+  const [sibling, otherCluster] = [server(), server("another key")];
+  for (const other of [sibling, otherCluster]) await other.send("GET", "/api/v1/pods", { cookie, ...own });
+  expect([...sibling.authorizations, ...otherCluster.authorizations]).toEqual(["Bearer good", null]);
+
+  await instance.clock.advance(12 * 3_600_000);
+  await instance.send("GET", "/api/v1/pods", { cookie, ...own });
+  expect(instance.authorizations.at(-1)).toBeNull();
+});
+
+test("scripts cannot read the cookie, and a modified cookie is ignored", async () => {
+  const instance = server();
+  const response = await instance.send("POST", "/console/session", origin, { token: "good" });
+  expect(response.headers.get("set-cookie")).toMatch(/^__Host-wherry=.*; Path=\/; Secure; HttpOnly; SameSite=Strict$/);
+  expect(response.headers.get("set-cookie")).not.toContain("good");
+  const { cookie, own } = await sessionOf(instance);
+  for (const wrong of [`${cookie.slice(0, -4)}AAAA`, "__Host-wherry=", "__Host-wherry=%%%", "other=1"])
+    await instance.send("GET", "/api/v1/pods", { cookie: wrong, ...own });
+  expect(instance.authorizations).toEqual([null, null, null, null]);
+});
+
+test("signing in requires a valid token and a same-origin request", async () => {
+  const instance = server();
+  const enter = async (headers: Record<string, string>, body: unknown) =>
+    (await instance.send("POST", "/console/session", headers, body)).status;
+  expect(await enter(origin, { token: "bad" })).toBe(401);
+  expect(await enter({ origin: "https://elsewhere.example" }, { token: "good" })).toBe(403);
+  expect(await enter({}, { token: "good" })).toBe(403);
+  expect(await enter(origin, { token: "" })).toBe(400);
+  expect(await enter(origin, "text")).toBe(400);
+});
+
+test("the page has a strict content security policy, and other paths go to the API", async () => {
+  const instance = server();
+  const page = await instance.send("GET", "/console/");
+  const policy = page.headers.get("content-security-policy") ?? "";
+  expect(policy).toContain("default-src 'none'; script-src 'self' 'nonce-");
+  expect(policy).not.toContain("unsafe");
+  expect(await page.text()).toContain(`nonce="${/'nonce-([^']+)'/.exec(policy)?.[1]}"`);
+  expect(await (await instance.send("GET", "/console/app.js")).text()).toBe("script");
+  expect(await (await instance.send("GET", "/console/part-1.js")).text()).toBe("part");
+  expect((await instance.send("GET", "/console/part-2.js")).status).toBe(404);
+  expect((await instance.send("GET", "/console")).headers.get("location")).toBe("/console/");
+  expect((await instance.send("GET", "/console/other")).status).toBe(404);
+  expect(await (await instance.send("GET", "/consoles")).text()).toBe("from the API");
+});
+
+test("the app is served compressed, and with 304 if it is unchanged", async () => {
+  const instance = server();
+  const first = await instance.send("GET", "/console/app.js", { "accept-encoding": "gzip, br" });
+  expect(first.headers.get("content-encoding")).toBe("gzip");
+  expect(gunzipSync(await first.arrayBuffer()).toString()).toBe("script");
+  const again = await instance.send("GET", "/console/app.js", { "if-none-match": first.headers.get("etag") ?? "" });
+  expect(again.status).toBe(304);
+});
+
+test("a token that is too long for a cookie is rejected with that reason", async () => {
+  const instance = server();
+  const response = await instance.send("POST", "/console/session", origin, { token: "good".padEnd(3500, "!") });
+  expect([response.status, (await response.json()).message]).toEqual([400, expect.stringContaining("3500 characters")]);
+});
+
+test("the page indicates whether the request had a session", async () => {
+  const instance = server();
+  const page = async (headers: Record<string, string>) => (await instance.send("GET", "/console/", headers)).text();
+  expect(await page({})).toContain('name="session" content="false"');
+  expect(await page({ cookie: await cookieOf(instance) })).toContain('name="session" content="true"');
+});
+
+test("a signed-in user's page is compressed, and shows its frame before any script has loaded", async () => {
+  const instance = server();
+  const response = await instance.send("GET", "/console/", {
+    cookie: await cookieOf(instance),
+    "accept-encoding": "gzip",
+  });
+  const text = gunzipSync(await response.arrayBuffer()).toString();
+  expect(text).toMatch(/<style nonce="[^"]+">style<\/style>.*Wherry.*Checking/s);
+  expect(text).not.toContain("stylesheet");
+  expect(await (await instance.send("GET", "/console/")).text()).not.toContain("Overview");
+});

@@ -1,0 +1,202 @@
+/**
+ * OpenID Connect sign-in: the authorization code flow (OpenID Connect Core 1.0, 3.1) with PKCE (RFC 7636), for a public
+ * or a confidential client. The server redeems the code, so scripts never see a token or the client secret.
+ */
+import { createHash } from "node:crypto";
+import { z } from "zod";
+import type { ClientInit, HttpClient } from "../../env/http.ts";
+import { describeError, type Log } from "../../env/log.ts";
+import { clientCredentials, withoutSecret } from "./client_credentials.ts";
+import { type CookieKeyOptions, EncryptedCookie } from "./encrypted_cookie.ts";
+import { fitsBrowsers, type SessionCookie } from "./session_cookie.ts";
+
+export interface Issuer {
+  readonly issuerUrl: string;
+  readonly clientId: string;
+  /** Absent for a public client. */
+  readonly clientSecret?: string | undefined;
+  readonly usernameClaim: string;
+  readonly groupsClaim?: string | undefined;
+  /** The issuer's CA certificate in PEM format (default: the system CAs). */
+  readonly caPem?: string | undefined;
+  readonly httpClient: HttpClient;
+  readonly log: Log;
+}
+
+export interface OidcOptions extends CookieKeyOptions {
+  readonly issuer: Issuer;
+  readonly session: SessionCookie;
+  readonly isValidToken: (token: string) => Promise<boolean>;
+}
+
+/** The page has a fixed message for each reason, so it never displays text from the URL. */
+export type OidcFailure = "unreachable" | "stale" | "denied" | "client" | "refused" | "unknown" | "long";
+
+export const callbackPath = "/console/oidc/callback";
+
+const https = z.url({ protocol: /^https$/ });
+const Discovery = z.object({
+  issuer: z.string(),
+  authorization_endpoint: https,
+  token_endpoint: https,
+  scopes_supported: z.array(z.string()).default([]),
+  token_endpoint_auth_methods_supported: z.array(z.string()).default(["client_secret_basic"]),
+});
+const Tokens = z.object({ id_token: z.string() });
+const Claims = z.object({ nonce: z.string() });
+const Attempt = z.object({ state: z.string(), nonce: z.string(), verifier: z.string(), redirectUri: z.string() });
+
+/** A browser is waiting. The POST that redeems a code is never resent. */
+const limits = { totalMs: 10_000, attempts: 2, maxBytes: 1 << 20 };
+/**
+ * The discovery document is cached, so that unauthenticated clients cannot trigger a request to the issuer each time.
+ */
+const discoveryCacheMs = 10_000;
+
+export class OidcSignIn {
+  readonly #options: OidcOptions;
+  readonly #attempt: EncryptedCookie<z.infer<typeof Attempt>>;
+  #discovery: { readonly atMs: number; readonly found: Promise<z.infer<typeof Discovery> | undefined> } | undefined;
+
+  constructor(options: OidcOptions) {
+    this.#options = options;
+    // SameSite=Lax, because the cookie must be sent when the issuer redirects the browser back.
+    const spec = { purpose: "wherry console sign-in 1", maxAgeSeconds: 600, content: Attempt };
+    this.#attempt = new EncryptedCookie({ ...spec, name: "__Host-wherry-oidc", sameSite: "Lax" }, options);
+  }
+
+  /** Redirects the browser to the issuer. */
+  async begin(request: Request): Promise<Response> {
+    const { issuer, random } = this.#options;
+    const discovery = await this.#discover();
+    if (discovery === undefined) return failed("unreachable");
+    const randomValue = () => Buffer.from(random.bytes(32)).toString("base64url");
+    const redirectUri = `https://${request.headers.get("host") ?? new URL(request.url).host}${callbackPath}`;
+    const attempt = { state: randomValue(), nonce: randomValue(), verifier: randomValue(), redirectUri };
+    const url = new URL(discovery.authorization_endpoint);
+    const query = {
+      response_type: "code",
+      client_id: issuer.clientId,
+      redirect_uri: redirectUri,
+      scope: scopesOf(issuer, discovery.scopes_supported).join(" "),
+      state: attempt.state,
+      nonce: attempt.nonce,
+      code_challenge: createHash("sha256").update(attempt.verifier).digest("base64url"),
+      code_challenge_method: "S256",
+    };
+    for (const [name, value] of Object.entries(query)) url.searchParams.set(name, value);
+    return redirectTo(url.href, this.#attempt.create(attempt));
+  }
+
+  /** Handles the issuer's redirect back to the console. */
+  async finish(request: Request): Promise<Response> {
+    const { session, isValidToken } = this.#options;
+    const query = new URL(request.url).searchParams;
+    const attempt = this.#attempt.read(request);
+    if (attempt === undefined || query.get("state") !== attempt.state) return failed("stale");
+    const { cleared } = this.#attempt;
+    const code = query.get("code");
+    if (code === null) return failed("denied", cleared);
+    const discovery = await this.#discover();
+    if (discovery === undefined) return failed("unreachable", cleared);
+    const tokens = await this.#redeem(discovery, {
+      grant_type: "authorization_code",
+      code,
+      redirect_uri: attempt.redirectUri,
+      code_verifier: attempt.verifier,
+    });
+    if (typeof tokens === "string") return failed(tokens, cleared);
+    const token = tokens.id_token;
+    if (nonceOf(token) !== attempt.nonce || !(await isValidToken(token))) return failed("unknown", cleared);
+    const { cookie, key } = session.create(token);
+    return fitsBrowsers(cookie) ? redirectTo(`/console/#key=${key}`, cookie, cleared) : failed("long", cleared);
+  }
+
+  /** An issuer may list both methods but accept only the registered one. A rejected client does not use up the code. */
+  async #redeem(discovery: z.infer<typeof Discovery>, grant: Readonly<Record<string, string>>) {
+    const { issuer } = this.#options;
+    const methods = discovery.token_endpoint_auth_methods_supported;
+    const candidates = clientCredentials(issuer, methods);
+    if (candidates.length === 0)
+      issuer.log.warn("the OIDC issuer supports neither client_secret_basic nor client_secret_post", {
+        methods: methods.join(", "),
+      });
+    for (const { headers, fields } of candidates) {
+      const tokens = await this.#request(discovery.token_endpoint, Tokens, {
+        method: "POST",
+        headers: { "content-type": "application/x-www-form-urlencoded", ...headers },
+        body: new URLSearchParams({ ...grant, ...fields }).toString(),
+        // A redirect would send the secret to another URL.
+        ...(issuer.clientSecret === undefined ? {} : { redirect: "manual" }),
+      });
+      if (tokens !== "client") return tokens;
+    }
+    return "client";
+  }
+
+  async #discover(): Promise<z.infer<typeof Discovery> | undefined> {
+    const { clock, issuer } = this.#options;
+    const atMs = clock.monotonicMs();
+    if (this.#discovery === undefined || atMs - this.#discovery.atMs > discoveryCacheMs) {
+      const own = Discovery.refine(
+        (document) => document.issuer === issuer.issuerUrl,
+        "the discovery document's issuer does not match --oidc-issuer-url",
+      );
+      const url = `${issuer.issuerUrl.replace(/\/$/, "")}/.well-known/openid-configuration`;
+      this.#discovery = {
+        atMs,
+        found: this.#request(url, own).then((found) => (typeof found === "string" ? undefined : found)),
+      };
+    }
+    return this.#discovery.found;
+  }
+
+  /** Logs the cause of a failure. */
+  async #request<T extends object>(
+    url: string,
+    schema: z.ZodType<T>,
+    init: ClientInit = {},
+  ): Promise<T | "client" | "refused"> {
+    const { issuer } = this.#options;
+    const { httpClient, caPem, log } = issuer;
+    let isClientRejected = false;
+    try {
+      const tls = caPem === undefined ? {} : { caPem };
+      const response = await httpClient.fetch(url, { ...init, tls, isOutside: true, limits });
+      const text = await response.text();
+      if (response.ok) return schema.parse(JSON.parse(text));
+      isClientRejected = response.status === 401 || /"(invalid|unauthorized)_client"/.test(text);
+      throw new Error(`HTTP status ${response.status}: ${withoutSecret(text, issuer).slice(0, 300)}`);
+    } catch (error) {
+      log.warn("console sign-in through the OIDC issuer failed", { url, error: describeError(error) });
+      return isClientRejected ? "client" : "refused";
+    }
+  }
+}
+
+/**
+ * The scopes for the claims that the API reads. The groups scope is not standard, and issuers reject unknown scopes, so
+ * it is requested only if the issuer lists it.
+ */
+function scopesOf({ usernameClaim, groupsClaim }: Issuer, supported: readonly string[]): string[] {
+  const nameScopes = usernameClaim === "sub" ? [] : [usernameClaim === "email" ? "email" : "profile"];
+  const groupScopes = groupsClaim === undefined ? [] : [groupsClaim, "groups"].filter((one) => supported.includes(one));
+  return [...new Set(["openid", ...nameScopes, ...groupScopes])];
+}
+
+function nonceOf(token: string): string | undefined {
+  try {
+    return Claims.parse(JSON.parse(Buffer.from(token.split(".")[1] ?? "", "base64url").toString())).nonce;
+  } catch {
+    return undefined;
+  }
+}
+
+const failed = (reason: OidcFailure, ...cookies: readonly string[]) =>
+  redirectTo(`/console/#failed=${reason}`, ...cookies);
+
+function redirectTo(location: string, ...cookies: readonly string[]): Response {
+  const headers = new Headers({ location, "cache-control": "no-store", "referrer-policy": "no-referrer" });
+  for (const cookie of cookies) headers.append("set-cookie", cookie);
+  return new Response(null, { status: 303, headers });
+}

@@ -1,0 +1,95 @@
+import { expect, test } from "bun:test";
+import type { Peer } from "../../env/http.ts";
+import { VirtualClock } from "../../sim/clock.ts";
+import { SeededRandom } from "../../sim/random.ts";
+import { withConsole } from "./console.ts";
+import { withPublicHost } from "./public_host.ts";
+import { sessionCookie } from "./session_cookie.ts";
+
+const host = "console.example.com";
+const peer: Peer = { address: "192.0.2.12", certificate: { commonName: "proxy", organizations: ["system:masters"] } };
+
+function server() {
+  const key = { caKeyPem: "key", clock: new VirtualClock(), random: new SeededRandom(1) };
+  const seen: { authorization: string | null; peer: Peer }[] = [];
+  const api = async (request: Request, from: Peer) => {
+    seen.push({ authorization: request.headers.get("authorization"), peer: from });
+    return new Response("from the API");
+  };
+  const inner = withConsole({
+    ...key,
+    api: { fetch: api, upgrade: api },
+    app: async () => ({ "app.js": "script" }),
+    address: "192.0.2.11:6443",
+    isValidToken: async () => true,
+    publicHost: async () => host,
+  });
+  const handler = withPublicHost(inner, sessionCookie(key));
+  const request = (path: string, headers: Record<string, string> = {}) =>
+    new Request(`https://${host}${path}`, {
+      headers: { "x-wherry-console-host": "1", "x-real-ip": "198.51.100.7", ...headers },
+    });
+  const status = async (...args: Parameters<typeof request>) => (await handler.fetch(request(...args), peer)).status;
+  const session = sessionCookie(key).create("ada");
+  const cookie = session.cookie.split(";")[0] ?? "";
+  return {
+    handler,
+    request,
+    status,
+    seen,
+    cookie,
+    key: session.key,
+    page: { cookie, "x-wherry-console": session.key },
+  };
+}
+
+test("without a session, the hostname serves only the console's page", async () => {
+  const { status, seen, cookie } = server();
+  expect([await status("/"), await status("/console/"), await status("/console/app.js")]).toEqual([302, 200, 200]);
+  for (const path of ["/version", "/healthz", "/cacerts", "/api/v1/pods", "/console/../version"])
+    for (const headers of [
+      {},
+      { cookie },
+      { cookie, "x-wherry-console": "1" },
+      { authorization: "Bearer admin", "x-wherry-console": "1" },
+    ])
+      expect([path, await status(path, headers)]).toEqual([path, 401]);
+  expect(seen).toEqual([]);
+});
+
+test("a session acts as its user, never as the proxy's certificate, and the client's address is recorded", async () => {
+  const { status, seen, page } = server();
+  expect(await status("/wherry/v1/agents", { ...page, authorization: "Bearer other" })).toBe(200);
+  expect(seen).toEqual([
+    { authorization: "Bearer ada", peer: { address: peer.address, forwardedFor: "198.51.100.7" } },
+  ]);
+});
+
+test("the routes for nodes are not served even with a session", async () => {
+  const { status, page } = server();
+  for (const path of ["/wherry/v1/join", "/wherry/v1/%6Aoin/", "/wherry/v1/agent/join"])
+    expect(await status(path, page)).toBe(404);
+});
+
+test("only the console's own origin can open a WebSocket", async () => {
+  const { handler, request, seen, cookie, key } = server();
+  const socket = { cookie, "sec-websocket-protocol": `wherry-session-key.${key}` };
+  for (const origin of [
+    "https://shop.example.com",
+    `http://${host}`,
+    `https://${host}:8443`,
+    "null",
+    `https://${host}`,
+  ])
+    await handler.upgrade(request("/api/v1/namespaces/a/pods/b/exec", { ...socket, origin }), peer);
+  expect(seen.map(({ authorization }) => authorization)).toEqual(["Bearer ada"]);
+});
+
+test("the sign-in link under the hostname names the server that created its code", async () => {
+  const request = new Request("https://192.0.2.11:6443/console/code", {
+    method: "POST",
+    headers: { authorization: "Bearer ada" },
+  });
+  const { code, link } = await (await server().handler.fetch(request, peer)).json();
+  expect(link).toBe(`https://${host}/console/#code=${code}_192_0_2_11`);
+});

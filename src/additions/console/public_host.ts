@@ -1,0 +1,43 @@
+/** Restricts the requests that the ingress proxy forwards for the console's hostname, which may be on the internet. */
+import type { HttpHandler, Peer } from "../../env/http.ts";
+import { parseIp } from "../../lib/ip.ts";
+import { consoleHostHeader } from "../wherry_api/networking/console_ingress.ts";
+import { isConsolePath, messageResponse, pathOf, requestKey, socketKey } from "./requests.ts";
+import type { SessionCookie } from "./session_cookie.ts";
+
+/** Routes for nodes. A join token can sign in, so a session alone does not exclude them. */
+const nodeRoutes = /\/wherry\/+v1\/+(join|agent)\b/;
+
+/** Must be the port's outermost handler. Other requests pass through unchanged. */
+export function withPublicHost(inner: HttpHandler, cookie: SessionCookie): HttpHandler {
+  const rejection = (request: Request, key: string | undefined): Response | undefined => {
+    request.headers.delete("authorization");
+    const path = pathOf(request.url);
+    if (path === "/") return new Response(null, { status: 302, headers: { location: "/console/" } });
+    if (nodeRoutes.test(decoded(path)))
+      return messageResponse(404, "Nodes cannot connect through the console's hostname. Use a server's address.");
+    if (cookie.tokenOf(request, key) !== undefined) return undefined;
+    return messageResponse(401, "This hostname serves only the web console. Sign in at /console/.");
+  };
+  return {
+    fetch(request, peer) {
+      if (!request.headers.has(consoleHostHeader)) return inner.fetch(request, peer);
+      const response = rejection(request, requestKey(request));
+      if (response !== undefined && !isConsolePath(pathOf(request.url))) return Promise.resolve(response);
+      return inner.fetch(request, proxied(request, peer));
+    },
+    upgrade(request, peer) {
+      if (!request.headers.has(consoleHostHeader)) return inner.upgrade(request, peer);
+      const response = rejection(request, socketKey(request));
+      return response === undefined ? inner.upgrade(request, proxied(request, peer)) : Promise.resolve(response);
+    },
+  };
+}
+
+/** Omits any client certificate, because it would be the proxy's and not the user's. */
+function proxied({ headers }: Request, { address }: Peer): Peer {
+  const client = headers.get("x-real-ip") ?? "";
+  return parseIp(client) === undefined ? { address } : { address, forwardedFor: client };
+}
+
+const decoded = (path: string) => path.replace(/%([0-7][0-9a-f])/gi, (byte) => decodeURIComponent(byte));

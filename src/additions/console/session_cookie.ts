@@ -1,0 +1,52 @@
+/**
+ * The session of a signed-in user. Cookies ignore ports, so every HTTPS application at the console's address receives
+ * the cookie. It is therefore valid only together with a key that the page keeps in its origin's storage.
+ */
+import { timingSafeEqual } from "node:crypto";
+import { z } from "zod";
+import type { Random } from "../../env/random.ts";
+import { type CookieKeyOptions, EncryptedCookie } from "./encrypted_cookie.ts";
+
+const Session = z.object({ token: z.string(), key: z.string() });
+
+export class SessionCookie {
+  readonly #cookie: EncryptedCookie<z.infer<typeof Session>>;
+  readonly #random: Random;
+
+  constructor(options: CookieKeyOptions) {
+    // Releases that accept a cookie without its key use another purpose, so they cannot decrypt this one.
+    const spec = { purpose: "wherry console session 2", maxAgeSeconds: 12 * 3600, content: Session };
+    this.#cookie = new EncryptedCookie({ ...spec, name: "__Host-wherry", sameSite: "Strict" }, options);
+    this.#random = options.random;
+  }
+
+  /** `cookie` is the value of Set-Cookie. */
+  create(token: string): { readonly cookie: string; readonly key: string } {
+    const key = this.#random.bytes(16).toHex();
+    return { cookie: this.#cookie.create({ token, key }), key };
+  }
+
+  /** The value of Set-Cookie that signs out. */
+  get cleared(): string {
+    return this.#cookie.cleared;
+  }
+
+  /** Whether the request has a valid cookie. This does not authenticate it. */
+  isPresent(request: Request): boolean {
+    return this.#cookie.read(request) !== undefined;
+  }
+
+  /** The user's token, if the request has a valid cookie and `key` belongs to that cookie. */
+  tokenOf(request: Request, key: string | undefined): string | undefined {
+    if (key === undefined) return undefined;
+    const session = this.#cookie.read(request);
+    if (session === undefined) return undefined;
+    const [given, expected] = [Buffer.from(key), Buffer.from(session.key)];
+    return given.length === expected.length && timingSafeEqual(given, expected) ? session.token : undefined;
+  }
+}
+
+export const sessionCookie = (options: CookieKeyOptions): SessionCookie => new SessionCookie(options);
+
+/** Browsers silently drop a longer cookie (RFC 6265, 6.1). */
+export const fitsBrowsers = (setCookie: string) => setCookie.length <= 4096;

@@ -1,0 +1,54 @@
+import type { Clock } from "../../env/clock.ts";
+import type { Random } from "../../env/random.ts";
+
+const lifetimeMs = 120_000;
+/** A limit well above normal use. Each code takes a few hundred bytes. */
+const maxCodes = 1000;
+
+interface IssuedCode {
+  readonly token: string;
+  readonly expiresAtMs: number;
+  /** The ID of the page that has redeemed the code. */
+  readonly page?: string;
+}
+
+/** One-time codes that are exchanged for a token, so that no URL contains one. Each is valid only on this server. */
+export class SignInCodes {
+  readonly #clock: Clock;
+  readonly #random: Random;
+  /** Oldest first. */
+  readonly #tokens = new Map<string, IssuedCode>();
+
+  constructor(clock: Clock, random: Random) {
+    this.#clock = clock;
+    this.#random = random;
+  }
+
+  create(token: string): string {
+    this.#dropExpired();
+    const code = this.#random.bytes(16).toHex();
+    this.#tokens.set(code, { token, expiresAtMs: this.#clock.monotonicMs() + lifetimeMs });
+    return code;
+  }
+
+  /**
+   * Returns the token, or undefined if the code is unknown, used or expired. The same `page` may redeem a code again,
+   * because the response may have been lost.
+   */
+  redeem(code: string, page?: string): string | undefined {
+    this.#dropExpired();
+    const found = this.#tokens.get(code);
+    if (found === undefined || (found.page !== undefined && found.page !== page)) return undefined;
+    if (page === undefined) this.#tokens.delete(code);
+    else this.#tokens.set(code, { ...found, page });
+    return found.token;
+  }
+
+  #dropExpired(): void {
+    const nowMs = this.#clock.monotonicMs();
+    for (const [code, { expiresAtMs }] of this.#tokens) {
+      if (expiresAtMs > nowMs && this.#tokens.size < maxCodes) break;
+      this.#tokens.delete(code);
+    }
+  }
+}

@@ -1,0 +1,193 @@
+import { readAnyList } from "../../client/rest/object.ts";
+import { describeError } from "../../env/log.ts";
+import { leaseKind } from "../../kinds/coordination/lease.ts";
+import { configMapKind } from "../../kinds/core/config_map.ts";
+import { namespaceKind } from "../../kinds/core/namespace.ts";
+import type { AnyKind } from "../../kinds/kind.ts";
+import { isAlreadyExists, isForbidden } from "../../kinds/meta/status_error.ts";
+import { type Bundle, implicitNamespace } from "./bundle.ts";
+import { type DeployContext, DeployError, HazardError } from "./context.ts";
+import type { CheckedPlan } from "./dry_run.ts";
+import { type ExecuteOptions, execute } from "./execute/execute.ts";
+import { withLock } from "./execute/lock.ts";
+import { isCompleted, isPublished, reportEntrances, reportOutcomes } from "./execute/outcome.ts";
+import { storeValues } from "./generated_values.ts";
+import { keyOf, type Manifest, refOf } from "./manifest.ts";
+import { createObject, deleteObject } from "./objects.ts";
+import { checkBundle, type Preview, type PreviewOptions } from "./preview.ts";
+import { type DeploymentRecord, recordLabel } from "./record/record.ts";
+import { isWorkload } from "./record/workloads.ts";
+
+export interface ApplyBundleOptions extends PreviewOptions, ExecuteOptions {
+  /** Called after the first checks have passed, before anything is written. `mustRecreate` is called again after it. */
+  readonly onPreviewed?: ((preview: Preview) => Promise<void>) | undefined;
+  /** Called after all checks have passed and the namespaces exist, before the first other object is applied. */
+  readonly onChecked?: ((preview: Preview) => Promise<void>) | undefined;
+}
+
+export interface ApplyResult {
+  /**
+   * All steps have succeeded, and no host or port is taken. For a Compose project, no service failed to start either.
+   */
+  readonly isOk: boolean;
+  /** The errors, which were also reported as events. */
+  readonly errors: readonly string[];
+  readonly preview: Preview;
+  /**
+   * The stored record, with UIDs. After a failure, it also lists the objects that remain. Undefined for unnamed
+   * manifests.
+   */
+  readonly record: DeploymentRecord | undefined;
+}
+
+/**
+ * Rejects with DeployError, and changes nothing, if the preview has problems. After that, an object that fails does
+ * not stop the others, except those that depend on it.
+ */
+export async function applyBundle(
+  given: DeployContext,
+  bundle: Bundle,
+  options: ApplyBundleOptions = {},
+): Promise<ApplyResult> {
+  const { context, errors } = collectingErrors(given);
+  const first = approved(await checkBundle(context, bundle, options), options.digest);
+  await options.onPreviewed?.(first.preview);
+  const run = async (locked: DeployContext, checked: CheckedPlan, created: readonly Manifest[]) => {
+    const preview = withCreated(checked.preview, first.preview, created);
+    for (const text of preview.notes) await context.report({ type: "note", text });
+    const { namespace, project, projectName: name = project, generated = {} } = bundle;
+    if (name !== undefined) await storeValues(locked.api, { namespace, name }, generated);
+    await options.onChecked?.(preview);
+    const isCreated = (key: string) => created.some((one) => keyOf(refOf(one)) === key);
+    for (const one of created) await context.report({ type: "object", object: refOf(one), action: "created" });
+    const report: DeployContext["report"] = (event) =>
+      event.type === "object" && isCreated(keyOf(event.object)) ? undefined : context.report(event);
+    return { checked, preview, record: await execute({ ...locked, report }, checked, options) };
+  };
+  const { checked, preview, record } =
+    first.isIdle && !(await needsRecreation(first, options))
+      ? await run(context, first, [])
+      : await withNamespaces(context, bundle, first.preview, (created, keep) =>
+          withLock(context, first.plan.record?.id, async (locked) => {
+            // Another deploy may have had the lock, and admission policies cannot judge an object in a missing
+            // namespace.
+            const isFinal = first.plan.record === undefined && created.length === 0 && !options.onPreviewed;
+            const last = isFinal ? first : approved(await checkBundle(locked, bundle, options), options.digest);
+            keep();
+            return run(locked, last, created);
+          }),
+        );
+  if (errors.length === 0) {
+    const isProject = bundle.project !== undefined;
+    const changed = [...checked.decisions].flatMap(([step, { action }]) =>
+      step.type === "apply" && action !== "unchanged" ? keyOf(refOf(step.manifest)) : [],
+    );
+    // A plan can apply an object twice. A project's published ports are checked with its services.
+    const last = new Map(manifestsOf(checked).map((one) => [keyOf(refOf(one)), one]));
+    const entrances = [...last.values()].filter((one) => !(isProject && isPublished(one)));
+    await Promise.all([
+      isProject && reportServices(context, checked),
+      reportEntrances(context, entrances, (one) => changed.includes(keyOf(refOf(one)))),
+    ]);
+  }
+  return { isOk: errors.length === 0, errors, preview, record };
+}
+
+export function collectingErrors(given: DeployContext): { context: DeployContext; errors: readonly string[] } {
+  const errors: string[] = [];
+  const report: DeployContext["report"] = (event) => {
+    if (event.type === "error") errors.push(event.text);
+    return given.report(event);
+  };
+  return { context: { ...given, report }, errors };
+}
+
+/** Throws DeployError if the plan has problems, or is not the one that the caller has seen. */
+export function approved(checked: CheckedPlan, digest: string | undefined): CheckedPlan {
+  const { preview, unconfirmed } = checked;
+  const { problems } = preview;
+  if (problems.length > 0) {
+    const message = `nothing was changed, because${problems.length === 1 ? " " : ":\n  "}${problems.join("\n  ")}`;
+    throw unconfirmed.length > 0 ? new HazardError(message, unconfirmed) : new DeployError(message);
+  }
+  if (digest !== undefined && digest !== preview.digest)
+    throw new DeployError("nothing was changed, because the preview is out of date. Review the changes again");
+  return checked;
+}
+
+const manifestsOf = ({ plan }: CheckedPlan) =>
+  plan.steps.flatMap((step) => (step.type === "apply" ? step.manifest : []));
+
+async function needsRecreation(checked: CheckedPlan, { mustRecreate }: PreviewOptions): Promise<boolean> {
+  for (const manifest of manifestsOf(checked).filter(({ kind }) => isWorkload(kind)))
+    if (await mustRecreate?.(manifest)) return true;
+  return false;
+}
+
+/** Reports the namespaces that this apply created as new, although the last check found them already existing. */
+function withCreated(last: Preview, first: Preview, created: readonly Manifest[]): Preview {
+  const keys = created.map((one) => keyOf(refOf(one)));
+  const changes = [
+    ...first.changes.filter(({ object }) => keys.includes(keyOf(object))),
+    ...last.changes.filter(({ object }) => !keys.includes(keyOf(object))),
+  ];
+  return { ...last, changes };
+}
+
+/** Creates the bundle's new namespaces. If `work` fails before it calls `keep`, they are deleted again. */
+async function withNamespaces<T>(
+  context: DeployContext,
+  bundle: Bundle,
+  { changes }: Preview,
+  work: (created: readonly Manifest[], keep: () => void) => Promise<T>,
+): Promise<T> {
+  const isNew = (manifest: Manifest) =>
+    changes.some(({ object, action }) => action === "create" && keyOf(object) === keyOf(refOf(manifest)));
+  const namespaces = [implicitNamespace(bundle) ?? [], bundle.manifests]
+    .flat()
+    .filter((one) => one.kind === namespaceKind && isNew(one));
+  const uids = new Map<Manifest, string | undefined>();
+  try {
+    for (const manifest of namespaces)
+      await createObject(context.api, manifest).then(
+        ({ metadata }) => uids.set(manifest, metadata?.uid),
+        (error: unknown) => isAlreadyExists(error) || Promise.reject(error),
+      );
+    return await work([...uids.keys()], () => uids.clear());
+  } catch (error) {
+    for (const [manifest, uid] of uids)
+      await deleteIfEmpty(context, manifest, uid).catch((cause: unknown) =>
+        context.report({
+          type: "note",
+          text: `the empty namespace ${manifest.name} was created and cannot be deleted: ${describeError(cause)}`,
+        }),
+      );
+    throw error;
+  }
+}
+
+/** Another deploy may have started in the namespace. It creates its Lease first, and its record second. */
+async function deleteIfEmpty({ api }: DeployContext, namespace: Manifest, uid: string | undefined): Promise<void> {
+  const has = (kind: AnyKind, labelSelector?: string) =>
+    readAnyList(api, kind, namespace.name, { labelSelector }).then(
+      ({ items }) => items.length > 0,
+      (error: unknown) => (isForbidden(error) ? false : Promise.reject(error)),
+    );
+  if (!(await has(leaseKind)) && !(await has(configMapKind, recordLabel))) await deleteObject(api, namespace, { uid });
+}
+
+/** Reports the services that did not start, and those that have completed and are not run again. */
+async function reportServices(context: DeployContext, checked: CheckedPlan): Promise<void> {
+  const unchanged = [...checked.decisions].flatMap(([step, { action }]) =>
+    step.type === "apply" && action === "unchanged" && step.manifest.kind.kind === "Deployment" ? step.manifest : [],
+  );
+  const [completed] = await Promise.all([
+    Promise.all(unchanged.map(async (one) => ((await isCompleted(context, one)) ? [one] : []))),
+    reportOutcomes(context, manifestsOf(checked)),
+  ]);
+  for (const { name, namespace } of completed.flat())
+    await context.report({
+      type: "note",
+      text: `${name} has completed and is not run again. To run it, use: wherry rollout restart deployment/${name} -n ${namespace}`,
+    });
+}

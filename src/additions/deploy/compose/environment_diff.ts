@@ -1,0 +1,38 @@
+import { type RestClient, resourcePath } from "../../../client/rest/api_connection.ts";
+import { type AnyObject, findObject } from "../../../client/rest/object.ts";
+import { secretKind } from "../../../kinds/core/secret.ts";
+import { isRecord } from "../../../lib/record.ts";
+import type { FieldChange } from "../field_diff.ts";
+import { type Manifest, podSpecOf } from "../manifest.ts";
+
+const secretName = /^(.*\.(?:containers|initContainers)\[(.+)\]\.env\[(.+)\])\.valueFrom\.secretKeyRef\.name$/;
+
+/**
+ * An environment Secret is named after its contents, so one new value changes the reference of every variable. Lists
+ * only the variables whose values differ, so that an accidental change of a password is visible.
+ */
+export async function withChangedVariables(
+  api: RestClient,
+  { namespace, object }: Manifest,
+  all: readonly Manifest[],
+  fields: readonly FieldChange[],
+): Promise<readonly FieldChange[]> {
+  const { containers = [], initContainers = [] } = podSpecOf(object) ?? {};
+  const oldSecrets = new Map<string, AnyObject | undefined>();
+  const shown: FieldChange[] = [];
+  for (const field of fields) {
+    const [, path, container, variable] = secretName.exec(field.path) ?? [];
+    const env = [...containers, ...initContainers].find(({ name }) => name === container)?.env;
+    const key = env?.find(({ name }) => name === variable)?.valueFrom?.secretKeyRef?.key;
+    const secret = all.find(({ kind, name }) => kind === secretKind && name === field.after)?.object;
+    if (path === undefined || key === undefined || secret === undefined || field.before === undefined) {
+      shown.push(field);
+      continue;
+    }
+    if (!oldSecrets.has(field.before))
+      oldSecrets.set(field.before, await findObject(api, resourcePath(secretKind, namespace, field.before)));
+    const [before, after] = [oldSecrets.get(field.before), secret].map((one) => isRecord(one?.data) && one.data[key]);
+    if (before !== after) shown.push({ path, before: "***", after: "***" });
+  }
+  return shown.length === 0 ? fields : shown;
+}

@@ -1,0 +1,78 @@
+import { type RestClient, resourcePath } from "../../../client/rest/api_connection.ts";
+import { type AnyObject, findObject, readAnyList } from "../../../client/rest/object.ts";
+import { daemonSetKind } from "../../../kinds/apps/daemon_set.ts";
+import { deploymentKind } from "../../../kinds/apps/deployment.ts";
+import { jobKind } from "../../../kinds/batch/job.ts";
+import { namespaceKind } from "../../../kinds/core/namespace.ts";
+import { persistentVolumeClaimKind } from "../../../kinds/core/persistent_volume_claim.ts";
+import { projectLabel } from "../../compose/context.ts";
+import { objectName } from "../../compose/names.ts";
+import { namespaceProject, projectNamespace } from "../../compose/namespace.ts";
+import { DeployError } from "../context.ts";
+import { derivedProjectName, isOtherProject } from "../record/project_name.ts";
+import { readRecord, undefinedIfHidden } from "../record/store.ts";
+
+/** The workloads and claims with the project's label. */
+async function labelledObjects(api: RestClient, namespace: string | undefined, project: string): Promise<AnyObject[]> {
+  const labelSelector = `${projectLabel}=${objectName(project)}`;
+  const lists = [deploymentKind, daemonSetKind, jobKind, persistentVolumeClaimKind].map((kind) =>
+    readAnyList(api, kind, namespace, { labelSelector }).catch(undefinedIfHidden),
+  );
+  return (await Promise.all(lists)).flatMap((list) => list?.items ?? []);
+}
+
+async function exactName(api: RestClient, namespace: string, name: string, objects: readonly AnyObject[]) {
+  const record = await readRecord(api, { type: "compose", name, namespace });
+  if (record !== undefined) return record.id.name;
+  const present = await findObject(api, resourcePath(namespaceKind, undefined, namespace)).catch(undefinedIfHidden);
+  return derivedProjectName(objectName(name), [...objects, { ...present, kind: "Namespace" }]);
+}
+
+/** The exact name of the project that has the same label as `name` in the namespace. Undefined if it is not known. */
+export async function projectNameIn(api: RestClient, namespace: string, name: string): Promise<string | undefined> {
+  return exactName(api, namespace, name, await labelledObjects(api, namespace, name));
+}
+
+/** If a project keeps its data in host directories, only its record remains after `down`. */
+export async function recordedNamespace(
+  api: RestClient,
+  name: string,
+  candidates: readonly string[] = [projectNamespace(name), "default"],
+): Promise<string | undefined> {
+  for (const namespace of candidates) {
+    const record = await readRecord(api, { type: "compose", name, namespace });
+    if (record !== undefined && !isOtherProject(record.id.name, name)) return namespace;
+  }
+  return undefined;
+}
+
+/**
+ * The namespace for a project if the user chose none: the one named after it, unless the project already runs in
+ * `default`, where `wherry apply` puts it. Rejects with DeployError if it has objects in another one.
+ */
+export async function findProjectNamespace(api: RestClient, project: string): Promise<string> {
+  const own = projectNamespace(project);
+  const labelled = await labelledObjects(api, undefined, project);
+  const used = new Set<string>();
+  for (const [namespace, objects] of Map.groupBy(labelled, ({ metadata }) => metadata?.namespace ?? "")) {
+    // my_app and my-app have the same label.
+    const name = await exactName(api, namespace, project, objects);
+    if (name === undefined || !isOtherProject(name, project)) used.add(namespace);
+  }
+  if (used.size === 0 && (await recordedNamespace(api, project)) === "default") return "default";
+  const [other, another] = used.has(own) ? [] : [...used].sort();
+  if (another !== undefined)
+    throw new DeployError(`the project ${project} runs in several namespaces (${[...used].join(", ")}): choose one`);
+  if (other === "default") return other;
+  // Anyone who can edit a namespace can put the project's label there, and would then receive its Secrets.
+  if (other !== undefined)
+    throw new DeployError(
+      `the project ${project} already has objects in the namespace ${other}. To continue there, choose that namespace (-n ${other}). For a separate copy, choose ${own}`,
+    );
+  const present = await findObject(api, resourcePath(namespaceKind, undefined, own)).catch(undefinedIfHidden);
+  const { labels, annotations } = present?.metadata ?? {};
+  const owner = namespaceProject({ labels: labels ?? {}, annotations: annotations ?? {} });
+  if (owner !== undefined && owner !== project)
+    throw new DeployError(`the namespace ${own} belongs to the project ${owner}: choose another name or namespace`);
+  return own;
+}

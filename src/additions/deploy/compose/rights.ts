@@ -1,0 +1,45 @@
+/** The rights that a project needs besides those that its dry runs check. */
+import type { RestClient } from "../../../client/rest/api_connection.ts";
+import { anyObject } from "../../../client/rest/object.ts";
+import { deploymentKind } from "../../../kinds/apps/deployment.ts";
+import { replicaSetKind } from "../../../kinds/apps/replica_set.ts";
+import { eventKind } from "../../../kinds/core/event.ts";
+import { podKind } from "../../../kinds/core/pod.ts";
+import type { AnyKind } from "../../../kinds/kind.ts";
+import { isRecord } from "../../../lib/record.ts";
+import { dependsOnAnnotation } from "../../compose/context.ts";
+import { rightText } from "../failure_text.ts";
+import { type Manifest, podSpecOf } from "../manifest.ts";
+import { isWorkload } from "../record/workloads.ts";
+
+export type Right = readonly [verb: string, kind: AnyKind, namespace: string | undefined];
+
+/** The rights to wait for dependencies, and to see whether the containers start. */
+export function observationRights(manifests: readonly Manifest[]): Right[] {
+  const hasDependencies = manifests.some(({ object }) => object.metadata?.annotations?.[dependsOnAnnotation]);
+  return manifests
+    .filter(({ kind }) => isWorkload(kind))
+    .flatMap(({ kind, namespace, object }): Right[] => {
+      const hasHostPorts = podSpecOf(object)?.containers.some(({ ports }) => ports?.some(({ hostPort }) => hostPort));
+      const listed = [
+        podKind,
+        ...(kind === deploymentKind ? [replicaSetKind] : []),
+        ...(hasHostPorts ? [eventKind] : []),
+      ];
+      const watched: Right[] = hasDependencies ? [["watch", kind, namespace]] : [];
+      return [...listed.map((one): Right => ["list", one, namespace]), ...watched];
+    });
+}
+
+/** A message for each right that the user does not have. */
+export async function missingRights(api: RestClient, rights: readonly Right[]): Promise<string[]> {
+  const check = async ([verb, { group, plural }, namespace]: Right) => {
+    const spec = { resourceAttributes: { verb, group, resource: plural, namespace } };
+    const body = { apiVersion: "authorization.k8s.io/v1", kind: "SelfSubjectAccessReview", spec };
+    const path = "/apis/authorization.k8s.io/v1/selfsubjectaccessreviews";
+    const { status } = anyObject(await api.json({ method: "POST", path, body }));
+    return isRecord(status) && status.allowed === true ? [] : [rightText(verb, plural, namespace)];
+  };
+  const distinct = new Map(rights.map((one) => [`${one[0]} ${one[1].kind} ${one[2]}`, one]));
+  return (await Promise.all([...distinct.values()].map(check))).flat().sort();
+}

@@ -1,0 +1,32 @@
+/** Finds the services that a project has in the cluster, for `withRunningGuests`. */
+import type { RestClient } from "../../../client/rest/api_connection.ts";
+import { daemonSetKind } from "../../../kinds/apps/daemon_set.ts";
+import { deploymentKind } from "../../../kinds/apps/deployment.ts";
+import { jobKind } from "../../../kinds/batch/job.ts";
+import { objectName } from "../../compose/names.ts";
+import { composeProjectLabel } from "../../wherry_api/deploy/compose_label.ts";
+import type { Reader } from "../read/input.ts";
+import { LiveObjects } from "../record/live_objects.ts";
+import { servicesOf } from "../record/services.ts";
+import { findProjectNamespace } from "./project_namespace.ts";
+
+/** Returns the services' object names, including those of stopped services. `project` is the exact name. */
+export async function runningServices(api: RestClient, project: string, namespace: string): Promise<string[]> {
+  const live = new LiveObjects(api);
+  const labelSelector = `${composeProjectLabel}=${objectName(project)}`;
+  await live.list([deploymentKind, daemonSetKind, jobKind].map((kind) => ({ kind, namespace, labelSelector })));
+  return live.objects.flatMap((workload) => servicesOf(workload, [])).map(({ name }) => name);
+}
+
+/**
+ * A reader that reads a project again if one of its inactive guests runs. `namespace` is the one that the user chose.
+ */
+export function keepingGuests(api: RestClient, reader: Reader, namespace: string | undefined): Reader {
+  return async (input) => {
+    const first = await reader(input);
+    const { project, inactiveGuests = [] } = first;
+    if (project === undefined || inactiveGuests.length === 0) return first;
+    const running = await runningServices(api, project, namespace || (await findProjectNamespace(api, project)));
+    return inactiveGuests.some((name) => running.includes(objectName(name))) ? reader({ ...input, running }) : first;
+  };
+}

@@ -1,0 +1,41 @@
+/** Custom resources whose CustomResourceDefinition is in the same bundle. */
+import { z } from "zod";
+import { resourcePath } from "../../client/rest/api_connection.ts";
+import type { DiscoveredGroup } from "../../client/rest/discovery.ts";
+import { type AnyObject, findObject } from "../../client/rest/object.ts";
+import { sleep } from "../../env/clock.ts";
+import type { DeployContext } from "./context.ts";
+import type { Manifest } from "./manifest.ts";
+
+const Definition = z.object({
+  kind: z.literal("CustomResourceDefinition"),
+  spec: z.object({
+    group: z.string().regex(/^[a-z0-9][a-z0-9.-]*$/),
+    scope: z.string(),
+    names: z.object({ kind: z.string(), plural: z.string().regex(/^[a-z0-9-]+$/) }),
+    versions: z.array(z.object({ name: z.string().regex(/^[a-z0-9-]+$/) })),
+  }),
+});
+const Status = z.object({ conditions: z.array(z.object({ type: z.string(), status: z.string() })) });
+const [pollMs, attempts] = [200, 150];
+
+/** The resources that discovery will list after the object is applied. Empty unless the object is a CRD. */
+export function definedResources({ object }: { readonly object: AnyObject }): DiscoveredGroup[] {
+  const { data } = Definition.safeParse(object);
+  if (data === undefined) return [];
+  const { group, scope, names, versions } = data.spec;
+  const resource = { resource: names.plural, responseKind: { kind: names.kind }, scope };
+  const resources = [{ ...resource, singularResource: "", verbs: [], subresources: [] }];
+  return [{ metadata: { name: group }, versions: versions.map(({ name }) => ({ version: name, resources })) }];
+}
+
+/** Rejects if the definition's resource is not served within 30 s. */
+export async function waitUntilEstablished({ api, clock }: DeployContext, { kind, name }: Manifest): Promise<void> {
+  for (let attempt = 0; attempt < attempts; attempt++) {
+    const present = await findObject(api, resourcePath(kind, undefined, name));
+    const conditions = Status.safeParse(present?.status).data?.conditions ?? [];
+    if (conditions.some(({ type, status }) => type === "Established" && status === "True")) return;
+    await sleep(clock, pollMs);
+  }
+  throw new Error(`it is not established. For details, run: wherry describe crd ${name}`);
+}

@@ -1,0 +1,26 @@
+import { sha256 } from "@noble/hashes/sha2.js";
+import { bytesToHex } from "@noble/hashes/utils.js";
+import { canonicalJson } from "../../lib/json/fields.ts";
+import { keyOf, refOf } from "./manifest.ts";
+import type { Observed, Plan } from "./plan/plan.ts";
+import type { Change } from "./preview_types.ts";
+
+/**
+ * Identifies what a user saw in a preview: the files, the hazards, and each object that would be written with the
+ * values that it would lose. It leaves out the status, and the values that the server allocates in each dry run.
+ */
+export function digestOf({ objects }: Observed, { steps, hazards }: Plan, changes: readonly Change[]): string {
+  const live = new Map(objects.map((one) => [keyOf(refOf(one)), one.object.metadata]));
+  const written = changes
+    // An apply creates its namespaces before it checks for the last time.
+    .filter(({ action, object }) => !/^(unchanged|orphan)$/.test(action) && object.kind !== "Namespace")
+    .map(({ object, action, fields }) => {
+      const { uid, resourceVersion } = live.get(keyOf(object)) ?? {};
+      // The fields do not show a Secret's values, or all of a long text.
+      const version = /^(Secret|ConfigMap)$/.test(object.kind) ? resourceVersion : undefined;
+      return [keyOf(object), action, uid, version, fields.map(({ path, before }) => [path, before])];
+    });
+  const files = steps.flatMap((step) => (step.type === "apply" ? [canonicalJson(step.manifest.object)] : []));
+  const text = canonicalJson([files.sort(), written.map(canonicalJson).sort(), hazards.map(({ id }) => id).sort()]);
+  return bytesToHex(sha256(new TextEncoder().encode(text)));
+}

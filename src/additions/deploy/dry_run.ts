@@ -1,0 +1,305 @@
+/** Checks the steps of a plan with dry runs and access reviews, and finds out what each one would change. */
+import { resourcePath } from "../../client/rest/api_connection.ts";
+import { type AnyObject, anyObject, findObject } from "../../client/rest/object.ts";
+import { podKind } from "../../kinds/core/pod.ts";
+import { isAlreadyExists, isForbidden, isNotFound, StatusError } from "../../kinds/meta/status_error.ts";
+import { equalJson } from "../../lib/json/fields.ts";
+import { fieldOf } from "../../lib/record.ts";
+import { environmentLabel } from "../wherry_api/deploy/compose_label.ts";
+import { type Bundle, implicitNamespace, prerequisiteKinds } from "./bundle.ts";
+import { withChangedVariables } from "./compose/environment_diff.ts";
+import { missingRights, observationRights, type Right } from "./compose/rights.ts";
+import { type DeployContext, DeployError } from "./context.ts";
+import { digestOf } from "./digest.ts";
+import { ownersOf } from "./execute/deletion.ts";
+import { hasFailed } from "./execute/dependencies.ts";
+import { resumptionOf } from "./execute/stopped.ts";
+import { causeOf, failureTexts, missingRight } from "./failure_text.ts";
+import { type FieldChange, fieldChanges } from "./field_diff.ts";
+import { keyOf, type Manifest, refOf, type Target } from "./manifest.ts";
+import { applyObject, createObject, deleteObject } from "./objects.ts";
+import { lastApplied } from "./patch/last_applied.ts";
+import { type Hazard, hazardText } from "./plan/hazard.ts";
+import type { LiveObject, Observed, Plan, Step } from "./plan/plan.ts";
+import { podTemplateOf } from "./plan/usage.ts";
+import type { Change, Preview, PreviewOptions } from "./preview_types.ts";
+import { missingMembership } from "./record/membership.ts";
+import { isWorkload } from "./record/workloads.ts";
+
+/** How the executor performs an `apply` step. */
+export interface Decision {
+  /** "unchanged" needs no write. */
+  readonly action: "create" | "change" | "replace" | "unchanged";
+  readonly mustRestart?: boolean;
+}
+
+export interface CheckedPlan {
+  readonly observed: Observed;
+  readonly plan: Plan;
+  readonly preview: Preview;
+  readonly decisions: ReadonlyMap<Step, Decision>;
+  readonly unconfirmed: readonly Hazard[];
+  readonly isProject: boolean;
+  /** No step writes anything. */
+  readonly isIdle: boolean;
+}
+
+export interface Subject {
+  readonly observed: Observed;
+  readonly plan: Plan;
+  readonly namespace: string;
+  readonly project: string | undefined;
+  /** Undefined for a removal. */
+  readonly bundle?: Bundle;
+}
+
+export const targetOf = (step: Step): Manifest | LiveObject => ("manifest" in step ? step.manifest : step.target);
+export const keyOfStep = (step: Step): string => keyOf(refOf(targetOf(step)));
+
+export function liveObject({ objects }: Observed, target: Target): AnyObject | undefined {
+  const key = keyOf(refOf(target));
+  return objects.find((one) => one.name === target.name && keyOf(refOf(one)) === key)?.object;
+}
+
+/** Older versions of a service's environment Secret are created and deleted without being reported. */
+export const isHidden = (object: AnyObject | undefined): boolean =>
+  object?.metadata?.labels?.[environmentLabel] !== undefined;
+
+/** Rejects only if the cluster fails to respond. It reports no events. */
+export function checkPlan(context: DeployContext, subject: Subject, options: PreviewOptions): Promise<CheckedPlan> {
+  return new DryRun(context, subject, options).run();
+}
+
+/** The result of checking one step. */
+interface StepResult {
+  readonly change?: Change;
+  readonly decision?: Decision;
+  readonly problems?: readonly string[];
+}
+
+const concurrency = 8;
+
+class DryRun {
+  readonly #context: DeployContext;
+  readonly #subject: Subject;
+  readonly #options: PreviewOptions;
+  readonly #warnings = new Set<string>();
+  /** Rights that no dry run checks. */
+  readonly #rights: Right[] = [];
+  /** Prerequisites of other objects that do not exist yet. */
+  readonly #pending: Manifest[] = [];
+
+  constructor(context: DeployContext, subject: Subject, options: PreviewOptions) {
+    this.#context = { ...context, report: (event) => void ("text" in event && this.#warnings.add(event.text)) };
+    this.#subject = subject;
+    this.#options = options;
+  }
+
+  async run(): Promise<CheckedPlan> {
+    const { observed, plan, namespace, project, bundle } = this.#subject;
+    const implicit = bundle && implicitNamespace(bundle);
+    const isMissing = implicit !== undefined && (await this.#isMissing(implicit));
+    const steps: readonly Step[] = isMissing ? [{ type: "apply", manifest: implicit }, ...plan.steps] : plan.steps;
+    const found = await this.#checkAll(steps);
+    const results = steps.map((step) => found.get(step) ?? {});
+    const applied = plan.steps.flatMap((step) => (step.type === "apply" ? [step.manifest] : []));
+    const rights = [...this.#rights, ...(project === undefined ? [] : observationRights(applied))];
+    const unconfirmed = plan.hazards.filter(({ id }) => !this.#options.allow?.includes(id));
+    const problems = [
+      ...plan.problems,
+      ...unconfirmed.map(hazardText),
+      ...results.flatMap((one) => one.problems ?? []),
+      ...(await missingRights(this.#context.api, rights)),
+    ];
+    const changes = this.#changesOf(results);
+    const decisions = new Map<Step, Decision>();
+    for (const [step, { decision }] of found) if (decision !== undefined) decisions.set(step, decision);
+    const general = observed.record === undefined ? (bundle?.generalNotes ?? []) : [];
+    const preview: Preview = {
+      namespace,
+      project,
+      changes,
+      notes: [...new Set([...general, ...(bundle?.notes ?? []), ...plan.notes, ...[...this.#warnings].sort()])],
+      problems: [...new Set(problems)],
+      hazards: plan.hazards,
+      kept: plan.kept,
+      digest: digestOf(observed, plan, changes),
+    };
+    const isIdle = steps.every((step) => decisions.get(step)?.action === "unchanged");
+    return { observed, plan, preview, decisions, unconfirmed, isProject: project !== undefined, isIdle };
+  }
+
+  async #checkAll(steps: readonly Step[]): Promise<Map<Step, StepResult>> {
+    const found = new Map<Step, StepResult>();
+    const isFirst = (step: Step) => step.type === "apply" && prerequisiteKinds.includes(step.manifest.kind.kind);
+    for (const step of steps.filter(isFirst)) found.set(step, await this.#check(step));
+    const queue = steps.filter((step) => !isFirst(step));
+    const work = async () => {
+      for (let step = queue.shift(); step !== undefined; step = queue.shift()) found.set(step, await this.#check(step));
+    };
+    await Promise.all(Array.from({ length: concurrency }, work)).finally(() => queue.splice(0));
+    return found;
+  }
+
+  /** The last step for an object determines its reported change. */
+  #changesOf(results: readonly StepResult[]): Change[] {
+    const { observed, plan, bundle } = this.#subject;
+    const changes = new Map(results.flatMap(({ change }) => (change ? [[keyOf(change.object), change] as const] : [])));
+    const hidden = observed.objects.filter(({ object }) => isHidden(object)).map((one) => keyOf(refOf(one)));
+    for (const { object } of bundle === undefined ? [] : plan.kept)
+      if (!changes.has(keyOf(object)) && !hidden.includes(keyOf(object)))
+        changes.set(keyOf(object), { object, action: "orphan", fields: [] });
+    return [...changes.values()];
+  }
+
+  /** Turns a rejection into a problem. */
+  async #check(step: Step): Promise<StepResult> {
+    try {
+      if (step.type === "apply") return await this.#checkApply(step);
+      if (step.type === "delete") return await this.#checkDelete(step.target);
+      if (step.type === "close") {
+        const live = liveObject(this.#subject.observed, step.manifest);
+        await applyObject(this.#context, step.manifest, { ...this.#dryRun(step.manifest), live });
+      }
+      if (step.type === "release")
+        for (const owner of [step.target, ...ownersOf(this.#subject.observed, step.ownerUids)])
+          if (owner === step.target || owner.kind.kind === "StatefulSet") this.#need("patch", owner);
+      return {};
+    } catch (failure) {
+      const error = causeOf(failure);
+      const isRejection = error instanceof StatusError && error.code < 502 && error.code !== 429;
+      if (!isRejection && !(error instanceof DeployError)) throw error;
+      return { problems: failureTexts(targetOf(step), error) };
+    }
+  }
+
+  #need(verb: string, { kind, namespace }: Omit<Target, "name">): void {
+    this.#rights.push([verb, kind, namespace]);
+  }
+
+  /** A user may have rights in a namespace without the right to read it. */
+  #isMissing({ kind, name }: Target): Promise<boolean> {
+    return findObject(this.#context.api, resourcePath(kind, undefined, name)).then(
+      (found) => found === undefined,
+      (error: unknown) => (isForbidden(error) ? false : Promise.reject(error)),
+    );
+  }
+
+  async #checkDelete(target: LiveObject): Promise<StepResult> {
+    const { namespace, object } = target;
+    await deleteObject(this.#context.api, target, { isDry: true }).catch((error: unknown) => {
+      if (!isNotFound(error)) throw error;
+    });
+    if (podTemplateOf(object) !== undefined) {
+      this.#need("watch", target);
+      if (this.#options.graceSeconds !== undefined) this.#need("delete", { kind: podKind, namespace });
+    }
+    return isHidden(object) ? {} : { change: { object: refOf(target), action: "delete", fields: [] } };
+  }
+
+  async #checkApply(step: Extract<Step, { type: "apply" }>): Promise<StepResult> {
+    const { manifest } = step;
+    const { observed, plan } = this.#subject;
+    const live = liveObject(observed, manifest);
+    const earlier = plan.steps
+      .slice(0, Math.max(0, plan.steps.indexOf(step)))
+      .filter(
+        (one) => one.type !== "pull" && targetOf(one).name === manifest.name && keyOfStep(one) === keyOfStep(step),
+      );
+    const mustRecreate = isWorkload(manifest.kind) && (await this.#options.mustRecreate?.(manifest)) === true;
+    const isDeleted = earlier.some(({ type }) => type === "delete");
+    if (live !== undefined && (isDeleted || this.#mustReplace(manifest, live, mustRecreate)))
+      return this.#checkReplacement(manifest, live);
+    const isPrerequisite = prerequisiteKinds.includes(manifest.kind.kind);
+    try {
+      const options = { ...this.#dryRun(manifest), live };
+      const { before, object } = await applyObject(this.#context, manifest, options);
+      if (before !== undefined)
+        return await this.#compare(manifest, before, object, {
+          mustRestart: mustRecreate,
+          mustWrite: earlier.length > 0,
+        });
+    } catch (error) {
+      const cause = causeOf(error);
+      // Jobs are immutable, so a changed Job is deleted and created again, as in Compose.
+      if (live?.kind === "Job" && cause instanceof StatusError && cause.message.includes("field is immutable"))
+        return this.#checkReplacement(manifest, live);
+      if (!this.#needsPending(manifest, cause)) {
+        // The objects that need it would only repeat the problem.
+        if (isPrerequisite) this.#pending.push(manifest);
+        throw error;
+      }
+    }
+    if (isPrerequisite) this.#pending.push(manifest);
+    return resultOf(manifest, "create", fieldChanges(undefined, manifest.object));
+  }
+
+  #mustReplace({ kind, object }: Manifest, live: AnyObject, mustRecreate: boolean): boolean {
+    // An interrupted deploy or removal leaves a workload that is waiting for its pods.
+    if (live.metadata?.deletionTimestamp !== undefined) return podTemplateOf(live) !== undefined;
+    if (this.#subject.project === undefined) return false;
+    // Applying again retries a failed Job, because the cause may have been external.
+    if (kind.kind === "Job") return mustRecreate || hasFailed(live);
+    const isHeadless = (service: AnyObject) => fieldOf(service, "spec", "clusterIP") === "None";
+    return kind.kind === "Service" && isHeadless(live) !== isHeadless(object);
+  }
+
+  async #compare(
+    manifest: Manifest,
+    before: AnyObject,
+    after: AnyObject,
+    how: { readonly mustRestart: boolean; readonly mustWrite: boolean },
+  ): Promise<StepResult> {
+    const { project, bundle, plan } = this.#subject;
+    if (before.metadata?.deletionTimestamp !== undefined)
+      throw new DeployError("it is being deleted. Deploy again after it is gone");
+    let fields: readonly FieldChange[] = fieldChanges(before, after);
+    const resumption = project === undefined ? undefined : resumptionOf(after);
+    if (project !== undefined)
+      fields = await withChangedVariables(this.#context.api, manifest, bundle?.manifests ?? [], fields);
+    if (resumption !== undefined) fields = [...fields, resumption.field];
+    const mustRestart = how.mustRestart && manifest.kind.kind !== "Job";
+    if (mustRestart || resumption !== undefined) this.#need("patch", manifest);
+    const joins = missingMembership(plan.record?.id, manifest, before) !== undefined;
+    const mustWrite =
+      how.mustWrite || joins || fields.length > 0 || !equalJson(lastApplied(before), lastApplied(after));
+    return {
+      ...resultOf(manifest, fields.length === 0 ? "unchanged" : "change", fields),
+      decision: { action: mustWrite || mustRestart ? "change" : "unchanged", mustRestart },
+    };
+  }
+
+  async #checkReplacement(manifest: Manifest, live: AnyObject): Promise<StepResult> {
+    await this.#checkDelete({ ...manifest, object: live });
+    await createObject(this.#context.api, manifest, this.#dryRun(manifest)).catch((error: unknown) => {
+      if (!isAlreadyExists(error)) throw error;
+    });
+    return resultOf(manifest, "replace", fieldChanges(anyObject(lastApplied(live)), manifest.object));
+  }
+
+  #dryRun({ kind, name }: Target) {
+    return {
+      dryRun: "server",
+      resetsVariables: true,
+      prunesStringData: true,
+      warn: (text: string) => void this.#warnings.add(`${kind.kind} ${name}: ${text}`),
+    } as const;
+  }
+
+  /**
+   * Whether the dry run failed only because an earlier object of the bundle does not exist yet. The server authorizes
+   * and validates an object before it looks for the namespace.
+   */
+  #needsPending({ kind }: Manifest, error: unknown): boolean {
+    if (!(error instanceof StatusError) || missingRight(error) !== undefined) return false;
+    return this.#pending.some(({ kind: { kind: pendingKind }, name }) => {
+      if (pendingKind === "CustomResourceDefinition") return isNotFound(error) && name === kind.custom?.definition;
+      if (pendingKind === "PriorityClass") return error.message.includes(`no PriorityClass with name ${name} `);
+      return new RegExp(`\\b${pendingKind}\\S* "${RegExp.escape(name)}" not found`, "i").test(error.message);
+    });
+  }
+}
+
+function resultOf(target: Target, action: Decision["action"], fields: readonly FieldChange[]): StepResult {
+  return { change: { object: refOf(target), action, fields }, decision: { action } };
+}

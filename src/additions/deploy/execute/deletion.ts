@@ -1,0 +1,108 @@
+/** The `delete` and `release` steps. */
+import { resourcePath } from "../../../client/rest/api_connection.ts";
+import { type AnyObject, anyObject, findObject, readAnyList } from "../../../client/rest/object.ts";
+import { sleep } from "../../../env/clock.ts";
+import { podKind } from "../../../kinds/core/pod.ts";
+import { isConflict, isNotFound } from "../../../kinds/meta/status_error.ts";
+import { fieldOf } from "../../../lib/record.ts";
+import type { DeployContext } from "../context.ts";
+import type { Target } from "../manifest.ts";
+import { deleteObject } from "../objects.ts";
+import type { LiveObject, Observed } from "../plan/plan.ts";
+import { isOwnedBy, podTemplateOf } from "../plan/usage.ts";
+import { waitForObject } from "../wait.ts";
+import { stopTimeoutMs } from "./writers.ts";
+
+const pollMs = 250;
+/** How many times to check that a controller has not restored a reference. */
+const releaseAttempts = 8;
+
+/** Deletes the object with this UID, and waits until it is gone. For a workload, this includes its pods. */
+export async function deleteAndWait(context: DeployContext, target: LiveObject, graceSeconds?: number): Promise<void> {
+  const { kind, namespace, name, object } = target;
+  const uid = object.metadata?.uid;
+  const hasPods = podTemplateOf(object) !== undefined;
+  const cascade = hasPods && kind.kind !== "Pod" ? "foreground" : "background";
+  try {
+    await deleteObject(context.api, target, { cascade, uid });
+  } catch (error) {
+    if (isNotFound(error)) return;
+    throw isConflict(error) ? new Error("it was created again in the meantime, so it was not deleted") : error;
+  }
+  const done = new AbortController();
+  const shortening = hasPods && graceSeconds !== undefined && shortenGrace(context, target, graceSeconds, done.signal);
+  try {
+    const isGone = (present: AnyObject | undefined) => present === undefined || present.metadata?.uid !== uid;
+    if (await waitForObject(context, target, stopTimeoutMs(object), isGone)) return;
+  } finally {
+    done.abort();
+    await shortening;
+  }
+  throw new Error(
+    hasPods
+      ? `its pods have not stopped, perhaps because their node is down. For details, run: wherry get pods -o wide -n ${namespace}`
+      : `it is still being deleted. For details, run: wherry describe ${kind.singular} ${name} -n ${namespace}`,
+  );
+}
+
+/** A pod that is deleted before its controller has stopped would be replaced, so this follows the garbage collector. */
+export async function shortenGrace(
+  context: DeployContext,
+  workload: LiveObject,
+  graceSeconds: number,
+  done: AbortSignal,
+) {
+  const { api, clock } = context;
+  const { namespace, object } = workload;
+  // 0 would remove the pod from the API while its containers still run.
+  const grace = Math.max(1, graceSeconds);
+  const shorten = async () => {
+    for (const pod of (await readAnyList(api, podKind, namespace, {})).items) {
+      const { name = "", uid, deletionGracePeriodSeconds: seconds } = pod.metadata ?? {};
+      if ((isOwnedBy(pod, object) || uid === object.metadata?.uid) && Number(seconds ?? 0) > grace)
+        await deleteObject(api, { kind: podKind, namespace, name }, { grace, uid });
+    }
+  };
+  while (!done.aborted) {
+    // The preview has checked the rights. After another failure, the next round tries again.
+    await shorten().catch(() => undefined);
+    await sleep(clock, pollMs, done);
+  }
+}
+
+export const ownersOf = ({ objects }: Observed, uids: readonly string[]): LiveObject[] =>
+  objects.filter(({ object }) => uids.includes(object.metadata?.uid ?? ""));
+
+/** Removes the claim's references to the owners, so that it outlives them. */
+export async function releaseClaim(
+  context: DeployContext,
+  claim: Target,
+  owners: readonly LiveObject[],
+): Promise<void> {
+  const { api, clock, signal } = context;
+  const patch = ({ kind, namespace, name }: Target, body: unknown) => {
+    const path = resourcePath(kind, namespace, name);
+    return api.json({ method: "PATCH", path, contentType: "application/merge-patch+json", body });
+  };
+  const spec = { persistentVolumeClaimRetentionPolicy: { whenDeleted: "Retain" } };
+  const uids: unknown[] = owners.map(({ object }) => object.metadata?.uid);
+  // Otherwise its controller would add the references again.
+  for (const owner of owners.filter(({ kind }) => kind.kind === "StatefulSet")) {
+    const { metadata } = anyObject(await patch(owner, { metadata: { uid: owner.object.metadata?.uid }, spec }));
+    const isSeen = (set: AnyObject | undefined) =>
+      set === undefined || Number(fieldOf(set, "status", "observedGeneration")) >= Number(metadata?.generation);
+    if (!(await waitForObject(context, owner, 30_000, isSeen)))
+      throw new Error(`the controller of ${owner.name} has not seen that its volumes are to be kept. Try again`);
+  }
+  for (let attempt = 0; attempt < releaseAttempts; attempt++) {
+    const { metadata } = (await findObject(api, resourcePath(claim.kind, claim.namespace, claim.name))) ?? {};
+    const references = [metadata?.ownerReferences ?? []].flat();
+    const ownerReferences = references.filter((one) => !uids.includes(fieldOf(one, "uid")));
+    if (ownerReferences.length === references.length) return;
+    await patch(claim, { metadata: { resourceVersion: metadata?.resourceVersion, ownerReferences } }).catch(
+      (error: unknown) => (isConflict(error) ? undefined : Promise.reject(error)),
+    );
+    await sleep(clock, pollMs, signal);
+  }
+  throw new Error("a controller keeps restoring its owner references, so it would be deleted with its owner");
+}

@@ -1,0 +1,102 @@
+import type { AnyObject } from "../../../client/rest/object.ts";
+import { fieldOf } from "../../../lib/record.ts";
+import type { DeployContext } from "../context.ts";
+import type { Manifest } from "../manifest.ts";
+import { dependenciesOf } from "../plan/usage.ts";
+import { isWorkload } from "../record/workloads.ts";
+import { waitForObject } from "../wait.ts";
+import { awaitOutcome, type Workload, workloadOutcome } from "./outcome.ts";
+
+export interface UnmetDependency {
+  readonly failed: string;
+  /** Follows the service's name (default: "failed"). */
+  readonly problem?: string;
+}
+
+/** A migration may take long. The route ends an apply after 30 minutes. */
+const [startTimeoutMs, completionTimeoutMs] = [5 * 60_000, 25 * 60_000];
+/** When to suggest `wherry why`. */
+const hintDelayMs = 20_000;
+
+/**
+ * Waits for the `depends_on` conditions of a service, as `docker compose up` does. Only the workloads in `all` are
+ * waited for. `leftOut` has the services that have failed or were not applied, each with the cause.
+ */
+export async function waitForDependencies(
+  context: DeployContext,
+  { object, namespace, name: dependent }: Pick<Manifest, "object" | "namespace" | "name">,
+  all: readonly Workload[],
+  leftOut: ReadonlyMap<string, UnmetDependency>,
+): Promise<"met" | UnmetDependency> {
+  for (const [name, condition] of Object.entries(dependenciesOf(object))) {
+    const cause = leftOut.get(name);
+    if (cause !== undefined) return cause;
+    const needed = all.find((one) => one.name === name && isWorkload(one.kind));
+    if (needed === undefined) continue;
+    const hint = context.clock.schedule(hintDelayMs, () => {
+      const text = `still waiting for ${name}, for up to ${timeoutOf(condition) / 60_000} minutes. For details, run: wherry why ${name} -n ${namespace}`;
+      void context.report({ type: "progress", text });
+    });
+    const result = await waitForCondition(context, needed, condition, dependent).finally(() => hint.cancel());
+    if (result !== "met") return result;
+  }
+  return "met";
+}
+
+const timeoutOf = (condition: string) =>
+  condition === "service_completed_successfully" ? completionTimeoutMs : startTimeoutMs;
+
+async function waitForCondition(
+  context: DeployContext,
+  needed: Workload,
+  condition: string,
+  dependent: string,
+): Promise<"met" | UnmetDependency> {
+  const { clock } = context;
+  const { name } = needed;
+  const untilMs = clock.monotonicMs() + timeoutOf(condition);
+  const late = (state: string) => ({
+    failed: name,
+    problem: `is still not ${state} after ${timeoutOf(condition) / 60_000} minutes`,
+  });
+  const start = await awaitOutcome(context, () => workloadOutcome(context, needed), untilMs);
+  if (start === "pending") return late("started");
+  if (start !== "ok") {
+    await context.report({ type: "error", text: `${name}: ${start.problem}` });
+    return { failed: name };
+  }
+  if (condition === "service_started") return "met";
+  const isEnd = condition === "service_completed_successfully";
+  let [isFailed, isAnnounced] = [false, false];
+  const isKnown = await waitForObject(context, needed, Math.max(1000, untilMs - clock.monotonicMs()), async (live) => {
+    // A dependency that shares a pod with a later service does not exist yet. One that was deleted meanwhile has
+    // failed.
+    isFailed = live === undefined ? isAnnounced : hasFailed(live);
+    if (live === undefined || isFailed || isMet(live, isEnd)) return true;
+    if (!isAnnounced)
+      await context.report({ type: "progress", text: `waiting for ${name}, which ${dependent} depends on` });
+    isAnnounced = true;
+    return false;
+  });
+  if (!isKnown) return late(isEnd ? "complete" : "healthy");
+  return isFailed ? { failed: name } : "met";
+}
+
+function isMet(workload: AnyObject, isEnd: boolean): boolean {
+  const count = (key: string) => Number(fieldOf(workload, "status", key) ?? 0);
+  if (workload.kind === "Job")
+    return (
+      count("succeeded") >= Number(fieldOf(workload, "spec", "completions") ?? 1) || (!isEnd && count("ready") > 0)
+    );
+  const [all, updated, available] =
+    workload.kind === "DaemonSet"
+      ? [count("currentNumberScheduled"), count("updatedNumberScheduled"), count("numberAvailable")]
+      : [count("replicas"), count("updatedReplicas"), count("availableReplicas")];
+  // Pods of the previous version do not count.
+  return count("observedGeneration") === workload.metadata?.generation && available > all - updated;
+}
+
+export function hasFailed(job: AnyObject | undefined): boolean {
+  const conditions = [fieldOf(job, "status", "conditions")].flat();
+  return conditions.some((one) => fieldOf(one, "type") === "Failed" && fieldOf(one, "status") === "True");
+}

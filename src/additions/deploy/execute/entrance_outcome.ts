@@ -1,0 +1,68 @@
+/** Checks that the cluster serves an Ingress's hosts and a Service's ports, which may have other owners. */
+import { type RestClient, resourcePath } from "../../../client/rest/api_connection.ts";
+import { findObject, readList, readObject } from "../../../client/rest/object.ts";
+import { eventKind } from "../../../kinds/core/event.ts";
+import { namespaceKind } from "../../../kinds/core/namespace.ts";
+import { serviceKind } from "../../../kinds/core/service.ts";
+import { ingressKind } from "../../../kinds/networking/ingress.ts";
+import { fieldOf } from "../../../lib/record.ts";
+import { heldPortsCondition, portConflictCondition } from "../../wherry_api/networking/held_ports.ts";
+import { hostTakenReason, recordedHosts, rejectionEndedReason } from "../../wherry_api/networking/host_record.ts";
+import type { ObjectRef } from "../manifest.ts";
+import { undefinedIfHidden } from "../record/store.ts";
+import { listAt } from "../record/workloads.ts";
+
+/** "pending": too early to tell. `mayPass` marks a problem that often resolves itself within seconds. */
+export type Outcome = "ok" | "pending" | { readonly problem: string; readonly mayPass?: boolean };
+
+/** The leader reports a rejected host after 5 s. It reports nothing for an Ingress of another controller. */
+export const entranceTimeoutMs = 12_000;
+
+/** "ok" for other kinds, and for an object that is missing or that the caller may not read. */
+export async function entranceOutcome(api: RestClient, ref: ObjectRef): Promise<Outcome> {
+  const is = ({ apiVersion, kind }: Pick<ObjectRef, "apiVersion" | "kind">) =>
+    apiVersion === ref.apiVersion && kind === ref.kind;
+  const check = is(ingressKind) ? hostsOutcome : is(serviceKind) ? addressOutcome : undefined;
+  return (await check?.(api, ref).catch(undefinedIfHidden)) ?? "ok";
+}
+
+/** The Namespace's record shows immediately that a host is granted. If it is not, only an event names its owner. */
+async function hostsOutcome(api: RestClient, { namespace = "", name }: ObjectRef): Promise<Outcome> {
+  const [ingress, own] = await Promise.all([
+    findObject(api, resourcePath(ingressKind, namespace, name)),
+    readObject(api, namespaceKind, undefined, namespace).catch(undefinedIfHidden),
+  ]);
+  const roles = own && recordedHosts(own);
+  const hosts = listAt(ingress, "spec", "rules").map((rule) => String(fieldOf(rule, "host") ?? "").toLowerCase());
+  const open = hosts.filter((host) => host !== "" && (roles?.get(host) ?? "fallback") === "fallback");
+  // Rules without a host are owned by their paths. An Ingress that has an address serves at least one rule.
+  const subjects = hosts.includes("") ? [...open, "the path"] : open;
+  if (subjects.length === 0) return "ok";
+  const fieldSelector = `involvedObject.uid=${ingress?.metadata?.uid}`;
+  const [last] = (await readList(api, eventKind, namespace, { fieldSelector }))
+    .filter(
+      ({ reason, message }) =>
+        reason === rejectionEndedReason ||
+        (reason === hostTakenReason && subjects.some((subject) => message?.startsWith(`${subject} `))),
+    )
+    .sort((a, b) => Date.parse(b.lastTimestamp ?? "") - Date.parse(a.lastTimestamp ?? ""));
+  if (last?.reason === hostTakenReason) return { problem: last.message ?? "", mayPass: true };
+  return open.length === 0 && listAt(ingress, "status", "loadBalancer", "ingress").length > 0 ? "ok" : "pending";
+}
+
+async function addressOutcome(api: RestClient, { namespace, name }: ObjectRef): Promise<Outcome> {
+  const { spec, status } = await readObject(api, serviceKind, namespace, name);
+  const { conditions = [], loadBalancer } = status;
+  const failed = conditions.find(
+    (one) => ["AddressAssigned", portConflictCondition].includes(one.type) && one.status === "False",
+  );
+  if (failed !== undefined) {
+    const ports = spec.ports?.map(({ port }) => port).join(", ");
+    const hold = failed.message?.includes("a process on ")
+      ? ". A node holds a port for up to five minutes after its process exits. The port is then published automatically"
+      : "";
+    return { problem: `cannot publish ${ports}: ${failed.message}${hold}`, mayPass: true };
+  }
+  if (spec.type === "LoadBalancer") return loadBalancer?.ingress?.length ? "ok" : "pending";
+  return spec.externalIPs?.length && !conditions.some(({ type }) => type === heldPortsCondition) ? "pending" : "ok";
+}

@@ -1,0 +1,314 @@
+import { expect, test } from "bun:test";
+import "yaml";
+import "../read/read.ts";
+import type { ApiRequest, RestClient } from "../../../client/rest/api_connection.ts";
+import { type AnyObject, anyObject, listItems } from "../../../client/rest/object.ts";
+import { StatusError } from "../../../kinds/meta/status_error.ts";
+import { fieldOf } from "../../../lib/record.ts";
+import { identityClient } from "../../../server/api/identity_client.ts";
+import { SimulatedNode } from "../../../sim/node.ts";
+import { type Simulation, simulate } from "../../../sim/simulation.ts";
+import { composeProjectLabel } from "../../wherry_api/deploy/compose_label.ts";
+import { type ApplyBundleOptions, applyBundle } from "../apply.ts";
+import { readInThisProcess, resolveBundle } from "../bundle.ts";
+import type { DeployContext } from "../context.ts";
+import { preview } from "../preview.ts";
+import { applyRemoval } from "../remove.ts";
+import { startProject, stopProject } from "../stop_start.ts";
+
+const paths = {
+  pods: "/api/v1/namespaces/shop/pods",
+  secrets: "/api/v1/namespaces/shop/secrets",
+  services: "/api/v1/namespaces/shop/services",
+  deployments: "/apis/apps/v1/namespaces/shop/deployments",
+  leases: "/apis/coordination.k8s.io/v1/namespaces/shop/leases",
+};
+const shop = { namespace: "shop", project: "shop" };
+const isWrite = ({ method, path, query = [] }: ApiRequest) =>
+  method !== "GET" && !query.some(([name]) => name === "dryRun") && !path.endsWith("reviews");
+
+async function startCluster(sim: Simulation) {
+  const { clock } = sim;
+  const node = new SimulatedNode(sim, { registry: ["nginx:3"] });
+  await clock.complete(node.start(), 10_000);
+  await clock.complete(node.server.ready, 60_000);
+  const fetchAs = (_: unknown, request: Request) => {
+    request.headers.set("authorization", `Bearer ${node.token}`);
+    return node.http.fetch(6443, request);
+  };
+  const api = identityClient({ fetchAs }, { name: "admin", groups: [] });
+  const run = <T>(work: Promise<T>) => clock.complete(work, 3_600_000);
+  const events: string[] = [];
+  const contextOf = (client: RestClient = api): DeployContext => ({
+    api: client,
+    clock,
+    report: (event) => void events.push("text" in event ? event.text : `${event.action} ${event.object.name}`),
+  });
+  const load = async (text: string) => {
+    const files = new Map([["app.yaml", { bytes: Buffer.from(text) }]]);
+    return resolveBundle(api, await readInThisProcess({ files, namespace: "shop" }), "shop");
+  };
+  const begin = async (text: string, options: ApplyBundleOptions = {}, client = api) =>
+    applyBundle(contextOf(client), { ...(await load(text)), name: "shop" }, options);
+  const list = async (path: string) => listItems(await run(api.json({ method: "GET", path })));
+  const containers = () => [...node.engine.containers.values()].filter(({ config }) => config.pod.namespace === "shop");
+  /** The maximum number of containers with a mount at /data that have run at once. */
+  let writers = 0;
+  /** The last argument of each container that has started, in order. */
+  const starts: string[] = [];
+  const seen = new Set<unknown>();
+  node.engine.listen((event) => {
+    if (event === "cut" || event.type !== "started") return;
+    const running = containers().filter(({ state }) => state === "running");
+    writers = Math.max(
+      writers,
+      running.filter(({ config }) => JSON.stringify(config.mounts).includes('"/data"')).length,
+    );
+    for (const container of running.filter((one) => !seen.has(one))) {
+      seen.add(container);
+      starts.push(container.config.args?.at(-1) ?? "");
+    }
+  });
+  return {
+    api,
+    events,
+    starts,
+    run,
+    contextOf,
+    begin,
+    list,
+    up: (text: string, options?: ApplyBundleOptions, client?: RestClient) => run(begin(text, options, client)),
+    preview: async (text: string) => run(preview(contextOf(), await run(load(text)))),
+    names: async (path: string) => (await list(path)).map(({ metadata }) => metadata?.name),
+    running: () => containers().flatMap(({ state, config }) => (state === "running" ? config.name : [])),
+    maxWriters: () => writers,
+    /** A client whose writes pass through `intercept`. */
+    client: (intercept: (request: ApiRequest, send: () => Promise<unknown>) => Promise<unknown>): RestClient => ({
+      ...api,
+      json: (request, signal) =>
+        isWrite(request) ? intercept(request, () => api.json(request, signal)) : api.json(request, signal),
+    }),
+    patch: (path: string, body: unknown) =>
+      run(api.json({ method: "PATCH", path, contentType: "application/strategic-merge-patch+json", body })),
+  };
+}
+
+const project = (services: Record<string, object>) =>
+  JSON.stringify({ name: "shop", services, volumes: { data: {} } }).replace(/^\{|\}$/g, (brace) => `${brace}\n`);
+const web = { image: "nginx:1", restart: "always" };
+/** It ignores SIGTERM, so it writes until its grace period is over. */
+const db = { ...web, command: ["sim", "ignore-sigterm"], volumes: ["data:/data"], stop_grace_period: "3s" };
+const job = (...script: string[]) => ({ image: "nginx:1", restart: "no", command: ["sim", ...script] });
+const afterJob = { ...web, depends_on: { migrate: { condition: "service_completed_successfully" } } };
+const imageOf = (workload: AnyObject | undefined) =>
+  fieldOf([fieldOf(workload, "spec", "template", "spec", "containers")].flat()[0], "image");
+
+test("a deploy without changes writes nothing", async () => {
+  await simulate(1, async (sim) => {
+    const cluster = await startCluster(sim);
+    const app = { ...afterJob, ports: ["8080:80"], environment: { PASSWORD: "secret" } };
+    const text = project({ db, migrate: job("exit", "0"), app });
+    expect((await cluster.up(text)).errors).toEqual([]);
+    const readOnly = cluster.client(({ method, path }) => Promise.reject(new Error(`${method} ${path}`)));
+    expect((await cluster.up(text, {}, readOnly)).errors).toEqual([]);
+    expect(await cluster.names(paths.leases)).toEqual([]);
+  });
+});
+
+test("a deploy that is killed after any write is completed by the next, with one writer", async () => {
+  await simulate(2, async (sim) => {
+    const cluster = await startCluster(sim);
+    const versions = [
+      project({ db: { ...db, ports: ["5432:5432"] }, migrate: job("print", "a", "exit", "0"), app: afterJob }),
+      project({ pg: db, migrate: job("print", "b", "exit", "0"), app: { ...afterJob, image: "nginx:2" } }),
+    ];
+    await cluster.up(versions[0] ?? "");
+    for (let [limit, isKilled] = [1, true]; isKilled; limit++) {
+      const killed = Promise.withResolvers<true>();
+      let writes = 0;
+      const dying = cluster.client(async ({ method, path }, send) => {
+        if (writes >= limit) return new Promise(() => {});
+        const response = await send();
+        if ((method === "PUT" && path.includes("/leases/")) || ++writes < limit) return response;
+        killed.resolve(true);
+        return new Promise(() => {});
+      });
+      const attempt = cluster.begin(versions[1] ?? "", { prunes: true }, dying).then(() => false);
+      isKilled = await cluster.run(Promise.race([killed.promise, attempt]));
+      // The next deploy alternates between the new and the old version.
+      for (const at of limit % 2 === 0 ? [1, 0] : [0]) {
+        const { errors, record } = await cluster.up(versions[at] ?? "", { prunes: true });
+        expect([limit, errors]).toEqual([limit, []]);
+        expect(await cluster.names(paths.deployments)).toEqual(["app", at === 0 ? "db" : "pg"]);
+        expect(record?.objects.filter(({ uid }) => uid === undefined)).toEqual([]);
+      }
+    }
+    await sim.clock.advance(70_000);
+    expect((await cluster.names(paths.pods)).filter((name) => name?.startsWith("pull-"))).toEqual([]);
+    expect([cluster.maxWriters(), cluster.running().sort()]).toEqual([1, ["app", "db"]]);
+  });
+}, 240_000);
+
+test("a new pod waits for its predecessor, however that was stopped", async () => {
+  await simulate(3, async (sim) => {
+    const cluster = await startCluster(sim);
+    const remove = (path: string) => cluster.run(cluster.api.json({ method: "DELETE", path }));
+    const up = async (service: object) => expect((await cluster.up(project({ db: service }))).errors).toEqual([]);
+    await up(db);
+    await remove(`${paths.deployments}/db`);
+    await up(db);
+    await remove(`${paths.pods}/${(await cluster.names(paths.pods))[0]}`);
+    await sim.clock.advance(20_000);
+    await cluster.patch(`${paths.deployments}/db`, { spec: { replicas: 0 } });
+    await up(db);
+    for (const other of [{ restart: "no" }, { deploy: { mode: "global" } }])
+      for (const version of ["1", "2"]) await up({ ...db, ...other, environment: { VERSION: version } });
+    await sim.clock.advance(20_000);
+    expect([cluster.maxWriters(), cluster.starts.length, cluster.running()]).toEqual([1, 8, ["db"]]);
+  });
+});
+
+test("an image is pulled before the old pod stops, and the pull leaves no pod", async () => {
+  await simulate(4, async (sim) => {
+    const cluster = await startCluster(sim);
+    await cluster.up(project({ web }));
+    const before = await cluster.names(paths.pods);
+    const labels = { "pod-security.kubernetes.io/enforce": "restricted" };
+    await cluster.patch("/api/v1/namespaces/shop", { metadata: { labels } });
+    const { errors } = await cluster.up(project({ web: { ...web, image: "nginx:typo" } }));
+    expect(errors).toEqual([expect.stringContaining("nginx:typo cannot be pulled")]);
+    expect(await cluster.names(paths.pods)).toEqual(before);
+    await cluster.patch("/api/v1/namespaces/shop", { metadata: { labels: null } });
+    expect((await cluster.up(project({ web: { ...web, image: "nginx:3" } }))).errors).toEqual([]);
+
+    const withoutPods = cluster.client(({ path }, send) =>
+      path === paths.pods ? Promise.reject(new StatusError(403, "Forbidden", "exceeded quota")) : send(),
+    );
+    expect((await cluster.up(project({ web }), {}, withoutPods)).errors).toEqual([]);
+    expect(cluster.events).toContain("nginx:1 is pulled only after web stops: exceeded quota");
+  });
+});
+
+test("a port stays closed and dependents stay unchanged if a dependency fails or is late", async () => {
+  await simulate(5, async (sim) => {
+    const cluster = await startCluster(sim);
+    await cluster.up(project({ migrate: job("exit", "0"), app: { ...afterJob, ports: ["8080:80"] } }));
+    const next = (...script: string[]) => project({ migrate: job(...script), app: { ...afterJob, image: "nginx:2" } });
+    for (const [script, problem] of [
+      [["exit", "1"], "migrate failed"],
+      [["sleep", "9999000"], "migrate is still not complete after 25 minutes"],
+    ] as const) {
+      expect((await cluster.up(next(...script))).errors).toEqual([expect.stringContaining(problem)]);
+      expect(await cluster.names(paths.services)).not.toContain("app-published");
+      expect(imageOf((await cluster.list(paths.deployments))[0])).toBe("nginx:1");
+    }
+    expect((await cluster.up(next("sleep", "400000", "exit", "0"))).errors).toEqual([]);
+  });
+}, 60_000);
+
+test("a new port or route never reaches the previous version", async () => {
+  await simulate(11, async (sim) => {
+    const cluster = await startCluster(sim);
+    await cluster.up(project({ migrate: job("exit", "0"), app: afterJob }));
+    const labels = { "traefik.http.routers.a.rule": "Host(`shop.test`)" };
+    const app = { ...afterJob, image: "nginx:2", ports: ["8080:80"], labels };
+    const entrances = async () => [
+      ...(await cluster.names(paths.services)).filter((name) => name === "app-published"),
+      ...(await cluster.names("/apis/networking.k8s.io/v1/namespaces/shop/ingresses")),
+    ];
+    expect((await cluster.up(project({ migrate: job("exit", "1"), app }))).isOk).toBe(false);
+    expect(await entrances()).toEqual([]);
+    await cluster.patch(`${paths.deployments}/app`, { spec: { paused: true } });
+    const text = project({ migrate: job("exit", "0"), app });
+    expect((await cluster.up(text)).errors).toContainEqual(expect.stringContaining("the previous version of app"));
+    expect(await entrances()).toEqual([]);
+    await cluster.patch(`${paths.deployments}/app`, { spec: { paused: false } });
+    expect([(await cluster.up(text)).errors, await entrances()]).toEqual([[], ["app-published", "app-routes"]]);
+  });
+}, 60_000);
+
+test("stopped services are resumed in order, and a changed Job does not run its old version", async () => {
+  await simulate(6, async (sim) => {
+    const cluster = await startCluster(sim);
+    const text = (version: string) =>
+      project({
+        task: { ...job("print", version), depends_on: ["web"] },
+        web: { ...web, command: ["sim", "print", "web"], deploy: { mode: "global" } },
+        other: { ...web, command: ["sim", "print", "other"], depends_on: ["task"] },
+      });
+    await cluster.up(text("faulty"));
+    const start = () => cluster.run(startProject(cluster.contextOf(), shop));
+    for (const resume of [() => cluster.up(text("fixed")), () => cluster.up(text("fixed")), start]) {
+      await cluster.run(stopProject(cluster.contextOf(), shop));
+      expect(cluster.running()).toEqual([]);
+      cluster.starts.length = 0;
+      await resume();
+      expect(cluster.starts).toEqual(["web", "fixed", "other"]);
+    }
+  });
+});
+
+test("deploys of one project run one at a time, and a stuck one is stopped by the next", async () => {
+  await simulate(7, async (sim) => {
+    const cluster = await startCluster(sim);
+    await cluster.up(project({ db }));
+    const both = ["pg", "postgres"].map((name) => cluster.begin(project({ [name]: db }), { prunes: true }));
+    expect((await cluster.run(Promise.all(both))).map(({ errors }) => errors)).toEqual([[], []]);
+    expect([cluster.maxWriters(), cluster.running().length]).toEqual([1, 1]);
+
+    const stuck = cluster.begin(project({ migrate: job("sleep", "9999000"), app: afterJob })).catch(String);
+    await sim.clock.advance(10_000);
+    const removal = await cluster.run(applyRemoval(cluster.contextOf(), shop, { graceSeconds: 1 }));
+    expect([removal.errors, await cluster.run(stuck)]).toEqual([[], expect.stringContaining("has taken over")]);
+    expect([cluster.running(), await cluster.names(paths.leases)]).toEqual([[], []]);
+  });
+});
+
+test("a digest is outdated by a live change, but not by a new status", async () => {
+  await simulate(8, async (sim) => {
+    const cluster = await startCluster(sim);
+    const first = project({ web, other: web });
+    expect((await cluster.up(first, { digest: (await cluster.preview(first)).digest })).errors).toEqual([]);
+    const text = project({ web: { ...web, image: "nginx:2" }, other: web });
+    const { digest } = await cluster.preview(text);
+    for (const name of await cluster.names(paths.pods))
+      await cluster.run(cluster.api.json({ method: "DELETE", path: `${paths.pods}/${name}` }));
+    await sim.clock.advance(10_000);
+    expect((await cluster.preview(text)).digest).toBe(digest);
+    const containers = [{ name: "other", image: "nginx:2" }];
+    await cluster.patch(`${paths.deployments}/other`, { spec: { template: { spec: { containers } } } });
+    expect(await cluster.up(text, { digest }).catch(String)).toContain("the preview is out of date");
+  });
+});
+
+test("manifests lose a removed stringData key, and a changed Job is replaced", async () => {
+  await simulate(9, async (sim) => {
+    const cluster = await startCluster(sim);
+    const text = (keys: string, word: string) => `
+{apiVersion: v1, kind: Secret, metadata: {name: keys}, stringData: {${keys}}}
+---
+{apiVersion: batch/v1, kind: Job, metadata: {name: once}, spec: {template: {spec: {restartPolicy: Never,
+  containers: [{name: c, image: "nginx:1", args: [sim, print, ${word}]}]}}}}`;
+    await cluster.up(text("current: a, revoked: b", "one"));
+    await cluster.patch(`${paths.secrets}/keys`, { stringData: { added: "c" } });
+    expect((await cluster.up(text("current: a", "two"))).errors).toEqual([]);
+    expect(Object.keys(anyObject((await cluster.list(paths.secrets))[0]?.data)).sort()).toEqual(["added", "current"]);
+    await sim.clock.advance(5000);
+    expect(cluster.starts.at(-1)).toBe("two");
+  });
+});
+
+test("a project does not overwrite an object that another one creates during its deploy", async () => {
+  await simulate(10, async (sim) => {
+    const cluster = await startCluster(sim);
+    await cluster.up(project({ db }));
+    const other = project({ web }).replace('"shop"', '"blog"');
+    const onChecked = async () => void (await cluster.begin(other));
+    const { errors } = await cluster.up(project({ db, web }), { onChecked });
+    expect(errors).toContainEqual(expect.stringContaining("another deployment has just created it"));
+    const owners = (await cluster.list(paths.deployments)).map(
+      ({ metadata }) => metadata?.labels?.[composeProjectLabel],
+    );
+    expect(owners).toEqual(["shop", "blog"]);
+  });
+});

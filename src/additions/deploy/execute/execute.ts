@@ -1,0 +1,280 @@
+/** Executes the steps of a checked plan. See "The executor" in ../DESIGN.md. */
+import { resourcePath } from "../../../client/rest/api_connection.ts";
+import { type AnyObject, findObject } from "../../../client/rest/object.ts";
+import { isAlreadyExists } from "../../../kinds/meta/status_error.ts";
+import { equalJson } from "../../../lib/json/fields.ts";
+import { fieldOf } from "../../../lib/record.ts";
+import { composeProjectLabel } from "../../wherry_api/deploy/compose_label.ts";
+import type { DeployContext } from "../context.ts";
+import { waitUntilEstablished } from "../definitions.ts";
+import { type CheckedPlan, isHidden, keyOfStep, liveObject, targetOf } from "../dry_run.ts";
+import { failureTexts } from "../failure_text.ts";
+import { keyOf, type Manifest, refOf, type Target } from "../manifest.ts";
+import { type Applied, applyObject, createObject } from "../objects.ts";
+import type { Step } from "../plan/plan.ts";
+import { podTemplateOf, selects, uses } from "../plan/usage.ts";
+import type { PreviewOptions } from "../preview_types.ts";
+import { missingMembership } from "../record/membership.ts";
+import type { DeploymentRecord } from "../record/record.ts";
+import { deleteRecord, writeRecord } from "../record/store.ts";
+import { deleteAndWait, ownersOf, releaseClaim } from "./deletion.ts";
+import { type UnmetDependency, waitForDependencies } from "./dependencies.ts";
+import { pullImages } from "./pull.ts";
+import { recordAt } from "./record_state.ts";
+import { isUpToDate, waitForRollout } from "./rollout.ts";
+import { restartedTemplate } from "./run_steps.ts";
+import { resumptionOf } from "./stopped.ts";
+import { waitForOldWriters } from "./writers.ts";
+
+export interface ExecuteOptions extends Pick<PreviewOptions, "graceSeconds"> {
+  /** Replaces the client-side apply of each object. It is also called for the unchanged ones. */
+  readonly write?: ((manifest: Manifest) => Promise<Applied>) | undefined;
+  /** Workloads that are not applied, but whose dependents must wait for them. */
+  readonly awaited?: readonly Manifest[] | undefined;
+}
+
+type StepOf<Type extends Step["type"]> = Extract<Step, { readonly type: Type }>;
+
+/** Reports each failed step as an error. Rejects if it is interrupted. Resolves to the deployment's record. */
+export function execute(
+  context: DeployContext,
+  checked: CheckedPlan,
+  options: ExecuteOptions,
+): Promise<DeploymentRecord | undefined> {
+  return new Execution(context, checked, options).run();
+}
+
+class Execution {
+  readonly #context: DeployContext;
+  readonly #checked: CheckedPlan;
+  readonly #options: ExecuteOptions;
+  readonly #manifests: readonly Manifest[];
+  /** Whether each step that has started succeeds. */
+  readonly #results = new Map<Step, Promise<boolean>>();
+  readonly #succeeded = new Set<Step>();
+  readonly #applied = new Map<string, string | undefined>();
+  readonly #deleted = new Set<string>();
+  /** The objects that could not be applied. */
+  readonly #failed: Manifest[] = [];
+  /** The services that have failed or were not applied, each with the cause. */
+  readonly #failedServices = new Map<string, UnmetDependency>();
+  /** An object that could not be deleted. It may still write to data, or bypass a restriction. */
+  #leftover: Target | undefined;
+  #mayWriteRecord = true;
+
+  constructor(context: DeployContext, checked: CheckedPlan, options: ExecuteOptions) {
+    this.#context = context;
+    this.#checked = checked;
+    this.#options = options;
+    const applied = checked.plan.steps.flatMap((step) => (step.type === "apply" ? [step.manifest] : []));
+    this.#manifests = [...applied, ...(options.awaited ?? [])];
+  }
+
+  async run(): Promise<DeploymentRecord | undefined> {
+    const { plan, observed, isIdle } = this.#checked;
+    const pulls = plan.steps.filter((step) => step.type === "pull");
+    const credentials = plan.steps.filter((step) => step.type === "apply" && isNeededToPull(step.manifest, pulls));
+    if (credentials.length > 0) await this.#saveRecord();
+    for (const step of credentials) await this.#start(step);
+    if (!(await this.#startAll(pulls))) return credentials.length > 0 ? this.#saveRecord() : observed.record;
+    if (!isIdle) await this.#saveRecord();
+    for (const group of inGroups(plan.steps)) {
+      const isOk = await this.#startAll(group);
+      if (!isOk && group[0]?.type === "release") break;
+    }
+    return this.#saveRecord();
+  }
+
+  /** No step is still running when this settles. */
+  async #startAll(steps: readonly Step[]): Promise<boolean> {
+    const results = steps.map((step) => this.#start(step));
+    await Promise.allSettled(results);
+    return (await Promise.all(results)).every(Boolean);
+  }
+
+  #start(step: Step): Promise<boolean> {
+    const result = this.#results.get(step) ?? this.#try(step);
+    this.#results.set(step, result);
+    return result;
+  }
+
+  async #try(step: Step): Promise<boolean> {
+    const context = this.#context;
+    const { observed } = this.#checked;
+    try {
+      context.signal?.throwIfAborted();
+      if (step.type === "delete" && !(await this.#isDue(step))) return false;
+      if (step.type === "delete") await this.#delete(step);
+      else if (step.type === "apply") await this.#apply(step);
+      else if (step.type === "close") await this.#close(step);
+      else if (step.type === "release") await releaseClaim(context, step.target, ownersOf(observed, step.ownerUids));
+      else await pullImages(context, step.manifest, liveObject(observed, step.manifest), observed);
+      this.#succeeded.add(step);
+      return true;
+    } catch (error) {
+      context.signal?.throwIfAborted();
+      if (step.type === "apply") this.#failed.push(step.manifest);
+      if (step.type === "delete") this.#leftover ??= step.target;
+      const { name, object } = targetOf(step);
+      if (podTemplateOf(object) !== undefined && !this.#failedServices.has(name))
+        this.#failedServices.set(name, { failed: name });
+      for (const text of failureTexts(targetOf(step), error)) {
+        const outcome =
+          step.type === "pull" ? `${text.replace(/\.\s*$/, "")}. The running version was left alone` : text;
+        await context.report({ type: "error", text: outcome });
+      }
+      return false;
+    }
+  }
+
+  async #isDue({ after = [] }: StepOf<"delete">): Promise<boolean> {
+    const keys = after.map(keyOf);
+    const results = [...this.#results].flatMap(([step, result]) => (keys.includes(keyOfStep(step)) ? [result] : []));
+    return (await Promise.all(results)).every(Boolean);
+  }
+
+  async #delete(step: StepOf<"delete">): Promise<void> {
+    await deleteAndWait(this.#context, step.target, this.#options.graceSeconds);
+    this.#deleted.add(keyOfStep(step));
+    if (!isHidden(step.target.object))
+      await this.#context.report({ type: "object", object: refOf(step.target), action: "deleted" });
+  }
+
+  async #close(step: StepOf<"close">): Promise<void> {
+    const applies = this.#checked.plan.steps.filter((one) => one.type === "apply");
+    const opening = applies.find((one) => keyOfStep(one) === keyOfStep(step));
+    const isSafe = opening?.publishes?.every((workload) => isUpToDate(this.#checked, workload));
+    if (opening !== undefined && isSafe && (await this.#start(opening))) return;
+    await this.#write(step.manifest, false);
+  }
+
+  async #apply(step: StepOf<"apply">): Promise<void> {
+    const context = this.#context;
+    const { manifest } = step;
+    const { observed, decisions } = this.#checked;
+    const { action, mustRestart } = decisions.get(step) ?? { action: "change" };
+    const live = liveObject(observed, manifest);
+    const hasPods = podTemplateOf(manifest.object) !== undefined;
+    if (hasPods && action !== "unchanged") this.#checkNeeds(manifest);
+    if (hasPods) await this.#awaitDependencies(manifest);
+    for (const workload of step.publishes ?? []) {
+      if (this.#failed.includes(workload))
+        throw new Error(`it was not applied, because it would publish the previous version of ${workload.name}`);
+      await waitForRollout(context, workload);
+    }
+    if (action === "replace" && live !== undefined && !this.#deleted.has(keyOfStep(step)))
+      await deleteAndWait(context, { ...manifest, object: live }, this.#options.graceSeconds);
+    if (hasPods && action !== "unchanged") await waitForOldWriters(context, manifest, live);
+    const applied =
+      action === "unchanged" && live !== undefined && this.#options.write === undefined
+        ? ({ object: live, before: live, operation: "unchanged" } as const)
+        : await this.#write(manifest, action === "create" || action === "replace");
+    this.#applied.set(keyOfStep(step), applied.object.metadata?.uid);
+    const isStarted = await this.#run(manifest, applied, mustRestart === true);
+    await context.report({
+      type: "object",
+      object: refOf(manifest),
+      action: isStarted ? "configured" : operationOf(applied),
+    });
+    if (manifest.kind.kind === "CustomResourceDefinition") await waitUntilEstablished(context, manifest);
+  }
+
+  async #write(manifest: Manifest, isNew: boolean): Promise<Applied> {
+    const { api, manager } = this.#context;
+    const { plan, observed } = this.#checked;
+    const annotations = missingMembership(
+      plan.record?.id,
+      manifest,
+      isNew ? undefined : liveObject(observed, manifest),
+    );
+    // The preview has reported the server's warnings.
+    const options = { manager, annotations, resetsVariables: true, prunesStringData: true, warn: () => undefined };
+    // The lock does not keep another project in the namespace from creating an object of this name.
+    if (isNew && this.#checked.isProject) {
+      const created =
+        this.#options.write === undefined &&
+        (await createObject(api, manifest, options).catch((error: unknown) =>
+          isAlreadyExists(error) ? undefined : Promise.reject(error),
+        ));
+      if (created) return { object: created, operation: "created" };
+      const present = await findObject(api, resourcePath(manifest.kind, manifest.namespace, manifest.name));
+      const projectOf = ({ metadata }: AnyObject) => metadata?.labels?.[composeProjectLabel];
+      if (present !== undefined && projectOf(present) !== projectOf(manifest.object))
+        throw new Error("another deployment has just created it. Deploy the project in a separate namespace");
+    }
+    return this.#options.write?.(manifest) ?? applyObject(this.#context, manifest, options);
+  }
+
+  /** Rejects if the new pods could not start, would be unprotected, or could run beside their predecessor. */
+  #checkNeeds({ object }: Manifest): void {
+    const isNeeded = (other: AnyObject) => uses(object, other) || (other.kind !== "Service" && selects(other, object));
+    const missing = this.#failed.find((one) => isNeeded(one.object));
+    const cause = missing ?? this.#leftover;
+    if (cause !== undefined)
+      throw new Error(
+        `it was not applied, because the ${cause.kind.kind} ${cause.name} could not be ${missing ? "applied" : "deleted"}`,
+      );
+  }
+
+  async #awaitDependencies(manifest: Manifest): Promise<void> {
+    const { name, namespace } = manifest;
+    const needs = await waitForDependencies(this.#context, manifest, this.#manifests, this.#failedServices);
+    if (needs === "met") return;
+    // The other dependents need not wait for it again.
+    for (const service of [name, needs.failed]) this.#failedServices.set(service, needs);
+    throw new Error(
+      `${name} was not applied because ${needs.failed} ${needs.problem ?? "failed"}. For details, run: wherry why ${needs.failed} -n ${namespace}`,
+    );
+  }
+
+  /** Resumes a stopped service, or replaces the pods of one that did not change. Resolves to whether it did. */
+  async #run({ kind, namespace, name }: Manifest, { before, object }: Applied, mustRestart: boolean): Promise<boolean> {
+    const { api, clock } = this.#context;
+    const hasSamePods = equalJson(fieldOf(before, "spec", "template"), fieldOf(object, "spec", "template"));
+    const patches = [
+      mustRestart && hasSamePods ? { spec: { template: restartedTemplate(clock) } } : undefined,
+      this.#checked.isProject ? resumptionOf(object)?.patch : undefined,
+    ].filter((body) => body !== undefined);
+    const [path, contentType] = [resourcePath(kind, namespace, name), "application/strategic-merge-patch+json"];
+    for (const body of patches) await api.json({ method: "PATCH", path, contentType, body });
+    return patches.length > 0;
+  }
+
+  async #saveRecord(): Promise<DeploymentRecord | undefined> {
+    const { api } = this.#context;
+    const { plan, observed } = this.#checked;
+    const pending = new Set(plan.steps.filter((step) => !this.#succeeded.has(step)).map(keyOfStep));
+    const record = recordAt(observed.record, plan.record, { applied: this.#applied, deleted: this.#deleted, pending });
+    if (record === undefined) {
+      if (observed.record !== undefined) await deleteRecord(api, observed.record.id);
+    } else if (this.#mayWriteRecord && !(await writeRecord(api, record))) {
+      this.#mayWriteRecord = false;
+      const text = `later deploys can check less, because the record of ${record.id.name} is not saved. That needs the right to write ConfigMaps in the namespace ${record.id.namespace}`;
+      await this.#context.report({ type: "note", text });
+    }
+    return record;
+  }
+}
+
+/** A patch can be empty after the server has normalised it, for example for `stringData` or `cpu: 0.5`. */
+function operationOf({ operation, before, object }: Applied): Applied["operation"] {
+  const isSame = before !== undefined && before.metadata?.resourceVersion === object.metadata?.resourceVersion;
+  return isSame ? "unchanged" : operation;
+}
+
+/** The credentials for a new image may be new too. */
+function isNeededToPull({ kind, object }: Manifest, pulls: readonly StepOf<"pull">[]): boolean {
+  if (kind.kind === "ServiceAccount") return pulls.some(({ manifest }) => uses(manifest.object, object));
+  return pulls.length > 0 && kind.kind === "Secret" && String(object.type).startsWith("kubernetes.io/docker");
+}
+
+/** Consecutive deletions run at the same time, in the order that their `after` gives. Other steps run alone. */
+function inGroups(steps: readonly Step[]): Step[][] {
+  const groups: Step[][] = [];
+  for (const step of steps) {
+    const last = groups.at(-1);
+    if (step.type === "delete" && last?.[0]?.type === "delete") last.push(step);
+    else groups.push([step]);
+  }
+  return groups;
+}

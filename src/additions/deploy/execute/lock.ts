@@ -1,0 +1,205 @@
+/** Keeps two deploys of one deployment from writing at the same time, with a Lease that exists only while one runs. */
+import { type ApiRequest, resourcePath } from "../../../client/rest/api_connection.ts";
+import { type AnyObject, anyObject, findObject } from "../../../client/rest/object.ts";
+import { rfc3339Micro, sleep } from "../../../env/clock.ts";
+import { leaseKind } from "../../../kinds/coordination/lease.ts";
+import { isAlreadyExists, isConflict, isForbidden, isNotFound } from "../../../kinds/meta/status_error.ts";
+import { fieldOf } from "../../../lib/record.ts";
+import { objectName } from "../../compose/names.ts";
+import { type DeployContext, DeployError } from "../context.ts";
+import { missingRight } from "../failure_text.ts";
+
+export interface LockName {
+  readonly namespace: string;
+  readonly name: string;
+}
+
+export interface LockOptions {
+  /** False: a live holder is waited for, but never interrupted (default: true). */
+  readonly takesOver?: boolean;
+}
+
+/** Another command has taken the lock, so the work was interrupted. */
+export class LockLostError extends Error {
+  override readonly name = "LockLostError";
+}
+
+/** Values of `DeployContext.holder`, which the command that loses or takes over the lock reports. */
+export const stopHolder = "stop";
+export const sourceHolder = (source: string, shortCommit: string) => `source/${source}@${shortCommit}`;
+
+const holderOf = (lease: AnyObject | undefined) => String(fieldOf(lease, "spec", "holderIdentity"));
+
+/** The holder writes only within `validMs` of a renewal. Each side measures time on its own clock. */
+const [renewMs, validMs, expiryMs] = [2000, 5000, 8000];
+/** A deploy that waits for a dependency must not block the deploy that repairs it, so it loses the lock after this. */
+const takeoverMs = 30_000;
+const [pollMs, timeoutMs] = [250, 120_000];
+
+const transitionsOf = (lease: AnyObject | undefined) => Number(fieldOf(lease, "spec", "leaseTransitions") ?? 0);
+
+/**
+ * Runs `work` with a context whose writes fail, and whose signal is aborted, once another deploy has the lock. Without
+ * a name, or without the right to use Leases, there is no lock.
+ */
+export async function withLock<T>(
+  context: DeployContext,
+  name: LockName | undefined,
+  work: (context: DeployContext) => Promise<T>,
+  { takesOver = true }: LockOptions = {},
+): Promise<T> {
+  const lock = name && new Lock(context, name);
+  if (lock === undefined || !(await lock.acquire(takesOver))) return work(context);
+  const done = new AbortController();
+  const renewing = lock.renewUntil(done.signal);
+  try {
+    await lock.awaitPredecessor();
+    return await work(lock.guarded());
+  } finally {
+    done.abort();
+    await renewing;
+    await lock.release();
+  }
+}
+
+class Lock {
+  readonly #context: DeployContext;
+  readonly #name: LockName;
+  readonly #leaseName: string;
+  readonly #path: string;
+  readonly #lost = new AbortController();
+  #lease: AnyObject | undefined;
+  #renewedAtMs = 0;
+  #renewal: Promise<void> | undefined;
+  /** Until then, the previous holder may still write. */
+  #sharedUntilMs = 0;
+
+  constructor(context: DeployContext, name: LockName) {
+    this.#context = context;
+    this.#name = name;
+    this.#leaseName = `wherry-deploy-${objectName(name.name)}`;
+    this.#path = resourcePath(leaseKind, name.namespace, this.#leaseName);
+  }
+
+  /** Resolves to false if the caller may not use Leases, or if the namespace does not exist. */
+  async acquire(takesOver: boolean): Promise<boolean> {
+    const { api, clock, signal } = this.#context;
+    const startMs = clock.monotonicMs();
+    let seen: { readonly version: string | undefined; readonly atMs: number } | undefined;
+    while (clock.monotonicMs() - startMs < timeoutMs) {
+      signal?.throwIfAborted();
+      let present: AnyObject | undefined;
+      try {
+        present = await findObject(api, this.#path);
+        if (present === undefined) return await this.#take(undefined);
+        if (seen === undefined) await this.#report("progress", `waiting for another deploy of ${this.#name.name}`);
+        const [version, nowMs] = [present.metadata?.resourceVersion, clock.monotonicMs()];
+        if (seen === undefined || seen.version !== version) seen = { version, atMs: nowMs };
+        const isExpired = nowMs - seen.atMs >= expiryMs;
+        if (isExpired || (takesOver && nowMs - startMs >= takeoverMs)) {
+          await this.#take(present);
+          if (!isExpired) this.#sharedUntilMs = clock.monotonicMs() + expiryMs;
+          if (takesOver) await this.#reportPendingCommit(present);
+          return true;
+        }
+      } catch (error) {
+        const right = isForbidden(error) ? missingRight(error) : undefined;
+        if (right !== undefined) await this.#report("note", `simultaneous deploys are not detected, because ${right}`);
+        if (isForbidden(error) || (isNotFound(error) && present === undefined)) return false;
+        if (!isConflict(error) && !isAlreadyExists(error) && !isNotFound(error)) throw error;
+      }
+      await sleep(clock, pollMs, signal);
+    }
+    throw new DeployError(
+      `nothing was changed, because ${this.#name.name} is still being deployed after ${timeoutMs / 60_000} minutes. Try again when that deploy has finished`,
+    );
+  }
+
+  async #reportPendingCommit(lease: AnyObject): Promise<void> {
+    const [, source, commit] = /^source\/([a-z0-9-]+)@([0-9a-f]+)$/.exec(holderOf(lease)) ?? [];
+    if (source === undefined) return;
+    const text = `the commit ${commit} of the source ${source} is not completely applied. To apply it, which starts its services, run: wherry source sync ${source}`;
+    await this.#report("note", text);
+  }
+
+  async awaitPredecessor(): Promise<void> {
+    const { clock, signal } = this.#context;
+    const leftMs = this.#sharedUntilMs - clock.monotonicMs();
+    if (leftMs <= 0) return;
+    await this.#report("progress", `stopping the other deploy of ${this.#name.name}`);
+    await sleep(clock, leftMs, signal);
+  }
+
+  async renewUntil(done: AbortSignal): Promise<void> {
+    for (;;) {
+      await sleep(this.#context.clock, renewMs, done);
+      if (done.aborted || this.#lost.signal.aborted) return;
+      // The next write tries again, and reports the failure.
+      await this.#renew().catch(() => undefined);
+    }
+  }
+
+  guarded(): DeployContext {
+    const { api, clock, signal } = this.#context;
+    const lost = this.#lost.signal;
+    const json = async (request: ApiRequest, own?: AbortSignal) => {
+      if (request.method !== "GET") {
+        if (clock.monotonicMs() - this.#renewedAtMs >= validMs) await this.#renew();
+        lost.throwIfAborted();
+      }
+      return api.json(request, own);
+    };
+    return {
+      ...this.#context,
+      api: { server: api.server, json, stream: (request, own) => api.stream(request, own) },
+      signal: signal === undefined ? lost : AbortSignal.any([signal, lost]),
+    };
+  }
+
+  /** A Lease that cannot be deleted expires. */
+  async release(): Promise<void> {
+    if (this.#lost.signal.aborted) return;
+    const { uid, resourceVersion } = this.#lease?.metadata ?? {};
+    const body = { preconditions: { uid, resourceVersion } };
+    await this.#context.api.json({ method: "DELETE", path: this.#path, body }).catch(() => undefined);
+  }
+
+  async #take(present: AnyObject | undefined): Promise<true> {
+    await this.#write(present, present === undefined ? 0 : transitionsOf(present) + 1);
+    return true;
+  }
+
+  #renew(): Promise<void> {
+    const renew = async () => {
+      const present = await findObject(this.#context.api, this.#path);
+      const isSame = present !== undefined && present.metadata?.uid === this.#lease?.metadata?.uid;
+      if (isSame && transitionsOf(present) === transitionsOf(this.#lease))
+        return this.#write(present, transitionsOf(present));
+      const successor = holderOf(present) === stopHolder ? "a stop" : "a newer deploy";
+      this.#lost.abort(new LockLostError(`stopped, because ${successor} of ${this.#name.name} has taken over`));
+    };
+    this.#renewal ??= renew().finally(() => {
+      this.#renewal = undefined;
+    });
+    return this.#renewal;
+  }
+
+  async #write(present: AnyObject | undefined, leaseTransitions: number): Promise<void> {
+    const { api, clock, manager = "wherry", holder = manager } = this.#context;
+    const startMs = clock.monotonicMs();
+    const renewTime = rfc3339Micro(clock.now());
+    const spec = { holderIdentity: holder, leaseDurationSeconds: expiryMs / 1000, leaseTransitions, renewTime };
+    const metadata = present?.metadata ?? { name: this.#leaseName };
+    const body = { apiVersion: leaseKind.apiVersion, kind: leaseKind.kind, metadata, spec };
+    const request: ApiRequest =
+      present === undefined
+        ? { method: "POST", path: resourcePath(leaseKind, this.#name.namespace), body }
+        : { method: "PUT", path: this.#path, body };
+    this.#lease = anyObject(await api.json(request));
+    this.#renewedAtMs = startMs;
+  }
+
+  async #report(type: "note" | "progress", text: string): Promise<void> {
+    await this.#context.report({ type, text });
+  }
+}

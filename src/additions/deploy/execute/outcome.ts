@@ -1,0 +1,189 @@
+/** Checks what the cluster does with an applied project: whether its ports are free and its pods are accepted. */
+
+import { resourcePath } from "../../../client/rest/api_connection.ts";
+import { findObject, readList } from "../../../client/rest/object.ts";
+import { sleep } from "../../../env/clock.ts";
+import { deploymentKind } from "../../../kinds/apps/deployment.ts";
+import { replicaSetKind } from "../../../kinds/apps/replica_set.ts";
+import { eventKind } from "../../../kinds/core/event.ts";
+import { type Pod, podKind } from "../../../kinds/core/pod.ts";
+import type { Observed } from "../../../kinds/kind.ts";
+import { isRecord } from "../../../lib/record.ts";
+import { projectLabel } from "../../compose/context.ts";
+import { hasCompleted } from "../../wherry_api/deploy/compose_settings.ts";
+import type { DeployContext } from "../context.ts";
+import { type Manifest, podSpecOf, refOf } from "../manifest.ts";
+import { isWorkload } from "../record/workloads.ts";
+import { entranceOutcome, entranceTimeoutMs, type Outcome } from "./entrance_outcome.ts";
+
+export type Workload = Pick<Manifest, "kind" | "namespace" | "name" | "object">;
+
+const pollMs = 500;
+const [transientMs, timeoutMs] = [15_000, 60_000];
+const revisionAnnotation = "deployment.kubernetes.io/revision";
+const failedStarts = /^(ImagePullBackOff|ErrImageNeverPull|InvalidImageName|CreateContainer(Config)?Error)$/;
+
+/** The pods of the workload's current version, or the outcome if there are none to look at. */
+async function currentPods(context: DeployContext, manifest: Workload): Promise<readonly Observed<Pod>[] | Outcome> {
+  const { kind, namespace, name } = manifest;
+  const { api } = context;
+  const present = await findObject(api, resourcePath(kind, namespace, name));
+  const [spec, status] = [present?.spec, present?.status].map((part) => (isRecord(part) ? part : {}));
+  if (present?.metadata?.uid === undefined || spec?.replicas === 0 || spec?.completions === 0) return "ok";
+  if (kind.kind !== "Job" && status?.observedGeneration !== present.metadata.generation) return "pending";
+  if (spec?.paused === true || status?.succeeded || status?.desiredNumberScheduled === 0) return "ok";
+  const labelSelector = `${projectLabel}=${present.metadata.labels?.[projectLabel]},app.kubernetes.io/name=${name}`;
+  let owner = present.metadata.uid;
+  if (kind === deploymentKind) {
+    const revision = present.metadata.annotations?.[revisionAnnotation];
+    const sets = await readList(api, replicaSetKind, namespace, { labelSelector });
+    const current = sets.find(
+      ({ metadata }) =>
+        metadata.ownerReferences?.[0]?.uid === owner && metadata.annotations?.[revisionAnnotation] === revision,
+    );
+    if (current === undefined || Number(status?.updatedReplicas ?? 0) > current.status.replicas) return "pending";
+    const failure = current.status.conditions?.find(({ type }) => type === "ReplicaFailure");
+    if (failure !== undefined) return { problem: failure.message ?? "its pods cannot be created", mayPass: true };
+    owner = current.metadata.uid;
+  }
+  if (kind.kind === "DaemonSet" && !status?.updatedNumberScheduled) return "pending";
+  const pods = (await readList(api, podKind, namespace, { labelSelector })).filter(
+    ({ metadata }) => metadata.ownerReferences?.[0]?.uid === owner && metadata.deletionTimestamp === undefined,
+  );
+  return pods.length === 0 ? "pending" : pods;
+}
+
+const statusesOf = ({ status }: Observed<Pod>) => [
+  ...(status.initContainerStatuses ?? []),
+  ...(status.containerStatuses ?? []),
+];
+
+/**
+ * A node sets both conditions alike. If it stops responding, only Ready is cleared, and the rest of the status is
+ * stale.
+ */
+export function isOnLostNode({ spec, status }: Observed<Pod>): boolean {
+  const holds = (type: string) => status.conditions?.some((one) => one.type === type && one.status === "True");
+  return holds("ContainersReady") === true && !holds("Ready") && !spec.readinessGates?.length;
+}
+
+export const lostNodeText = ({ spec }: Observed<Pod>) => `its node ${spec.nodeName} is not responding`;
+
+/** A new pod is not created while its predecessor may still run on a lost node. */
+async function predecessorOutcome({ api }: DeployContext, { namespace, name, object }: Workload): Promise<Outcome> {
+  const labelSelector = `${projectLabel}=${object.metadata?.labels?.[projectLabel]},app.kubernetes.io/name=${name}`;
+  const lost = (await readList(api, podKind, namespace, { labelSelector })).find(isOnLostNode);
+  return lost === undefined ? "pending" : { problem: lostNodeText(lost), mayPass: true };
+}
+
+/** Whether the workload's containers have started, as `docker compose up -d` waits for. */
+export async function workloadOutcome(context: DeployContext, manifest: Workload): Promise<Outcome> {
+  const pods = await currentPods(context, manifest);
+  if (pods === "pending") return predecessorOutcome(context, manifest);
+  if (typeof pods === "string" || "problem" in pods) return pods;
+  const isRejected = ({ status }: Observed<Pod>) => status.message?.startsWith("Pod was rejected") === true;
+  const live = pods.filter((pod) => !isRejected(pod));
+  if (live.length === 0) return { problem: pods.at(-1)?.status.message ?? "" };
+  for (const pod of live) {
+    const unplaced = pod.status.conditions?.find(({ reason }) => reason === "Unschedulable")?.message;
+    if (unplaced !== undefined) return { problem: `its pod cannot be scheduled: ${unplaced}`, mayPass: true };
+    for (const { state, lastState } of statusesOf(pod)) {
+      const { reason = "", message = reason } = state?.waiting ?? {};
+      if (failedStarts.test(reason)) return { problem: message, mayPass: reason.startsWith("Create") };
+      const exit = state?.running ? undefined : (state?.terminated ?? lastState?.terminated);
+      if (/^(StartError|ContainerCannotRun)$/.test(exit?.reason ?? "")) return { problem: exit?.message ?? "" };
+    }
+  }
+  const hasStarted = (pod: Observed<Pod>) =>
+    statusesOf(pod).length > 0 &&
+    statusesOf(pod).every(({ state, lastState }) => !state?.waiting || lastState?.terminated);
+  const reachable = live.filter((pod) => !isOnLostNode(pod));
+  if (live[0] !== undefined && reachable.length === 0) return { problem: lostNodeText(live[0]), mayPass: true };
+  if (!reachable.some(hasStarted)) return "pending";
+  const hasHostPorts = podSpecOf(manifest.object)?.containers.some(({ ports }) =>
+    ports?.some(({ hostPort }) => hostPort),
+  );
+  return hasHostPorts ? hostPortOutcome(context, manifest, live) : "ok";
+}
+
+/** Only the node knows whether a process has a host port, and it reports that in an event. */
+async function hostPortOutcome(
+  context: DeployContext,
+  { namespace }: Workload,
+  pods: readonly Observed<Pod>[],
+): Promise<Outcome> {
+  const { api } = context;
+  await sleep(context.clock, 2 * pollMs);
+  const events = await readList(api, eventKind, namespace, { fieldSelector: "reason=HostPortConflict" });
+  const conflict = events.find(({ involvedObject }) =>
+    pods.some(({ metadata }) => metadata.uid === involvedObject.uid),
+  );
+  if (conflict === undefined) return "ok";
+  return { problem: `${conflict.message}. After you free the port, delete the pod ${conflict.involvedObject.name}` };
+}
+
+/** Polls until the outcome is known. A problem that may pass is reported only after it has lasted. */
+export async function awaitOutcome(
+  context: DeployContext,
+  check: () => Promise<Outcome>,
+  untilMs: number,
+): Promise<Outcome> {
+  const { clock } = context;
+  let problemSinceMs: number | undefined;
+  for (let round = 1; ; round++) {
+    const outcome = await check();
+    const nowMs = clock.monotonicMs();
+    problemSinceMs = typeof outcome === "string" ? undefined : (problemSinceMs ?? nowMs);
+    const mustWait = typeof outcome === "string" ? outcome === "pending" : outcome.mayPass === true;
+    if (!mustWait || nowMs >= untilMs || nowMs - (problemSinceMs ?? nowMs) >= transientMs) return outcome;
+    await sleep(clock, Math.min(round * 100, 2 * pollMs), context.signal);
+    context.signal?.throwIfAborted();
+  }
+}
+
+export const isPublished = ({ object }: Workload): boolean =>
+  isRecord(object.spec) && object.spec.type === "LoadBalancer";
+
+/** Reports the hosts and ports that others own. It waits for a verdict only on the objects that `isChanged` selects. */
+export async function reportEntrances<T extends Workload>(
+  context: DeployContext,
+  manifests: readonly T[],
+  isChanged: (manifest: T) => boolean,
+): Promise<void> {
+  const untilMs = context.clock.monotonicMs() + entranceTimeoutMs;
+  for (const manifest of manifests) {
+    const check = () => entranceOutcome(context.api, refOf(manifest));
+    const outcome = isChanged(manifest) ? await awaitOutcome(context, check, untilMs) : await check();
+    if (typeof outcome !== "string")
+      await context.report({ type: "error", text: `${manifest.kind.kind} ${manifest.name}: ${outcome.problem}` });
+  }
+}
+
+/** Prints what went wrong, and what is still undecided after a minute. Resolves to false if something went wrong. */
+export async function reportOutcomes(context: DeployContext, manifests: readonly Workload[]): Promise<boolean> {
+  const untilMs = context.clock.monotonicMs() + timeoutMs;
+  const watched = manifests.filter((manifest) => isWorkload(manifest.kind) || isPublished(manifest));
+  const outcomes = await Promise.all(
+    watched.map((one) =>
+      awaitOutcome(
+        context,
+        () => (isWorkload(one.kind) ? workloadOutcome(context, one) : entranceOutcome(context.api, refOf(one))),
+        untilMs,
+      ),
+    ),
+  );
+  for (const [at, { name, namespace }] of watched.entries()) {
+    const outcome = outcomes[at] ?? "ok";
+    const hint = `For details, run: wherry why ${name.replace(/-published$/, "")} -n ${namespace}`;
+    if (outcome === "pending") await context.report({ type: "note", text: `${name} has not started yet. ${hint}` });
+    else if (outcome !== "ok")
+      await context.report({ type: "error", text: `${name}: ${outcome.problem.replace(/\.\s*$/, "")}. ${hint}` });
+  }
+  return outcomes.every((outcome) => typeof outcome === "string");
+}
+
+/** Whether the workload has run and exited with 0, so that applying it unchanged starts nothing. */
+export async function isCompleted(context: DeployContext, manifest: Workload): Promise<boolean> {
+  const pods = await currentPods(context, manifest);
+  return typeof pods !== "string" && !("problem" in pods) && pods.every(hasCompleted);
+}

@@ -1,0 +1,154 @@
+/**
+ * Pulls a workload's new images while its old pods still run. A short-lived pod does it, because that needs no access
+ * to the node and uses the workload's own credentials. The pod mounts nothing, and runs nothing from the image.
+ */
+import { resourcePath } from "../../../client/rest/api_connection.ts";
+import { type AnyObject, anyObject, findObject } from "../../../client/rest/object.ts";
+import { sleep } from "../../../env/clock.ts";
+import { describeError } from "../../../env/log.ts";
+import { sharesData, writableData } from "../../../kinds/core/pod/writable_data.ts";
+import { podKind } from "../../../kinds/core/pod.ts";
+import { StatusError } from "../../../kinds/meta/status_error.ts";
+import { canonicalJson } from "../../../lib/json/fields.ts";
+import { fieldOf } from "../../../lib/record.ts";
+import { imagePulledReason, imagePullLabel } from "../../wherry_api/deploy/compose_label.ts";
+import type { DeployContext } from "../context.ts";
+import { missingRight } from "../failure_text.ts";
+import type { Manifest } from "../manifest.ts";
+import { deleteObject } from "../objects.ts";
+import type { Observed } from "../plan/plan.ts";
+import { dataOf, isOwnedBy, type PodTemplate, podTemplateOf } from "../plan/usage.ts";
+
+type Spec = PodTemplate["spec"];
+
+const [pollMs, startTimeoutMs, pullTimeoutMs] = [250, 30_000, 15 * 60_000];
+const maxNodes = 10;
+const failedPull = /^(ErrImagePull|ImagePullBackOff|ErrImageNeverPull|InvalidImageName)$/;
+/** A node of an earlier release tries to start the container. */
+const afterPull = new RegExp(`^(${imagePulledReason}|CreateContainer|RunContainer)`);
+/** A quota may require resources, and a LimitRange may reject these as too small. */
+const resourceChoices = [{ requests: { cpu: "1m", memory: "8Mi" }, limits: { cpu: "250m", memory: "32Mi" } }, {}];
+
+const containersOf = (spec: Spec | undefined) => [...(spec?.initContainers ?? []), ...(spec?.containers ?? [])];
+const listAt = (value: unknown, ...path: readonly string[]): unknown[] => [fieldOf(value, ...path) ?? []].flat();
+const placementOf = (spec: Spec | undefined) => canonicalJson([spec?.nodeSelector, spec?.affinity?.nodeAffinity]);
+
+/** Rejects if an image cannot be pulled. If the pod is not admitted or not started, it only reports a note. */
+export async function pullImages(
+  context: DeployContext,
+  manifest: Manifest,
+  live: AnyObject | undefined,
+  observed: Observed,
+): Promise<void> {
+  const [spec, old] = [manifest.object, live ?? {}].map((object) => podTemplateOf(object)?.spec);
+  const containers = containersOf(spec).filter(({ image }) => !containersOf(old).some((one) => one.image === image));
+  if (spec === undefined || containers.length === 0) return;
+  const images = [...new Set(containers.map(({ image }) => image))].join(", ");
+  await context.report({ type: "progress", text: `pulling ${images} for ${manifest.name}` });
+  const nodes =
+    live === undefined || placementOf(spec) === placementOf(old) ? nodesOf(spec, manifest, live, observed) : [];
+  const results = await Promise.allSettled(
+    (nodes.length === 0 ? [undefined] : nodes).map((node) => pullOn(context, manifest, { ...spec, containers }, node)),
+  );
+  for (const result of results) if (result.status === "rejected") throw result.reason;
+  const [obstacle] = results.flatMap((result) => (result.status === "fulfilled" ? (result.value ?? []) : []));
+  if (obstacle !== undefined)
+    await context.report({ type: "note", text: `${images} is pulled only after ${manifest.name} stops: ${obstacle}` });
+}
+
+/** The nodes on which the workload, or its predecessor, has a ready pod. Its data usually keeps it there. */
+function nodesOf(spec: Spec, { namespace }: Manifest, live: AnyObject | undefined, { objects }: Observed): string[] {
+  const isOld = (pod: AnyObject) =>
+    live === undefined ? sharesData(dataOf(pod), writableData(spec)) : isOwnedBy(pod, live);
+  const isReady = (one: unknown) => fieldOf(one, "type") === "Ready" && fieldOf(one, "status") === "True";
+  const names = objects
+    .filter((one) => one.kind.kind === "Pod" && one.namespace === namespace && isOld(one.object))
+    .filter(({ object }) => listAt(object, "status", "conditions").some(isReady))
+    .map(({ object }) => String(fieldOf(object, "spec", "nodeName")));
+  return [...new Set(names)].slice(0, maxNodes);
+}
+
+/** Resolves to the reason if the pull could not be tried. */
+async function pullOn(
+  context: DeployContext,
+  { namespace, name }: Manifest,
+  spec: Spec,
+  node: string | undefined,
+): Promise<string | undefined> {
+  const { api } = context;
+  let obstacle: string | undefined;
+  for (const resources of resourceChoices) {
+    const body = pullPod(name, spec, node, resources);
+    let pod: AnyObject;
+    try {
+      pod = anyObject(await api.json({ method: "POST", path: resourcePath(podKind, namespace), body, warn: () => {} }));
+    } catch (error) {
+      if (!(error instanceof StatusError) || error.code >= 500) throw error;
+      obstacle ??= missingRight(error) ?? describeError(error);
+      continue;
+    }
+    const target = { kind: podKind, namespace, name: pod.metadata?.name ?? "" };
+    try {
+      return await awaitPull(context, resourcePath(podKind, namespace, target.name));
+    } finally {
+      // If this fails, the pod garbage collector deletes the pod.
+      await deleteObject(api, target, { grace: 0 }).catch(() => undefined);
+    }
+  }
+  return obstacle;
+}
+
+/** It meets the restricted level of Pod Security. */
+function pullPod(workload: string, spec: Spec, nodeName: string | undefined, resources: object): AnyObject {
+  const { serviceAccountName, imagePullSecrets, tolerations, nodeSelector, affinity } = spec;
+  return {
+    apiVersion: "v1",
+    kind: "Pod",
+    metadata: { generateName: `pull-${workload.slice(0, 40)}-`, labels: { [imagePullLabel]: "true" } },
+    spec: {
+      ...(nodeName === undefined ? { nodeSelector, affinity: { nodeAffinity: affinity?.nodeAffinity } } : { nodeName }),
+      serviceAccountName,
+      imagePullSecrets,
+      tolerations,
+      restartPolicy: "Never",
+      activeDeadlineSeconds: pullTimeoutMs / 1000,
+      terminationGracePeriodSeconds: 1,
+      automountServiceAccountToken: false,
+      enableServiceLinks: false,
+      securityContext: { runAsNonRoot: true, runAsUser: 65_534, seccompProfile: { type: "RuntimeDefault" } },
+      containers: spec.containers.map(({ name, image, imagePullPolicy }) => ({
+        name,
+        image,
+        imagePullPolicy,
+        command: ["/wherry-only-pulls-this-image"],
+        resources,
+        securityContext: { allowPrivilegeEscalation: false, capabilities: { drop: ["ALL"] } },
+      })),
+    },
+  };
+}
+
+async function awaitPull({ api, clock, signal }: DeployContext, path: string): Promise<string | undefined> {
+  const startMs = clock.monotonicMs();
+  for (;;) {
+    const pod = await findObject(api, path);
+    if (pod === undefined) return "the pod that pulls it was deleted";
+    const statuses = listAt(pod, "status", "containerStatuses");
+    const waiting = (status: unknown, key: string) => String(fieldOf(status, "state", "waiting", key) ?? "");
+    const failed = statuses.find((status) => failedPull.test(waiting(status, "reason")));
+    if (failed !== undefined)
+      throw new Error(`${fieldOf(failed, "image")} cannot be pulled: ${waiting(failed, "message")}`);
+    const elapsedMs = clock.monotonicMs() - startMs;
+    if (elapsedMs >= pullTimeoutMs)
+      throw new Error(`its image was not pulled within ${pullTimeoutMs / 60_000} minutes`);
+    const isPulled = (status: unknown) => fieldOf(status, "imageID") || afterPull.test(waiting(status, "reason"));
+    if (statuses.length > 0 && statuses.every(isPulled)) return undefined;
+    if (/^(Succeeded|Failed)$/.test(String(fieldOf(pod, "status", "phase")))) {
+      const message = fieldOf(pod, "status", "message");
+      return typeof message === "string" ? message : undefined;
+    }
+    if (statuses.length === 0 && elapsedMs >= startTimeoutMs) return "no node has started the pod that pulls it";
+    await sleep(clock, elapsedMs < 5000 ? pollMs : 4 * pollMs, signal);
+    signal?.throwIfAborted();
+  }
+}

@@ -1,0 +1,46 @@
+/** Keeps a new port or route from reaching the previous version of a service, which may lack a protection. */
+import type { AnyObject } from "../../../client/rest/object.ts";
+import { fieldOf } from "../../../lib/record.ts";
+import type { DeployContext } from "../context.ts";
+import { type CheckedPlan, liveObject } from "../dry_run.ts";
+import { keyOf, type Manifest, refOf } from "../manifest.ts";
+import { waitForObject } from "../wait.ts";
+import { awaitOutcome, workloadOutcome } from "./outcome.ts";
+
+const [quietMs, timeoutMs] = [5000, 5 * 60_000];
+
+/** Terminating pods are not counted, and get no new connections. A changed Job has been replaced. */
+function hasOnlyCurrentPods(workload: AnyObject | undefined): boolean {
+  if (workload === undefined || workload.kind === "Job") return true;
+  const count = (key: string) => Number(fieldOf(workload, "status", key) ?? 0);
+  const [all, updated] =
+    workload.kind === "DaemonSet"
+      ? [count("currentNumberScheduled"), count("updatedNumberScheduled")]
+      : [count("replicas"), count("updatedReplicas")];
+  return count("observedGeneration") === workload.metadata?.generation && all === updated;
+}
+
+/** A service's routing labels are also annotations of its pods, but they do not change what the pods do. */
+const inertField = /^spec\.(replicas$|template\.metadata\.annotations\W+(traefik\.|caddy))/;
+
+/** Whether the workload's pods are already of the version that the plan applies. */
+export function isUpToDate({ observed, decisions, preview }: CheckedPlan, workload: Manifest): boolean {
+  const [, decision] = [...decisions].find(([step]) => step.type === "apply" && step.manifest === workload) ?? [];
+  const change = preview.changes.find(({ object }) => keyOf(object) === keyOf(refOf(workload)));
+  if (change === undefined || change.action === "replace" || decision?.mustRestart) return false;
+  return change.fields.every(({ path }) => inertField.test(path)) && hasOnlyCurrentPods(liveObject(observed, workload));
+}
+
+/** Rejects if the workload still has pods of an earlier version after five minutes, or if its new pods cannot start. */
+export async function waitForRollout(context: DeployContext, workload: Manifest): Promise<void> {
+  const { name, namespace } = workload;
+  if (await waitForObject(context, workload, quietMs, hasOnlyCurrentPods)) return;
+  await context.report({ type: "progress", text: `waiting for the new version of ${name} before it is published` });
+  const untilMs = context.clock.monotonicMs() + timeoutMs;
+  const outcome = await awaitOutcome(context, () => workloadOutcome(context, workload), untilMs);
+  const leftMs = Math.max(1000, untilMs - context.clock.monotonicMs());
+  if (typeof outcome === "string" && (await waitForObject(context, workload, leftMs, hasOnlyCurrentPods))) return;
+  throw new Error(
+    `it was not applied, because it would publish the previous version of ${name}. For details, run: wherry why ${name} -n ${namespace}`,
+  );
+}

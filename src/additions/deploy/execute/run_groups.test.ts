@@ -1,0 +1,22 @@
+import { expect, test } from "bun:test";
+import { simulate } from "../../../sim/simulation.ts";
+import { Cluster, planAfter, service } from "../plan/cluster.test_support.ts";
+import { checkRunState } from "../stop_start.ts";
+import { runGroups } from "./run_groups.ts";
+
+test("a restart whose stop fails leaves the dependencies alone, and starts the rest again", async () => {
+  const cluster = new Cluster();
+  const services = [service("app", "depends_on: [db]"), service("db"), service("cache")].join(", ");
+  await planAfter([{ services }], cluster);
+  const request = { namespace: "shop", project: "shop", action: "restart", graceSeconds: 1 } as const;
+  const { groups } = await checkRunState(cluster.api, request);
+  await simulate(1, async ({ clock }) => {
+    const done: string[] = [];
+    const running = runGroups({ api: cluster.api, clock, report: () => {} }, groups, async ({ type, target }) => {
+      if (type === "stop" && target.name === "app") throw new Error("the node is down");
+      done.push(`${type} ${target.name}`);
+    });
+    expect(await running.catch(String)).toBe("Error: the node is down\ndb was not stopped because app did not stop");
+    expect(done.sort()).toEqual(["start app", "start cache", "stop cache"]);
+  });
+});

@@ -1,0 +1,77 @@
+/** Runs the steps of plan/run_state.ts in the order of `depends_on`, and collects their failures. */
+import { resourcePath } from "../../../client/rest/api_connection.ts";
+import { findObject } from "../../../client/rest/object.ts";
+import { describeError } from "../../../env/log.ts";
+import type { DeployContext } from "../context.ts";
+import { missingRight } from "../failure_text.ts";
+import type { LiveObject } from "../plan/plan.ts";
+import type { RunPlan, RunStep } from "../plan/run_state.ts";
+import { dependenciesOf } from "../plan/usage.ts";
+import { isStopped } from "./stopped.ts";
+
+interface Failure {
+  readonly step: RunStep;
+  readonly text: string;
+  /** The step was not tried, because one that it waits for has failed. */
+  readonly isSkipped: boolean;
+}
+
+type Perform = (step: RunStep) => Promise<void>;
+
+const dependsOn = (one: RunStep, other: RunStep) => Object.hasOwn(dependenciesOf(one.target.object), other.target.name);
+
+/** No step is still running when this settles. It rejects with one error that describes all failures. */
+export async function runGroups(context: DeployContext, groups: RunPlan["groups"], perform: Perform): Promise<void> {
+  const steps = groups.flat();
+  const [stops, starts] = [steps.filter(({ type }) => type === "stop"), steps.filter(({ type }) => type === "start")];
+  const failures = await runSteps(stops, (step, earlier) => dependsOn(earlier, step), perform);
+  context.signal?.throwIfAborted();
+  // A stop that has failed may have taken effect in part, so that service is started again.
+  const untouched = failures.flatMap(({ step, isSkipped }) => (isSkipped ? [step.target] : []));
+  const due = starts.filter(({ target }) => !untouched.includes(target));
+  const unstarted = await runSteps(due, dependsOn, perform);
+  if (failures.length + unstarted.length === 0) return;
+  context.signal?.throwIfAborted();
+  const lines = [...failures, ...unstarted].map(({ text }) => text);
+  const stopped = await stoppedNames(
+    context,
+    unstarted.map(({ step }) => step.target),
+  );
+  if (stopped.length > 0)
+    lines.push(`These services are still stopped: ${stopped.join(", ")}. Fix the cause, and then start them`);
+  throw new Error([...new Set(lines)].join("\n"));
+}
+
+async function runSteps(
+  steps: readonly RunStep[],
+  waitsFor: (step: RunStep, earlier: RunStep) => boolean,
+  perform: Perform,
+): Promise<Failure[]> {
+  const results = new Map<RunStep, Promise<Failure | undefined>>();
+  const run = async (step: RunStep): Promise<Failure | undefined> => {
+    const awaited = [...results].flatMap(([earlier, result]) => (waitsFor(step, earlier) ? [result] : []));
+    const cause = (await Promise.all(awaited)).find((failure) => failure !== undefined);
+    const undone = `${step.target.name} was not ${step.type === "stop" ? "stopped" : "started"} because`;
+    if (cause !== undefined)
+      return { step, isSkipped: true, text: `${undone} ${cause.step.target.name} did not ${step.type}` };
+    try {
+      await perform(step);
+      return undefined;
+    } catch (error) {
+      const right = missingRight(error);
+      return { step, isSkipped: false, text: right === undefined ? describeError(error) : `${undone} ${right}` };
+    }
+  };
+  for (const step of steps) results.set(step, run(step));
+  return (await Promise.all(results.values())).filter((failure) => failure !== undefined);
+}
+
+/** A workload that cannot be read counts as stopped. */
+async function stoppedNames({ api }: DeployContext, workloads: readonly LiveObject[]): Promise<string[]> {
+  const names: string[] = [];
+  for (const { kind, namespace, name } of workloads) {
+    const live = await findObject(api, resourcePath(kind, namespace, name)).catch(() => undefined);
+    if (live === undefined || isStopped(live)) names.push(name);
+  }
+  return names.sort();
+}

@@ -1,0 +1,111 @@
+/** The `stop` and `start` steps of plan/run_state.ts. */
+import { resourcePath } from "../../../client/rest/api_connection.ts";
+import { type AnyObject, anyObject, findObject, readAnyList } from "../../../client/rest/object.ts";
+import { type Clock, sleep } from "../../../env/clock.ts";
+import { podKind } from "../../../kinds/core/pod.ts";
+import type { DeployContext } from "../context.ts";
+import type { Target } from "../manifest.ts";
+import { lastApplied, lastAppliedAnnotation } from "../patch/last_applied.ts";
+import type { LiveObject } from "../plan/plan.ts";
+import type { RunStep } from "../plan/run_state.ts";
+import { isOwnedBy, podTemplateOf } from "../plan/usage.ts";
+import { containersOf, isKind } from "../record/workloads.ts";
+import { deleteAndWait, shortenGrace } from "./deletion.ts";
+import { isFinished, lastImagesAnnotation, startPatch, stopPatch } from "./stopped.ts";
+import { stopTimeoutMs, waitForOldWriters } from "./writers.ts";
+
+type StepOf<Type extends RunStep["type"]> = Extract<RunStep, { readonly type: Type }>;
+
+const pollMs = 250;
+
+/** A patch of a pod template that replaces the pods. The time has fractions, for two restarts within a second. */
+export const restartedTemplate = (clock: Clock) => ({
+  metadata: { annotations: { "kubectl.kubernetes.io/restartedAt": new Date(clock.now()).toISOString() } },
+});
+
+async function patch({ api }: DeployContext, { kind, namespace, name }: Target, body: unknown): Promise<void> {
+  const contentType = "application/strategic-merge-patch+json";
+  if (body !== undefined)
+    await api.json({ method: "PATCH", path: resourcePath(kind, namespace, name), contentType, body });
+}
+
+export async function stopWorkload(
+  context: DeployContext,
+  { target, images }: StepOf<"stop">,
+  graceSeconds: number | undefined,
+): Promise<void> {
+  const stopping = stopPatch(target.object);
+  const noted = JSON.stringify({ generation: target.object.metadata?.generation ?? 0, containers: images });
+  const annotations = { ...stopping?.metadata?.annotations, [lastImagesAnnotation]: noted };
+  // If it is stopped already, the earlier stop has noted its images.
+  if (stopping !== undefined) await patch(context, target, { ...stopping, metadata: { annotations } });
+  const done = new AbortController();
+  const shortening = graceSeconds !== undefined && shortenGrace(context, target, graceSeconds, done.signal);
+  try {
+    await waitUntilStopped(context, target);
+  } finally {
+    done.abort();
+    await shortening;
+  }
+}
+
+async function waitUntilStopped({ api, clock, signal }: DeployContext, workload: LiveObject): Promise<void> {
+  const { namespace, name, object } = workload;
+  const untilMs = clock.monotonicMs() + stopTimeoutMs(object);
+  while (clock.monotonicMs() < untilMs) {
+    const pods = (await readAnyList(api, podKind, namespace, {})).items.filter((pod) => isOwnedBy(pod, object));
+    if (pods.every((pod) => isFinished(pod) && pod.metadata?.deletionTimestamp === undefined)) return;
+    await sleep(clock, pollMs, signal);
+    signal?.throwIfAborted();
+  }
+  throw new Error(
+    `the pods of ${name} have not stopped, perhaps because their node is down. For details, run: wherry get pods -o wide -n ${namespace}`,
+  );
+}
+
+/** It does not wait for the new pods. `images` replaces the images of containers, by name, until the next deploy. */
+export async function startWorkload(
+  context: DeployContext,
+  { target, replacesPods }: StepOf<"start">,
+  images: ReadonlyMap<string, string>,
+): Promise<void> {
+  const { kind, namespace, name } = target;
+  // An earlier step may have stopped it.
+  const found = await findObject(context.api, resourcePath(kind, namespace, name));
+  if (found === undefined) throw new Error(`${name} was not started, because it has been deleted`);
+  const live = { ...target, object: { ...found, kind: kind.kind } };
+  const isReplaced = replacesPods || containersOf(live.object).some((one) => images.has(one.name));
+  if (isReplaced && isKind(live, "Job")) return runAgain(context, live, images);
+  const resumption = startPatch(live.object);
+  if (resumption !== undefined) await waitForOldWriters(context, live, live.object);
+  if (isReplaced) {
+    const template = { ...restartedTemplate(context.clock), spec: withImages(live.object, images) };
+    await patch(context, live, { spec: { template } });
+  }
+  await patch(context, live, resumption);
+}
+
+function withImages(workload: AnyObject, images: ReadonlyMap<string, string>) {
+  const lists = (["containers", "initContainers"] as const).flatMap((key) => {
+    const containers = podTemplateOf(workload)?.spec[key] ?? [];
+    const list = containers.map(({ name, image }) => ({ name, image: images.get(name) ?? image }));
+    return list.length === 0 ? [] : [[key, list] as const];
+  });
+  return Object.fromEntries(lists);
+}
+
+/** A Job cannot run twice, and the stored one has fields that belong to its UID. */
+async function runAgain(context: DeployContext, job: LiveObject, images: ReadonlyMap<string, string>): Promise<void> {
+  const original = lastApplied(job.object);
+  if (original === undefined) throw new Error(`${job.name} cannot run again without its file. Use: wherry compose up`);
+  const applied = anyObject(original);
+  const annotations = { ...applied.metadata?.annotations, [lastAppliedAnnotation]: JSON.stringify(applied) };
+  // A Job that an earlier restart has pinned keeps that image.
+  const current = new Map(containersOf(job.object).map(({ name, image }) => [name, images.get(name) ?? image]));
+  for (const container of containersOf(applied))
+    Object.assign(container, { image: current.get(container.name) ?? container.image });
+  await deleteAndWait(context, job);
+  await waitForOldWriters(context, job, undefined);
+  const body = { ...applied, metadata: { ...applied.metadata, annotations } };
+  await context.api.json({ method: "POST", path: resourcePath(job.kind, job.namespace), body });
+}

@@ -1,0 +1,92 @@
+/** Keeps a workload from starting while a terminating pod can still write to the workload's data. */
+import { resourcePath } from "../../../client/rest/api_connection.ts";
+import { type AnyObject, findObject, readAnyList } from "../../../client/rest/object.ts";
+import { sleep } from "../../../env/clock.ts";
+import { daemonSetKind } from "../../../kinds/apps/daemon_set.ts";
+import { deploymentKind } from "../../../kinds/apps/deployment.ts";
+import { replicaSetKind } from "../../../kinds/apps/replica_set.ts";
+import { statefulSetKind } from "../../../kinds/apps/stateful_set.ts";
+import { jobKind } from "../../../kinds/batch/job.ts";
+import { sharesData } from "../../../kinds/core/pod/writable_data.ts";
+import { podKind } from "../../../kinds/core/pod.ts";
+import { isForbidden } from "../../../kinds/meta/status_error.ts";
+import { fieldOf } from "../../../lib/record.ts";
+import type { DeployContext } from "../context.ts";
+import { dataOf, isOwnedBy, podTemplateOf } from "../plan/usage.ts";
+import type { Workload } from "./outcome.ts";
+import { isFinished, isStopped } from "./stopped.ts";
+
+const [pollMs, marginMs] = [250, 120_000];
+const controllerKinds = [replicaSetKind, deploymentKind, daemonSetKind, statefulSetKind, jobKind];
+
+const isDeleted = ({ metadata }: AnyObject) => metadata?.deletionTimestamp !== undefined;
+const phaseOf = (pod: AnyObject) => String(fieldOf(pod, "status", "phase"));
+
+/** The time that a pod of the object has to exit, with a margin for its node. */
+export const stopTimeoutMs = (object: AnyObject): number =>
+  Number(podTemplateOf(object)?.spec.terminationGracePeriodSeconds ?? 30) * 1000 + marginMs;
+
+/** Rejects if such a pod outlasts its grace period. `live` is the workload as it was observed. */
+export async function waitForOldWriters(
+  context: DeployContext,
+  manifest: Workload,
+  live: AnyObject | undefined,
+): Promise<void> {
+  const { clock, signal } = context;
+  const startMs = clock.monotonicMs();
+  for (let isAnnounced = false; ; isAnnounced = true) {
+    const pod = await findOldWriter(context, manifest, live);
+    if (pod === undefined) return;
+    const name = pod.metadata?.name;
+    if (clock.monotonicMs() - startMs > stopTimeoutMs(pod))
+      throw new Error(
+        `it was not applied, because the pod ${name} has not stopped and still uses its data. Its node may be down. For details, run: wherry get pods -o wide -n ${manifest.namespace}`,
+      );
+    if (!isAnnounced)
+      await context.report({
+        type: "progress",
+        text: `waiting for ${name} to stop using the data of ${manifest.name}`,
+      });
+    await sleep(clock, pollMs, signal);
+    signal?.throwIfAborted();
+  }
+}
+
+async function findOldWriter(
+  context: DeployContext,
+  { namespace, object }: Workload,
+  live: AnyObject | undefined,
+): Promise<AnyObject | undefined> {
+  const data = dataOf(object);
+  if (data.length === 0) return undefined;
+  const { items } = await readAnyList(context.api, podKind, namespace, {}).catch((error: unknown) =>
+    isForbidden(error) ? { items: [] } : Promise.reject(error),
+  );
+  const writers = items.filter((pod) => !isFinished(pod) && sharesData(dataOf(pod), data));
+  const isOwn = (pod: AnyObject) => live !== undefined && isOwnedBy(pod, live);
+  // A pod on a lost node terminates for ever. It does not block the updates of a successor that already runs.
+  const hasSuccessor = writers.some((pod) => isOwn(pod) && !isDeleted(pod) && phaseOf(pod) === "Running");
+  for (const pod of writers) {
+    if (hasSuccessor && isOwn(pod)) continue;
+    if (isDeleted(pod) || (await isAboutToStop(context, pod, data))) return pod;
+  }
+  return undefined;
+}
+
+/** Controllers and the garbage collector act on a change some time after its request has returned. */
+async function isAboutToStop({ api }: DeployContext, pod: AnyObject, data: readonly string[]): Promise<boolean> {
+  let object = pod;
+  for (const _ of ["ReplicaSet", "Deployment"]) {
+    const reference = [object.metadata?.ownerReferences].flat().find((one) => fieldOf(one, "controller") === true);
+    const kind = controllerKinds.find((one) => one.kind === fieldOf(reference, "kind"));
+    if (kind === undefined) break;
+    const path = resourcePath(kind, pod.metadata?.namespace, String(fieldOf(reference, "name")));
+    const owner = await findObject(api, path).catch((error: unknown) =>
+      isForbidden(error) ? ("forbidden" as const) : Promise.reject(error),
+    );
+    if (owner === "forbidden") return false;
+    if (owner === undefined || owner.metadata?.uid !== fieldOf(reference, "uid") || isDeleted(owner)) return true;
+    object = owner;
+  }
+  return isStopped(object) || (object.kind !== "StatefulSet" && !sharesData(dataOf(object), data));
+}

@@ -1,0 +1,38 @@
+import { describeError } from "../../env/log.ts";
+import { StatusError } from "../../kinds/meta/status_error.ts";
+import { locationOf } from "./location.ts";
+import type { Manifest, Target } from "./manifest.ts";
+import { ApplyFailed } from "./objects.ts";
+
+export const causeOf = (error: unknown): unknown => (error instanceof ApplyFailed ? error.cause : error);
+
+/** Rewords RBAC's denial without the object's name, so that one missing right is reported once. */
+export function missingRight(error: unknown): string | undefined {
+  const denial = /User "(.*?)" cannot (\w+) resource "(.*?)" in API group ".*?"(?: in the namespace "(.*?)")?/;
+  const [, user, verb = "", resource = "", namespace] =
+    (error instanceof StatusError && denial.exec(error.message)) || [];
+  return user === undefined ? undefined : rightText(verb, resource, namespace);
+}
+
+export const rightText = (verb: string, resource: string, namespace: string | undefined) =>
+  `you do not have the right to ${verb} ${resource}${namespace === undefined ? "" : ` in the namespace ${namespace}`}. Ask an administrator for it`;
+
+/** One message for each cause, with the file and line if they are known. */
+export function failureTexts(target: Target | Manifest, failure: unknown): string[] {
+  const error = causeOf(failure);
+  const right = missingRight(error);
+  if (right !== undefined) return [right];
+  const at = (field: string | undefined, text: string) =>
+    `${"lines" in target && target.lines !== undefined ? `${locationOf(target, field)}: ` : ""}${target.kind.kind} ${target.name}: ${text}`;
+  if (!(error instanceof StatusError)) return [at("", describeError(error))];
+  const causes = error.reason === "Invalid" ? (error.details?.causes ?? []) : [];
+  const unknown = Array.from(error.message.matchAll(/unknown field "([^"]+)"/g), ([, field]) => field);
+  if (unknown.length > 0)
+    return unknown.map((field) => at(field, `unknown field ${field}. Check its spelling and indentation`));
+  // The server quotes a patch that it cannot decode, and a Secret's patch contains all of its values.
+  if (target.kind.kind === "Secret" && causes.some(({ field }) => field === "patch"))
+    return [at("", "a value has the wrong type. Quote numbers and booleans, and use base64 under data")];
+  if (causes.length > 0)
+    return causes.map(({ field, message = "" }) => at(field, field ? `${field}: ${message}` : message));
+  return [at(/struct field \w*\.(\S+)/.exec(error.message)?.[1], error.message)];
+}

@@ -1,0 +1,132 @@
+/** Keeps a project's generated variables in one Secret, so that every entry point deploys the same values. */
+import { type RestClient, resourcePath } from "../../client/rest/api_connection.ts";
+import { type AnyObject, findObject, readList } from "../../client/rest/object.ts";
+import type { Random } from "../../env/random.ts";
+import { nodeKind } from "../../kinds/core/node.ts";
+import { secretKind } from "../../kinds/core/secret.ts";
+import { isForbidden, isNotFound } from "../../kinds/meta/status_error.ts";
+import { isRecord } from "../../lib/record.ts";
+import { objectName } from "../compose/names.ts";
+import { findProjectNamespace } from "./compose/project_namespace.ts";
+import { DeployError } from "./context.ts";
+import { missingRight } from "./failure_text.ts";
+import { deleteObject } from "./objects.ts";
+import { generatedValues, withGenerated } from "./read/generated.ts";
+import type { ReadResult, Variable } from "./read/input.ts";
+import { readRecord } from "./record/store.ts";
+import { generatedValuesLabel, generatedValuesSecret } from "./route/protocol.ts";
+
+type Values = Readonly<Record<string, string>>;
+
+export interface ProjectName {
+  /** The exact name, not the normalised label value. */
+  readonly name: string;
+  readonly namespace: string;
+}
+
+const secretOf = ({ name, namespace }: ProjectName) => ({
+  kind: secretKind,
+  namespace,
+  name: generatedValuesSecret(objectName(name)),
+});
+
+function asProblem(error: unknown): never {
+  const right = missingRight(error);
+  throw right === undefined ? error : new DeployError(`the generated variables cannot be kept, because ${right}`);
+}
+
+async function findSecret(api: RestClient, project: ProjectName): Promise<AnyObject | undefined> {
+  const { namespace, name } = secretOf(project);
+  const secret = await findObject(api, resourcePath(secretKind, namespace, name));
+  if (secret !== undefined && secret.metadata?.labels?.[generatedValuesLabel] !== objectName(project.name))
+    throw new DeployError(`the Secret ${name} is used for something else: rename it, or rename the project`);
+  return secret;
+}
+
+function valuesOf(secret: AnyObject | undefined): Values {
+  const entries = Object.entries(isRecord(secret?.data) ? secret.data : {});
+  return Object.fromEntries(entries.map(([name, value]) => [name, Buffer.from(String(value), "base64").toString()]));
+}
+
+/** The stored values, and new ones for the variables that have none. It writes nothing: see `Bundle.generated`. */
+export async function projectValues(
+  api: RestClient,
+  project: ProjectName,
+  variables: readonly Variable[],
+  random: Random,
+  given: Readonly<Record<string, string | undefined>>,
+): Promise<Values> {
+  if (!variables.some(({ generate }) => generate !== undefined)) return {};
+  const [secret, record, address] = await Promise.all([
+    findSecret(api, project).catch(asProblem),
+    readRecord(api, { type: "compose", ...project }),
+    variables.some(({ generate }) => generate === "domain") ? nodeAddress(api) : undefined,
+  ]);
+  const inUse = record?.services.flatMap((service) => [...service.variables, ...(service.interpolated ?? [])]);
+  return generatedValues(variables, random, { given, stored: valuesOf(secret), address, inUse });
+}
+
+/** The public IPv4 address of a node if there is one, or else a private one. */
+async function nodeAddress(api: RestClient): Promise<string | undefined> {
+  const nodes = await readList(api, nodeKind, undefined).catch((error: unknown) =>
+    isForbidden(error) ? [] : Promise.reject(error),
+  );
+  const addresses = nodes
+    .flatMap(({ status }) => status?.addresses ?? [])
+    .filter((one) => /^[\d.]+$/.test(one.address));
+  return (addresses.find(({ type }) => type === "ExternalIP") ?? addresses[0])?.address;
+}
+
+/** Reads files, and reads them again if they need generated values. `namespace` is the one that the user chose. */
+export async function readWithGenerated(
+  api: RestClient,
+  random: Random,
+  read: (variables: Values) => Promise<ReadResult>,
+  given: Values,
+  namespace: string | undefined,
+): Promise<{ readonly read: ReadResult; readonly generated: Values }> {
+  const named = await readWithPlaceholders(read, given);
+  const { project: name, variables } = named;
+  if (name === undefined || !variables.some(({ generate }) => generate !== undefined))
+    return { read: named, generated: {} };
+  const project = { name, namespace: namespace || (await findProjectNamespace(api, name)) };
+  const generated = await projectValues(api, project, variables, random, given);
+  return { read: await read(withGenerated(given, generated)), generated };
+}
+
+const placeholders: Random = { bytes: (length) => new Uint8Array(length), fraction: () => 0 };
+
+/** A project's name is known only after its files were read, and they cannot be read without their secrets. */
+export async function readWithPlaceholders(
+  read: (variables: Values) => Promise<ReadResult>,
+  given: Values,
+): Promise<ReadResult> {
+  const first = await read(given);
+  const values = generatedValues(first.variables, placeholders, { given, address: "192.0.2.1" });
+  return first.problem === undefined || Object.keys(values).length === 0 ? first : read(withGenerated(given, values));
+}
+
+/** Adds the values that are not stored yet. Rejects with DeployError if another deploy has generated different ones. */
+export async function storeValues(api: RestClient, project: ProjectName, values: Values): Promise<void> {
+  if (Object.keys(values).length === 0) return;
+  const present = await findSecret(api, project).catch(asProblem);
+  const stored = valuesOf(present);
+  const changed = Object.keys(values).filter((name) => stored[name] !== values[name]);
+  if (changed.length === 0) return;
+  if (changed.some((name) => stored[name]))
+    throw new DeployError("nothing was changed, because another deploy has generated the variables first. Try again");
+  const { namespace, name } = secretOf(project);
+  const metadata = present?.metadata ?? { name, labels: { [generatedValuesLabel]: objectName(project.name) } };
+  const body = { apiVersion: "v1", kind: "Secret", metadata, stringData: { ...stored, ...values } };
+  const path = present ? resourcePath(secretKind, namespace, name) : resourcePath(secretKind, namespace);
+  await api.json({ method: present ? "PUT" : "POST", path, body }).catch(asProblem);
+}
+
+export async function deleteValues(api: RestClient, project: ProjectName): Promise<void> {
+  try {
+    const uid = (await findSecret(api, project))?.metadata?.uid;
+    if (uid !== undefined) await deleteObject(api, secretOf(project), { uid });
+  } catch (error) {
+    if (!(error instanceof DeployError) && !isNotFound(error)) throw error;
+  }
+}

@@ -1,0 +1,56 @@
+import type { AnyObject } from "../../client/rest/object.ts";
+import type { PodSpec } from "../../kinds/core/pod/spec.ts";
+import type { AnyKind } from "../../kinds/kind.ts";
+import type { DeepReadonly } from "../../kinds/schema.ts";
+
+/** Names one object. */
+export interface Target {
+  readonly kind: AnyKind;
+  /** Undefined for a cluster-scoped kind. */
+  readonly namespace: string | undefined;
+  readonly name: string;
+}
+
+export interface Manifest extends Target {
+  /** The file's path, or "STDIN". */
+  readonly source: string;
+  readonly object: AnyObject;
+  /** The object as it was read, before its namespace was set. */
+  readonly given: AnyObject;
+  /** The line in `source` of each field path, such as "spec.replicas". The path "" is the object itself. */
+  readonly lines?: Readonly<Record<string, number>> | undefined;
+}
+
+/** The metadata that the server maintains. The output of `get -o yaml` has it, and cannot be created with it. */
+export const serverFields: readonly string[] = [
+  "managedFields",
+  "resourceVersion",
+  "generation",
+  "uid",
+  "creationTimestamp",
+];
+
+/** A Target as JSON. */
+export interface ObjectRef {
+  readonly apiVersion: string;
+  readonly kind: string;
+  readonly namespace?: string | undefined;
+  readonly name: string;
+}
+
+export function refOf({ kind, namespace, name }: Target): ObjectRef {
+  return { apiVersion: kind.apiVersion, kind: kind.kind, ...(namespace === undefined ? {} : { namespace }), name };
+}
+
+/** Equal for all versions of one object. */
+export function keyOf({ apiVersion, kind, namespace = "", name }: ObjectRef): string {
+  return [apiVersion.slice(0, Math.max(0, apiVersion.indexOf("/"))), kind, namespace, name].join("/");
+}
+
+/** The spec of a pod, or of a workload's pod template. */
+export function podSpecOf(object: AnyObject): DeepReadonly<PodSpec> | undefined {
+  // Safe cast: objects of these kinds were checked by the server against the published types.
+  if (object.kind === "Pod") return object.spec as DeepReadonly<PodSpec>;
+  const spec = object.spec as { readonly template?: { readonly spec?: DeepReadonly<PodSpec> } } | undefined;
+  return spec?.template?.spec;
+}

@@ -1,0 +1,153 @@
+/** Writes to single objects: client-side apply, as kubectl does it, and deletion. */
+import { query, type RestClient, resourcePath } from "../../client/rest/api_connection.ts";
+import { type AnyObject, anyObject, findObject } from "../../client/rest/object.ts";
+import { isConflict } from "../../kinds/meta/status_error.ts";
+import { isRecord } from "../../lib/record.ts";
+import type { DeployContext } from "./context.ts";
+import type { Manifest, Target } from "./manifest.ts";
+import { lastApplied, lastAppliedAnnotation, withLastApplied } from "./patch/last_applied.ts";
+import { withRemovedStringData } from "./patch/string_data.ts";
+import { withSwitchedVariables } from "./patch/switched_variables.ts";
+import { patchType, threeWayPatch } from "./patch/three_way_patch.ts";
+import { isWorkload } from "./record/workloads.ts";
+import { waitForDeletion } from "./wait.ts";
+
+/** How many times to try the patch if another client changes the object between the read and the patch. */
+const attempts = 5;
+const deletionTimeoutMs = 5 * 60_000;
+
+export interface ApplyOptions {
+  readonly dryRun?: "none" | "client" | "server";
+  readonly manager?: string | undefined;
+  readonly fieldValidation?: string;
+  /** Restores a variable that was switched between `value` and `valueFrom` by hand, where kubectl fails. */
+  readonly resetsVariables?: boolean;
+  /** Removes a key that has left a Secret's `stringData`, where kubectl keeps it. */
+  readonly prunesStringData?: boolean;
+  /** They are set, but not added to the last applied configuration, so other applies leave them alone. */
+  readonly annotations?: Readonly<Record<string, string>> | undefined;
+  /** The object as it was just read, which saves a request. */
+  readonly live?: AnyObject | undefined;
+  /** Receives the server's warnings, and turns off the warning about an object that `apply` did not create. */
+  readonly warn?: (text: string) => void;
+}
+
+export interface Applied {
+  readonly object: AnyObject;
+  /** Undefined if the object was created. */
+  readonly before?: AnyObject;
+  readonly operation: "created" | "configured" | "unchanged";
+}
+
+/** Names the step that failed. kubectl prints it before the server's message. */
+export class ApplyFailed extends Error {
+  readonly doing: string;
+
+  constructor(doing: string, cause: unknown) {
+    super(doing, { cause });
+    this.doing = doing;
+  }
+}
+
+export async function applyObject(
+  context: DeployContext,
+  manifest: Manifest,
+  given: ApplyOptions = {},
+): Promise<Applied> {
+  const options = { ...given, manager: given.manager ?? context.manager };
+  const { kind, name, namespace, object, source } = manifest;
+  const { dryRun = "none", warn } = options;
+  if (name === "") throw new Error(`error when applying "${source}": cannot use generate name with apply`);
+  const { api } = context;
+  const modified = toWrite(object, options);
+  const path = resourcePath(kind, namespace, name);
+  for (let attempt = 1; ; attempt++) {
+    const isKnown = attempt === 1 && options.live?.apiVersion === kind.apiVersion;
+    const before = isKnown ? options.live : await findObject(api, path);
+    if (before === undefined) {
+      if (dryRun === "client") return { object: modified, operation: "created" };
+      const created = await createObject(api, manifest, options).catch((cause: unknown) => {
+        throw new ApplyFailed(`error when creating "${source}"`, cause);
+      });
+      return { object: created, operation: "created" };
+    }
+    const original = lastApplied(before);
+    if (original === undefined && warn === undefined)
+      await context.report({
+        type: "progress",
+        text: `Warning: resource ${kind.plural}/${name} is missing the ${lastAppliedAnnotation} annotation which is required by wherry apply. wherry apply should only be used on resources created declaratively by wherry apply or kubectl apply. The missing annotation will be patched automatically.`,
+      });
+    const base = options.resetsVariables ? withSwitchedVariables(original, before) : original;
+    const patch = threeWayPatch(base, modified, before, kind.schema);
+    const body = options.prunesStringData ? withRemovedStringData(patch, original, modified, before) : patch;
+    if (body === undefined) return { object: before, before, operation: "unchanged" };
+    if (dryRun === "client") return { object: before, before, operation: "configured" };
+    try {
+      const patched = await api.json({ method: "PATCH", path, contentType: patchType(kind), body, ...write(options) });
+      return { object: anyObject(patched), before, operation: "configured" };
+    } catch (error) {
+      if (!isConflict(error) || attempt >= attempts || object.metadata?.resourceVersion !== undefined) throw error;
+    }
+  }
+}
+
+/** Creates the object in the form that later applies expect. */
+export async function createObject(
+  api: RestClient,
+  { kind, namespace, object }: Manifest,
+  options: ApplyOptions = {},
+): Promise<AnyObject> {
+  const path = resourcePath(kind, namespace);
+  return anyObject(await api.json({ method: "POST", path, body: toWrite(object, options), ...write(options) }));
+}
+
+function toWrite(object: AnyObject, { annotations }: ApplyOptions): AnyObject {
+  const applied = withLastApplied(object);
+  const { metadata } = applied;
+  return { ...applied, metadata: { ...metadata, annotations: { ...metadata?.annotations, ...annotations } } };
+}
+
+function write({ dryRun, manager = "kubectl-client-side-apply", fieldValidation = "Strict", warn }: ApplyOptions) {
+  return {
+    query: query({ fieldManager: manager, fieldValidation, dryRun: dryRun === "server" ? "All" : undefined }),
+    ...(warn === undefined ? {} : { warn }),
+  };
+}
+
+export type Cascade = "background" | "foreground" | "orphan";
+const policies: Readonly<Record<Cascade, string>> = {
+  background: "Background",
+  foreground: "Foreground",
+  orphan: "Orphan",
+};
+
+export interface DeleteOptions {
+  /** In seconds; a negative value uses the object's own grace period. */
+  readonly grace?: number;
+  readonly cascade?: Cascade;
+  readonly isDry?: boolean;
+  /** Delete only the object with this UID. */
+  readonly uid?: string | undefined;
+}
+
+/** Resolves to the UID of the object, or to "" if the server did not report it. */
+export async function deleteObject(
+  api: RestClient,
+  { kind, namespace, name }: Target,
+  { grace = -1, cascade = "background", isDry = false, uid }: DeleteOptions = {},
+): Promise<string> {
+  const body = {
+    propagationPolicy: policies[cascade],
+    ...(grace >= 0 ? { gracePeriodSeconds: grace } : {}),
+    ...(uid === undefined ? {} : { preconditions: { uid } }),
+  };
+  const [path, search] = [resourcePath(kind, namespace, name), query({ dryRun: isDry ? "All" : undefined })];
+  const { details, metadata } = anyObject(await api.json({ method: "DELETE", path, query: search, body }));
+  return String((isRecord(details) ? details.uid : metadata?.uid) ?? "");
+}
+
+/** Deletes the object, and waits until it is gone. For a workload, this includes its pods. */
+export async function removeAndWait(context: DeployContext, target: Target): Promise<void> {
+  const cascade = isWorkload(target.kind) ? "foreground" : "background";
+  await waitForDeletion(context, target, await deleteObject(context.api, target, { cascade }), deletionTimeoutMs);
+}

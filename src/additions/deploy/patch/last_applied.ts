@@ -1,0 +1,39 @@
+import type { AnyObject } from "../../../client/rest/object.ts";
+import { goJson } from "../../../lib/json/go_json.ts";
+import { parseJson } from "../../../lib/json/text.ts";
+import { isRecord } from "../../../lib/record.ts";
+
+export const lastAppliedAnnotation = "kubectl.kubernetes.io/last-applied-configuration";
+
+/** Returns the object with a copy of itself in kubectl's last-applied-configuration annotation. */
+export function withLastApplied(object: AnyObject): AnyObject {
+  const given = withoutLastApplied(object);
+  const annotations = { ...given.metadata?.annotations, [lastAppliedAnnotation]: `${goJson(given)}\n` };
+  return { ...given, metadata: { ...given.metadata, annotations } };
+}
+
+/** The annotation's content: the object without that annotation. `annotations` is always present, even if empty. */
+export function withoutLastApplied(object: AnyObject): AnyObject {
+  const { [lastAppliedAnnotation]: _, ...annotations } = object.metadata?.annotations ?? {};
+  return { ...object, metadata: { ...object.metadata, annotations } };
+}
+
+/**
+ * Updates the annotation if the object already has it, so that the next `apply` compares with the latest configuration.
+ * Other objects are returned unchanged.
+ */
+export function updateLastApplied(object: AnyObject): AnyObject {
+  return object.metadata?.annotations?.[lastAppliedAnnotation] === undefined ? object : withLastApplied(object);
+}
+
+/** The last applied configuration. Undefined if the object was never applied or the annotation is not JSON. */
+export function lastApplied(current: AnyObject): Record<string, unknown> | undefined {
+  const text = current.metadata?.annotations?.[lastAppliedAnnotation];
+  if (text === undefined) return undefined;
+  try {
+    const object = parseJson(text);
+    return isRecord(object) ? object : undefined;
+  } catch {
+    return undefined;
+  }
+}

@@ -1,0 +1,219 @@
+/** An API server in memory, on which plans are observed and executed at once. */
+import type { ApiRequest, RestClient } from "../../../client/rest/api_connection.ts";
+import { resourcePath } from "../../../client/rest/api_connection.ts";
+import { type AnyObject, anyObject } from "../../../client/rest/object.ts";
+import { matchesLabels, parseLabelSelector } from "../../../kinds/meta/label_selector.ts";
+import { StatusError } from "../../../kinds/meta/status_error.ts";
+import { fieldOf } from "../../../lib/record.ts";
+import { composedObjects } from "../../compose/objects.ts";
+import { readProject } from "../../compose/project.ts";
+import { composeProjectLabel, imageVolumeKey } from "../../wherry_api/deploy/compose_label.ts";
+import { type Bundle, composeBundle, readInThisProcess, resolveBundle } from "../bundle.ts";
+import { keyOf } from "../manifest.ts";
+import { lastAppliedAnnotation, withLastApplied } from "../patch/last_applied.ts";
+import { appliedByAnnotation, missingMembership } from "../record/membership.ts";
+import { observe } from "../record/observe.ts";
+import { writeRecord } from "../record/store.ts";
+import { planDeploy } from "./deploy.ts";
+import type { Plan, PlanOptions } from "./plan.ts";
+
+export interface Version extends PlanOptions {
+  /** A Compose file's `services`. */
+  readonly services?: string;
+  readonly volumes?: string;
+  readonly networks?: string;
+  readonly manifests?: readonly string[];
+  readonly name?: string;
+  readonly namespace?: string;
+  /** Default: the command runs on a laptop. */
+  readonly node?: string;
+  readonly directory?: string;
+  /** By their paths in the project. "large" stands for more than can be copied. */
+  readonly files?: Readonly<Record<string, string>>;
+  readonly environment?: Readonly<Record<string, string>>;
+  readonly source?: string | undefined;
+}
+
+export class Cluster {
+  readonly objects = new Map<string, AnyObject>();
+  readonly requests: ApiRequest[] = [];
+  isForbidden = (_: ApiRequest) => false;
+  #uids = 0;
+
+  readonly api: RestClient = {
+    server: "",
+    stream: () => Promise.reject(new Error("no streams")),
+    json: async (request) => {
+      const { method, path, query = [], body } = request;
+      this.requests.push(request);
+      if (this.isForbidden(request)) throw new StatusError(403, "Forbidden", path);
+      if (method === "POST") return this.put(`${path}/${anyObject(body).metadata?.name}`, anyObject(body));
+      if (method === "PUT") return this.put(path, anyObject(body));
+      if (!query.some(([name]) => name === "limit"))
+        return this.objects.get(path) ?? Promise.reject(new StatusError(404, "NotFound", path));
+      const selector = parseLabelSelector(query.find(([name]) => name === "labelSelector")?.[1] ?? "");
+      const items = [...this.objects].filter(([key, { metadata }]) => {
+        const list = key.slice(0, key.lastIndexOf("/"));
+        const isListed = [list, list.replace(/\/namespaces\/[^/]+/, "")].includes(path);
+        return isListed && matchesLabels(selector, metadata?.labels ?? {});
+      });
+      return { items: items.map(([, object]) => object) };
+    },
+  };
+
+  put(path: string, object: AnyObject, manager?: string): AnyObject {
+    const fieldsV1 = { "f:metadata": { "f:annotations": { [`f:${lastAppliedAnnotation}`]: {} } } };
+    const metadata = {
+      ...object.metadata,
+      namespace: /\/namespaces\/([^/]+)\//.exec(path)?.[1],
+      uid: this.objects.get(path)?.metadata?.uid ?? `uid-${++this.#uids}`,
+      managedFields: manager === undefined ? [] : [{ manager, operation: "Update", fieldsV1 }],
+    };
+    this.objects.set(path, { ...object, metadata });
+    return { ...object, metadata };
+  }
+
+  remove(pattern: RegExp): void {
+    for (const path of this.objects.keys()) if (pattern.test(path)) this.objects.delete(path);
+  }
+
+  down = () =>
+    this.remove(/(?<!kube-system)\/(deployments|daemonsets|jobs|services|ingresses|networkpolicies|secrets)\//);
+  /** As if an earlier release had deployed everything. */
+  dropRecords = () => this.remove(/\/configmaps\/wherry-/);
+
+  /** As a restore from a backup does. */
+  renewUids(): void {
+    for (const [path, object] of this.objects)
+      this.objects.set(path, { ...object, metadata: { ...object.metadata, uid: `uid-${++this.#uids}` } });
+  }
+
+  addImageVolume(service: string, path: string): void {
+    const volume = { namespace: "shop", project: "shop", service, path, slot: "a", node: "n1", dockerVolume: "v" };
+    const labels = { [composeProjectLabel]: "shop", [imageVolumeKey]: "true" };
+    const metadata = { name: `${service}.image`, labels, annotations: { [imageVolumeKey]: JSON.stringify(volume) } };
+    this.put(`/api/v1/namespaces/shop/persistentvolumeclaims/${metadata.name}`, { metadata });
+  }
+
+  async bundle(version: Version): Promise<Bundle> {
+    const { source, name = "shop" } = version;
+    const read = version.manifests ? { ...(await this.#manifests(version)), name } : await project(version);
+    return { ...read, owner: source === undefined ? undefined : { type: "source", name: source } };
+  }
+
+  async plan(version: Version, given?: Bundle): Promise<Plan> {
+    const bundle = given ?? (await this.bundle(version));
+    return planDeploy(await observe(this.api, bundle, version), bundle, version);
+  }
+
+  /** Executes the plan, whatever its hazards are. */
+  async deploy(version: Version): Promise<Plan> {
+    const plan = await this.plan(version);
+    const { source } = version;
+
+    const uids = new Map<string, string | undefined>();
+    for (const step of plan.steps) {
+      const { kind, namespace, name, object } = "target" in step ? step.target : step.manifest;
+      const path = resourcePath(kind, namespace, name);
+      if (step.type === "delete") this.objects.delete(path);
+      if (step.type !== "apply") continue;
+      const status = fieldOf(object, "spec", "type") === "LoadBalancer" ? { loadBalancer: { ingress: [{}] } } : {};
+      const [applied, live] = [withLastApplied(object), this.objects.get(path)];
+      const annotations = {
+        ...(live?.metadata?.annotations?.[appliedByAnnotation] && {
+          [appliedByAnnotation]: live.metadata.annotations[appliedByAnnotation],
+        }),
+        ...applied.metadata?.annotations,
+        ...missingMembership(plan.record?.id, step.manifest, live),
+      };
+      const stored = this.put(
+        path,
+        { ...applied, metadata: { ...applied.metadata, annotations }, status },
+        source ? "ann (Git)" : "ann (console)",
+      );
+      uids.set(keyOf({ apiVersion: kind.apiVersion, kind: kind.kind, namespace, name }), stored.metadata?.uid);
+    }
+    const objects = plan.record?.objects.map((one) => ({ ...one, uid: uids.get(keyOf(one)) ?? one.uid })) ?? [];
+    if (source !== undefined && plan.record !== undefined) {
+      const { type, name, namespace } = plan.record.id;
+      const definition = JSON.stringify({ namespace, project: type === "compose" ? name : undefined });
+      const secret = {
+        metadata: { name: `wherry-source-${source}` },
+        stringData: { definition, status: JSON.stringify({ objects }) },
+      };
+      this.put(`/api/v1/namespaces/kube-system/secrets/${secret.metadata.name}`, secret);
+    }
+    if (plan.record !== undefined) await writeRecord(this.api, { ...plan.record, objects });
+    return { ...plan, record: plan.record && { ...plan.record, objects } };
+  }
+
+  async #manifests({ manifests = [], namespace = "shop" }: Version): Promise<Bundle> {
+    const files = new Map([["app.yaml", { bytes: Buffer.from(manifests.join("\n---\n")) }]]);
+    return resolveBundle(this.api, await readInThisProcess({ files, namespace }), namespace);
+  }
+}
+
+async function project(version: Version): Promise<Bundle> {
+  const { name = "shop", namespace = "shop", directory = "/app", files = {}, environment = {}, node } = version;
+  const { services, volumes = "data: {}", networks = "" } = version;
+  const text = `name: ${name}\nservices: {${services}}\nvolumes: {${volumes}}\nnetworks: {${networks}}`;
+  const reader = { readText: async (path: string) => files[path.slice(directory.length + 1)] };
+  const read = async (path: string) => {
+    const wanted = path.slice(directory.length + 1);
+    const found = Object.entries(files).filter(([file]) => `${file}/`.startsWith(`${wanted}/`));
+    const copies = found.map(([file, content]) => ({
+      path: file.slice(wanted.length + 1),
+      mode: 0o644,
+      bytes: Buffer.from(content),
+    }));
+    if (found.length === 0) return undefined;
+    const isLarge = found.some(([, content]) => content === "large");
+    return { kind: wanted in files ? "file" : "directory", files: isLarge ? "large" : copies } as const;
+  };
+  const parsed = await readProject([{ path: `${directory}/compose.yaml`, text }], {
+    environment,
+    profiles: [],
+    files: reader,
+  });
+  const composed = await composedObjects(parsed, { files: reader, directories: { node: async () => node, read } });
+  return { ...composeBundle(composed, namespace, "compose.yaml"), projectName: name };
+}
+
+/** A step of a history: a version to deploy, or another change to the cluster. */
+export type Event = Version | ((cluster: Cluster) => void);
+export const down: Event = (cluster) => cluster.down();
+export const restore: Event = (cluster) => cluster.renewUids();
+export const upgrade: Event = (cluster) => cluster.dropRecords();
+
+/** The plan of the last event, after the others have happened. */
+export async function planAfter(history: readonly Event[], cluster = new Cluster()): Promise<Plan> {
+  let plan: Plan | undefined;
+  for (const event of history)
+    if (typeof event === "function") event(cluster);
+    else plan = await cluster.deploy(event);
+  if (plan === undefined) throw new Error("the history has no deploy");
+  return plan;
+}
+
+/** A title, a history, and the IDs of the hazards of its last deploy. */
+export type Case = readonly [string, readonly Event[], readonly string[]];
+
+export const hazardsAfter = async (history: readonly Event[]): Promise<string[]> =>
+  (await planAfter(history)).hazards.map(({ id }) => id);
+
+export const service = (name: string, more = "", image = "app:1"): string => `${name}: {image: "${image}", ${more}}`;
+export const mounting = (name: string, ...volumes: string[]): string =>
+  service(name, `volumes: ${JSON.stringify(volumes)}`);
+
+export const workload = (name: string, container = "", pod = "", label = name): string =>
+  `{apiVersion: apps/v1, kind: Deployment, metadata: {name: ${name}}, spec: {template: {metadata: {labels: {app: ${label}}}, spec: {containers: [{name: main, image: "app:1", ${container}}], ${pod}}}}}`;
+export const onClaim = (name: string, claim: string): string =>
+  workload(
+    name,
+    "volumeMounts: [{name: v, mountPath: /data}]",
+    `volumes: [{name: v, persistentVolumeClaim: {claimName: ${claim}}}]`,
+  );
+export const claim = (name: string): string =>
+  `{apiVersion: v1, kind: PersistentVolumeClaim, metadata: {name: ${name}}}`;
+export const secret = (values: string): string =>
+  `{apiVersion: v1, kind: Secret, metadata: {name: keys}, stringData: {${values}}}`;

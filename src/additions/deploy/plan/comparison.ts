@@ -1,0 +1,134 @@
+/** Compares the running version with the new one. All hazards and steps are derived from this comparison. */
+import { canonicalJson } from "../../../lib/json/fields.ts";
+import type { Bundle } from "../bundle.ts";
+import type { Manifest } from "../manifest.ts";
+import type { DeploymentId, RecordedService } from "../record/record.ts";
+import { dataKey, serviceKey, servicesOf } from "../record/services.ts";
+import { isTopWorkload, projectOf, targetKey } from "../record/workloads.ts";
+import type { Hazard, HazardKind } from "./hazard.ts";
+import type { LiveObject, Observed, PlanOptions } from "./plan.ts";
+
+export interface ServiceChange {
+  readonly manifest: Manifest;
+  readonly next: RecordedService;
+  /** The running service that `next` replaces. It has another name if the service was renamed. */
+  readonly before: RecordedService | undefined;
+  readonly isRenamed: boolean;
+}
+
+export interface Comparison {
+  readonly observed: Observed;
+  /** Its manifests mount the claims and directories that hold the data. */
+  readonly bundle: Bundle;
+  readonly options: PlanOptions;
+  /** The manifests to apply. */
+  readonly selected: readonly Manifest[];
+  /** The services of all manifests. */
+  readonly services: readonly ServiceChange[];
+  /** The services of the selected manifests. */
+  readonly changes: readonly ServiceChange[];
+  readonly liveOf: (manifest: Manifest) => LiveObject | undefined;
+}
+
+/** Undefined for manifests without a name, which have no record. */
+export function deploymentIdOf({ project, projectName = project, name, namespace }: Bundle): DeploymentId | undefined {
+  if (projectName !== undefined) return { type: "compose", name: projectName, namespace };
+  return name === undefined ? undefined : { type: "manifests", name, namespace };
+}
+
+export function hazard(kind: HazardKind, subject: readonly string[], message: string, remedy: string): Hazard {
+  return { id: [kind, ...subject].join(":").replace(/[^\w.:/@%+=-]/g, "_"), kind, message, remedy };
+}
+
+/** "db" for a service, and "web/sidecar" for a container that is not named after its workload. */
+export const titleOfService = ({ project }: Bundle, { name, workload }: RecordedService): string =>
+  project !== undefined || name === workload ? name : `${workload}/${name}`;
+
+/** The services of the files, with the identities that the conversion reports. */
+export function nextServices({ manifests, services }: Bundle, { objects }: Observed) {
+  const keys = new Set(manifests.map(targetKey));
+  const around = [
+    ...manifests,
+    ...objects.filter((one) => !keys.has(targetKey(one)) && /Secret|ConfigMap/.test(one.kind.kind)),
+  ];
+  return manifests.filter(isTopWorkload).flatMap((manifest) =>
+    servicesOf(manifest, around).map((service): { manifest: Manifest; next: RecordedService } => {
+      const info = services.find(({ name, workload }) => name === service.name && workload === service.workload);
+      if (info === undefined) return { manifest, next: service };
+      const mounts = [
+        ...info.mounts.map((mount) => ({ ...service.mounts.find(({ path }) => path === mount.path), ...mount })),
+        ...service.mounts.filter(({ path }) => !info.mounts.some((mount) => mount.path === path)),
+      ];
+      const interpolated = Object.keys(info.variables).filter((name) => info.variables[name]);
+      return { manifest, next: { ...service, mounts, interpolated, fromEnvFiles: info.fromEnvFiles?.slice() } };
+    }),
+  );
+}
+
+/** Pairs each service in the files with the running service that it replaces. */
+export function serviceChanges(observed: Observed, bundle: Bundle): ServiceChange[] {
+  const { record, objects } = observed;
+  const keys = new Set(bundle.manifests.map(targetKey));
+  const recorded = record?.services ?? [];
+  const adopted = objects
+    .filter((one) => keys.has(targetKey(one)) && isTopWorkload(one))
+    .filter((one) => bundle.project === undefined || projectOf(one) !== bundle.project)
+    .flatMap((one) => servicesOf(one, objects))
+    .filter((service) => !recorded.some((one) => serviceKey(one) === serviceKey(service)));
+  const earlier = [...adopted, ...recorded];
+  const all = nextServices(bundle, observed);
+  const isSame = (a: RecordedService, b: RecordedService) =>
+    bundle.project === undefined ? serviceKey(a) === serviceKey(b) : a.name === b.name;
+  const departed = earlier.filter((one) => !all.some(({ next }) => isSame(one, next)) && !isDeclared(bundle, one.name));
+  // A service may be renamed back to a name that the record still has.
+  const continues = ({ manifest, next }: (typeof all)[number]) =>
+    earlier.some(
+      (one) => isSame(one, next) && (!one.isRemoved || objects.some((live) => targetKey(live) === targetKey(manifest))),
+    );
+  const added = all.filter((one) => !continues(one)).map(({ next }) => next);
+  return all.map(({ manifest, next }) => {
+    const same = earlier.find((one) => isSame(one, next));
+    const candidates = same === undefined ? departed : departed.filter(({ isRemoved }) => !isRemoved);
+    const before = (added.includes(next) ? renamedFrom(next, candidates, added) : undefined) ?? same;
+    return { manifest, next, before, isRenamed: before !== same };
+  });
+}
+
+/** Whether the files have the service, even if its profile is not active. */
+export const isDeclared = ({ declared }: Bundle, name: string): boolean => declared.includes(name);
+
+/** An image that Compose builds is named after its service. */
+export function repositoryOf({ image, name }: RecordedService): string {
+  const repository = image.replace(/(:[^/]*)?(@.*)?$/, "").replaceAll("_", "-");
+  return repository.endsWith(`-${name}`) ? repository.slice(0, -name.length) : repository;
+}
+
+const writable = ({ mounts }: RecordedService) => mounts.filter(({ isWritable }) => isWritable);
+const pathsOf = (service: RecordedService) => writable(service).map(({ path }) => path);
+const settingsOf = ({ variables, ports, routes }: RecordedService) => [...variables, ...ports, ...routes];
+const dataOf = (service: RecordedService) =>
+  writable(service).flatMap(({ identity, backing }) => [
+    ...(identity === undefined ? [] : [canonicalJson(identity)]),
+    ...[dataKey(backing, service.namespace) ?? []].flat(),
+  ]);
+
+/** Nothing in the files marks a rename, so it is recognised by what the two services have in common. */
+function renamedFrom(next: RecordedService, departed: readonly RecordedService[], added: readonly RecordedService[]) {
+  const isOnlyPair = added.length === 1 && departed.filter(({ isRemoved }) => !isRemoved).length === 1;
+  const score = (old: RecordedService, candidate = next) => {
+    const shares = (of: (service: RecordedService) => string[]) => of(old).some((key) => of(candidate).includes(key));
+    if (old.isRemoved) return shares(dataOf) ? 2 : 0;
+    const isSameWorkload = old.workload === candidate.workload && old.namespace === candidate.namespace;
+    const evidence: readonly [boolean, number][] = [
+      [shares(dataOf), 4],
+      [repositoryOf(old) === repositoryOf(candidate), 2],
+      [isSameWorkload, 1],
+      [shares(pathsOf), 1],
+      [shares(settingsOf), 1],
+      [isOnlyPair, 1],
+    ];
+    return evidence.reduce((sum, [isGiven, weight]) => sum + (isGiven ? weight : 0), 0);
+  };
+  const isBestMatch = (old: RecordedService) => added.every((other) => score(old, other) <= score(old));
+  return departed.filter((old) => score(old) >= 2 && isBestMatch(old)).sort((a, b) => score(b) - score(a))[0];
+}

@@ -1,0 +1,101 @@
+/** Plans a deploy: its steps, its hazards and the next record. Pure. See "The plan" in ../DESIGN.md. */
+import { dnsAliasesOf } from "../../../kinds/core/service/annotations.ts";
+
+import type { Bundle } from "../bundle.ts";
+import { keyOf, refOf } from "../manifest.ts";
+
+import { isKind, projectOf, targetKey } from "../record/workloads.ts";
+import { type Comparison, serviceChanges } from "./comparison.ts";
+import { blankHazards } from "./hazards/blank.ts";
+import { dataHazards, emptyVolumeNotes, reusedVolumeNotes } from "./hazards/data.ts";
+import { nodeHazards } from "./hazards/data_node.ts";
+import { inUseHazards } from "./hazards/in_use.ts";
+import { ownerHazards } from "./hazards/owner.ts";
+import { restrictionHazards } from "./hazards/restriction.ts";
+import { dataHandover } from "./hazards/writer.ts";
+import { deployedOneOffHazards } from "./hazards/writer_one_off.ts";
+import { portHandover } from "./hazards/writer_ports.ts";
+import { keepData } from "./keep_data.ts";
+import { leftoversOf, whyNotPruned } from "./leftovers.ts";
+import { nextRecord } from "./next_record.ts";
+import type { KeptObject, LiveObject, Observed, Plan, PlanOptions } from "./plan.ts";
+import { removalSteps } from "./removal_steps.ts";
+import { orderedSteps } from "./steps.ts";
+
+export function planDeploy(observed: Observed, given: Bundle, options: PlanOptions = {}): Plan {
+  const { bundle, notes } = keepData(observed, given);
+  const comparison = compare(observed, bundle, given, options);
+  const leftovers = leftoversOf(comparison);
+  const { superseded, closed, environments, orphans } = leftovers;
+
+  const prunable = options.prunes ? orphans.filter((one) => whyNotPruned(comparison, one) === undefined) : [];
+  const removal = removalSteps(observed, [...superseded, ...closed, ...prunable, ...environments], comparison.selected);
+  const removals = removal.steps.filter((step) => step.type === "delete");
+  const pruned = prunable.filter((one) => removals.some(({ target }) => target === one));
+  const handovers = [dataHandover(comparison, leftovers, pruned), portHandover(comparison, leftovers, pruned)];
+  const steps = orderedSteps(
+    comparison,
+    leftovers,
+    removals,
+    handovers.flatMap(({ stopped }) => stopped),
+  );
+  const deleted = steps.flatMap((step) => (step.type === "delete" ? [step.target] : []));
+
+  const hazards = [
+    ...ownerHazards(comparison),
+    ...dataHazards(comparison),
+    ...nodeHazards(comparison),
+    ...deployedOneOffHazards(comparison),
+    ...handovers.flatMap((one) => one.hazards),
+    ...blankHazards(comparison),
+    ...restrictionHazards(comparison, deleted),
+    ...inUseHazards(comparison, deleted),
+  ];
+  const kept = orphans
+    .filter((one) => !deleted.includes(one))
+    .map((one): KeptObject => {
+      const object = refOf(one);
+      const needed = removal.kept.find((other) => keyOf(other.object) === keyOf(object))?.reason;
+      return { object, reason: whyNotPruned(comparison, one) ?? needed ?? "orphans are removed only on request" };
+    });
+  return {
+    steps,
+    hazards: hazards.filter((one, index) => hazards.findIndex(({ id }) => id === one.id) === index),
+    problems: [],
+    notes: [
+      ...notes,
+      ...emptyVolumeNotes(comparison),
+      ...reusedVolumeNotes(comparison),
+      ...sharedNameNotes(comparison),
+    ],
+    kept,
+    record: nextRecord(comparison, orphans, deleted),
+  };
+}
+
+function compare(observed: Observed, bundle: Bundle, given: Bundle, { only, ...options }: PlanOptions): Comparison {
+  // `only` knows the manifests as they were before their claims were renamed.
+  const chosen = new Set(given.manifests.filter((one) => only?.(one) !== false).map((one) => one.given));
+  const selected = bundle.manifests.filter((one) => chosen.has(one.given));
+  const services = serviceChanges(observed, bundle);
+  const live = new Map(observed.objects.map((one) => [targetKey(one), one]));
+  const changes = services.filter(({ manifest }) => selected.includes(manifest));
+  return { observed, bundle, options, selected, services, changes, liveOf: (one) => live.get(targetKey(one)) };
+}
+
+/** DNS names are shared by all projects in a namespace. */
+function sharedNameNotes({ observed, bundle, selected }: Comparison): string[] {
+  if (bundle.project === undefined) return [];
+  const namesOf = ({ name, object }: LiveObject) => [name, ...dnsAliasesOf({ metadata: object.metadata ?? {} })];
+  const ours = new Set(selected.filter((one) => isKind(one, "Service")).flatMap(namesOf));
+  return observed.objects
+    .filter((one) => isKind(one, "Service") && projectOf(one) !== bundle.project)
+    .flatMap((other) =>
+      namesOf(other)
+        .filter((name) => ours.has(name))
+        .map(
+          (name) =>
+            `the name ${name} also resolves to the Service ${other.name}, which is not part of the project. Apply the project in a separate namespace`,
+        ),
+    );
+}

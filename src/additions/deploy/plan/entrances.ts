@@ -1,0 +1,42 @@
+/** Determines which ports and routes applying a Service or an Ingress would open and close. Pure. */
+import type { AnyObject } from "../../../client/rest/object.ts";
+import { fieldOf, isRecord } from "../../../lib/record.ts";
+import { closedTarget, portsOf, routesOf } from "../record/exposure.ts";
+import { listAt } from "../record/workloads.ts";
+
+const withSpec = (object: AnyObject, fields: object): AnyObject => ({
+  ...object,
+  spec: { ...(isRecord(object.spec) ? object.spec : {}), ...fields },
+});
+
+const listedIn = (object: AnyObject) => [...portsOf(object), ...routesOf(object)];
+
+function openIn(object: AnyObject | undefined): string[] {
+  if (object === undefined) return [];
+  const ports = listAt(object, "spec", "ports").filter((one) => fieldOf(one, "targetPort") !== closedTarget);
+  return listedIn(withSpec(object, { ports }));
+}
+
+export const opensSomething = (next: AnyObject, live: AnyObject | undefined): boolean =>
+  listedIn(next).some((one) => !openIn(live).includes(one));
+
+export const closesSomething = (next: AnyObject, live: AnyObject): boolean =>
+  listedIn(live).some((one) => !listedIn(next).includes(one));
+
+/**
+ * Returns `next` with only the ports and routes open that are open in `live`. Deleting the object instead would lose
+ * any login or allow-list that a user has added to it.
+ */
+export function withoutOpenings(next: AnyObject, live: AnyObject): AnyObject {
+  const opens = (fields: object) => opensSomething(withSpec(next, fields), live);
+  const entries = (key: string) => listAt(next, "spec", key).filter(isRecord);
+  if (next.kind === "Service") {
+    const ports = entries("ports").map((one) => (opens({ ports: [one] }) ? { ...one, targetPort: closedTarget } : one));
+    return withSpec(next, { ports });
+  }
+  const rules = entries("rules").map(({ http, ...rule }) => {
+    const paths = listAt(http, "paths").filter((one) => !opens({ rules: [{ ...rule, http: { paths: [one] } }] }));
+    return paths.length === 0 ? rule : { ...rule, http: { paths } };
+  });
+  return withSpec(next, { rules });
+}

@@ -1,0 +1,125 @@
+/**
+ * Detects values that would become blank. Removing a variable or a key from the files is an ordinary edit, not a
+ * hazard.
+ */
+
+import { fieldOf } from "../../../../lib/record.ts";
+import { isHiddenArgument } from "../../../compose/context.ts";
+import { domainId, generatorOf } from "../../../compose/coolify.ts";
+import { keyReferenceOf, valuesIn, variablesOf } from "../../record/variables.ts";
+import { containersOf, isKind, isTopWorkload, listAt } from "../../record/workloads.ts";
+import { type Comparison, hazard, type ServiceChange, titleOfService } from "../comparison.ts";
+import type { Hazard } from "../hazard.ts";
+
+export function blankHazards(comparison: Comparison): Hazard[] {
+  return [...comparison.changes.flatMap((change) => blankVariables(comparison, change)), ...blankKeys(comparison)];
+}
+
+function blankKeys({ selected, liveOf }: Comparison): Hazard[] {
+  return selected
+    .filter((manifest) => isKind(manifest, "Secret"))
+    .flatMap((manifest) => {
+      const present = valuesIn(liveOf(manifest)?.object ?? {});
+      return [...valuesIn(manifest.object)]
+        .filter(([key, value]) => value.trim() === "" && present.get(key)?.trim())
+        .map(([key]) =>
+          hazard(
+            "blank",
+            ["secret", manifest.name, key],
+            `the key ${key} of the Secret ${manifest.name} has a value, and would become empty`,
+            "Set its value",
+          ),
+        );
+    });
+}
+
+const entryOf = (container: unknown, name: string) =>
+  listAt(container, "env").find((one) => fieldOf(one, "name") === name);
+
+/** Whether `text` is what remains of `whole` after one part is cut out. */
+function isCutFrom(text: string, whole: string): boolean {
+  let common = 0;
+  while (common < text.length && text[common] === whole[common]) common++;
+  return text.length < whole.length && whole.endsWith(text.slice(common));
+}
+
+function blankVariables(
+  { observed, bundle, selected }: Comparison,
+  { manifest, next, before }: ServiceChange,
+): Hazard[] {
+  const container = containersOf(manifest.object).find(({ name }) => name === next.name);
+  if (before === undefined || container === undefined) return [];
+  const service = titleOfService(bundle, next);
+  const old = observed.objects
+    .filter((one) => isTopWorkload(one) && one.name === before.workload && one.namespace === before.namespace)
+    .flatMap(({ object }) => containersOf(object))
+    .find(({ name }) => name === before.name);
+  const present = old && variablesOf(old, before.namespace, observed.objects);
+  const values = variablesOf(container, next.namespace, [...selected, ...observed.objects]);
+  const interpolated = bundle.services.find(({ name }) => name === next.name)?.variables ?? {};
+  const unset = Object.keys(interpolated).filter((name) => !interpolated[name]);
+  // Without a record of the interpolated variables, a passed-through variable or a shortened value shows the loss.
+  const lost = unset.filter(
+    (name) => before.interpolated?.includes(name) ?? (before.variables.includes(name) && !values.has(name)),
+  );
+  const mayBeCut = before.interpolated === undefined && unset.length > 0;
+  // An emptied key of a Secret is reported for that Secret.
+  const isSameSecret = (name: string) => {
+    const [a, b] = [old, container].map((one) => JSON.stringify(entryOf(one, name) ?? one?.envFrom));
+    return a === b && /"secret(Key)?Ref"/.test(a ?? "") && !a?.includes('"configMapRef"');
+  };
+  const blank = [...values].flatMap(([name, value]) => {
+    if (value === undefined || !before.variables.includes(name) || isSameSecret(name)) return [];
+    // An interpolated value is in a Secret.
+    const isInterpolated = [old, container].some((one) => keyReferenceOf(entryOf(one, name)) !== undefined);
+    return value === "" || (mayBeCut && isInterpolated && isCutFrom(value, present?.get(name) ?? "")) ? [name] : [];
+  });
+  // A generated value fills in for a variable that is no longer set, so the loss does not show as an empty value.
+  const replaced = Object.entries(bundle.generated ?? {}).flatMap(([name, generated]) => {
+    const wasSet = (before.interpolated ?? before.variables).some((one) => domainId(one) === domainId(name));
+    const isReplaced = ([key, value]: readonly [string, string | undefined]) =>
+      value?.includes(generated) && present?.get(key) && !present.get(key)?.includes(generated);
+    return (wasSet || generatorOf(name) !== undefined) && [...values].some(isReplaced) ? [name] : [];
+  });
+  // Without a record, a value in a Secret may have come from an env_file.
+  const mayBeFromFile = (name: string) => keyReferenceOf(entryOf(old, name)) !== undefined && !isHiddenArgument(name);
+  const wereInFiles = before.fromEnvFiles ?? (before.interpolated ? [] : before.variables.filter(mayBeFromFile));
+  const dropped = next.fromEnvFiles === undefined ? [] : wereInFiles.filter((name) => !values.has(name));
+  return [
+    ...dropped.map((name) =>
+      hazard(
+        "blank",
+        [service, name],
+        `${service} was deployed with a value for the variable ${name}, which is not in its env_file now`,
+        `Add ${name} to the file`,
+      ),
+    ),
+    ...replaced.map((name) =>
+      hazard(
+        "blank",
+        [service, name],
+        `${service} would get a generated value for ${name} instead of the value that it has now`,
+        `Set ${name} to the current value`,
+      ),
+    ),
+    ...lost.map((name) =>
+      hazard(
+        "blank",
+        [service, name],
+        `${service} was deployed with a value for the variable ${name}, which is now empty or not set`,
+        `Set ${name} again`,
+      ),
+    ),
+    // A missing variable is one hazard, however many values it is substituted into.
+    ...blank
+      .filter((name) => lost.length === 0 || keyReferenceOf(entryOf(container, name)) === undefined)
+      .map((name) =>
+        hazard(
+          "blank",
+          [service, name],
+          `the variable ${name} of ${service} has a value, and would ${values.get(name) === "" ? "become empty" : "lose a part of it"}`,
+          unset.length > 0 ? `Set ${unset.join(", ")}` : "Set its value, or remove the variable",
+        ),
+      ),
+  ];
+}

@@ -1,0 +1,48 @@
+/** Detects a workload that would be tied to one node while its data is on another, so that it could never start. */
+import { volumeAnnotations } from "../../../../kinds/storage/volume_annotations.ts";
+import { fieldOf } from "../../../../lib/record.ts";
+import { imageVolumeOf } from "../../../wherry_api/storage/image_volumes.ts";
+import { localPathProvisioner } from "../../../wherry_api/storage/local_path.ts";
+import { hostnameLabel, isActive, isKind, isTopWorkload } from "../../record/workloads.ts";
+import { type Comparison, hazard } from "../comparison.ts";
+import type { Hazard } from "../hazard.ts";
+import type { LiveObject } from "../plan.ts";
+import { podTemplateOf, uses } from "../usage.ts";
+
+const requiredNode = (workload: LiveObject | undefined) =>
+  workload && podTemplateOf(workload.object)?.spec.nodeSelector?.[hostnameLabel];
+
+/**
+ * Undefined unless the claim is local to a node. Few users may read PersistentVolumes, so a pod or the claim shows it.
+ */
+function nodeOf({ object: claim }: LiveObject, objects: readonly LiveObject[]): unknown {
+  if (claim.metadata?.annotations?.[volumeAnnotations.provisioner] !== localPathProvisioner)
+    return imageVolumeOf(claim)?.node;
+  return (
+    objects
+      .filter((one) => isKind(one, "Pod") && isActive(one) && uses(one.object, claim))
+      .map(({ object }) => fieldOf(object, "spec", "nodeName"))
+      .find(Boolean) ?? claim.metadata?.annotations?.[volumeAnnotations.selectedNode]
+  );
+}
+
+export function nodeHazards({ observed: { objects }, bundle, selected, liveOf }: Comparison): Hazard[] {
+  const claims = objects.filter((one) => isKind(one, "PersistentVolumeClaim"));
+  return selected.filter(isTopWorkload).flatMap((manifest) => {
+    const wanted = requiredNode(manifest);
+    if (wanted === undefined || wanted === requiredNode(liveOf(manifest))) return [];
+    const nodes = claims
+      .filter((claim) => claim.namespace === manifest.namespace && uses(manifest.object, claim.object))
+      .map((claim) => ({ claim, node: nodeOf(claim, objects) }));
+    // Replicas have their own image volumes, and one of them may be on the required node.
+    const hasOwn = nodes.some(({ claim, node }) => node === wanted && imageVolumeOf(claim.object));
+    const far = nodes.find(({ claim, node }) => node && node !== wanted && !(hasOwn && imageVolumeOf(claim.object)));
+    if (far === undefined) return [];
+    const message = `${manifest.name} would have to run on the node ${wanted}, and could not start, because the claim ${far.claim.name} is on ${far.node}`;
+    const remedy =
+      bundle.project === undefined
+        ? `Select the node ${far.node}, or first use wherry volume move`
+        : `Bind mounts and ports with a host IP tie a service to the node that deploys it. Deploy on ${far.node}, or first use wherry volume move`;
+    return [hazard("data", [manifest.name, "node"], message, remedy)];
+  });
+}

@@ -1,0 +1,67 @@
+/**
+ * Detects a workload that would lose a setting that it needs to start. Objects that are in use are kept automatically
+ * (../removal_steps.ts), so this is about keys, and about a project's external secrets and configs.
+ */
+import { fieldOf } from "../../../../lib/record.ts";
+import { lastApplied } from "../../patch/last_applied.ts";
+import { keyReferenceOf, valuesIn } from "../../record/variables.ts";
+import { containersOf, findIn, isKind, isTopWorkload, listAt, targetKey } from "../../record/workloads.ts";
+import { type Comparison, hazard } from "../comparison.ts";
+import type { Hazard } from "../hazard.ts";
+import type { LiveObject } from "../plan.ts";
+import { podTemplateOf } from "../usage.ts";
+
+/** The Secrets and ConfigMaps without which the pods do not start, each with the keys that it must have. */
+function requirementsOf({ object }: LiveObject): { kind: string; name: string; keys: unknown[] }[] {
+  const variables = containersOf(object)
+    .flatMap((container) => listAt(container, "env"))
+    .flatMap((variable) => keyReferenceOf(variable) ?? [])
+    .filter(({ isOptional }) => !isOptional)
+    .map(({ kind, name, key }) => ({ kind, name, keys: [key] }));
+  const files = listAt(podTemplateOf(object), "spec", "volumes").flatMap((volume) => {
+    const secret = fieldOf(volume, "secret");
+    const source = secret ?? fieldOf(volume, "configMap");
+    if (source === undefined || fieldOf(source, "optional") === true) return [];
+    const keys = listAt(source, "items").map((item) => fieldOf(item, "key"));
+    return [
+      { kind: secret ? "Secret" : "ConfigMap", name: String(fieldOf(source, secret ? "secretName" : "name")), keys },
+    ];
+  });
+  return [...variables, ...files];
+}
+
+export function inUseHazards(comparison: Comparison, deleted: readonly LiveObject[]): Hazard[] {
+  const { observed, selected, bundle, liveOf } = comparison;
+  const replaced = new Set([...selected, ...deleted].map(targetKey));
+  const remaining = [...selected, ...observed.objects.filter((one) => !replaced.has(targetKey(one)))];
+  return remaining.filter(isTopWorkload).flatMap((workload) =>
+    requirementsOf(workload).flatMap(({ kind, name, keys }) => {
+      const manifest = findIn(selected, kind, workload.namespace, name);
+      const live = findIn(observed.objects, kind, workload.namespace, name);
+      if (manifest !== undefined) {
+        const applied = valuesIn({ ...(live && lastApplied(live.object)), kind });
+        return keys
+          .map(String)
+          .filter((key) => applied.has(key) && !valuesIn(manifest.object).has(key))
+          .map((key) =>
+            hazard(
+              "in-use",
+              [kind.toLowerCase(), name, key],
+              `the key ${key} would be removed from the ${kind} ${name}, and ${workload.name} needs it to start`,
+              `Keep the key, or change ${workload.name} too`,
+            ),
+          );
+      }
+      const own = selected.find((one) => one === workload);
+      const old = own && liveOf(own);
+      const isKnown =
+        live ||
+        findIn(bundle.manifests, kind, workload.namespace, name) ||
+        observed.unreadable.some((one) => one.kind.kind === kind);
+      if (bundle.project === undefined || isKnown || old === undefined || isKind(old, "Job")) return [];
+      if (requirementsOf(old).some((one) => one.kind === kind && one.name === name)) return [];
+      const message = `the ${kind} ${name} does not exist, so ${workload.name} would stop and could not start again`;
+      return [hazard("in-use", [kind.toLowerCase(), name], message, `Create the ${kind} first`)];
+    }),
+  );
+}

@@ -1,0 +1,110 @@
+/** Detects objects that would be taken from another owner. */
+import { shortName } from "../../../../client/rest/object.ts";
+import { goJson } from "../../../../lib/json/go_json.ts";
+import { keyOf, type Manifest } from "../../manifest.ts";
+import { lastApplied, withoutLastApplied } from "../../patch/last_applied.ts";
+import { isOtherProject } from "../../record/project_name.ts";
+import { type DeploymentRecord, isSameOwner, type Owner, titleOfRecord } from "../../record/record.ts";
+import { isKind, isTopWorkload, projectOf, targetKey } from "../../record/workloads.ts";
+import { type Comparison, hazard } from "../comparison.ts";
+import type { Hazard } from "../hazard.ts";
+import type { LiveObject, Observed } from "../plan.ts";
+
+const ownerOf = ({ bundle }: Comparison): Owner => bundle.owner ?? { type: "user" };
+
+export function ownerHazards(comparison: Comparison): Hazard[] {
+  const objects = comparison.selected.flatMap((manifest) => {
+    const live = comparison.liveOf(manifest);
+    return (
+      (live && (recordedElsewhere(comparison, manifest, live) ?? labelledOtherwise(comparison, manifest, live))) ?? []
+    );
+  });
+  return [...[takenDeployment(comparison) ?? []].flat(), ...objects];
+}
+
+function isUnchanged({ object }: Manifest, live: LiveObject | undefined): boolean {
+  const applied = live && lastApplied(live.object);
+  return applied !== undefined && goJson(applied) === goJson(withoutLastApplied(object));
+}
+
+function fromSource(name: string, what: string, { type }: Owner): Hazard {
+  const remedy =
+    type === "source"
+      ? `Use another namespace, or first run: wherry source remove ${name}`
+      : `Change it in Git, use another name or namespace, or first run: wherry source remove ${name}`;
+  return hazard("owner", ["source", name], `the source ${name} deploys ${what}`, remedy);
+}
+
+function takenDeployment(comparison: Comparison): Hazard | undefined {
+  const { observed, bundle, selected, liveOf } = comparison;
+  const { record } = observed;
+  if (record === undefined) return undefined;
+  const { name, namespace, type } = record.id;
+  const owner = ownerOf(comparison);
+  const title = `the ${type === "compose" ? "project" : "deployment"} ${name} in the namespace ${namespace}`;
+  if (record.owner.type === "source" && !isSameOwner(record.owner, owner))
+    return fromSource(record.owner.name, title, owner);
+  const wanted = bundle.projectName;
+  if (wanted !== undefined && isOtherProject(name, wanted))
+    return hazard(
+      "owner",
+      ["project", name],
+      `${wanted} would take the services and volumes of ${title}`,
+      `If both are the same project, name it ${name}. Otherwise choose another name or namespace`,
+    );
+  if (owner.type === "user" || record.owner.type === "source" || record.isReleased || record.objects.length === 0)
+    return undefined;
+  // The source would deploy exactly what runs.
+  const compared = selected.filter((one) => type !== "compose" || isTopWorkload(one));
+  if (compared.some(liveOf) && compared.every((one) => !liveOf(one) || isUnchanged(one, liveOf(one)))) return undefined;
+  const message = `a user has deployed ${title} from other files, and the source would replace it`;
+  return hazard("owner", ["project", name], message, "If it is another app, choose another name or namespace");
+}
+
+/** The other deployments that apply the object, each with how often the object had changed owners. */
+export function rivalsFor({ others }: Observed, live: LiveObject): { record: DeploymentRecord; takeovers: number }[] {
+  const key = targetKey(live);
+  return others.flatMap((record) => {
+    const entry = record.objects.find((one) => one.name === live.name && keyOf(one) === key && !one.isOrphan);
+    return entry ? [{ record, takeovers: entry.takeovers ?? 0 }] : [];
+  });
+}
+
+/** The deployment that would lose the object. Deployments that have shared it so far may go on. */
+export function rivalFor(comparison: Comparison, manifest: Manifest, live: LiveObject) {
+  const { observed } = comparison;
+  const own = observed.record?.objects.find((one) => keyOf(one) === targetKey(live) && !one.isOrphan);
+  const isCommon = isKind(manifest, "Namespace") || manifest.namespace === undefined;
+  return rivalsFor(observed, live).find(({ record, takeovers }) => {
+    if (own !== undefined && (own.takeovers ?? 0) >= takeovers) return false;
+    if (record.owner.type === "source" && isSameOwner(record.owner, ownerOf(comparison))) return false;
+    return !(isUnchanged(manifest, live) && (isCommon || record.owner.type === "user"));
+  });
+}
+
+function recordedElsewhere(comparison: Comparison, manifest: Manifest, live: LiveObject): Hazard | undefined {
+  const { record } = rivalFor(comparison, manifest, live) ?? {};
+  if (record === undefined || (record.isReleased && record.id.type === "manifests")) return undefined;
+  const what = `${shortName(live.kind, live.name)}${live.namespace ? ` in the namespace ${live.namespace}` : ""}`;
+  if (record.owner.type === "source") return fromSource(record.owner.name, what, ownerOf(comparison));
+  if (record.id.type === "compose") return undefined;
+  const remedy = `Change it in ${record.id.name}, or use another name or namespace`;
+  return hazard("owner", ["deployment", record.id.name], `${what} belongs to ${titleOfRecord(record)}`, remedy);
+}
+
+/** Compose gives each project its own network, but here projects can share a namespace. */
+function labelledOtherwise({ bundle }: Comparison, manifest: Manifest, live: LiveObject): Hazard | undefined {
+  const [ours, theirs] = [projectOf(manifest), projectOf(live)];
+  if (ours === theirs || isKind(live, "Namespace") || (bundle.project === undefined && theirs === undefined))
+    return undefined;
+  const what = `${shortName(live.kind, live.name)} in the namespace ${live.namespace}`;
+  const separate =
+    bundle.project === undefined
+      ? "Use another name or namespace"
+      : `Deploy the project in a separate namespace (-n ${bundle.project})`;
+  if (theirs === undefined)
+    return hazard("owner", [live.kind.singular, live.name], `${what} was not created from a Compose file`, separate);
+  const ifRenamed =
+    bundle.project === undefined ? "" : `. If both are the same project, set COMPOSE_PROJECT_NAME=${theirs}`;
+  return hazard("owner", ["project", theirs], `${what} belongs to the project ${theirs}`, separate + ifRenamed);
+}

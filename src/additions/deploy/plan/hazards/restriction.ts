@@ -1,0 +1,122 @@
+/** Detects a policy, an allow-list or a login that would be removed from a service that stays reachable. */
+import { fieldOf, isRecord } from "../../../../lib/record.ts";
+import { keyOf, type Manifest } from "../../manifest.ts";
+import { lastApplied } from "../../patch/last_applied.ts";
+import {
+  accessRules,
+  admitsAll,
+  allowsAll,
+  type Direction,
+  isolates,
+  portsOf,
+  routesOf,
+} from "../../record/exposure.ts";
+import { isKind, isTopWorkload, listAt, targetKey } from "../../record/workloads.ts";
+import { type Comparison, hazard } from "../comparison.ts";
+import type { Hazard } from "../hazard.ts";
+import type { LiveObject } from "../plan.ts";
+import { podTemplateOf, selects } from "../usage.ts";
+
+/** `deleted` are the objects that the deploy deletes. */
+export function restrictionHazards(comparison: Comparison, deleted: readonly LiveObject[]): Hazard[] {
+  return [...openedRoutes(comparison), ...openedServices(comparison), ...openedWorkloads(comparison, deleted)];
+}
+
+/** The live objects of a kind that the files or the record have. */
+function ownObjects({ observed, bundle }: Comparison, kind: string): LiveObject[] {
+  const keys = new Set([...bundle.manifests.map(targetKey), ...(observed.record?.objects ?? []).map(keyOf)]);
+  return observed.objects.filter((one) => isKind(one, kind) && keys.has(targetKey(one)));
+}
+
+/** Applying keeps the annotations that were added by hand. */
+function annotationsAfter(manifest: Manifest, live: LiveObject | undefined): Record<string, string> {
+  const applied = fieldOf(live && lastApplied(live.object), "metadata", "annotations");
+  const added = Object.entries(live?.object.metadata?.annotations ?? {}).filter(
+    ([key]) => !(isRecord(applied) && key in applied),
+  );
+  return { ...Object.fromEntries(added), ...manifest.object.metadata?.annotations };
+}
+
+function openedRoutes(comparison: Comparison): Hazard[] {
+  const ingresses = comparison.selected.filter((one) => isKind(one, "Ingress"));
+  return ownObjects(comparison, "Ingress").flatMap((old) =>
+    ingresses.flatMap((manifest) => {
+      const live = comparison.liveOf(manifest);
+      const rules = accessRules(annotationsAfter(manifest, live));
+      const lifted = accessRules(old.object.metadata?.annotations).filter((rule) => !rules.includes(rule));
+      const route = routesOf(manifest.object).find(
+        (one) => live === old || (routesOf(old.object).includes(one) && !routesOf(live?.object ?? {}).includes(one)),
+      );
+      if (lifted.length === 0 || route === undefined) return [];
+      const message = `${route} would stay reachable without the restriction of the Ingress ${old.name} (${lifted.join(", ")})`;
+      return [
+        hazard(
+          "restriction",
+          ["ingress", manifest.name],
+          message,
+          `Add those annotations to the Ingress ${manifest.name}`,
+        ),
+      ];
+    }),
+  );
+}
+
+function openedServices({ selected, liveOf }: Comparison): Hazard[] {
+  const isLimited = (object: unknown) => {
+    const ranges = listAt(object, "spec", "loadBalancerSourceRanges").join();
+    return ranges !== "" && !admitsAll(ranges);
+  };
+  return selected
+    .filter((one) => isKind(one, "Service") && portsOf(one.object).length > 0 && !isLimited(one.object))
+    .filter((one) => isLimited(lastApplied(liveOf(one)?.object ?? {})))
+    .map(({ name }) =>
+      hazard(
+        "restriction",
+        ["service", name],
+        `the Service ${name} admits only some addresses, and would admit all`,
+        "Keep its loadBalancerSourceRanges",
+      ),
+    );
+}
+
+function openedWorkloads(comparison: Comparison, deleted: readonly LiveObject[]): Hazard[] {
+  const { observed, selected, changes, bundle } = comparison;
+  const replaced = new Set([...selected, ...deleted].map(targetKey));
+  const untouched = observed.objects.filter((one) => !replaced.has(targetKey(one)));
+  const policiesIn = (objects: readonly LiveObject[]) => objects.filter((one) => isKind(one, "NetworkPolicy"));
+  const [before, after] = [policiesIn(observed.objects), policiesIn([...selected, ...untouched])];
+  const protecting = (policies: readonly LiveObject[], workload: LiveObject, direction: Direction) => {
+    const selecting = policies.filter(({ object }) => selects(object, workload.object) && isolates(object, direction));
+    return selecting.some(({ object }) => allowsAll(object, direction)) ? undefined : selecting[0];
+  };
+  const workloads = observed.objects.filter(isTopWorkload);
+  const pairs = [
+    ...untouched.filter(isTopWorkload).map((one) => [one, one] as const),
+    ...changes.flatMap(({ manifest, before: service }) => {
+      const old = workloads.find(
+        ({ name, namespace }) => name === service?.workload && namespace === service.namespace,
+      );
+      return old === undefined ? [] : [[old, manifest] as const];
+    }),
+  ];
+  // A service that joins a network or a pod gets that one's access, as the file asks.
+  const joins = (old: LiveObject, next: LiveObject) =>
+    bundle.project !== undefined &&
+    Object.keys(podTemplateOf(next.object)?.labels ?? {}).some(
+      (key) => podTemplateOf(old.object)?.labels[key] === undefined,
+    );
+  return pairs.flatMap(([old, next]) =>
+    (["Ingress", "Egress"] as const).flatMap((direction) => {
+      const policy = protecting(before, old, direction);
+      if (policy === undefined || protecting(after, next, direction) || (direction === "Egress" && joins(old, next)))
+        return [];
+      const traffic = direction === "Ingress" ? "connections to" : "connections from";
+      const message = `the NetworkPolicy ${policy.name} limits ${traffic} ${old.name}, and afterwards no policy would`;
+      const remedy =
+        bundle.project === undefined
+          ? "Keep a policy that selects its pods"
+          : "Keep the service's networks as they are";
+      return [hazard("restriction", ["network", next.name], message, remedy)];
+    }),
+  );
+}

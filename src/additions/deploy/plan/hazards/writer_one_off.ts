@@ -1,0 +1,66 @@
+/** A container of `compose run` that has the service's own command is a copy of the service. Other commands are not. */
+
+import type { AnyObject } from "../../../../client/rest/object.ts";
+import { sharesData } from "../../../../kinds/core/pod/writable_data.ts";
+import { equalJson } from "../../../../lib/json/fields.ts";
+import { fieldOf } from "../../../../lib/record.ts";
+import { oneOffCopyLabel, oneOffLabel } from "../../../wherry_api/deploy/compose_label.ts";
+import { isFinished } from "../../execute/stopped.ts";
+import { lastApplied } from "../../patch/last_applied.ts";
+import { containersOf, isActive, isKind, isTopWorkload, listAt, projectOf } from "../../record/workloads.ts";
+import { type Comparison, hazard } from "../comparison.ts";
+import type { Hazard } from "../hazard.ts";
+import type { LiveObject } from "../plan.ts";
+import { dataOf } from "../usage.ts";
+
+/** The label identifies a copy after the command has been edited, and the image a service that has been renamed. */
+function isCopyOf(pod: AnyObject, workload: AnyObject): boolean {
+  const [own] = containersOf(pod);
+  const isMarked = pod.metadata?.labels?.[oneOffCopyLabel] !== undefined;
+  return containersOf(workload).some(
+    ({ name, image, command = [], args = [] }) =>
+      (isMarked && name === own?.name) ||
+      ((name === own?.name || image === own?.image) &&
+        equalJson([command, args], [own?.command ?? [], own?.args ?? []])),
+  );
+}
+
+/** `starting` are workloads that do not run now. */
+export function oneOffHazards(objects: readonly LiveObject[], starting: readonly LiveObject[]): Hazard[] {
+  const pods = objects.filter(
+    (one) => isKind(one, "Pod") && isActive(one) && one.object.metadata?.labels?.[oneOffLabel] !== undefined,
+  );
+  return starting.flatMap((workload) => {
+    const { name, namespace, object } = workload;
+    const copy = pods.find(
+      (pod) =>
+        pod.namespace === namespace &&
+        projectOf(pod) === projectOf(workload) &&
+        sharesData(dataOf(pod.object), dataOf(object)) &&
+        isCopyOf(pod.object, object),
+    );
+    if (copy === undefined) return [];
+    const message = `${name} would start beside its one-off copy ${copy.name}, and both would write to the same data`;
+    const remedy = `To stop the copy first, run: wherry delete pod ${copy.name} -n ${namespace}`;
+    return [hazard("writer", [name, "run"], message, remedy)];
+  });
+}
+
+/** A deploy replaces a finished Job if it has failed or changed. */
+function runsAgain(live: AnyObject, next: AnyObject): boolean {
+  const hasFailed = listAt(live, "status", "conditions").some(
+    (one) => fieldOf(one, "type") === "Failed" && fieldOf(one, "status") === "True",
+  );
+  const spec = JSON.parse(JSON.stringify(next.spec));
+  return hasFailed || !equalJson(fieldOf(lastApplied(live), "spec"), spec);
+}
+
+export function deployedOneOffHazards({ observed, selected, liveOf, options }: Comparison): Hazard[] {
+  const starting = selected.filter((manifest) => {
+    const live = liveOf(manifest);
+    if (!isTopWorkload(manifest) || !isActive(manifest)) return false;
+    if (live === undefined || !isFinished(live.object)) return live === undefined || !isActive(live);
+    return options.recreatedJobs?.includes(manifest.name) === true || runsAgain(live.object, manifest.object);
+  });
+  return oneOffHazards(observed.objects, starting);
+}

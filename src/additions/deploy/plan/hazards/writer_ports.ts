@@ -1,0 +1,66 @@
+/** Docker does not start a service while its predecessor has its port, which also keeps the two apart. */
+import { fieldOf } from "../../../../lib/record.ts";
+import type { Manifest } from "../../manifest.ts";
+import { isSamePort, portsOf } from "../../record/exposure.ts";
+import { isActive, isKind, isTopWorkload, projectOf, targetKey } from "../../record/workloads.ts";
+import { type Comparison, hazard } from "../comparison.ts";
+import type { Hazard } from "../hazard.ts";
+import type { Leftovers } from "../leftovers.ts";
+import type { LiveObject } from "../plan.ts";
+import { selects } from "../usage.ts";
+import { type Handover, orphanRemedy } from "./writer.ts";
+
+/** If the hazard is confirmed, the holder loses the port. */
+export function portHandover(comparison: Comparison, leftovers: Leftovers, pruned: readonly LiveObject[]): Handover {
+  const { observed, bundle, selected, options } = comparison;
+  const stopped: LiveObject[] = [];
+  const hazards: Hazard[] = [];
+  for (const [holder, wanting, port] of heldPorts(comparison, leftovers)) {
+    // A Service that gives up a port is applied before the others.
+    if (selected.some((one) => targetKey(one) === targetKey(holder))) continue;
+    const workload = isKind(holder, "Service")
+      ? observed.objects.find((one) => isTopWorkload(one) && selects(holder.object, one.object))
+      : holder;
+    const isIdle = workload === undefined || !isActive(workload);
+    if (pruned.includes(holder) || (isIdle && bundle.project !== undefined)) {
+      stopped.push(holder);
+      continue;
+    }
+    const { name } = workload ?? holder;
+    const taken = hazard(
+      "writer",
+      [wanting.name.replace(/-published$/, ""), name],
+      `${wanting.name} needs the port ${port}, which ${name} still has and would lose`,
+      leftovers.orphans.includes(holder)
+        ? orphanRemedy(comparison, isIdle ? holder : workload)
+        : `Deploy ${name} too, or choose another port`,
+    );
+    hazards.push(taken);
+    if (options.allow?.includes(taken.id)) stopped.push(holder);
+  }
+  return { stopped, hazards };
+}
+
+/** The deployment's other objects that publish a port which an applied object newly needs. */
+function heldPorts({ observed, bundle, selected, liveOf }: Comparison, leftovers: Leftovers) {
+  const holders = observed.objects.filter(
+    (one) =>
+      (leftovers.orphans.includes(one) || (bundle.project !== undefined && projectOf(one) === bundle.project)) &&
+      (isKind(one, "Service") || (isTopWorkload(one) && isActive(one) && !isKind(one, "Pod"))) &&
+      ![...leftovers.closed, ...leftovers.superseded].includes(one),
+  );
+  return selected.flatMap((wanting) => {
+    const present = portsOf(liveOf(wanting)?.object ?? {});
+    const isAssigned =
+      !isKind(wanting, "Service") || fieldOf(liveOf(wanting)?.object, "status", "loadBalancer", "ingress");
+    const wanted = portsOf(wanting.object).filter((port) => !isAssigned || !present.includes(port));
+    return holders.flatMap((holder): [LiveObject, Manifest, string][] => {
+      const port = wanted.find((one) => portsOf(holder.object).some((held) => isSamePort(held, one)));
+      const isListed = bundle.manifests.some(
+        (one) =>
+          targetKey(one) === targetKey(holder) && port && portsOf(one.object).some((kept) => isSamePort(kept, port)),
+      );
+      return port === undefined || isListed ? [] : [[holder, wanting, port]];
+    });
+  });
+}

@@ -1,0 +1,255 @@
+/**
+ * The conversion names claims after keys and services, and its choice between a claim and a directory depends on the
+ * host. This file rewrites a converted project so that the same Docker identity keeps the same data.
+ */
+
+import { canonicalJson } from "../../../lib/json/fields.ts";
+import type { Backing, DataIdentity, Mount } from "../../compose/mounts.ts";
+import { objectName } from "../../compose/names.ts";
+import { withRunningTemplate } from "../../compose/running_template.ts";
+import type { Bundle } from "../bundle.ts";
+import type { Manifest } from "../manifest.ts";
+import { lastApplied } from "../patch/last_applied.ts";
+import { portsOf } from "../record/exposure.ts";
+import type { RecordedData, RecordedMount } from "../record/record.ts";
+import { imageVolumeClaims, isSameBacking, withImageVolumes } from "../record/services.ts";
+import { findIn, hostnameLabel, isKind, projectOf, replicasOf } from "../record/workloads.ts";
+import { type ServiceChange, serviceChanges } from "./comparison.ts";
+import type { Observed } from "./plan.ts";
+import { withBacking, withNode, withRecreateStrategy } from "./pod_mounts.ts";
+import { podTemplateOf } from "./usage.ts";
+
+const claimKind = "PersistentVolumeClaim";
+
+export const isSameIdentity = (a: DataIdentity | undefined, b: DataIdentity | undefined): boolean =>
+  a !== undefined && b !== undefined && canonicalJson(a) === canonicalJson(b);
+
+export function keepData(observed: Observed, bundle: Bundle): { bundle: Bundle; notes: string[] } {
+  if (bundle.project === undefined) return { bundle, notes: [] };
+  const changes = serviceChanges(observed, bundle);
+  const locator = new DataLocator(observed, bundle, changes);
+  const rewritten = new Map<Manifest, Manifest>();
+  const backings = new Map<string, Backing>();
+  const notes: string[] = [];
+  for (const change of changes)
+    for (const mount of change.next.mounts) {
+      const { manifest, next } = change;
+      const backing = locator.backingOf(change, mount);
+      if (isSameBacking(backing, mount.backing)) continue;
+      backings.set(`${next.name} ${mount.path}`, backing);
+      const moved = withBacking(rewritten.get(manifest) ?? manifest, next.name, mount.path, backing);
+      rewritten.set(manifest, withRecreateStrategy(placed(observed, moved, mount.backing, backing)));
+      if (mount.identity?.type === "path" && backing.type !== mount.backing.type)
+        notes.push(
+          `${mount.path} of ${next.name} stays in ${describeBacking(backing)}, where its data is. ${mount.identity.source} of this host is not used`,
+        );
+    }
+  const services = bundle.services.map((service) => ({
+    ...service,
+    mounts: service.mounts.map((mount) => ({
+      ...mount,
+      backing: backings.get(`${service.name} ${mount.path}`) ?? mount.backing,
+    })),
+  }));
+  const manifests = bundle.manifests.flatMap((manifest) => {
+    if (!isKind(manifest, claimKind)) {
+      const kept = withTemplateKept(observed, rewritten.get(manifest) ?? manifest, changes);
+      return [withStrategyKept(observed, kept, changes)];
+    }
+    const names = changes.flatMap(({ next }) =>
+      next.mounts
+        .filter(({ backing }) => backing.type === "claim" && backing.name === manifest.name)
+        .map(({ path, backing }) => backings.get(`${next.name} ${path}`) ?? backing),
+    );
+    const claims =
+      names.length === 0 ? [manifest.name] : names.flatMap((one) => (one.type === "claim" ? one.name : []));
+    return claims.filter((name) => locator.isApplied(name)).map((name) => renamed(manifest, name));
+  });
+  const isFirst = (one: Manifest) =>
+    !isKind(one, claimKind) || findIn(manifests, claimKind, one.namespace, one.name) === one;
+  return { bundle: { ...bundle, manifests: manifests.filter(isFirst), services }, notes };
+}
+
+export function describeBacking(backing: Backing): string {
+  switch (backing.type) {
+    case "claim":
+      return `the claim ${backing.name}`;
+    case "hostPath":
+      return `${backing.path} on ${backing.node === undefined ? "its node" : `the node ${backing.node}`}`;
+    case "nfs":
+      return `${backing.server}:${backing.path}`;
+    case "imageVolume":
+      return "an anonymous volume";
+    default:
+      return "a copy of its files";
+  }
+}
+
+const renamed = (claim: Manifest, name: string): Manifest =>
+  name === claim.name
+    ? claim
+    : { ...claim, name, object: { ...claim.object, metadata: { ...claim.object.metadata, name } } };
+
+/** A directory ties the pod to its node. A claim brings its own node, which need not be this host. */
+function placed({ objects }: Observed, manifest: Manifest, from: Backing, to: Backing): Manifest {
+  if (to.type === "hostPath") return withNode(manifest, to.node);
+  if (from.type !== "hostPath") return manifest;
+  const live = findIn(objects, manifest.kind.kind, manifest.namespace, manifest.name);
+  const { volumes = [] } = podTemplateOf(manifest.object)?.spec ?? {};
+  const needsHost = volumes.some(({ hostPath }) => hostPath?.type) || portsOf(manifest.object).length > 0;
+  const wasPlaced = podTemplateOf(live?.object ?? {})?.spec.nodeSelector?.[hostnameLabel] !== undefined;
+  return needsHost || wasPlaced ? manifest : withNode(manifest, undefined);
+}
+
+function withTemplateKept({ objects }: Observed, manifest: Manifest, changes: readonly ServiceChange[]): Manifest {
+  const live = findIn(objects, manifest.kind.kind, manifest.namespace, manifest.name);
+  const mounts = changes.flatMap(({ next }) => (next.workload === manifest.name ? next.mounts : []));
+  const object = withRunningTemplate(manifest.object, live && lastApplied(live.object), mounts);
+  return object === manifest.object ? manifest : { ...manifest, object };
+}
+
+/**
+ * In a rolling update, the new pod would get empty image volumes. Applying leaves the strategy that the node has set,
+ * unless the file set it before, for a volume that it no longer has.
+ */
+function withStrategyKept({ objects }: Observed, manifest: Manifest, changes: readonly ServiceChange[]): Manifest {
+  const live = findIn(objects, "Deployment", manifest.namespace, manifest.name);
+  if (live === undefined || JSON.stringify(lastApplied(live.object)?.spec)?.includes('"strategy":') === false)
+    return manifest;
+  const claims = imageVolumeClaims(objects, manifest.namespace, projectOf(manifest));
+  const hasImageVolume = changes
+    .filter(({ next }) => next.workload === manifest.name)
+    .some(({ next }) => withImageVolumes(next, claims).mounts.some(({ backing }) => backing.type === "imageVolume"));
+  return hasImageVolume ? withRecreateStrategy(manifest) : manifest;
+}
+
+/** Finds where the data of each mount is. */
+class DataLocator {
+  readonly #observed: Observed;
+  readonly #bundle: Bundle;
+  readonly #changes: readonly ServiceChange[];
+  readonly #known: RecordedData[];
+
+  constructor(observed: Observed, bundle: Bundle, changes: readonly ServiceChange[]) {
+    this.#observed = observed;
+    this.#bundle = bundle;
+    this.#changes = changes;
+    const { services = [], data = [] } = observed.record ?? {};
+    const holdsData = ({ backing, isWritable, isFile, omitsFiles, identity }: RecordedMount) =>
+      backing.type === "claim"
+        ? identity?.type !== "path" || (isWritable && !omitsFiles)
+        : backing.type === "hostPath" && isWritable && !isFile;
+    const mounts = services.flatMap((service) => service.mounts);
+    const inferred = changes.flatMap((change) =>
+      change.next.mounts.flatMap((mount) => {
+        const old = this.#inferred(change, mount);
+        return old === undefined ? [] : [{ ...old, identity: mount.identity }];
+      }),
+    );
+    this.#known = [
+      ...[...mounts, ...inferred].flatMap((one) =>
+        one.identity && holdsData(one) ? [{ identity: one.identity, backing: one.backing }] : [],
+      ),
+      ...data.filter(({ backing }) => !mounts.some((mount) => mount.identity && isSameBacking(mount.backing, backing))),
+    ];
+  }
+
+  backingOf(change: ServiceChange, mount: RecordedMount): Backing {
+    const { identity, backing } = mount;
+    if (identity === undefined) return backing;
+    const known = this.#known.find((one) => isSameIdentity(one.identity, identity))?.backing;
+    const isBind = identity.type === "path";
+    if (known?.type === "claim") {
+      if (backing.type === "claim") return { ...backing, name: known.name };
+      if (isBind && backing.type === "hostPath" && !mount.isFile) return known;
+    }
+    if (known?.type === "hostPath" && known.node !== undefined && isBind && backing.type === "claim") return known;
+    if (backing.type !== "claim" || backing.isExternal) return backing;
+    return this.#listedImageVolume(change, mount) ?? this.#unusedClaim(identity, backing);
+  }
+
+  /** A claim that a node or another project has created is mounted, but never written. */
+  isApplied(claim: string): boolean {
+    const { namespace, project } = this.#bundle;
+    const live = this.#claim(claim);
+    if (live === undefined) return true;
+    if (imageVolumeClaims([live], namespace, project).length > 0) return false;
+    const isOnClaim = ({ backing }: Pick<Mount, "backing">) => backing.type === "claim" && backing.name === claim;
+    const shared = this.#observed.others
+      .flatMap(({ id, data = [] }) => (id.namespace === namespace ? data.filter(isOnClaim) : []))
+      .concat(this.#known.filter(isOnClaim))
+      .filter(({ identity }) => identity.type === "volume" && this.#isMounted(identity));
+    return projectOf(live) === project || shared.length === 0;
+  }
+
+  #claim(name: string) {
+    return findIn(this.#observed.objects, claimKind, this.#bundle.namespace, name);
+  }
+
+  #isMounted(identity: DataIdentity): boolean {
+    return this.#changes.some(({ next }) => next.mounts.some((mount) => isSameIdentity(mount.identity, identity)));
+  }
+
+  /** The data of a project without a record, if an earlier release would have named it so for this identity. */
+  #inferred(
+    { before, next }: ServiceChange,
+    { identity, path, backing, isWritable }: RecordedMount,
+  ): RecordedMount | undefined {
+    const { record } = this.#observed;
+    const isUnclaimed = (name: string) => {
+      const claim = this.#claim(name);
+      const isRecorded = record?.data?.some((one) => one.backing.type === "claim" && one.backing.name === name);
+      return claim !== undefined && projectOf(claim) === this.#bundle.project && !isRecorded;
+    };
+    const onClaim = (name: string): RecordedMount | undefined =>
+      isUnclaimed(name) ? { path, isWritable, backing: { type: "claim", name } } : undefined;
+    const old = before?.mounts.find((one) => one.path === path && one.identity === undefined);
+    if (identity?.type === "volume") {
+      const prefix = `${this.#bundle.projectName ?? this.#bundle.project}_`;
+      const key = identity.name.startsWith(prefix) ? identity.name.slice(prefix.length) : "";
+      const exists = backing.type !== "claim" || this.#claim(backing.name) !== undefined;
+      return exists || !/[a-z0-9]/i.test(key) ? undefined : onClaim(objectName(key));
+    }
+    const generated = objectName(`${(before ?? next).name}${path}`);
+    if (identity?.type === "anonymous") return before?.name === next.name && old ? onClaim(generated) : undefined;
+    if (identity === undefined) return undefined;
+    if (old?.backing.type === "hostPath")
+      return old.backing.path.endsWith(identity.source.replace(/^(\.\.?\/)+/, "/")) ? old : undefined;
+    const isGenerated = old?.backing.type === "claim" && old.backing.name === generated && !old.isFilled;
+    return isGenerated ? old : before === undefined ? onClaim(generated) : undefined;
+  }
+
+  /** An image's VOLUME that the file now lists keeps its data, if there is one replica. */
+  #listedImageVolume(
+    { manifest, next }: ServiceChange,
+    { identity, path, backing }: RecordedMount,
+  ): Backing | undefined {
+    // A project without a record may have listed it long ago.
+    const hasClaim = backing.type === "claim" && this.#claim(backing.name) !== undefined;
+    if (identity?.type !== "anonymous" || hasClaim || replicasOf(manifest.object) > 1) return undefined;
+    const { namespace, project } = this.#bundle;
+    const [only, ...more] = imageVolumeClaims(this.#observed.objects, namespace, project).filter(
+      (one) => one.service === identity.service && one.path === path && one.workload === next.workload,
+    );
+    return only === undefined || more.length > 0 ? undefined : { type: "claim", name: only.claim };
+  }
+
+  /**
+   * A generated name may belong to other data. If the files no longer have that data, the claim passes to the new
+   * identity, as when a volume becomes external. Two source paths never share one.
+   */
+  #unusedClaim(identity: DataIdentity, backing: Backing & { type: "claim" }): Backing {
+    const holder = (name: string) =>
+      this.#known.find((one) => one.backing.type === "claim" && one.backing.name === name);
+    const other = holder(backing.name)?.identity;
+    if (other === undefined || !(this.#isMounted(other) || (other.type === "path" && identity.type === "path")))
+      return backing;
+    const isTaken = (name: string) =>
+      holder(name) || this.#claim(name) || findIn(this.#bundle.manifests, claimKind, this.#bundle.namespace, name);
+    let number = 2;
+    while (isTaken(`${backing.name.slice(0, 58)}-${number}`)) number++;
+    const unused = { ...backing, name: `${backing.name.slice(0, 58)}-${number}` };
+    this.#known.push({ identity, backing: unused });
+    return unused;
+  }
+}

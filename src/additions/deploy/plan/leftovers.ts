@@ -1,0 +1,119 @@
+/** Sorts the objects that exist but are not in the files, and decides which of them this deployment may delete. */
+
+import { fieldOf } from "../../../lib/record.ts";
+import { environmentLabel } from "../../wherry_api/deploy/compose_label.ts";
+import { keyOf } from "../manifest.ts";
+import { routesOf } from "../record/exposure.ts";
+import { appliersOf, isGitManager } from "../record/managers.ts";
+import { imageVolumeClaims, servicesOf } from "../record/services.ts";
+import { isKind, isServiceOf, projectOf, targetKey } from "../record/workloads.ts";
+import { type Comparison, isDeclared } from "./comparison.ts";
+import type { LiveObject } from "./plan.ts";
+import { belongsToAny, selects } from "./usage.ts";
+
+export interface Leftovers {
+  /** Workloads whose services now run in a workload of another kind or name. */
+  readonly superseded: readonly LiveObject[];
+  /** The Services and Ingresses that an applied service no longer has. */
+  readonly closed: readonly LiveObject[];
+  /** The policies that an applied service no longer has. */
+  readonly policies: readonly LiveObject[];
+  /** Earlier environment Secrets. */
+  readonly environments: readonly LiveObject[];
+  /** Everything else that has left the files. */
+  readonly orphans: readonly LiveObject[];
+}
+
+export function leftoversOf(comparison: Comparison): Leftovers {
+  const { observed, bundle, changes, services, selected } = comparison;
+  const { project, namespace } = bundle;
+  const current = new Set(bundle.manifests.map(targetKey));
+  const recorded = new Set(observed.record?.objects.map(keyOf));
+  const left = observed.objects.filter((one) => !current.has(targetKey(one)));
+  if (project === undefined) {
+    const previous = new Set(comparison.options.previous?.map(keyOf));
+    const orphans = left.filter((one) => recorded.has(targetKey(one)) || previous.has(targetKey(one)));
+    return { superseded: [], closed: [], policies: [], environments: [], orphans };
+  }
+  const own = left.filter((one) => projectOf(one) === project && one.namespace === namespace);
+  const applied = changes.map(({ next }) => next.name);
+  const workloads = own.filter((one) => isServiceOf(project, one));
+  const superseded = workloads.filter(({ name }) => applied.includes(name));
+  const replaced = [...selected, ...superseded];
+  const isGeneratedFor = (name: string, pattern: RegExp) => applied.includes(pattern.exec(name)?.[1] ?? "");
+  const newRoutes = selected.flatMap(({ object }) => routesOf(object));
+  const closed = own.filter((one) => {
+    if (isKind(one, "Service"))
+      return (
+        (recorded.has(targetKey(one)) || /-(published|image-port)$/.test(one.name)) &&
+        replaced.some(({ object }) => selects(one.object, object))
+      );
+    const pattern = /^(.+)-routes(-http|-auto|-internal)?$/;
+    if (!isKind(one, "Ingress") || !pattern.test(one.name)) return false;
+    return isGeneratedFor(one.name, pattern) || routesOf(one.object).some((route) => newRoutes.includes(route));
+  });
+  const policies = own.filter((one) => isKind(one, "NetworkPolicy") && isGeneratedFor(one.name, /^(.+)-networks$/));
+  const environments = own.filter(({ object }) => object.metadata?.labels?.[environmentLabel] !== undefined);
+  const inactive = workloads.filter(
+    (one) => !superseded.includes(one) && servicesOf(one, []).some(({ name }) => isDeclared(bundle, name)),
+  );
+  const unusedVolumes = imageVolumeClaims(own, namespace, project)
+    .filter(({ service, workload, path, claim }) => {
+      const next = services.find((one) => one.next.name === service)?.next;
+      const backing = next?.mounts.find((mount) => mount.path === path)?.backing ?? { type: "imageVolume" };
+      const isUsed = backing.type === "imageVolume" || (backing.type === "claim" && backing.name === claim);
+      return next === undefined ? !isDeclared(bundle, service) : next.workload !== workload || !isUsed;
+    })
+    .map(({ claim }) => claim);
+  const sorted = new Set([...superseded, ...closed, ...policies, ...environments]);
+  const users = [...inactive, ...bundle.manifests].map(({ object }) => object);
+  const orphans = own.filter((one) => {
+    if (isKind(one, "PersistentVolumeClaim") && unusedVolumes.includes(one.name)) return true;
+    const isOfOthers = belongsToAny(
+      one.object,
+      isKind(one, "PersistentVolumeClaim") ? users : users.slice(0, inactive.length),
+    );
+    const isSkipped = bundle.manifests.some((manifest) => manifest.name === one.name && workloads.includes(one));
+    return recorded.has(targetKey(one)) && !sorted.has(one) && !isOfOthers && !isSkipped;
+  });
+  return { superseded, closed, policies, environments, orphans };
+}
+
+/** Namespaces, volumes, CRDs and custom resources are not listed, because deleting them can delete data. */
+const prunableKinds: Readonly<Record<string, readonly string[]>> = {
+  "": ["ConfigMap", "Pod", "Secret", "Service", "ServiceAccount"],
+  apps: ["DaemonSet", "Deployment", "StatefulSet"],
+  autoscaling: ["HorizontalPodAutoscaler"],
+  batch: ["CronJob", "Job"],
+  "networking.k8s.io": ["Ingress", "NetworkPolicy"],
+  policy: ["PodDisruptionBudget"],
+  "rbac.authorization.k8s.io": ["ClusterRole", "ClusterRoleBinding", "Role", "RoleBinding"],
+};
+
+/** Completes "it is kept, because ...". Undefined if the orphan may be pruned. */
+export function whyNotPruned({ observed, bundle, options }: Comparison, orphan: LiveObject): string | undefined {
+  const { kind, object } = orphan;
+  if (!prunableKinds[kind.group]?.includes(kind.kind)) return "deleting it could delete data";
+  const key = targetKey(orphan);
+  const uid = object.metadata?.uid;
+  const other = observed.others.find(({ objects }) =>
+    objects.some((one) => keyOf(one) === key && one.uid === uid && !one.isOrphan),
+  );
+  if (other !== undefined) return `the deployment ${other.id.name} also has it`;
+  const isSource = bundle.owner?.type === "source";
+  const appliers = appliersOf(object);
+  const stranger = appliers.find((manager) =>
+    isSource ? !isGitManager(manager) : bundle.project === undefined && !manager.endsWith(" (console)"),
+  );
+  if (stranger !== undefined) return `${stranger} has applied it since`;
+  const entry = (isSource ? options.previous : observed.record?.objects)?.find((one) => keyOf(one) === key);
+  // A project never adopts objects without its label.
+  if (bundle.project !== undefined && entry !== undefined) return undefined;
+  const isCreated = entry !== undefined && !entry.isAdopted && entry.uid !== undefined && entry.uid === uid;
+  return isCreated && (isSource || appliers.length > 0) ? undefined : "this deployment did not create it";
+}
+
+/** Whether it makes pods reachable from outside the cluster. */
+export const isEntrance = (one: LiveObject): boolean =>
+  isKind(one, "Ingress") ||
+  (isKind(one, "Service") && ["LoadBalancer", "NodePort"].includes(String(fieldOf(one.object, "spec", "type"))));

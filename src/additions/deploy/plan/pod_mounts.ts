@@ -1,0 +1,66 @@
+/** Changes what a converted service mounts at a path. */
+
+import { fieldOf, isRecord } from "../../../lib/record.ts";
+import type { Backing } from "../../compose/mounts.ts";
+import type { Manifest } from "../manifest.ts";
+import { cleanPath } from "../record/services.ts";
+import { hostnameLabel, listAt } from "../record/workloads.ts";
+
+type Fields = Record<string, unknown>;
+
+const recordsAt = (value: unknown, key: string): Fields[] => listAt(value, key).filter(isRecord);
+
+function edited(manifest: Manifest, edit: (podSpec: Fields) => void): Manifest {
+  const object = structuredClone(manifest.object);
+  const podSpec = fieldOf(object, "spec", "template", "spec");
+  if (isRecord(podSpec)) edit(podSpec);
+  return { ...manifest, object };
+}
+
+/** `backing` is a claim or a directory. The volume keeps its name if it can, so that unchanged pods stay. */
+export function withBacking(manifest: Manifest, service: string, path: string, backing: Backing): Manifest {
+  const source =
+    backing.type === "hostPath"
+      ? { hostPath: { path: backing.path, type: "DirectoryOrCreate" } }
+      : { persistentVolumeClaim: { claimName: fieldOf(backing, "name") } };
+  return edited(manifest, (podSpec) => {
+    const containers = [...recordsAt(podSpec, "initContainers"), ...recordsAt(podSpec, "containers")];
+    const container = containers.find(({ name }) => name === service);
+    if (container === undefined) return;
+    const own = recordsAt(container, "volumeMounts");
+    const mount = own.find(({ mountPath }) => cleanPath(mountPath) === path) ?? { mountPath: path };
+    const others = containers.flatMap((one) => recordsAt(one, "volumeMounts")).filter((one) => one !== mount);
+    const isExclusive = mount.name !== undefined && !others.some(({ name }) => name === mount.name);
+    let volumes = recordsAt(podSpec, "volumes");
+    const same = volumes.find(({ name: _, ...rest }) => JSON.stringify(rest) === JSON.stringify(source));
+    if (isExclusive && same?.name !== mount.name)
+      volumes = volumes.flatMap((one) =>
+        one.name !== mount.name ? [one] : same ? [] : [{ name: one.name, ...source }],
+      );
+    if (same !== undefined) mount.name = same.name;
+    else if (!isExclusive) {
+      let index = volumes.length;
+      while (volumes.some(({ name }) => name === `v${index}`)) index++;
+      mount.name = `v${index}`;
+      volumes.push({ name: mount.name, ...source });
+    }
+    podSpec.volumes = volumes;
+    container.volumeMounts = own.includes(mount) ? own : [...own, mount];
+  });
+}
+
+/** Ties the pod to a node, or with undefined to none. */
+export function withNode(manifest: Manifest, node: string | undefined): Manifest {
+  return edited(manifest, (podSpec) => {
+    const { [hostnameLabel]: _, ...rest } = isRecord(podSpec.nodeSelector) ? podSpec.nodeSelector : {};
+    if (node === undefined && Object.keys(rest).length === 0) Reflect.deleteProperty(podSpec, "nodeSelector");
+    else podSpec.nodeSelector = node === undefined ? rest : { [hostnameLabel]: node, ...rest };
+  });
+}
+
+/** The old pod stops before the new one starts. */
+export function withRecreateStrategy(manifest: Manifest): Manifest {
+  const { kind, object } = manifest;
+  if (kind.kind !== "Deployment" || !isRecord(object.spec) || object.spec.strategy !== undefined) return manifest;
+  return { ...manifest, object: { ...object, spec: { ...object.spec, strategy: { type: "Recreate" } } } };
+}

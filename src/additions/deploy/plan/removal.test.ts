@@ -1,0 +1,306 @@
+import { describe, expect, test } from "bun:test";
+import { allKinds } from "../../../kinds/all.ts";
+import { KindRegistry } from "../../../kinds/registry.ts";
+import type { Mount } from "../../compose/mounts.ts";
+import { refOf as ref } from "../manifest.ts";
+import type { DeploymentRecord } from "../record/record.ts";
+import type { LiveObject, Observed, Plan, RemovalRequest } from "./plan.ts";
+import { planRemoval } from "./removal.ts";
+import { removalSteps } from "./removal_steps.ts";
+
+const kinds = new KindRegistry(allKinds);
+const shop = { "compose.wherry.io/project": "shop" };
+
+type Labels = Record<string, string>;
+type Fields = { metadata?: object; labels?: Labels; spec?: unknown };
+type Used = { claims?: string[]; secrets?: string[] };
+type WorkloadFields = Used & { kind?: string; labels?: Labels; spec?: object; needs?: string };
+
+function live(kindName: string, name: string, { metadata = {}, labels = shop, ...fields }: Fields = {}): LiveObject {
+  const kind = kinds.byName(kindName);
+  if (kind === undefined) throw new Error(`unknown kind ${kindName}`);
+  const object = {
+    apiVersion: kind.apiVersion,
+    kind: kind.kind,
+    metadata: { name, namespace: "shop", uid: `${kindName}-${name}`, labels, ...metadata },
+    ...fields,
+  };
+  return { kind, namespace: "shop", name, object };
+}
+
+const podSpec = ({ claims = [], secrets = [] }: Used) => ({
+  containers: [{ name: "main", envFrom: secrets.map((name) => ({ secretRef: { name } })) }],
+  volumes: claims.map((claimName) => ({ name: claimName, persistentVolumeClaim: { claimName } })),
+});
+const workload = (
+  name: string,
+  { kind = "Deployment", labels = shop, spec = {}, needs, ...used }: WorkloadFields = {},
+) =>
+  live(kind, name, {
+    labels,
+    metadata: needs ? { annotations: { "compose.wherry.io/depends-on": `{"${needs}":"service_started"}` } } : {},
+    spec: { ...spec, template: { metadata: { labels: { app: name } }, spec: podSpec(used) } },
+  });
+const podOf = (name: string, used: Used) =>
+  live("Pod", `${name}-abc-1`, {
+    labels: { app: name, "pod-template-hash": "abc" },
+    metadata: { ownerReferences: [{ kind: "ReplicaSet", name: `${name}-abc`, uid: "set" }] },
+    spec: podSpec(used),
+  });
+const service = (name: string, app: string, type?: string, labels: Labels = shop) =>
+  live("Service", name, { labels, spec: { type, selector: { app } } });
+const policy = (app: string, labels: Labels = shop) =>
+  live("NetworkPolicy", `${app}-networks`, { labels, spec: { podSelector: { matchLabels: { app } } } });
+const ingress = (name: string, backends: string[], labels: Labels = shop) =>
+  live("Ingress", name, {
+    labels,
+    spec: { rules: [{ http: { paths: backends.map((one) => ({ backend: { service: { name: one } } })) } }] },
+  });
+const claim = (name: string, fields?: Fields) => live("PersistentVolumeClaim", name, fields);
+const mount = (volume: string, name: string, isExternal = false): Mount => ({
+  path: "/data",
+  isWritable: true,
+  identity: { type: "volume", name: volume },
+  backing: { type: "claim", name, isExternal },
+});
+const dbService = (mounts: Mount[]) => ({
+  name: "db",
+  workload: "db",
+  image: "postgres",
+  mounts,
+  ports: ["5432"],
+  routes: [],
+  restrictions: [],
+  variables: [],
+});
+
+const db = workload("db", { claims: ["data"], secrets: ["password"] });
+const web = workload("web", { needs: "db", secrets: ["password"] });
+const project = [
+  db,
+  podOf("db", { claims: ["data"], secrets: ["password"] }),
+  web,
+  policy("db"),
+  policy("web"),
+  claim("data"),
+  live("Secret", "password"),
+  service("db", "db"),
+  service("web", "web"),
+  service("web-published", "web", "LoadBalancer"),
+  ingress("web-routes", ["web"]),
+];
+
+const recordOf = (objects: LiveObject[], fields: Partial<DeploymentRecord> = {}): DeploymentRecord => ({
+  version: 1,
+  id: { type: "compose", name: "shop", namespace: "shop" },
+  owner: { type: "user" },
+  objects: objects.filter(({ kind }) => kind.kind !== "Pod").map(ref),
+  services: [dbService([mount("shop_data", "data")])],
+  ...fields,
+});
+const observed = (objects: LiveObject[], fields: Partial<Observed> = {}): Observed => ({
+  record: recordOf(objects),
+  others: [],
+  unreadable: [],
+  objects,
+  ...fields,
+});
+const title = ({ kind, name }: { kind: string; name: string }) => `${kind} ${name}`;
+const deletions = ({ steps }: Pick<Plan, "steps">) => steps.filter((step) => step.type === "delete");
+const deletedBy = (plan: Pick<Plan, "steps">) => deletions(plan).map(({ target }) => title(ref(target)));
+const keptBy = ({ kept }: Pick<Plan, "kept">) =>
+  Object.fromEntries(kept.map(({ object, reason }) => [title(object), reason]));
+const afterOf = (plan: Pick<Plan, "steps">, name: string) =>
+  deletions(plan)
+    .find(({ target }) => title(ref(target)) === name)
+    ?.after?.map(title);
+const manifestOf = (one: LiveObject) => ({ ...one, source: "compose.yaml", given: one.object });
+const down = (objects: LiveObject[], request: Partial<RemovalRequest> = {}, fields: Partial<Observed> = {}) =>
+  planRemoval(observed(objects, fields), { namespace: "shop", project: "shop", ...request });
+
+describe("removing a project", () => {
+  test("closes routes first, stops dependents before their dependencies, and removes policies last", () => {
+    const plan = down(project);
+    expect(deletedBy(plan)).toEqual([
+      "Service web-published",
+      "Ingress web-routes",
+      "Deployment web",
+      "Deployment db",
+      "Secret password",
+      "Service db",
+      "Service web",
+      "NetworkPolicy db-networks",
+      "NetworkPolicy web-networks",
+    ]);
+    expect(afterOf(plan, "Deployment db")).toEqual(["Deployment web"]);
+    expect(afterOf(plan, "Secret password")).toEqual(["Deployment web", "Deployment db"]);
+    expect(afterOf(plan, "NetworkPolicy db-networks")).toContain("Deployment db");
+  });
+
+  test("keeps the record for as long as data remains", () => {
+    expect(down(project).record).toMatchObject({
+      objects: [{ name: "data" }],
+      services: [{ name: "db", ports: [], mounts: [{ identity: { name: "shop_data" } }] }],
+    });
+    expect(down(project, { volumes: true }).record).toBeUndefined();
+  });
+
+  const bind = (backing: Mount["backing"]): Mount => ({
+    ...{ path: "/data", isWritable: true, backing },
+    identity: { type: "path", source: "./data" },
+  });
+
+  test("remembers a directory if only other volumes are deleted", () => {
+    const directory = bind({ type: "hostPath", path: "/srv/data", node: "n1" });
+    const record = recordOf(project, { services: [dbService([directory])] });
+    const mountsAfter = (declared: Mount) =>
+      down(project, { volumes: true, declaredMounts: [declared] }, { record }).record?.services[0]?.mounts;
+    expect(mountsAfter({ ...mount("shop_cache", "cache"), path: "/cache" })).toEqual([directory]);
+    expect(mountsAfter(directory)).toBeUndefined();
+  });
+
+  test("can keep the claim of a bind mount, which the record or the files show", () => {
+    const bound = bind({ type: "claim", name: "data" });
+    const request = { volumes: true, keepsBindMounts: true };
+    const recorded = (mounts: Mount[]) => ({ record: recordOf(project, { services: [dbService(mounts)] }) });
+    for (const plan of [
+      down(project, request, recorded([bound])),
+      down(project, { ...request, declaredMounts: [bound] }, recorded([])),
+    ])
+      expect(keptBy(plan)["PersistentVolumeClaim data"]).toMatch(/bind mount/);
+    expect(deletedBy(down(project, request))).toContain("PersistentVolumeClaim data");
+  });
+
+  test.each([true, false])("remembers a host's directory only if the service wrote to it (%p)", (isWritable) => {
+    const bind: Mount = { path: "/data", isWritable, backing: { type: "hostPath", path: "/srv/data" } };
+    const record = recordOf([db], { services: [dbService([bind])] });
+    expect(down([db], {}, { record }).record !== undefined).toBe(isWritable);
+  });
+
+  test("one service takes only what no other service needs", () => {
+    const plan = down(project, { workloads: [ref(db)] });
+    expect(deletedBy(plan)).toEqual(["Deployment db", "Service db", "NetworkPolicy db-networks"]);
+    expect(keptBy(plan)).toEqual({ "Secret password": "the Deployment web uses it" });
+  });
+
+  test("deletes the saved files and a user's route only with `forgets`", () => {
+    const saved = live("Secret", "wherry-deploy-shop", { labels: { "wherry.io/deployed-files": "shop" } });
+    const objects = [...project, saved, ingress("own", ["web"], {})];
+    const extra = deletedBy(down(objects, { forgets: true })).filter((one) => !deletedBy(down(objects)).includes(one));
+    expect(extra.sort()).toEqual(["Ingress own", "Secret wherry-deploy-shop"]);
+  });
+
+  test("a source's project is a hazard, and a project with a similar name is a problem", () => {
+    const owned = recordOf(project, { owner: { type: "source", name: "prod" } });
+    expect(down(project, {}, { record: owned }).hazards).toMatchObject([{ id: "owner:source:prod" }]);
+    const similar = recordOf(project, { id: { type: "compose", name: "shop_", namespace: "shop" } });
+    expect(down(project, {}, { record: undefined, others: [similar] }).problems).toEqual([
+      expect.stringContaining("belong to the project shop_"),
+    ]);
+  });
+});
+
+describe.each([
+  ["the whole project", {}],
+  ["its service", { workloads: [ref(db)] }],
+  ["the app", { project: undefined, workloads: [ref(db)] }],
+])("deleting the volumes of %s", (_, scope) => {
+  const replaced = (objects: LiveObject[], other: LiveObject) =>
+    objects.map((one) => (title(ref(one)) === title(ref(other)) ? other : one));
+  const markedExternal = recordOf(project, { services: [dbService([mount("data", "data", true)])] });
+  test.each<[string, LiveObject[], Partial<RemovalRequest>, Partial<Observed>, RegExp | undefined]>([
+    ["its own", project, {}, {}, undefined],
+    ["one whose key was renamed", project, { declaredMounts: [mount("shop_data", "pgdata")] }, {}, undefined],
+    ["one that another app uses", [...project, workload("report", { labels: {}, claims: ["data"] })], {}, {}, /report/],
+    ["one that a user created", replaced(project, claim("data", { labels: {} })), {}, {}, /external/],
+    [
+      "one that the file now calls external",
+      project,
+      { declaredMounts: [mount("data", "data", true)] },
+      {},
+      /external/,
+    ],
+    ["one that the record calls external", project, {}, { record: markedExternal }, /external/],
+    ["one that left the file", project, { declaredMounts: [] }, {}, /not in the Compose file/],
+    ["one of another provisioner", project, { onlyToTrash: true }, {}, /trash/],
+    [
+      "one whose users are unknown",
+      project,
+      {},
+      { unreadable: [{ kind: podOf("db", {}).kind, namespace: "shop" }] },
+      /list/,
+    ],
+  ])("%s", (_, objects, request, fields, reason) => {
+    const plan = down(objects, { ...scope, volumes: true, ...request }, fields);
+    expect(deletedBy(plan).includes("PersistentVolumeClaim data")).toBe(reason === undefined);
+    if (reason === undefined) expect(afterOf(plan, "PersistentVolumeClaim data")).toEqual(["Deployment db"]);
+    else expect(keptBy(plan)["PersistentVolumeClaim data"]).toMatch(reason);
+  });
+});
+
+describe("a StatefulSet that deletes its claims", () => {
+  const spec = {
+    persistentVolumeClaimRetentionPolicy: { whenDeleted: "Delete" },
+    volumeClaimTemplates: [{ metadata: { name: "data" } }],
+  };
+  const set = workload("db", { kind: "StatefulSet", labels: {}, spec, secrets: ["password"] });
+  const around = [live("Secret", "password", { labels: {} }), policy("db", {}), service("db", "db", undefined, {})];
+  const objects = [set, ...around, claim("data-db-0", { labels: {} })];
+
+  test("is not pruned, and keeps everything that it uses or is selected by", () => {
+    const plan = removalSteps(observed(objects), [...around, set]);
+    expect(plan.steps).toEqual([]);
+    expect(Object.keys(keptBy(plan))).toHaveLength(4);
+  });
+
+  test("releases its claims first if the user keeps the volumes", () => {
+    const plan = down(objects, { project: undefined, workloads: [ref(set)] });
+    expect(plan.steps[0]).toMatchObject({ type: "release", target: { name: "data-db-0" } });
+    expect(deletedBy(plan)).toEqual(["StatefulSet db", "Service db"]);
+  });
+});
+
+describe("pruning beside an update", () => {
+  const secret = live("Secret", "password");
+  const next = workload("db", { claims: ["data"] });
+
+  test("keeps a Secret until the old pods are gone", () => {
+    expect(keptBy(removalSteps(observed(project.filter((one) => one !== web)), [secret], [manifestOf(next)]))).toEqual({
+      "Secret password": "the Pod db-abc-1 uses it",
+    });
+    expect(deletedBy(removalSteps(observed([next, secret]), [secret], [manifestOf(next)]))).toEqual([
+      "Secret password",
+    ]);
+  });
+
+  test("removes an updated workload's policy only after the update", () => {
+    const plan = removalSteps(observed(project), [policy("db"), policy("web")], [manifestOf(db)]);
+    expect(deletedBy(plan)).toEqual(["NetworkPolicy db-networks"]);
+    expect(afterOf(plan, "NetworkPolicy db-networks")).toEqual(["Deployment db"]);
+  });
+});
+
+test("deleting an app keeps a Service and an Ingress that another app is behind", () => {
+  const [a, b] = [workload("a", { labels: {} }), workload("b", { labels: {} })];
+  const canary = live("Deployment", "canary", { labels: {}, spec: b.object.spec });
+  const routes = [ingress("both", ["a", "b"], {}), ingress("only-a", ["a"], {}), ingress("only-b", ["b"], {})];
+  const objects = [a, b, canary, service("a", "a", undefined, {}), service("b", "b", undefined, {}), ...routes];
+  const plan = down(objects, { project: undefined, workloads: [ref(a), ref(b)] });
+  expect(deletedBy(plan)).toEqual(["Ingress only-a", "Deployment a", "Deployment b", "Service a"]);
+  expect(Object.keys(keptBy(plan))).toEqual(["Ingress both", "Service b"]);
+});
+
+test("the saved files of named manifests go with their last workload", () => {
+  const apps = ["api", "worker"].map((name) => workload(name, { labels: {} }));
+  const saved = live("Secret", "wherry-deploy-tools", { labels: { "wherry.io/deployed-files": "tools" } });
+  const others = [recordOf(apps, { id: { type: "manifests", name: "tools", namespace: "shop" } })];
+  const deleted = (removed: typeof apps, forgets: boolean) =>
+    deletedBy(
+      down(
+        [...apps, saved],
+        { project: undefined, workloads: removed.map(ref), forgets },
+        { record: undefined, others },
+      ),
+    ).includes("Secret wherry-deploy-tools");
+  expect([deleted(apps, true), deleted(apps, false), deleted(apps.slice(1), true)]).toEqual([true, false, false]);
+});

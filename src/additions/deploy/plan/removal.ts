@@ -1,0 +1,242 @@
+/** Plans `down`, `delete -f` and the console's deletes. Pure. */
+import type { AnyObject } from "../../../client/rest/object.ts";
+import { replicatedDriver } from "../../../kinds/storage/replicated.ts";
+import { canonicalJson } from "../../../lib/json/fields.ts";
+import { fieldOf } from "../../../lib/record.ts";
+import type { Mount } from "../../compose/mounts.ts";
+import { objectName } from "../../compose/names.ts";
+import { environmentLabel } from "../../wherry_api/deploy/compose_label.ts";
+import { labelValueOf, valuesLabel } from "../../wherry_api/deploy/values_label.ts";
+import { imageVolumeOf } from "../../wherry_api/storage/image_volumes.ts";
+import { localPathProvisioner } from "../../wherry_api/storage/local_path.ts";
+import { keyOf, refOf } from "../manifest.ts";
+import type { DeploymentRecord, RecordedService } from "../record/record.ts";
+import { projectOf } from "../record/workloads.ts";
+import { savedFilesLabel } from "../route/protocol.ts";
+import { objectsIn } from "../route/saved_files.ts";
+import type { Hazard } from "./hazard.ts";
+import type { KeptObject, LiveObject, Observed, Plan, RemovalRequest } from "./plan.ts";
+import { removalSteps } from "./removal_steps.ts";
+import { backendNames, belongsTo, podTemplateOf, selects, uses } from "./usage.ts";
+
+const labelOf = (object: AnyObject, key: string) => object.metadata?.labels?.[key];
+const ofKinds = (objects: readonly LiveObject[], ...kinds: readonly string[]) =>
+  objects.filter(({ kind }) => kinds.includes(kind.kind));
+
+interface Scope {
+  readonly request: RemovalRequest;
+  readonly record: DeploymentRecord | undefined;
+  /** The objects of the namespace. */
+  readonly objects: readonly LiveObject[];
+  /** The value of the project's label. */
+  readonly project: string | undefined;
+  /** The workloads to remove. */
+  readonly workloads: readonly LiveObject[];
+  /** No workload of the project remains. */
+  readonly isEntireProject: boolean;
+}
+
+export function planRemoval(observed: Observed, request: RemovalRequest): Plan {
+  const scope = scopeOf(observed, request);
+  const claims = request.volumes ? claimsToDelete(scope) : { deleted: [], kept: [] };
+  const attached = request.keepsAttached ? { deleted: [], kept: [] } : attachedObjects(scope);
+  const candidates = [...scope.workloads, ...attached.deleted, ...savedManifests(scope, observed), ...claims.deleted];
+  const { steps, kept } = removalSteps(observed, candidates, [], { releasesClaims: true });
+  const deleted = steps.flatMap((step) => (step.type === "delete" ? [step.target] : []));
+  return {
+    steps,
+    hazards: sourceHazards(observed, deleted),
+    problems: otherProjectProblems(observed, request),
+    notes: [],
+    kept: [...attached.kept, ...kept, ...claims.kept],
+    record: nextRecord(scope, deleted),
+  };
+}
+
+function scopeOf({ objects: all, record }: Observed, request: RemovalRequest): Scope {
+  const objects = all.filter(({ namespace }) => namespace === request.namespace);
+  const project = request.project === undefined ? undefined : objectName(request.project);
+  const ofProject = ofKinds(objects, "Deployment", "DaemonSet", "Job").filter(
+    (one) => project !== undefined && projectOf(one) === project,
+  );
+  const named = request.workloads?.map((one) => keyOf({ ...one, namespace: request.namespace }));
+  const eligible = project === undefined ? objects.filter(({ object }) => podTemplateOf(object)) : ofProject;
+  const workloads = named === undefined ? ofProject : eligible.filter((one) => named.includes(keyOf(refOf(one))));
+  const isEntireProject = project !== undefined && workloads.length === ofProject.length;
+  return { request, record, objects, project, workloads, isEntireProject };
+}
+
+interface Selection {
+  readonly deleted: readonly LiveObject[];
+  readonly kept: readonly KeptObject[];
+}
+
+/** The routes, Services, policies and settings that were created for the workloads. */
+function attachedObjects({ request, objects, project, workloads, isEntireProject }: Scope): Selection {
+  const isAttached = (one: LiveObject, workload: LiveObject) => {
+    const { object } = one;
+    if (labelOf(object, valuesLabel) === labelValueOf(workload.name)) return true;
+    // Other apps' Secrets and policies may be the user's own, and may be the only copy.
+    if (projectOf(workload) === undefined) return object.kind === "Service" && selects(object, workload.object);
+    const isEnvironment = labelOf(object, environmentLabel) === workload.name;
+    return projectOf(one) === projectOf(workload) && (isEnvironment || belongsTo(object, workload.object));
+  };
+  const isSavedFiles = ({ object }: LiveObject) => labelOf(object, savedFilesLabel) === project;
+  const attached = ofKinds(objects, "Ingress", "Service", "NetworkPolicy", "ConfigMap", "Secret").filter(
+    (one) =>
+      workloads.some((workload) => isAttached(one, workload)) ||
+      (isEntireProject && (projectOf(one) === project || (request.forgets === true && isSavedFiles(one)))),
+  );
+  // `down` keeps a route that a user added. Deleting the app removes it, unless it also routes to another app.
+  if (project !== undefined && !request.forgets) return { deleted: attached, kept: [] };
+  const others = objects.filter(
+    (one) => one.object.metadata?.ownerReferences === undefined && !workloads.includes(one),
+  );
+  const services = ofKinds(attached, "Service")
+    .filter((service) => !others.some(({ object }) => selects(service.object, object)))
+    .map(({ name }) => name);
+  const isGone = (name: string) => services.includes(name);
+  const routes = ofKinds(objects, "Ingress").filter(
+    (one) => !attached.includes(one) && backendNames(one.object).some(isGone),
+  );
+  const shared = routes.filter(({ object }) => !backendNames(object).every(isGone));
+  return {
+    deleted: [...attached, ...routes.filter((one) => !shared.includes(one))],
+    kept: shared.map((one) => ({ object: refOf(one), reason: "it also routes to another app" })),
+  };
+}
+
+/** The saved files of each named set of manifests that loses its last workload. */
+function savedManifests({ request, objects, project, workloads }: Scope, { others }: Observed): LiveObject[] {
+  if (!request.forgets || project !== undefined) return [];
+  return ofKinds(objects, "Secret").filter(({ object }) => {
+    const name = labelOf(object, savedFilesLabel);
+    if (name === undefined) return false;
+    const record = others.find(
+      ({ id }) => id.type === "manifests" && id.namespace === request.namespace && id.name === name,
+    );
+    // Manifests that an earlier release applied have no record.
+    const keys = new Set((record?.objects ?? objectsIn(object, request.namespace)).map(keyOf));
+    const own = objects.filter((one) => podTemplateOf(one.object) && keys.has(keyOf(refOf(one))));
+    return own.length > 0 && own.every((one) => workloads.includes(one));
+  });
+}
+
+function claimsToDelete(scope: Scope): Selection {
+  const [deleted, kept]: [LiveObject[], KeptObject[]] = [[], []];
+  for (const claim of ofKinds(scope.objects, "PersistentVolumeClaim").filter((one) => isRequested(scope, one))) {
+    const reason = whyClaimStays(scope, claim);
+    if (reason === undefined) deleted.push(claim);
+    else kept.push({ object: refOf(claim), reason });
+  }
+  return { deleted, kept };
+}
+
+const isOn = ({ backing }: Mount, claim: LiveObject) => backing.type === "claim" && backing.name === claim.name;
+const isExternal = ({ backing }: Mount) => backing.type === "claim" && backing.isExternal === true;
+const mountsIn = (services: readonly RecordedService[] = []) => services.flatMap(({ mounts }) => mounts);
+
+/** The files' mounts of the claim's data. A claim keeps its name when its volume's key or its service is renamed. */
+function declarationsOf({ request, record }: Scope, claim: LiveObject): Mount[] {
+  const identities = mountsIn(record?.services)
+    .filter((mount) => isOn(mount, claim))
+    .flatMap(({ identity }) => (identity === undefined ? [] : [canonicalJson(identity)]));
+  return (request.declaredMounts ?? []).filter(
+    (mount) => isOn(mount, claim) || (mount.identity && identities.includes(canonicalJson(mount.identity))),
+  );
+}
+
+/** A volume outlives its workload, so the record and the files are also used to find its owner. */
+function isRequested(scope: Scope, claim: LiveObject): boolean {
+  const { request, record, project, workloads } = scope;
+  if (workloads.some(({ object }) => uses(object, claim.object))) return true;
+  if (project === undefined || projectOf(claim) !== project) return false;
+  const names = request.workloads?.map(({ name }) => name);
+  if (names === undefined) return true;
+  return (
+    names.includes(imageVolumeOf(claim.object)?.service ?? "") ||
+    declarationsOf(scope, claim).length > 0 ||
+    mountsIn(record?.services.filter(({ workload }) => names.includes(workload))).some((mount) => isOn(mount, claim))
+  );
+}
+
+function whyClaimStays(scope: Scope, claim: LiveObject): string | undefined {
+  const { request, record, project, workloads } = scope;
+  const owners = project === undefined ? workloads.map(projectOf) : [project];
+  const declared = declarationsOf(scope, claim);
+  const recorded = mountsIn(record?.services).filter((mount) => isOn(mount, claim));
+  if (!owners.includes(projectOf(claim)) || (declared.length > 0 ? declared : recorded).some(isExternal))
+    return "it is an external volume";
+  if (request.declaredMounts !== undefined && declared.length === 0 && imageVolumeOf(claim.object) === undefined)
+    return "it is not in the Compose file";
+  if (request.keepsBindMounts && [...declared, ...recorded].some(({ identity }) => identity?.type === "path"))
+    return `it holds a bind mount's data. To delete it, run: wherry delete pvc ${claim.name} -n ${request.namespace}`;
+  return request.onlyToTrash && !goesToTrash(claim.object) ? "its data would not go to the trash" : undefined;
+}
+
+/** Other provisioners delete the data permanently. A pending claim has none. */
+function goesToTrash(claim: AnyObject): boolean {
+  const provisioner = claim.metadata?.annotations?.["volume.kubernetes.io/storage-provisioner"];
+  return (
+    provisioner === localPathProvisioner ||
+    provisioner === replicatedDriver ||
+    imageVolumeOf(claim) !== undefined ||
+    fieldOf(claim, "status", "phase") === "Pending"
+  );
+}
+
+/** A checkout on a laptop often has the name of the project that a source runs in production. */
+function sourceHazards({ record, others }: Observed, deleted: readonly LiveObject[]): Hazard[] {
+  const keys = new Set(deleted.map((one) => keyOf(refOf(one))));
+  return [...(record === undefined ? [] : [record]), ...others].flatMap(({ owner, objects }): Hazard[] => {
+    const first = objects.find((one) => !one.isOrphan && keys.has(keyOf(one)));
+    if (owner.type !== "source" || first === undefined) return [];
+    return [
+      {
+        id: `owner:source:${owner.name}`,
+        kind: "owner",
+        message: `the Git source ${owner.name} deploys the ${first.kind} ${first.name}, and its next commit creates it again`,
+        remedy: `Remove it from the repository, or first run: wherry source remove ${owner.name}`,
+      },
+    ];
+  });
+}
+
+/** my_app and my-app have the same label. */
+function otherProjectProblems({ record, others }: Observed, { project, namespace }: RemovalRequest): string[] {
+  if (project === undefined) return [];
+  return [...(record === undefined ? [] : [record]), ...others]
+    .map(({ id }) => id)
+    .filter((id) => id.type === "compose" && id.namespace === namespace)
+    .filter(({ name }) => name !== project && objectName(name) === objectName(project))
+    .map(({ name }) => `these objects belong to the project ${name}, not ${project}. If you mean it, use -p ${name}`);
+}
+
+function nextRecord({ request, record, objects }: Scope, deleted: readonly LiveObject[]): DeploymentRecord | undefined {
+  if (record === undefined) return undefined;
+  const remaining = objects.filter((one) => !deleted.includes(one));
+  const claims = ofKinds(remaining, "PersistentVolumeClaim");
+  const running = ofKinds(remaining, "Deployment", "DaemonSet", "StatefulSet", "Job", "CronJob");
+  const stillExists = (workload: string, mount: Mount) => {
+    const { type } = mount.backing;
+    if (type === "imageVolume") return claims.some(({ object }) => imageVolumeOf(object)?.service === workload);
+    // Nothing here deletes a host's directory. Its record goes when the user gives up the data at that path.
+    if (type === "hostPath" || type === "nfs")
+      return (
+        mount.isWritable &&
+        (!request.volumes || request.declaredMounts?.some(({ path }) => path === mount.path) === false)
+      );
+    return claims.some((claim) => isOn(mount, claim));
+  };
+  const services = record.services.flatMap((service) => {
+    if (running.some(({ name }) => name === service.workload)) return [service];
+    const mounts = service.mounts.filter((mount) => stillExists(service.workload, mount));
+    return mounts.length === 0 ? [] : [{ ...service, mounts, ports: [], routes: [] }];
+  });
+  const gone = new Set(deleted.map((one) => keyOf(refOf(one))));
+  const live = new Set(remaining.map((one) => keyOf(refOf(one))));
+  const recorded = record.objects.filter((one) =>
+    request.project === undefined ? !gone.has(keyOf(one)) : live.has(keyOf(one)),
+  );
+  return recorded.length + services.length === 0 ? undefined : { ...record, objects: recorded, services };
+}

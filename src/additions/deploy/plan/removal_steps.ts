@@ -1,0 +1,161 @@
+/** Decides which candidate objects may be deleted, and in which order. Every deletion of a deploy goes through here. */
+import type { AnyObject } from "../../../client/rest/object.ts";
+import { fieldOf } from "../../../lib/record.ts";
+import { environmentLabel } from "../../wherry_api/deploy/compose_label.ts";
+import { keyOf, type Manifest, refOf, type Target } from "../manifest.ts";
+import type { KeptObject, LiveObject, Observed, Step } from "./plan.ts";
+import { dependenciesOf, isOwnedBy, podTemplateOf, selects, uses } from "./usage.ts";
+
+export interface RemovalSteps {
+  readonly steps: readonly Step[];
+  readonly kept: readonly KeptObject[];
+}
+
+const keyOfTarget = (target: Target) => keyOf(refOf(target));
+const titleOf = ({ kind, name }: Target) => `the ${kind.kind} ${name}`;
+const hasPods = ({ object }: LiveObject) => podTemplateOf(object) !== undefined;
+const isNeededBy = (object: AnyObject, user: AnyObject) => uses(user, object) || selects(object, user);
+
+/**
+ * Keeps each candidate that a remaining workload uses or is selected by. `applied` are the manifests that the same plan
+ * applies first: the files decide which Services and policies those have. With `releasesClaims`, claims are detached
+ * from their deleted owners. Otherwise an owner of claims stays.
+ */
+export function removalSteps(
+  observed: Observed,
+  candidates: readonly LiveObject[],
+  applied: readonly Manifest[] = [],
+  { releasesClaims = false }: { readonly releasesClaims?: boolean } = {},
+): RemovalSteps {
+  const kept: KeptObject[] = [];
+  let deleted = [...new Map(candidates.map((one) => [keyOfTarget(one), one])).values()];
+  // An object that is kept can need further ones.
+  for (let count = -1; count !== kept.length; ) {
+    count = kept.length;
+    const remaining = withoutDependents(observed.objects, deleted);
+    deleted = deleted.filter((candidate) => {
+      const reason =
+        (releasesClaims ? undefined : whyItOwnsData(observed, candidate)) ??
+        whyNeeded(observed, candidate, remaining, applied);
+      if (reason !== undefined) kept.push({ object: refOf(candidate), reason });
+      return reason === undefined;
+    });
+  }
+  const ordered = inDeletionOrder(deleted);
+  const deletions = ordered.map((target, index): Step => {
+    const after = prerequisites(target, ordered.slice(0, index), applied, observed).map(refOf);
+    return { type: "delete", target, ...(after.length === 0 ? {} : { after }) };
+  });
+  return { steps: [...releases(observed, deleted), ...deletions], kept };
+}
+
+/** The objects that are left after the garbage collector has followed the deletion of `gone`. */
+function withoutDependents(objects: readonly LiveObject[], gone: readonly LiveObject[]): readonly LiveObject[] {
+  if (gone.length === 0) return objects;
+  const keys = new Set(gone.map(keyOfTarget));
+  const others = objects.filter((one) => !keys.has(keyOfTarget(one)));
+  return withoutDependents(
+    others,
+    others.filter(({ object }) => gone.some((owner) => isOwnedBy(object, owner.object))),
+  );
+}
+
+const claimsIn = ({ objects }: Observed) => objects.filter(({ kind }) => kind.kind === "PersistentVolumeClaim");
+
+const deletesItsClaims = (owner: AnyObject) =>
+  fieldOf(owner, "spec", "persistentVolumeClaimRetentionPolicy", "whenDeleted") === "Delete";
+
+/** A StatefulSet's controller may not have added its owner references yet. */
+const takesAlong = (owner: AnyObject, claim: AnyObject) =>
+  isOwnedBy(claim, owner) || (deletesItsClaims(owner) && uses(owner, claim));
+
+function whyItOwnsData(observed: Observed, { object }: LiveObject): string | undefined {
+  const ownsData = deletesItsClaims(object) || claimsIn(observed).some((claim) => isOwnedBy(claim.object, object));
+  return ownsData ? "its volumes would be deleted with it" : undefined;
+}
+
+function releases(observed: Observed, deleted: readonly LiveObject[]): Step[] {
+  const keys = new Set(deleted.map(keyOfTarget));
+  return claimsIn(observed)
+    .filter((claim) => !keys.has(keyOfTarget(claim)))
+    .flatMap((target): Step[] => {
+      const owners = deleted.filter(({ object }) => takesAlong(object, target.object));
+      const ownerUids = owners.flatMap(({ object }) => object.metadata?.uid ?? []);
+      return ownerUids.length === 0 ? [] : [{ type: "release", target, ownerUids }];
+    });
+}
+
+const usableKinds = ["Secret", "ConfigMap", "ServiceAccount", "PersistentVolumeClaim", "NetworkPolicy"];
+
+function whyNeeded(
+  { unreadable, objects }: Observed,
+  { kind, namespace, object }: LiveObject,
+  remaining: readonly LiveObject[],
+  applied: readonly Manifest[],
+): string | undefined {
+  if (
+    usableKinds.includes(kind.kind) &&
+    unreadable.some((one) => one.kind.kind === "Pod" && one.namespace === namespace)
+  )
+    return "you may not list the pods that could use it";
+  const nextUser = applied.find((manifest) => uses(manifest.object, object));
+  if (nextUser !== undefined) return `${titleOf(nextUser)} uses it`;
+  const appliedKeys = new Set(applied.map(keyOfTarget));
+  const isApplied = (one: LiveObject) => appliedKeys.has(keyOfTarget(one));
+  const current = remaining.filter((one) => !isHistory(one, object));
+  const unchanged = withoutDependents(current, objects.filter(isApplied));
+  const selected = unchanged.find((one) => selects(object, one.object));
+  if (selected !== undefined) return `it applies to ${titleOf(selected)}`;
+  // The pods of an updated workload count, because its rollout may stall and they must be able to restart.
+  const user = [...unchanged, ...current.filter((one) => !isApplied(one))].find((one) => uses(one.object, object));
+  return user && `${titleOf(user)} uses it`;
+}
+
+/** Finished pods and earlier revisions need nothing, except that a rollback needs a Compose service's old variables. */
+function isHistory({ object }: LiveObject, needed: AnyObject): boolean {
+  if (needed.metadata?.labels?.[environmentLabel] !== undefined) return false;
+  if (object.kind === "Pod") return ["Succeeded", "Failed"].includes(String(fieldOf(object, "status", "phase")));
+  return object.kind === "ReplicaSet" && fieldOf(object, "spec", "replicas") === 0;
+}
+
+/** Whether it makes pods reachable from outside the cluster. */
+function isEntrance({ object }: LiveObject): boolean {
+  if (object.kind !== "Service") return object.kind === "Ingress";
+  return ["LoadBalancer", "NodePort"].includes(String(fieldOf(object, "spec", "type")));
+}
+
+function inDeletionOrder(objects: readonly LiveObject[]): LiveObject[] {
+  const rest = objects.filter((one) => !isEntrance(one) && !hasPods(one));
+  const rank = ({ kind }: LiveObject) => ["PersistentVolumeClaim", "NetworkPolicy"].indexOf(kind.kind);
+  return [
+    ...objects.filter(isEntrance),
+    ...dependentsFirst(objects.filter(hasPods)),
+    ...rest.toSorted((a, b) => rank(a) - rank(b)),
+  ];
+}
+
+const dependsOn = (dependent: LiveObject, { name }: LiveObject) =>
+  Object.hasOwn(dependenciesOf(dependent.object), name);
+
+function dependentsFirst(workloads: readonly LiveObject[]): readonly LiveObject[] {
+  const first = workloads.filter((one) => !workloads.some((other) => dependsOn(other, one)));
+  if (first.length === 0) return workloads;
+  return [...first, ...dependentsFirst(workloads.filter((one) => !first.includes(one)))];
+}
+
+/** The steps that must succeed first. A policy thus outlives the pods that it protects, and their routes. */
+function prerequisites(
+  target: LiveObject,
+  earlier: readonly LiveObject[],
+  applied: readonly Manifest[],
+  { objects }: Observed,
+): Target[] {
+  if (isEntrance(target)) return [];
+  if (hasPods(target)) return earlier.filter((one) => dependsOn(one, target));
+  const isPolicy = target.kind.kind === "NetworkPolicy";
+  const needing = new Set(objects.filter(({ object }) => isNeededBy(target.object, object)).map(keyOfTarget));
+  return [
+    ...earlier.filter((one) => needing.has(keyOfTarget(one)) || (isPolicy && isEntrance(one))),
+    ...applied.filter((one) => needing.has(keyOfTarget(one)) || (isPolicy && one.kind === target.kind)),
+  ];
+}

@@ -1,0 +1,137 @@
+/** Plans `stop`, `start` and `restart`, which have no files. Pure. */
+
+import { sharesData } from "../../../kinds/core/pod/writable_data.ts";
+import { fieldOf } from "../../../lib/record.ts";
+import { objectName } from "../../compose/names.ts";
+import { isFinished, isStopped, startPatch, stopPatch } from "../execute/stopped.ts";
+import { keyOf } from "../manifest.ts";
+import { lastApplied } from "../patch/last_applied.ts";
+import { isActive, isKind, isServiceOf, listAt, targetKey } from "../record/workloads.ts";
+import { oneOffHazards } from "./hazards/writer_one_off.ts";
+import { startHazards } from "./hazards/writer_start.ts";
+import type { LiveObject, Observed, Plan } from "./plan.ts";
+import { dataOf, dependenciesOf, isOwnedBy, podTemplateOf } from "./usage.ts";
+
+export interface RunRequest {
+  readonly namespace: string;
+  /** The exact name, not the normalised label value. */
+  readonly project: string;
+  /** "resume" starts only what was stopped. "start" also runs the services that have exited again. */
+  readonly action: "stop" | "resume" | "start" | "restart";
+  /** By name (default: all, except the orphans that a renamed service has replaced). */
+  readonly workloads?: readonly string[] | undefined;
+  /** Shortens the time that containers get to exit. */
+  readonly graceSeconds?: number | undefined;
+  readonly allow?: readonly string[] | undefined;
+}
+
+export interface RunningImage {
+  /** The container's name. */
+  readonly name: string;
+  readonly node: unknown;
+  readonly id: string;
+}
+
+export type RunStep =
+  /** Waits until the workload's pods are gone. */
+  | { readonly type: "stop"; readonly target: LiveObject; readonly images: readonly RunningImage[] }
+  /** First waits for the workload's `depends_on`, and for the earlier writers of its data. */
+  | { readonly type: "start"; readonly target: LiveObject; readonly replacesPods: boolean };
+
+export interface RunPlan extends Pick<Plan, "hazards" | "problems" | "notes"> {
+  /** In order. A step waits only for the related steps of earlier groups (execute/run_groups.ts). */
+  readonly groups: readonly (readonly RunStep[])[];
+  /** The workloads that their dependents wait for. */
+  readonly awaited: readonly LiveObject[];
+}
+
+export function planRunState(observed: Observed, request: RunRequest): RunPlan {
+  const { namespace, project, action, graceSeconds } = request;
+  const own = observed.objects.filter((one) => one.namespace === namespace && isServiceOf(objectName(project), one));
+  const named = own.filter(({ name }) => request.workloads?.includes(name) ?? true);
+  const replaced = action === "stop" || request.workloads ? [] : replacedOrphans(observed, named);
+  const chosen = named.filter((one) => !replaced.some(({ orphan }) => orphan === one));
+  const podsOf = ({ object }: LiveObject) =>
+    observed.objects.filter((one) => isKind(one, "Pod") && isOwnedBy(one.object, object));
+  const hasExited = (one: LiveObject) => podsOf(one).length > 0 && podsOf(one).every((pod) => isFinished(pod.object));
+  const isResumed = ({ object }: LiveObject) => startPatch(object) !== undefined;
+  const replacesPods = (one: LiveObject) =>
+    action === "restart" || (action === "start" && !isStopped(one.object) && hasExited(one));
+
+  const mustStop = action === "stop" || (action === "restart" && graceSeconds !== undefined);
+  // An interrupted stop leaves a stopped workload whose pods are still shutting down.
+  const mayRun = (one: LiveObject) =>
+    stopPatch(one.object) !== undefined || podsOf(one).some((pod) => !isFinished(pod.object));
+  const stopping = mustStop ? chosen.filter(mayRun) : [];
+  const starting = action === "stop" ? [] : chosen.filter((one) => isResumed(one) || replacesPods(one));
+  // A service that its file scales to zero stays without pods.
+  const awaited = chosen.filter((one) => isResumed(one) || !isStopped(one.object));
+  const idle = starting.filter((one) => awaited.includes(one) && !isActive(one));
+  const stop = (target: LiveObject): RunStep => ({ type: "stop", target, images: podsOf(target).flatMap(imagesOf) });
+  const start = (target: LiveObject): RunStep => ({ type: "start", target, replacesPods: replacesPods(target) });
+  return {
+    groups: [
+      ...inStartOrder(stopping)
+        .reverse()
+        .map((group) => group.map(stop)),
+      ...inStartOrder(starting).map((group) => group.map(start)),
+    ],
+    awaited,
+    hazards: [...startHazards(observed, idle), ...oneOffHazards(observed.objects, idle)],
+    problems: [
+      ...(own.length > 0 || request.workloads
+        ? []
+        : [`the project ${project} has no services in the namespace ${namespace}`]),
+      ...graceProblems(stopping, graceSeconds),
+      ...starting
+        .filter((one) => isKind(one, "Job") && replacesPods(one) && lastApplied(one.object) === undefined)
+        .map(({ name }) => `${name} cannot run again without its file. Use: wherry compose up`),
+    ],
+    notes: replaced.map(
+      ({ orphan, successor }) =>
+        `${orphan.name} is not started, because it is no longer in the files, and ${successor.name} has its data`,
+    ),
+  };
+}
+
+/** A pod's grace period can be shortened after it was deleted, but not extended. */
+export function graceProblems(workloads: readonly LiveObject[], graceSeconds: number | undefined): string[] {
+  return workloads.flatMap(({ kind, name, object }) => {
+    const own = podTemplateOf({ ...object, kind: kind.kind })?.spec.terminationGracePeriodSeconds ?? 30;
+    return graceSeconds === undefined || graceSeconds <= own
+      ? []
+      : `--timeout cannot exceed the ${own} s that ${name} has to shut down. Set stop_grace_period in the Compose file`;
+  });
+}
+
+/** The idle workloads that have left the files, and that would write to the data of one that has not. */
+function replacedOrphans({ record }: Observed, workloads: readonly LiveObject[]) {
+  const orphans = new Set(record?.objects.filter(({ isOrphan }) => isOrphan).map(keyOf));
+  const current = workloads.filter((one) => !orphans.has(targetKey(one)));
+  return workloads
+    .filter((one) => !current.includes(one) && !isActive(one))
+    .flatMap((orphan) => {
+      const successor = current.find(({ object }) => sharesData(dataOf(orphan.object), dataOf(object)));
+      return successor === undefined ? [] : [{ orphan, successor }];
+    });
+}
+
+/** Groups in which each workload depends only on those of earlier groups. */
+function inStartOrder(workloads: readonly LiveObject[]): LiveObject[][] {
+  if (workloads.length === 0) return [];
+  const isWaiting = ({ object }: LiveObject) =>
+    workloads.some(({ name }) => Object.hasOwn(dependenciesOf(object), name));
+  const first = workloads.filter((one) => !isWaiting(one));
+  return first.length === 0 ? [[...workloads]] : [first, ...inStartOrder(workloads.filter(isWaiting))];
+}
+
+function imagesOf({ object: pod }: LiveObject): RunningImage[] {
+  if (pod.metadata?.deletionTimestamp !== undefined) return [];
+  return [...listAt(pod, "status", "initContainerStatuses"), ...listAt(pod, "status", "containerStatuses")]
+    .map((status) => ({
+      name: String(fieldOf(status, "name")),
+      node: fieldOf(pod, "spec", "nodeName"),
+      id: String(fieldOf(status, "imageID") ?? "").replace("docker://", ""),
+    }))
+    .filter(({ id }) => id !== "");
+}

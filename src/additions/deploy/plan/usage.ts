@@ -1,0 +1,171 @@
+/** Finds the objects that a workload uses, is selected by or owns. It works on manifests and on live objects. */
+import type { AnyObject } from "../../../client/rest/object.ts";
+import { podReferences } from "../../../kinds/core/pod/references.ts";
+import type { PodSpec } from "../../../kinds/core/pod/spec.ts";
+import { writableData } from "../../../kinds/core/pod/writable_data.ts";
+import { matchesMap, matchesSelector } from "../../../kinds/meta/label_selector.ts";
+import type { DeepReadonly } from "../../../kinds/schema.ts";
+import { fieldOf, isRecord } from "../../../lib/record.ts";
+import { dependsOnAnnotation } from "../../compose/context.ts";
+import { composeProjectLabel, imageVolumeOf } from "../../wherry_api/storage/image_volumes.ts";
+
+export interface PodTemplate {
+  readonly labels: Readonly<Record<string, string>>;
+  readonly spec: DeepReadonly<PodSpec>;
+}
+
+const templatePaths: Readonly<Record<string, readonly string[]>> = {
+  Pod: [],
+  CronJob: ["spec", "jobTemplate", "spec", "template"],
+  ...Object.fromEntries(
+    ["Deployment", "DaemonSet", "StatefulSet", "ReplicaSet", "ReplicationController", "Job"].map((kind) => [
+      kind,
+      ["spec", "template"],
+    ]),
+  ),
+};
+
+/** Undefined unless the object is a pod or creates pods. */
+export function podTemplateOf(object: AnyObject): PodTemplate | undefined {
+  const kind = object.kind ?? "";
+  const template = Object.hasOwn(templatePaths, kind) ? fieldOf(object, ...(templatePaths[kind] ?? [])) : undefined;
+  const [labels, spec] = [fieldOf(template, "metadata", "labels") ?? {}, fieldOf(template, "spec")];
+  // Safe cast: the server validates these kinds, and rejects a manifest that has other types.
+  return Array.isArray(fieldOf(spec, "containers")) ? ({ labels, spec } as PodTemplate) : undefined;
+}
+
+/** The data that the object's pods can write to, for `sharesData`. */
+export function dataOf(object: AnyObject): string[] {
+  const template = podTemplateOf(object);
+  return template === undefined ? [] : writableData(template.spec);
+}
+
+const nameOf = (object: AnyObject) => object.metadata?.name ?? "";
+const listAt = (value: unknown, ...path: readonly string[]): unknown[] => [fieldOf(value, ...path) ?? []].flat();
+
+/** A converted Compose object has no namespace yet. */
+const isNear = ({ metadata: a }: AnyObject, { metadata: b }: AnyObject) =>
+  a?.namespace === undefined || b?.namespace === undefined || a.namespace === b.namespace;
+
+/** Whether `user` needs the Secret, ConfigMap, claim or ServiceAccount `object`. */
+export function uses(user: AnyObject, object: AnyObject): boolean {
+  if (!isNear(user, object)) return false;
+  const name = nameOf(object);
+  const template = podTemplateOf(user);
+  if (template === undefined) return object.kind === "Secret" && secretsOf(user).includes(name);
+  const { secrets, configMaps, claims, serviceAccount } = podReferences(withLists(template.spec), nameOf(user));
+  switch (object.kind) {
+    case "Secret":
+      return secrets.has(name);
+    case "ConfigMap":
+      return configMaps.has(name);
+    case "ServiceAccount":
+      return serviceAccount === name;
+    case "PersistentVolumeClaim":
+      return claims.has(name) || isImplicitClaimOf(object, user);
+    default:
+      return false;
+  }
+}
+
+const listFields = /^(containers|initContainers|ephemeralContainers|env|envFrom|imagePullSecrets|volumes|sources)$/;
+
+/** A manifest has not been validated yet, and `env:` without entries is null. */
+function withLists<T>(value: T): T {
+  if (!isRecord(value)) return value;
+  const fields = Object.entries(value).map(([key, inner]) => [
+    key,
+    listFields.test(key) ? [inner].flat().filter(isRecord).map(withLists) : withLists(inner ?? undefined),
+  ]);
+  return Object.fromEntries(fields);
+}
+
+/** The dry run reports an invalid selector. */
+function matches(selector: Selector, labels: PodTemplate["labels"]): boolean {
+  try {
+    return matchesSelector(selector, labels);
+  } catch {
+    return false;
+  }
+}
+
+function secretsOf(user: AnyObject): unknown[] {
+  if (user.kind === "ServiceAccount") return listAt(user, "imagePullSecrets").map((one) => fieldOf(one, "name"));
+  if (user.kind !== "Ingress") return [];
+  const annotated = Object.entries(user.metadata?.annotations ?? {})
+    .filter(([key]) => key.endsWith("-secret"))
+    .map(([, value]) => value.replace(/^.*\//, ""));
+  return [...listAt(user, "spec", "tls").map((one) => fieldOf(one, "secretName")), ...annotated];
+}
+
+/** Image volumes and a StatefulSet's claims are not in the pod template. */
+function isImplicitClaimOf(claim: AnyObject, workload: AnyObject): boolean {
+  const volume = imageVolumeOf(claim);
+  if (volume !== undefined)
+    return volume.service === nameOf(workload) && volume.project === workload.metadata?.labels?.[composeProjectLabel];
+  return listAt(workload, "spec", "volumeClaimTemplates").some(
+    (one) => nameOf(claim).replace(/-\d+$/, "") === `${fieldOf(one, "metadata", "name")}-${nameOf(workload)}`,
+  );
+}
+
+type Selector = Parameters<typeof matchesSelector>[0];
+
+/** Whether the Service, NetworkPolicy, PodDisruptionBudget or autoscaler `object` applies to the workload's pods. */
+export function selects(object: AnyObject, workload: AnyObject): boolean {
+  const labels = isNear(object, workload) ? podTemplateOf(workload)?.labels : undefined;
+  if (labels === undefined) return false;
+  const field = (...path: readonly string[]) => fieldOf(object, "spec", ...path);
+  // Safe cast: see `podTemplateOf`.
+  switch (object.kind) {
+    case "Service": {
+      const selector = (field("selector") ?? {}) as PodTemplate["labels"];
+      return Object.keys(selector).length > 0 && matchesMap(selector, labels);
+    }
+    case "NetworkPolicy":
+      return matches((field("podSelector") ?? {}) as Selector, labels);
+    case "PodDisruptionBudget":
+      return matches((field("selector") ?? undefined) as Selector, labels);
+    case "HorizontalPodAutoscaler":
+      return field("scaleTargetRef", "kind") === workload.kind && field("scaleTargetRef", "name") === nameOf(workload);
+    default:
+      return false;
+  }
+}
+
+/** The names of the Services that an Ingress routes to. */
+export function backendNames(ingress: AnyObject): string[] {
+  const paths = listAt(ingress, "spec", "rules").flatMap((rule) => listAt(rule, "http", "paths"));
+  return [fieldOf(ingress, "spec", "defaultBackend"), ...paths.map((path) => fieldOf(path, "backend"))]
+    .map((backend) => fieldOf(backend, "service", "name"))
+    .filter((name) => typeof name === "string");
+}
+
+/** Whether an object of a Compose project is the workload, routes to its pods, selects them or is used by them. */
+export function belongsTo(object: AnyObject, workload: AnyObject): boolean {
+  if (object.kind === "Ingress") return backendNames(object).includes(nameOf(workload));
+  if (podTemplateOf(object) !== undefined) return nameOf(object) === nameOf(workload);
+  return selects(object, workload) || uses(workload, object);
+}
+
+export const belongsToAny = (object: AnyObject, workloads: readonly AnyObject[]): boolean =>
+  workloads.some((workload) => belongsTo(object, workload));
+
+/** Whether Kubernetes deletes `object` with `owner`, directly or through a Deployment's ReplicaSet. */
+export function isOwnedBy(object: AnyObject, owner: AnyObject): boolean {
+  const set = `${nameOf(owner)}-${object.metadata?.labels?.["pod-template-hash"]}`;
+  return listAt(object, "metadata", "ownerReferences").some((reference) =>
+    fieldOf(reference, "kind") === "ReplicaSet" && owner.kind === "Deployment"
+      ? fieldOf(reference, "name") === set && isNear(object, owner)
+      : fieldOf(reference, "uid") === owner.metadata?.uid,
+  );
+}
+
+/** The `depends_on` conditions of a Compose workload, by the names of other workloads. */
+export function dependenciesOf(workload: AnyObject): Readonly<Record<string, string>> {
+  try {
+    const needs: unknown = JSON.parse(workload.metadata?.annotations?.[dependsOnAnnotation] ?? "{}");
+    return Object.fromEntries(Object.entries(isRecord(needs) ? needs : {}).map(([name, how]) => [name, String(how)]));
+  } catch {
+    return {}; // Any user can edit the annotation.
+  }
+}

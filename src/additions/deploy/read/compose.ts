@@ -1,0 +1,99 @@
+import { pasteMistake } from "../../../lib/yaml/documents.ts";
+import { ComposeError } from "../../compose/compose_error.ts";
+import { normalisedProjectName } from "../../compose/namespace.ts";
+import { composedObjects } from "../../compose/objects.ts";
+import { type Project, readProject } from "../../compose/project.ts";
+import { inactiveGuests, withRunningGuests } from "../../compose/selection.ts";
+import { DeployError } from "../context.ts";
+import { locationOf } from "../location.ts";
+import { type DeployInput, type ReadResult, unreadable } from "./input.ts";
+import { fieldLines } from "./lines.ts";
+import { textOf } from "./text.ts";
+import { absolute, TreeFiles, withRelativePaths } from "./tree_files.ts";
+import { variablesIn } from "./variables.ts";
+
+/** Converts the Compose files at `paths`. The variables and missing files are reported even if that fails. */
+export async function readCompose(input: DeployInput, paths: readonly string[]): Promise<ReadResult> {
+  const texts = new Map(paths.map((path) => [path, textOf(path, input.files.get(path)?.bytes ?? new Uint8Array())]));
+  const files = new TreeFiles(input.files);
+  const envFile = (paths[0] ?? "").replace(/[^/]*$/, ".env");
+  const result = await convert(input, texts, files).catch((error: unknown) => {
+    if (!(error instanceof ComposeError || error instanceof DeployError)) throw error;
+    for (const [path, text] of texts) {
+      const mistake = pasteMistake(text);
+      if (mistake !== undefined) return unreadable(`${path} is not valid YAML: ${mistake}`);
+    }
+    return unreadable(located(withRelativePaths(error.message).replace(/:$/, ""), texts));
+  });
+  const included = [...files.texts].flatMap(([path, text]) => (/\.ya?ml$/.test(path) ? [text] : []));
+  const missingTexts = [...files.missingTexts].filter((path) => result.problem?.includes(path));
+  return {
+    ...result,
+    variables: variablesIn([...texts.values(), ...included], files.texts.get(envFile) ?? ""),
+    missingFiles: [...missingTexts, ...files.missingMounts],
+    unusedFiles: [...input.files.keys()].filter((path) => !texts.has(path) && !files.isUsed(path)),
+  };
+}
+
+async function convert(input: DeployInput, texts: ReadonlyMap<string, string>, files: TreeFiles): Promise<ReadResult> {
+  const project = withRunningGuests(await namedProject(input, texts, files), input.running ?? []);
+  const built = Object.entries(project.services).find(([, { build, image }]) => build !== undefined && !image);
+  if (built !== undefined)
+    throw new DeployError(
+      `services.${built[0]}.build: the cluster does not build images. Push the image to a registry and set image, or run wherry compose up --build on a host with Docker`,
+    );
+  const { objects, notes, builds, services, declared, generalNotes } = await composedObjects(project, {
+    files,
+    directories: files,
+  });
+  const source = [...texts.keys()].join(", ");
+  return {
+    objects: objects.map((object) => ({ source, object })),
+    project: project.name,
+    services,
+    declared,
+    generalNotes,
+    inactiveGuests: inactiveGuests(project),
+    notes: [
+      ...notes.map(withRelativePaths),
+      ...builds.map(({ image }) => `${image} is not built here, so the nodes use the image that they have or can pull`),
+    ],
+    variables: [],
+    missingFiles: [],
+  };
+}
+
+async function namedProject(
+  input: DeployInput,
+  texts: ReadonlyMap<string, string>,
+  files: TreeFiles,
+): Promise<Project> {
+  const sources = [...texts].map(([path, text]) => ({ path: absolute(path), text }));
+  const read = (name: string | undefined) =>
+    readProject(sources, {
+      environment: { PWD: ".", ...input.variables, ...(name ? { COMPOSE_PROJECT_NAME: name } : {}) },
+      profiles: input.profiles ?? [],
+      files,
+    });
+  const project = await read(input.project);
+  const isNamed =
+    input.project ||
+    !project.directory.endsWith(`/${project.name}`) ||
+    [...texts.values()].some((text) => /^name\s*:/m.test(text));
+  const name = normalisedProjectName((isNamed ? project.name : input.defaultProject) ?? "");
+  if (name === "")
+    throw new DeployError(
+      "the project has no name with a letter or digit: enter one, or add a line such as name: shop",
+    );
+  return name === project.name ? project : read(name);
+}
+
+/** Adds the file and line to a message that starts with a key, such as "services.web.ports: ...". */
+function located(message: string, texts: ReadonlyMap<string, string>): string {
+  const field = /^(?:services|volumes|networks|configs|secrets)\.[^\s:,]+/.exec(message)?.[0];
+  if (field === undefined) return message;
+  const owner = /^[^.]+\.[^.[]+/.exec(field)?.[0] ?? field;
+  const all = [...texts].map(([source, text]) => ({ source, lines: fieldLines(text)[0] ?? {} }));
+  const file = all.findLast(({ lines }) => field in lines) ?? all.find(({ lines }) => owner in lines);
+  return file === undefined ? message : `${locationOf(file, field)}: ${message}`;
+}

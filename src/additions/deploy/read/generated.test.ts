@@ -1,0 +1,78 @@
+import { expect, test } from "bun:test";
+import { SeededRandom } from "../../../sim/random.ts";
+import { generatedValues, withGenerated } from "./generated.ts";
+import { readInput } from "./read.ts";
+
+const template = `
+services:
+  web:
+    image: a
+    exclude_from_hc: true
+    environment:
+      - SERVICE_URL_SHOP_3000
+      - HOST=$SERVICE_FQDN_SHOP
+      - KEY=$\{SERVICE_PASSWORD_64_KEY}
+      - OTHER=$\{SERVICE_USER_OTHER:-admin}
+    volumes:
+      - data:/data
+      - {type: bind, source: ./app.conf, target: /app.conf, content: "user $SERVICE_USER_DB"}
+  api:
+    image: b
+    environment: [SERVICE_URL_SHOP=/api, SERVICE_REALBASE64_SALT]
+`;
+const random = new SeededRandom(1);
+const address = "192.0.2.1";
+
+const read = (variables: Record<string, string>, text = template) =>
+  readInput({ files: new Map([["compose.yaml", { bytes: Buffer.from(text) }]]), defaultProject: "shop", variables });
+
+async function routes(variables: Record<string, string>, text = template) {
+  const { objects, problem } = await read(variables, text);
+  expect(problem).toBeUndefined();
+  return objects.flatMap(({ object }) => (object.kind === "Ingress" ? [object] : []));
+}
+
+test("a template is rejected until its secrets are generated, and they stay the same", async () => {
+  const { problem, variables } = await read({ SERVICE_PASSWORD_64_KEY: "" });
+  expect(problem).toContain("SERVICE_PASSWORD_64_KEY has no value");
+  expect(problem).toContain("SERVICE_REALBASE64_SALT has no value");
+  const stored = generatedValues(variables, random, { address });
+  expect(stored).toEqual({
+    SERVICE_URL_SHOP_3000: expect.stringMatching(/^http:\/\/shop-\w{8}\.192\.0\.2\.1\.sslip\.io$/),
+    SERVICE_PASSWORD_64_KEY: expect.stringMatching(/^[A-Za-z0-9]{64}$/),
+    SERVICE_USER_DB: expect.stringMatching(/^[a-z][A-Za-z0-9]{15}$/),
+    SERVICE_REALBASE64_SALT: expect.stringMatching(/^[\w+/]{43}=$/),
+  });
+  expect(generatedValues(variables, random, { stored, address: "192.0.2.2" })).toEqual(stored);
+  expect(generatedValues([], random, { stored })).toEqual(stored);
+  expect(generatedValues(variables, random, { inUse: Object.keys(stored) })).toEqual({});
+  const host = stored.SERVICE_URL_SHOP_3000?.slice("http://".length) ?? "";
+  const backend = { service: { port: { number: 3000 } } };
+  expect(await routes(withGenerated({ SERVICE_PASSWORD_64_KEY: "" }, stored))).toMatchObject([
+    { spec: { rules: [{ host, http: { paths: [{ path: "/", backend }] } }] } },
+    { spec: { rules: [{ host, http: { paths: [{ path: "/api" }] } }] } },
+  ]);
+  const json = JSON.stringify((await read(stored)).objects);
+  for (const text of [host, `user ${stored.SERVICE_USER_DB}`])
+    expect(json).toContain(Buffer.from(text).toString("base64"));
+});
+
+test("any form of a domain that the user sets replaces the generated one, and gets a certificate", async () => {
+  const { variables } = await read({});
+  const stored = generatedValues(variables, random, { address });
+  const given = { SERVICE_FQDN_SHOP: "shop.example.com" };
+  expect(
+    await routes(withGenerated(given, generatedValues(variables, random, { given, stored, address }))),
+  ).toMatchObject(
+    Array(2).fill({
+      metadata: { annotations: { "wherry.io/tls": "auto" } },
+      spec: { rules: [{ host: "shop.example.com" }] },
+    }),
+  );
+});
+
+test("a variable that only looks like a domain publishes nothing", async () => {
+  const text = "services: {web: {image: a, environment: [SERVICE_URL_PAYMENTS]}}";
+  expect(generatedValues((await read({}, text)).variables, random, { address })).toEqual({});
+  expect(await routes({ SERVICE_URL_PAYMENTS: "https://pay.example.com" }, text)).toEqual([]);
+});

@@ -1,0 +1,31 @@
+/** Maps field paths to lines, so that an error about a field can name its line. */
+import { isMap, isNode, isScalar, isSeq, LineCounter, parseAllDocuments } from "yaml";
+import { withLineFeeds } from "../../../lib/yaml/text.ts";
+
+const maxPaths = 2000;
+
+/** For each YAML document, the line of each path such as "spec.ports[0].port". The path "" is the document. */
+export function fieldLines(text: string): Record<string, number>[] {
+  const lineCounter = new LineCounter();
+  return parseAllDocuments(withLineFeeds(text), { lineCounter, uniqueKeys: false }).map(({ contents }) => {
+    const lines = new Map<string, number>();
+    // Breadth first, so that the limit drops the deepest fields.
+    const queue: [path: string, start: unknown, node: unknown][] = [["", contents, contents]];
+    for (const [path, start, node] of queue) {
+      if (lines.size >= maxPaths) break;
+      if (isNode(start) && start.range) lines.set(path, lineCounter.linePos(start.range[0]).line);
+      if (isSeq(node)) for (const [at, item] of node.items.entries()) queue.push([`${path}[${at}]`, item, item]);
+      if (isMap(node))
+        for (const { key, value } of node.items)
+          if (isScalar(key)) queue.push([`${path}${path === "" ? "" : "."}${String(key.value)}`, key, value]);
+    }
+    return Object.fromEntries(lines);
+  });
+}
+
+/** The lines of one item of a List, with paths that are relative to the item. */
+export function itemLines(lines: Readonly<Record<string, number>>, index: number): Record<string, number> {
+  const prefix = `items[${index}]`;
+  const own = Object.entries(lines).filter(([path]) => path.startsWith(prefix));
+  return Object.fromEntries(own.map(([path, line]) => [path.slice(prefix.length + 1), line]));
+}

@@ -1,0 +1,49 @@
+import { anyObject } from "../../../client/rest/object.ts";
+import { isRecord } from "../../../lib/record.ts";
+import { yamlDocuments } from "../../../lib/yaml/documents.ts";
+import { DeployError } from "../context.ts";
+import { locationOf } from "../location.ts";
+import { serverFields } from "../manifest.ts";
+import type { ReadObject } from "./input.ts";
+import { fieldLines, itemLines } from "./lines.ts";
+
+/** The objects of a YAML or JSON file, with Lists expanded. Rejects with DeployError if any of them is malformed. */
+export async function readManifests(source: string, text: string): Promise<ReadObject[]> {
+  const documents = await yamlDocuments(text).catch((error: unknown) => {
+    // The library throws this for an undefined alias and for too many aliases.
+    if (error instanceof ReferenceError) throw new DeployError(`${source} is not valid YAML: ${error.message}`);
+    throw error;
+  });
+  const allLines = fieldLines(text);
+  return documents.flatMap((document, at) => {
+    if ("problem" in document) throw new DeployError(`${source} is not valid YAML: ${document.problem}`);
+    const { value } = document;
+    const lines = allLines[at] ?? {};
+    if (value === null) return [];
+    if (!isRecord(value) || !String(value.kind).endsWith("List") || !Array.isArray(value.items))
+      return [checked(source, value, lines)];
+    return value.items.map((item, index) => checked(source, item, itemLines(lines, index)));
+  });
+}
+
+function checked(source: string, value: unknown, lines: Record<string, number>): ReadObject {
+  const reject = (field: string, cause: string) => new DeployError(`${locationOf({ source, lines }, field)}: ${cause}`);
+  if (!isRecord(value) || (value.apiVersion === undefined && value.kind === undefined))
+    throw reject("", "expected a manifest with apiVersion and kind, or a Compose file with services");
+  if (Array.isArray(value.items) && value.metadata === undefined)
+    throw reject("kind", `a document with items must have kind List, not ${JSON.stringify(value.kind ?? "")}`);
+  const metadata = isRecord(value.metadata) ? value.metadata : {};
+  if (metadata.generateName && !metadata.name)
+    throw reject("metadata.generateName", "an object with generateName cannot be applied again: set metadata.name");
+  const { apiVersion, kind } = value;
+  const texts = { apiVersion, kind, "metadata.name": metadata.name, "metadata.namespace": metadata.namespace || "-" };
+  for (const [field, text] of Object.entries(texts)) {
+    if (text === undefined || text === null || text === "") throw reject(field, `${field} is missing`);
+    if (typeof text !== "string") throw reject(field, `${field} must be a string: put it in quotes`);
+    if (field.startsWith("metadata") && /^\.\.?$|\//.test(text)) throw reject(field, `${field} cannot be "${text}"`);
+  }
+  for (const field of ["labels", "annotations"])
+    if (!isRecord(metadata[field] ?? {})) throw reject(`metadata.${field}`, `metadata.${field} must be a map`);
+  const own = Object.entries(metadata).filter(([field]) => !serverFields.includes(field));
+  return { source, object: anyObject({ ...value, metadata: Object.fromEntries(own) }), lines };
+}

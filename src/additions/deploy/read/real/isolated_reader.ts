@@ -1,0 +1,99 @@
+/**
+ * Reads users' files in a child process. A few lines of YAML aliases, `extends` or variables can take minutes or
+ * gigabytes, and the server's event loop also runs Raft.
+ */
+import { spawn } from "node:child_process";
+import { readFile, writeFile } from "node:fs/promises";
+import type { Clock, Timer } from "../../../../env/clock.ts";
+import { parseJson } from "../../../../lib/json/text.ts";
+import { type DeployInput, limits, type Reader, type ReadResult, treeProblem, unreadable } from "../input.ts";
+
+/** The first line of the child's input. The contents of the files follow it. */
+export interface InputHeader extends Omit<DeployInput, "files"> {
+  readonly files: readonly { readonly path: string; readonly size: number; readonly isExecutable: boolean }[];
+}
+
+export interface IsolatedReaderOptions {
+  readonly executable: string;
+  readonly args: readonly string[];
+  readonly clock: Clock;
+  readonly timeoutMs?: number;
+  readonly maxMemoryBytes?: number;
+}
+
+const memoryCheckMs = 20;
+/** The objects, and the line numbers of their fields. */
+const maxOutputBytes = 3 * limits.objectBytes;
+const advice = "Look for a cycle in extends or include, and for aliases or variables that repeat each other";
+
+/** Only one child runs at a time, and further calls wait. */
+export function isolatedReader(options: IsolatedReaderOptions): Reader {
+  let queue: Promise<unknown> = Promise.resolve();
+  return async (input) => {
+    const problem = treeProblem(input.files);
+    if (problem !== undefined) return unreadable(problem);
+    const result = queue.then(() => readInChild(options, input));
+    queue = result.then(
+      () => undefined,
+      () => undefined,
+    );
+    return result;
+  };
+}
+
+async function readInChild(options: IsolatedReaderOptions, input: DeployInput): Promise<ReadResult> {
+  const { executable, args, clock, timeoutMs = 20_000, maxMemoryBytes = 256 << 20 } = options;
+  // The server's environment may hold credentials. Deno needs only these variables, to find its cache.
+  const env = Object.fromEntries(Object.entries(process.env).filter(([name]) => /^(HOME$|DENO_(DIR|NO_))/.test(name)));
+  const child = spawn(executable, args, { cwd: "/", env, stdio: "pipe" });
+  const closed = new Promise<number | null>((resolve, reject) => child.on("error", reject).on("close", resolve));
+  let exceeded: string | undefined;
+  const stop = (limit: string) => {
+    exceeded ??= limit;
+    child.kill("SIGKILL");
+  };
+  // If the host runs out of memory between two checks, the kernel kills the child and not the server.
+  writeFile(`/proc/${child.pid}/oom_score_adj`, "1000").catch(() => undefined);
+  let isRunning = true;
+  let memoryTimer: Timer | undefined;
+  const checkMemory = async () => {
+    const status = await readFile(`/proc/${child.pid}/status`, "utf8").catch(() => "");
+    if (Number(/^RssAnon:\s*(\d+)/m.exec(status)?.[1]) * 1024 > maxMemoryBytes)
+      stop(`more than ${maxMemoryBytes >> 20} MiB of memory`);
+    else if (isRunning) memoryTimer = clock.schedule(memoryCheckMs, checkMemory);
+  };
+  void checkMemory();
+  const deadline = clock.schedule(timeoutMs, () => stop(`more than ${timeoutMs / 1000} s`));
+
+  const output: Buffer[] = [];
+  let [outputBytes, errors] = [0, ""];
+  child.stdout.on("data", (chunk: Buffer) => {
+    outputBytes += chunk.length;
+    if (outputBytes > maxOutputBytes) stop(`more than ${maxOutputBytes >> 20} MiB for the result`);
+    else output.push(chunk);
+  });
+  child.stderr.on("data", (chunk: Buffer) => {
+    errors = (errors + chunk.toString()).slice(0, 300);
+  });
+  const entries = [...input.files];
+  const header: InputHeader = {
+    ...input,
+    files: entries.map(([path, file]) => ({ path, size: file.bytes.length, isExecutable: file.isExecutable === true })),
+  };
+  // The exit status reports a child that did not read its input.
+  child.stdin.on("error", () => undefined);
+  child.stdin.end(
+    Buffer.concat([Buffer.from(`${JSON.stringify(header)}\n`), ...entries.map(([, file]) => file.bytes)]),
+  );
+
+  const code = await closed.finally(() => {
+    isRunning = false;
+    deadline.cancel();
+    memoryTimer?.cancel();
+  });
+  if (exceeded !== undefined) return unreadable(`reading the files takes ${exceeded}. ${advice}`);
+  if (code !== 0)
+    throw new Error(`cannot read the files: ${errors.trim() || `the process was stopped by ${child.signalCode}`}`);
+  // The child has printed a ReadResult.
+  return parseJson(Buffer.concat(output).toString()) as ReadResult;
+}

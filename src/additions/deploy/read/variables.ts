@@ -1,0 +1,69 @@
+import { isMap, isPair, isScalar, isSeq, parseDocument, visit } from "yaml";
+import { withLineFeeds } from "../../../lib/yaml/text.ts";
+import { declaredDomain, domainId, generatorOf, isCoolifyTemplate } from "../../compose/coolify.ts";
+import type { Variable } from "./input.ts";
+
+const maxVariables = 500;
+const reference = /\$\$|\$\{([A-Za-z_]\w*)(?::?([-+?])([^}$]*))?|\$([A-Za-z_]\w*)/g;
+const builtIn = ["COMPOSE_PROJECT_NAME", "PWD"];
+
+/**
+ * The variables that Compose files substitute or pass on, in the order of their first use. Invalid YAML is tolerated.
+ */
+export function variablesIn(texts: readonly string[], envFile: string): Variable[] {
+  const inEnvFile = new Set(Array.from(envFile.matchAll(/^[ \t]*(?:export )?(\w+)[ \t]*[=:]/gm), ([, name]) => name));
+  const found = new Map<string, Variable>();
+  const isCoolify = texts.some(isCoolifyTemplate);
+  /** The names that are used somewhere without a default. */
+  const bare = new Set<string>();
+  const domains = new Set<string>();
+  const add = (name: string, isNeeded: boolean, fallback?: string) => {
+    if (!fallback) bare.add(name);
+    const known = found.get(name);
+    if (builtIn.includes(name) || (known !== undefined && (known.isNeeded || !isNeeded))) return;
+    found.set(name, { name, isNeeded, fallback, isInEnvFile: inEnvFile.has(name) });
+  };
+  for (const text of texts)
+    visit(parseDocument(withLineFeeds(text), { uniqueKeys: false, logLevel: "silent" }), {
+      Pair: (_, { key, value }, ancestors) => {
+        if (!isScalar(key) || key.value !== "environment") return;
+        const service = String(ancestors.findLast(isPair)?.key);
+        for (const [name, text] of entriesOf(value)) {
+          const isDomain = declaredDomain(service, name, text, isCoolify) !== undefined;
+          if (isDomain) domains.add(name);
+          if (isDomain || (text === null && /^[A-Za-z_]\w*$/.test(name))) add(name, false);
+        }
+      },
+      Scalar: (position, { value }) => {
+        if (position === "key" || typeof value !== "string") return;
+        for (const [, braced, operator, word, name = braced] of value.matchAll(reference))
+          if (name !== undefined) add(name, operator !== "-" && operator !== "+", operator === "-" ? word : undefined);
+      },
+    });
+  const ids = new Set([...domains].map(domainId));
+  const idsInEnvFile = new Set([...inEnvFile].map((name = "") => domainId(name)));
+  return [...found.values()]
+    .flatMap((variable): Variable[] => {
+      const { name } = variable;
+      const id = domainId(name);
+      if (domains.has(name))
+        return [{ ...variable, isNeeded: false, isInEnvFile: idsInEnvFile.has(id), generate: "domain" }];
+      // The other forms of a domain follow from the declared one.
+      if (ids.has(id)) return [];
+      const generate = bare.has(name) ? generatorOf(name)?.type : undefined;
+      return [generate === undefined ? variable : { ...variable, isNeeded: false, generate }];
+    })
+    .slice(0, maxVariables);
+}
+
+/** The names in `environment`, each with its value, or with null if it takes the variable's. */
+function entriesOf(environment: unknown): (readonly [string, string | null])[] {
+  if (isMap(environment))
+    return environment.items.flatMap(({ key, value }) =>
+      isScalar(key) && isScalar(value) ? [[String(key.value), value.value === null ? null : String(value.value)]] : [],
+    );
+  return (isSeq(environment) ? environment.items : []).filter(isScalar).map(({ value }) => {
+    const [name = "", ...rest] = String(value).split("=");
+    return [name, rest.length === 0 ? null : rest.join("=")];
+  });
+}

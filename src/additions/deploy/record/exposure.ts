@@ -1,0 +1,72 @@
+/** The ports, routes and restrictions that objects define, in the form that a record stores. */
+import type { AnyObject } from "../../../client/rest/object.ts";
+
+import { fieldOf, isRecord } from "../../../lib/record.ts";
+import { containersOf, listAt } from "./workloads.ts";
+
+const portText = (address: unknown, port: unknown, protocol: unknown) =>
+  `${address || "0.0.0.0"}:${port}/${String(protocol ?? "TCP").toLowerCase()}`;
+
+/** The ports of a LoadBalancer Service, or the host ports of a workload. */
+export function portsOf(object: AnyObject): string[] {
+  if (object.kind === "Service" && fieldOf(object, "spec", "type") === "LoadBalancer")
+    return listAt(object, "spec", "ports").map((one) => portText("", fieldOf(one, "port"), fieldOf(one, "protocol")));
+  return containersOf(object)
+    .flatMap((container) => listAt(container, "ports"))
+    .filter((one) => fieldOf(one, "hostPort"))
+    .map((one) => portText(fieldOf(one, "hostIP"), fieldOf(one, "hostPort"), fieldOf(one, "protocol")));
+}
+
+/** The `targetPort` of a Service's port that is not open yet. No container has it, so the port has no endpoints. */
+export const closedTarget = "wherry-closed";
+
+/** Whether a host cannot publish both. */
+export function isSamePort(a: string, b: string): boolean {
+  const number = (port: string) => port.slice(port.lastIndexOf(":") + 1);
+  return a === b || (number(a) === number(b) && [a, b].some((port) => port.startsWith("0.0.0.0:")));
+}
+
+export function routesOf(object: AnyObject): string[] {
+  if (object.kind !== "Ingress") return [];
+  const routes = listAt(object, "spec", "rules").flatMap((rule) =>
+    listAt(rule, "http", "paths").map((one) => `${fieldOf(rule, "host") ?? "*"}${fieldOf(one, "path") ?? "/"}`),
+  );
+  return fieldOf(object, "spec", "defaultBackend") ? [...routes, "*/"] : routes;
+}
+
+/** Whether an allow-list admits every address. */
+export const admitsAll = (ranges: string): boolean => /(^|[\s,])0\.0\.0\.0\/0/.test(ranges);
+
+/**
+ * The annotations of ingress-nginx, Traefik and HAProxy that limit access. Those of one kind can replace each other.
+ */
+const accessAnnotations: Readonly<Record<string, RegExp>> = {
+  login: /\/(auth-type|auth-url)$/,
+  "client-certificate": /\/auth-tls-secret$/,
+  "allow-list": /\/((allow|white)list-source-range|allow-list|whitelist)$/,
+  "deny-list": /\/((deny|black)list-source-range|deny-list|blacklist)$/,
+  middleware: /\/router\.middlewares$/,
+};
+
+/** The kinds of restriction that an Ingress's annotations ask for. */
+export function accessRules(annotations: Readonly<Record<string, string>> | null | undefined): string[] {
+  const entries = Object.entries(annotations ?? {}).filter(([, value]) => value);
+  return Object.entries(accessAnnotations).flatMap(([rule, pattern]) =>
+    entries.some(([key, value]) => pattern.test(key) && !(rule === "allow-list" && admitsAll(value))) ? [rule] : [],
+  );
+}
+
+export type Direction = "Ingress" | "Egress";
+
+/** Whether a NetworkPolicy has a rule that allows all traffic in the direction. */
+export function allowsAll(policy: AnyObject, direction: Direction): boolean {
+  return listAt(policy, "spec", direction.toLowerCase()).some(
+    (rule) => isRecord(rule) && Object.values(rule).every((list) => [list ?? []].flat().length === 0),
+  );
+}
+
+export function isolates(policy: AnyObject, direction: Direction): boolean {
+  const types = listAt(policy, "spec", "policyTypes");
+  if (types.length > 0) return types.includes(direction);
+  return direction === "Ingress" || listAt(policy, "spec", "egress").length > 0;
+}

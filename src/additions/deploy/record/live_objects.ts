@@ -1,0 +1,82 @@
+/** Collects live objects with parallel requests. What the caller may not read is left out. */
+import { type RestClient, resourcePath } from "../../../client/rest/api_connection.ts";
+import { type AnyObject, findObject, readAnyList } from "../../../client/rest/object.ts";
+import type { AnyKind } from "../../../kinds/kind.ts";
+import { isForbidden } from "../../../kinds/meta/status_error.ts";
+import type { Target } from "../manifest.ts";
+import type { LiveObject } from "../plan/plan.ts";
+import { undefinedIfHidden } from "./store.ts";
+import { targetKey } from "./workloads.ts";
+
+/** Stays below what flow control queues for one user. */
+const parallelRequests = 16;
+
+export interface Listing {
+  readonly kind: AnyKind;
+  readonly namespace: string | undefined;
+  readonly labelSelector?: string | undefined;
+}
+
+async function inParallel<T>(items: readonly T[], work: (item: T) => Promise<void>): Promise<void> {
+  const queue = [...items];
+  const worker = async () => {
+    for (let item = queue.shift(); item !== undefined; item = queue.shift()) await work(item);
+  };
+  await Promise.all(Array.from({ length: parallelRequests }, worker));
+}
+
+export class LiveObjects {
+  readonly unreadable: Listing[] = [];
+  readonly #api: RestClient;
+  readonly #found = new Map<string, LiveObject>();
+  readonly #complete: Listing[] = [];
+
+  constructor(api: RestClient) {
+    this.#api = api;
+  }
+
+  /** In an order that does not depend on the order of the responses. */
+  get objects(): LiveObject[] {
+    return [...this.#found].sort(([a], [b]) => (a < b ? -1 : 1)).map(([, object]) => object);
+  }
+
+  list(listings: readonly Listing[]): Promise<void> {
+    return inParallel(listings, async (listing) => {
+      const { kind, namespace, labelSelector } = listing;
+      const list = await readAnyList(this.#api, kind, namespace, { labelSelector }).catch(this.#hidden(listing));
+      if (list !== undefined && labelSelector === undefined) this.#complete.push(listing);
+      for (const object of list?.items ?? [])
+        this.#add(
+          { kind, namespace: object.metadata?.namespace ?? namespace, name: object.metadata?.name ?? "" },
+          object,
+        );
+    });
+  }
+
+  /** Reads those of the targets that no list has covered. */
+  get(targets: readonly Target[]): Promise<void> {
+    const missing = [...new Map(targets.map((one) => [targetKey(one), one])).values()].filter(
+      (one) =>
+        /^(?!\.\.?$)[^/%?#]+$/.test(one.name) &&
+        !this.#found.has(targetKey(one)) &&
+        !this.#complete.some(({ kind, namespace }) => kind === one.kind && namespace === one.namespace),
+    );
+    return inParallel(missing, async ({ kind, namespace, name }) => {
+      const path = resourcePath(kind, namespace, name);
+      const object = await findObject(this.#api, path).catch(this.#hidden({ kind, namespace }));
+      if (object !== undefined) this.#add({ kind, namespace, name }, object);
+    });
+  }
+
+  #hidden(listing: Listing) {
+    return (error: unknown) => {
+      if (isForbidden(error)) this.unreadable.push(listing);
+      return undefinedIfHidden(error);
+    };
+  }
+
+  #add(target: Target, object: AnyObject): void {
+    const { apiVersion, kind } = target.kind;
+    this.#found.set(targetKey(target), { ...target, object: { ...object, apiVersion, kind } });
+  }
+}

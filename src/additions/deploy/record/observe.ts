@@ -1,0 +1,247 @@
+/** Reads what the planner needs to know about the cluster. It changes nothing. */
+import { type RestClient, resourcePath } from "../../../client/rest/api_connection.ts";
+import { customKinds } from "../../../client/rest/custom_kinds.ts";
+import { discover } from "../../../client/rest/discovery.ts";
+import { findObject } from "../../../client/rest/object.ts";
+import { allKinds } from "../../../kinds/all.ts";
+import { daemonSetKind } from "../../../kinds/apps/daemon_set.ts";
+import { deploymentKind } from "../../../kinds/apps/deployment.ts";
+import { replicaSetKind } from "../../../kinds/apps/replica_set.ts";
+import { statefulSetKind } from "../../../kinds/apps/stateful_set.ts";
+import { cronJobKind } from "../../../kinds/batch/cron_job.ts";
+import { jobKind } from "../../../kinds/batch/job.ts";
+import { configMapKind } from "../../../kinds/core/config_map.ts";
+import { namespaceKind } from "../../../kinds/core/namespace.ts";
+import { persistentVolumeClaimKind } from "../../../kinds/core/persistent_volume_claim.ts";
+import { podKind } from "../../../kinds/core/pod.ts";
+import { secretKind } from "../../../kinds/core/secret.ts";
+import { serviceKind } from "../../../kinds/core/service.ts";
+import { isForbidden } from "../../../kinds/meta/status_error.ts";
+import { ingressKind } from "../../../kinds/networking/ingress.ts";
+import { networkPolicyKind } from "../../../kinds/networking/network_policy.ts";
+import { KindRegistry } from "../../../kinds/registry.ts";
+import { fieldOf } from "../../../lib/record.ts";
+import { composeProjectLabel } from "../../wherry_api/deploy/compose_label.ts";
+import { secretOfSource } from "../../wherry_api/deploy/source_secret.ts";
+import { valuesLabel } from "../../wherry_api/deploy/values_label.ts";
+import type { Bundle } from "../bundle.ts";
+import { DeployError } from "../context.ts";
+import type { ObjectRef, Target } from "../manifest.ts";
+import { deploymentIdOf } from "../plan/comparison.ts";
+import { writesToHost } from "../plan/hazards/writer_start.ts";
+import type { LiveObject, Observed, PlanOptions, RemovalRequest } from "../plan/plan.ts";
+import type { RunRequest } from "../plan/run_state.ts";
+import { podTemplateOf } from "../plan/usage.ts";
+import { savedFilesLabel } from "../route/protocol.ts";
+import { currentRecord } from "./derive.ts";
+import { type Listing, LiveObjects } from "./live_objects.ts";
+import { withMembersOnly } from "./membership.ts";
+import { type DeploymentId, type DeploymentRecord, isSameOwner, type Owner } from "./record.ts";
+import { dataKey, mountsOf } from "./services.ts";
+import { listRecords, readRecord, recordName, released } from "./store.ts";
+import { unrecordedSources } from "./unrecorded_sources.ts";
+import { keyReferenceOf } from "./variables.ts";
+import { containersOf, isActive, isTopWorkload, listAt, targetKey } from "./workloads.ts";
+
+const writerKinds = [deploymentKind, daemonSetKind, statefulSetKind, jobKind];
+const listedKinds = [
+  ...writerKinds,
+  replicaSetKind,
+  cronJobKind,
+  podKind,
+  persistentVolumeClaimKind,
+  serviceKind,
+  ingressKind,
+  networkPolicyKind,
+];
+
+function listingsOf(namespace: string, labels: readonly string[]): Listing[] {
+  return [
+    ...listedKinds.map((kind) => ({ kind, namespace })),
+    ...labels.flatMap((labelSelector) =>
+      [secretKind, configMapKind].map((kind) => ({ kind, namespace, labelSelector })),
+    ),
+  ];
+}
+
+const namespacesOf = (objects: readonly { readonly namespace?: string | undefined }[]) => [
+  ...new Set(objects.flatMap(({ namespace }) => namespace ?? [])),
+];
+
+export async function observe(api: RestClient, bundle: Bundle, options: PlanOptions = {}): Promise<Observed> {
+  const { manifests, project, owner } = bundle;
+  const { previous } = options;
+  const id = deploymentIdOf(bundle);
+  const live = new LiveObjects(api);
+  const namespaces = namespacesOf(manifests);
+  const labels = project === undefined ? [] : [`${composeProjectLabel}=${project}`];
+  const [{ stored, others }] = await Promise.all([
+    readRecords(api, id, namespaces, owner),
+    live.list(namespaces.flatMap((namespace) => listingsOf(namespace, labels))),
+  ]);
+  const earlier = await targetsOf(api, [...(stored?.objects ?? []), ...(previous ?? [])]);
+  const left = namespacesOf(earlier).filter((namespace) => !namespaces.includes(namespace));
+  await live.list(left.flatMap((namespace) => listingsOf(namespace, [])));
+  const named = new Set([...manifests, ...earlier].map(targetKey));
+  const workloads = [...manifests, ...live.objects.filter((one) => named.has(targetKey(one)))];
+  await live.get([...manifests, ...earlier, ...workloads.flatMap(settingsOf), ...namespaceToRead(id, stored)]);
+  const { objects, unreadable } = live;
+  const known = withMembersOnly([...others, ...(stored ? [stored] : [])], objects);
+  const unrecorded = await unrecordedSources(api, bundle, objects, known, previous);
+  const ours = unrecorded.find((one) => isSameRecord(one.id, id));
+  const record = id && currentRecord({ id, stored: stored ?? ours, objects, previous, owner });
+  return {
+    record,
+    others: [...withMembersOnly(others, objects), ...unrecorded.filter((one) => one !== ours)],
+    objects,
+    unreadable,
+    elsewhere: await readElsewhere(api, bundle, objects, record),
+  };
+}
+
+/** Rejects if the caller may not list what is to be removed, because it would look as if it were gone already. */
+export async function observeRemoval(api: RestClient, request: RemovalRequest): Promise<Observed> {
+  const { namespace, project, workloads, volumes } = request;
+  const id: DeploymentId | undefined =
+    project === undefined ? undefined : { type: "compose", name: project, namespace };
+  const live = new LiveObjects(api);
+  const [{ stored, others }] = await Promise.all([
+    readRecords(api, id, [namespace], undefined),
+    live.list(listingsOf(namespace, [composeProjectLabel, valuesLabel, savedFilesLabel])),
+  ]);
+  const removed = workloads ?? [deploymentKind, daemonSetKind, jobKind];
+  requireListed(live, namespace, [...removed, ...(volumes ? [persistentVolumeClaimKind] : [])]);
+  await live.get(namespaceToRead(id, stored));
+  const { objects, unreadable } = live;
+  const record = id && currentRecord({ id, stored, objects });
+  return { record, others: withMembersOnly(others, objects), objects, unreadable };
+}
+
+/** Rejects if the caller may not list the project's workloads and pods. Its record is only read, never derived. */
+export async function observeRunState(api: RestClient, { namespace, project, action }: RunRequest): Promise<Observed> {
+  const live = new LiveObjects(api);
+  const [record] = await Promise.all([
+    readRecord(api, { type: "compose", name: project, namespace }),
+    live.list([...writerKinds, podKind].map((kind) => ({ kind, namespace }))),
+  ]);
+  requireListed(live, namespace, [deploymentKind, daemonSetKind, jobKind, podKind]);
+  const mayWriteToHost = (one: LiveObject) => isTopWorkload(one) && !isActive(one) && writesToHost(one);
+  if (action !== "stop" && live.objects.some(mayWriteToHost))
+    await live.list(writerKinds.map((kind) => ({ kind, namespace: undefined })));
+  return { record, others: [], objects: live.objects, unreadable: live.unreadable };
+}
+
+function requireListed(live: LiveObjects, namespace: string, needed: readonly { readonly kind: string }[]): void {
+  const hidden = live.unreadable.find(({ kind }) => needed.some((one) => one.kind === kind.kind));
+  if (hidden !== undefined)
+    throw new DeployError(
+      `nothing was changed, because you do not have the right to list ${hidden.kind.plural} in the namespace ${namespace}`,
+    );
+}
+
+const isSameRecord = (a: DeploymentId, b: DeploymentId | undefined) =>
+  a.namespace === b?.namespace && recordName(a) === recordName(b);
+
+/** Without a record, the namespace may have the project's exact name. */
+const namespaceToRead = (id: DeploymentId | undefined, stored: DeploymentRecord | undefined): Target[] =>
+  id?.type === "compose" && stored === undefined
+    ? [{ kind: namespaceKind, namespace: undefined, name: id.namespace }]
+    : [];
+
+async function readRecords(
+  api: RestClient,
+  id: DeploymentId | undefined,
+  namespaces: readonly string[],
+  owner: Owner | undefined,
+) {
+  const [own, listed] = await Promise.all([id && readRecord(api, id), listRecords(api, undefined, namespaces)]);
+
+  const checked = async (record: DeploymentRecord) => {
+    const isNear = record === own || namespacesOf(record.objects).some((one) => namespaces.includes(one));
+    const isForeign = owner === undefined || !isSameOwner(owner, record.owner);
+    return isNear && isForeign && (await isRemovedSource(api, record.owner)) ? released(record) : record;
+  };
+  const others = Promise.all(listed.filter((record) => !isSameRecord(record.id, id)).map(checked));
+  return Promise.all([own && checked(own), others]).then(([stored, rest]) => ({ stored, others: rest }));
+}
+
+/** A record can outlive its source, for example after a restore, or if an earlier release removed the source. */
+async function isRemovedSource(api: RestClient, owner: Owner): Promise<boolean> {
+  if (owner.type !== "source" || !/^[a-z0-9][a-z0-9.-]*$/.test(owner.name)) return false;
+  const { namespace, name } = secretOfSource(owner.name);
+  return findObject(api, resourcePath(secretKind, namespace, name)).then(
+    (found) => found === undefined,
+    (error: unknown) => (isForbidden(error) ? false : Promise.reject(error)),
+  );
+}
+
+/** Reads the given objects, and skips those that are missing or that the caller may not read. */
+export async function observeObjects(api: RestClient, objects: readonly ObjectRef[]): Promise<LiveObject[]> {
+  const live = new LiveObjects(api);
+  await live.get(await targetsOf(api, objects));
+  return live.objects;
+}
+
+async function targetsOf(api: RestClient, objects: readonly ObjectRef[]): Promise<Target[]> {
+  const kinds = new KindRegistry(allKinds);
+  if (objects.some(({ apiVersion, kind }) => kinds.byKind(apiVersion, kind) === undefined))
+    kinds.setCustom(customKinds(await discover(api, "/apis")));
+  return objects.flatMap(({ apiVersion, kind: kindName, namespace, name }) => {
+    const kind = kinds.byKind(apiVersion, kindName);
+    const isValid = kind?.namespaced ? /^[a-z0-9-]+$/.test(namespace ?? "") : namespace === undefined;
+    return kind !== undefined && isValid ? [{ kind, namespace, name }] : [];
+  });
+}
+
+/** The Secrets and ConfigMaps that a workload takes variables or files from. */
+function settingsOf({ namespace, object }: LiveObject): Target[] {
+  const containers = containersOf(object);
+  const references = containers.flatMap((one) => listAt(one, "env")).flatMap((one) => keyReferenceOf(one) ?? []);
+  const sources = [
+    ...containers.flatMap((one) => listAt(one, "envFrom")),
+    ...listAt(podTemplateOf(object), "spec", "volumes"),
+  ];
+  const paths = { Secret: ["secretRef.name", "secret.secretName"], ConfigMap: ["configMapRef.name", "configMap.name"] };
+  return [secretKind, configMapKind].flatMap((kind) =>
+    [
+      ...references.filter((one) => one.kind === kind.kind).map(({ name }) => name),
+      ...paths[kind === secretKind ? "Secret" : "ConfigMap"].flatMap((path) =>
+        sources.map((source) => fieldOf(source, ...path.split("."))),
+      ),
+    ].flatMap((name) => (typeof name === "string" ? [{ kind, namespace, name }] : [])),
+  );
+}
+
+/** Other namespaces matter only if a workload gets a directory or a named volume that it does not have now. */
+async function readElsewhere(
+  api: RestClient,
+  bundle: Bundle,
+  objects: readonly LiveObject[],
+  record: DeploymentRecord | undefined,
+): Promise<LiveObject[]> {
+  const written = (workloads: readonly LiveObject[]) =>
+    workloads.flatMap((workload) =>
+      containersOf(workload.object)
+        .flatMap((container) => mountsOf(workload, container))
+        .filter(({ backing, isWritable }) => isWritable && backing.type === "hostPath")
+        .map(({ backing }) => `${targetKey(workload)} ${dataKey(backing, workload.namespace)}`),
+    );
+  const present = written(objects.filter((one) => isTopWorkload(one) && isActive(one)));
+  const known = (record?.data ?? []).map(({ identity }) => identity.type === "volume" && identity.name);
+  const addsDirectory = written(bundle.manifests).some((one) => !present.includes(one));
+  const addsVolume = bundle.services.some(({ mounts }) =>
+    mounts.some(
+      ({ identity, backing }) =>
+        backing.type === "claim" && identity?.type === "volume" && !known.includes(identity.name),
+    ),
+  );
+  const live = new LiveObjects(api);
+  await live.list([
+    ...(addsDirectory ? writerKinds : []).map((kind) => ({ kind, namespace: undefined })),
+    ...(addsVolume
+      ? [{ kind: persistentVolumeClaimKind, namespace: undefined, labelSelector: composeProjectLabel }]
+      : []),
+  ]);
+  const near = new Set(objects.map(targetKey));
+  return live.objects.filter((one) => !near.has(targetKey(one)));
+}

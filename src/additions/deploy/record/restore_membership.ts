@@ -1,0 +1,37 @@
+import { resourcePath } from "../../../client/rest/api_connection.ts";
+import { isConflict } from "../../../kinds/meta/status_error.ts";
+import type { DeployContext } from "../context.ts";
+import { keyOf, type ObjectRef } from "../manifest.ts";
+import { appliedByAnnotation, missingMembership } from "./membership.ts";
+import { observeObjects } from "./observe.ts";
+import type { DeploymentId } from "./record.ts";
+import { undefinedIfHidden } from "./store.ts";
+import { projectOf, targetKey } from "./workloads.ts";
+
+/**
+ * Marks applied objects again, because `kubectl replace` drops the annotation. `applied` must come from a trusted list.
+ */
+export async function restoreMembership(
+  { api, manager }: Pick<DeployContext, "api" | "manager">,
+  id: DeploymentId | undefined,
+  applied: readonly (ObjectRef & { readonly uid?: string | undefined })[],
+): Promise<void> {
+  if (id?.type !== "manifests") return;
+  const uids = new Map(applied.map((one) => [keyOf(one), one.uid]));
+  for (const live of await observeObjects(api, applied)) {
+    const { uid, resourceVersion, annotations: present } = live.object.metadata ?? {};
+    const annotations = missingMembership(id, live, live.object);
+    const hasOwner = present?.[appliedByAnnotation] !== undefined || projectOf(live) !== undefined;
+    // Another deployment may have created an object of the same name.
+    if (annotations === undefined || (hasOwner && uid !== uids.get(targetKey(live)))) continue;
+    await api
+      .json({
+        method: "PATCH",
+        path: resourcePath(live.kind, live.namespace, live.name),
+        query: manager === undefined ? [] : [["fieldManager", manager]],
+        contentType: "application/merge-patch+json",
+        body: { metadata: { resourceVersion, annotations } },
+      })
+      .catch((error: unknown) => isConflict(error) || undefinedIfHidden(error));
+  }
+}

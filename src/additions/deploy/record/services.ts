@@ -1,0 +1,163 @@
+/** Describes the containers of a workload as a record's services. */
+
+import { fieldOf, isRecord } from "../../../lib/record.ts";
+import type { Backing } from "../../compose/mounts.ts";
+import { composeSettingsOf } from "../../wherry_api/deploy/compose_settings.ts";
+import { imageVolumeOf } from "../../wherry_api/storage/image_volumes.ts";
+import { lastApplied } from "../patch/last_applied.ts";
+import type { LiveObject } from "../plan/plan.ts";
+import { backendNames, podTemplateOf, selects } from "../plan/usage.ts";
+import { accessRules, portsOf, routesOf } from "./exposure.ts";
+import type { RecordedMount, RecordedService } from "./record.ts";
+import { variablesOf } from "./variables.ts";
+import { type Container, containersOf, hostnameLabel, isKind, listAt, projectOf, replicasOf } from "./workloads.ts";
+
+/** Parts of the host itself, which are not a service's data. */
+const systemPaths =
+  /^\/(?:dev|proc|run|sys|var\/run|lib\/modules|usr\/src|etc\/(?:localtime|timezone|machine-id))(?:\/|$)|^\/$/;
+
+export const cleanPath = (path: unknown): string => String(path).replace(/(?<=.)\/+$/, "");
+
+/** Equal for two backings that hold the same data, apart from a directory's node. Undefined if it holds none. */
+export function dataKey(backing: Backing, namespace: string | undefined): string | undefined {
+  if (backing.type === "claim") return `claim:${namespace}/${backing.name}`;
+  if (backing.type === "hostPath") return `host:${cleanPath(backing.path)}`;
+  return backing.type === "nfs" ? `nfs:${backing.server}:${backing.path}` : undefined;
+}
+
+type PlacedMount = Pick<RecordedMount, "backing" | "subPath"> & { readonly namespace: string | undefined };
+
+/** Whether everything that `inner` mounts is also visible through `outer`. */
+export function containsData(outer: PlacedMount, inner: PlacedMount): boolean {
+  const [above, below] = [outer, inner].map(({ backing, namespace, subPath = "" }) => {
+    const key = dataKey(backing, namespace);
+    return key && `${key}/${subPath}/`.replace(/\/+/g, "/");
+  });
+  return above !== undefined && below?.startsWith(above) === true && isOnSameNode(outer.backing, inner.backing);
+}
+
+export const overlapsData = (a: PlacedMount, b: PlacedMount): boolean => containsData(a, b) || containsData(b, a);
+
+/** A directory without a node may be on any node. */
+export function isOnSameNode(a: Backing, b: Backing): boolean {
+  return a.type !== "hostPath" || b.type !== "hostPath" || !a.node || !b.node || a.node === b.node;
+}
+
+export const isSameBacking = (a: Backing, b: Backing): boolean =>
+  a.type === b.type && dataKey(a, "") === dataKey(b, "") && isOnSameNode(a, b);
+
+export const serviceKey = ({ namespace, workload, name }: RecordedService): string =>
+  `${namespace}/${workload}/${name}`;
+
+function composeContainers({ object }: LiveObject) {
+  const template = fieldOf(object, "spec", "template");
+  return isRecord(template) ? composeSettingsOf(template)?.containers : undefined;
+}
+
+function backingOf({ object, name }: LiveObject, volumeName: unknown): { backing: Backing; isFile?: true } | undefined {
+  if (listAt(object, "spec", "volumeClaimTemplates").some((one) => fieldOf(one, "metadata", "name") === volumeName))
+    return { backing: { type: "claim", name: `${volumeName}-${name}-0` } };
+  const spec = podTemplateOf(object)?.spec;
+  const volume = [spec?.volumes ?? []].flat().find((one) => one?.name === volumeName);
+  const { persistentVolumeClaim: claim, hostPath, nfs, configMap, secret } = volume ?? {};
+  if (claim) return { backing: { type: "claim", name: claim.claimName ?? "" } };
+  if (nfs) return { backing: { type: "nfs", server: nfs.server ?? "", path: nfs.path ?? "" } };
+  if (configMap || secret) return { backing: { type: "copy" } };
+  if (!hostPath || systemPaths.test(hostPath.path ?? "") || /Socket|Device/.test(hostPath.type ?? "")) return undefined;
+  const backing = { type: "hostPath", path: hostPath.path ?? "", node: spec?.nodeSelector?.[hostnameLabel] } as const;
+  return /^File/.test(hostPath.type ?? "") ? { backing, isFile: true } : { backing };
+}
+
+/** The mounts in the pod's spec, without their identities. */
+export function mountsOf(workload: LiveObject, container: Container): RecordedMount[] {
+  const filled = composeContainers(workload)?.[container.name ?? ""]?.fill?.map(cleanPath) ?? [];
+  return listAt(container, "volumeMounts").flatMap((mount): RecordedMount[] => {
+    const source = backingOf(workload, fieldOf(mount, "name"));
+    if (source === undefined) return [];
+    const path = cleanPath(fieldOf(mount, "mountPath"));
+    const isCopy = source.backing.type === "copy";
+    const subPath = isCopy ? undefined : fieldOf(mount, "subPath");
+    return [
+      {
+        ...source,
+        path,
+        isWritable: !isCopy && fieldOf(mount, "readOnly") !== true,
+        ...(subPath ? { subPath: String(subPath) } : {}),
+        ...(filled.includes(path) ? { isFilled: true } : {}),
+      },
+    ];
+  });
+}
+
+export interface ImageVolumeClaim {
+  readonly claim: string;
+  readonly workload: string;
+  readonly service: string;
+  readonly path: string;
+}
+
+/** The claims that nodes have created for the VOLUME paths of a project's images, one for each replica. */
+export function imageVolumeClaims(
+  objects: readonly LiveObject[],
+  namespace: string | undefined,
+  project: string | undefined,
+): ImageVolumeClaim[] {
+  return objects.flatMap((one) => {
+    const isClaim = isKind(one, "PersistentVolumeClaim") && one.namespace === namespace;
+    const volume = isClaim && !one.object.metadata?.deletionTimestamp ? imageVolumeOf(one.object) : undefined;
+    if (volume === undefined || volume.project !== project) return [];
+    const [, service = volume.service, path = ""] = /^(?:([^/:]+):)?(.*)$/.exec(volume.path) ?? [];
+    return [{ claim: one.name, workload: volume.service, service, path: cleanPath(path) }];
+  });
+}
+
+/** Adds the image volumes at the paths where the service mounts nothing else. */
+export function withImageVolumes(service: RecordedService, claims: readonly ImageVolumeClaim[]): RecordedService {
+  const own = claims.filter((one) => one.workload === service.workload && one.service === service.name);
+  const mounts = [...new Set(own.map(({ path }) => path))]
+    .filter((path) => !service.mounts.some((mount) => mount.path === path))
+    .map(
+      (path): RecordedMount => ({
+        path,
+        isWritable: true,
+        identity: { type: "anonymous", service: service.name, path },
+        backing: { type: "imageVolume" },
+      }),
+    );
+  return { ...service, mounts: [...service.mounts, ...mounts] };
+}
+
+/** `objects` are the Services, Ingresses, policies, Secrets and ConfigMaps around the workload. */
+export function servicesOf(workload: LiveObject, objects: readonly LiveObject[]): RecordedService[] {
+  const { namespace, name, object } = workload;
+  const near = objects.filter((one) => one.namespace === namespace);
+  const selecting = near.filter((one) => isKind(one, "Service", "NetworkPolicy") && selects(one.object, object));
+  const services = selecting.filter((one) => isKind(one, "Service"));
+  const ingresses = near.filter(
+    (one) => isKind(one, "Ingress") && services.some((service) => backendNames(one.object).includes(service.name)),
+  );
+  const restrictions = [
+    ...selecting.filter((one) => !services.includes(one)).map((one) => `policy:${one.name}`),
+    ...ingresses.flatMap((one) =>
+      routesOf(one.object).flatMap((route) =>
+        accessRules(one.object.metadata?.annotations).map((rule) => `route:${route}:${rule}`),
+      ),
+    ),
+  ];
+  const declared = projectOf(workload) === undefined ? undefined : composeContainers(workload);
+  const isScaled = (replicasOf(object) || replicasOf(lastApplied(object) ?? {})) > 1;
+  return containersOf(object)
+    .filter((container) => declared === undefined || Object.hasOwn(declared, container.name ?? ""))
+    .map((container) => ({
+      name: container.name ?? "",
+      workload: name,
+      namespace,
+      image: String(container.image ?? ""),
+      mounts: mountsOf(workload, container),
+      ...(isScaled ? { isScaled } : {}),
+      ports: [workload, ...services].flatMap((one) => portsOf(one.object)).sort(),
+      routes: ingresses.flatMap((one) => routesOf(one.object)).sort(),
+      restrictions: restrictions.toSorted(),
+      variables: [...variablesOf(container, namespace, near)].flatMap(([key, value]) => (value === "" ? [] : [key])),
+    }));
+}

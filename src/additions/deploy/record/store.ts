@@ -1,0 +1,96 @@
+/** Reads and writes records, with the caller's rights. A record that is damaged or forbidden counts as missing. */
+import { type RestClient, resourcePath } from "../../../client/rest/api_connection.ts";
+import { type AnyObject, findObject, readAnyList } from "../../../client/rest/object.ts";
+import { configMapKind } from "../../../kinds/core/config_map.ts";
+import { isAlreadyExists, isConflict, isForbidden, isNotFound } from "../../../kinds/meta/status_error.ts";
+import { canonicalJson } from "../../../lib/json/fields.ts";
+import { fieldOf } from "../../../lib/record.ts";
+import { objectName } from "../../compose/names.ts";
+import { deleteObject } from "../objects.ts";
+import { type DeploymentId, DeploymentRecord, recordKey, recordLabel } from "./record.ts";
+
+const attempts = 5;
+
+/** The projects my_app and my-app share one label, and therefore one record in a namespace. */
+export const recordName = ({ type, name }: DeploymentId): string =>
+  type === "compose" ? `wherry-project.${objectName(name)}` : `wherry-manifests.${name}`;
+
+const pathOf = (id: DeploymentId) => resourcePath(configMapKind, id.namespace, recordName(id));
+
+export function undefinedIfHidden(error: unknown): undefined {
+  if (isForbidden(error) || isNotFound(error)) return undefined;
+  throw error;
+}
+
+function parse(object: AnyObject | undefined): DeploymentRecord | undefined {
+  try {
+    const record = DeploymentRecord.parse(JSON.parse(String(fieldOf(object, "data", recordKey))));
+    if (recordName(record.id) !== object?.metadata?.name) return undefined;
+    // A namespace can be restored under another name.
+    const [from, to = from] = [record.id.namespace, object.metadata.namespace];
+    const moved = <T extends { namespace?: string | undefined }>(one: T): T =>
+      one.namespace === from ? { ...one, namespace: to } : one;
+    if (from === to) return record;
+    const [objects, services] = [record.objects.map(moved), record.services.map(moved)];
+    return { ...record, id: moved(record.id), owner: { type: "user" }, objects, services };
+  } catch {
+    return undefined;
+  }
+}
+
+/** For a project, this may be the record of another exact name with the same label. */
+export async function readRecord(api: RestClient, id: DeploymentId): Promise<DeploymentRecord | undefined> {
+  return parse(await findObject(api, pathOf(id)).catch(undefinedIfHidden));
+}
+
+/** Without a namespace, those of the whole cluster. If that is forbidden, those of the namespaces in `fallback`. */
+export async function listRecords(
+  api: RestClient,
+  namespace?: string,
+  fallback: readonly string[] = [],
+): Promise<DeploymentRecord[]> {
+  const labelSelector = recordLabel;
+  const list = await readAnyList(api, configMapKind, namespace, { labelSelector }).catch(undefinedIfHidden);
+  if (list === undefined) return (await Promise.all(fallback.map((one) => listRecords(api, one)))).flat();
+  return list.items.flatMap((item) => parse(item) ?? []);
+}
+
+/** Does not write if the stored record is equal. Resolves to false if it is forbidden, or its namespace is missing. */
+export async function writeRecord(api: RestClient, record: DeploymentRecord): Promise<boolean> {
+  const { id } = record;
+  const data = { [recordKey]: canonicalJson(JSON.parse(JSON.stringify(record))) };
+  for (let attempt = 1; ; attempt++)
+    try {
+      const present = await findObject(api, pathOf(id));
+      if (fieldOf(present, "data", recordKey) === data[recordKey]) return true;
+      if (present !== undefined && present.metadata?.labels?.[recordLabel] === undefined) return false;
+      const metadata = present?.metadata ?? { name: recordName(id), labels: { [recordLabel]: id.type } };
+      const body = { apiVersion: "v1", kind: "ConfigMap", metadata, data };
+      await api.json(
+        present === undefined
+          ? { method: "POST", path: resourcePath(configMapKind, id.namespace), body }
+          : { method: "PUT", path: pathOf(id), body },
+      );
+      return true;
+    } catch (error) {
+      if (isForbidden(error) || isNotFound(error)) return false;
+      if (attempt === attempts || !(isConflict(error) || isAlreadyExists(error))) throw error;
+    }
+}
+
+export async function deleteRecord(api: RestClient, id: DeploymentId): Promise<void> {
+  const target = { kind: configMapKind, namespace: id.namespace, name: recordName(id) };
+  await deleteObject(api, target).catch(undefinedIfHidden);
+}
+
+export const released = (record: DeploymentRecord): DeploymentRecord => ({
+  ...record,
+  owner: { type: "user" },
+  isReleased: true,
+});
+
+/** Hands the deployments of a source that is removed to the users. */
+export async function releaseRecords(api: RestClient, source: string): Promise<void> {
+  for (const record of await listRecords(api))
+    if (record.owner.type === "source" && record.owner.name === source) await writeRecord(api, released(record));
+}

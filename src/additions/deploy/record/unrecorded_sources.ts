@@ -1,0 +1,53 @@
+/** A source has no record if a leader of an earlier release runs it, or if its user may not write one. */
+import * as z from "zod/mini";
+import type { RestClient } from "../../../client/rest/api_connection.ts";
+import { type AnyObject, readAnyList } from "../../../client/rest/object.ts";
+import { secretKind } from "../../../kinds/core/secret.ts";
+import { sourceSecretPrefix, sourceSecrets } from "../../wherry_api/deploy/source_secret.ts";
+import type { Bundle } from "../bundle.ts";
+import { keyOf, type ObjectRef } from "../manifest.ts";
+import type { LiveObject } from "../plan/plan.ts";
+import { appliersOf, isGitManager } from "./managers.ts";
+import { type DeploymentRecord, isSameOwner, RecordedObject } from "./record.ts";
+import { undefinedIfHidden } from "./store.ts";
+import { valuesIn } from "./variables.ts";
+import { isKind, targetKey } from "./workloads.ts";
+
+const Definition = z.object({ namespace: z.string(), project: z.optional(z.string()) });
+const Status = z.object({ objects: z.array(RecordedObject) });
+
+function recordOf(secret: AnyObject): DeploymentRecord[] {
+  const name = secret.metadata?.name?.slice(sourceSecretPrefix.length) ?? "";
+  const values = valuesIn(secret);
+  try {
+    const { namespace, project } = Definition.parse(JSON.parse(values.get("definition") ?? ""));
+    const { objects } = Status.parse(JSON.parse(values.get("status") ?? ""));
+    const id = { type: project === undefined ? "manifests" : "compose", name: project ?? name, namespace } as const;
+    return [{ version: 1, id, owner: { type: "source", name }, objects, services: [] }];
+  } catch {
+    return []; // It has not applied anything.
+  }
+}
+
+/** Records for the other sources that have none. They are read only if Git has applied an object that nothing lists. */
+export async function unrecordedSources(
+  api: RestClient,
+  { manifests, owner = { type: "user" } }: Bundle,
+  objects: readonly LiveObject[],
+  records: readonly DeploymentRecord[],
+  previous: readonly ObjectRef[] = [],
+): Promise<DeploymentRecord[]> {
+  const listed = new Set([...previous, ...records.flatMap((record) => record.objects)].map(keyOf));
+  const unlisted = new Set(manifests.map(targetKey).filter((key) => !listed.has(key)));
+  const isFromGit = (one: LiveObject) => !isKind(one, "Namespace") && appliersOf(one.object).some(isGitManager);
+  if (!objects.some((one) => unlisted.has(targetKey(one)) && isFromGit(one))) return [];
+  const { namespace, fieldSelector } = sourceSecrets;
+  const list = await readAnyList(api, secretKind, namespace, { fieldSelector }).catch(undefinedIfHidden);
+  const sources = (list?.items ?? []).flatMap(recordOf).filter((record) => !isSameOwner(owner, record.owner));
+  return sources.map((source) =>
+    // Any record can name the source as its owner, so it does not hide the objects that it omits.
+    records.some((record) => isSameOwner(record.owner, source.owner))
+      ? { ...source, objects: source.objects.filter((one) => !listed.has(keyOf(one))) }
+      : source,
+  );
+}

@@ -1,0 +1,54 @@
+/** The values that containers get. They are compared in memory, and never stored or shown. */
+import type { AnyObject } from "../../../client/rest/object.ts";
+import { fieldOf, isRecord } from "../../../lib/record.ts";
+import type { LiveObject } from "../plan/plan.ts";
+import { type Container, findIn, listAt } from "./workloads.ts";
+
+/** The keys of a Secret or a ConfigMap. */
+export function valuesIn(object: AnyObject): Map<string, string> {
+  const entries = (field: string, isEncoded: boolean) =>
+    Object.entries(isRecord(object[field]) ? object[field] : {}).map(([key, value]): [string, string] => {
+      const text = String(value ?? "");
+      return [key, isEncoded ? Buffer.from(text, "base64").toString() : text];
+    });
+  const data = entries("data", object.kind === "Secret");
+  return new Map([...data, ...entries("binaryData", true), ...entries("stringData", false)]);
+}
+
+export interface KeyReference {
+  readonly kind: string;
+  readonly name: string;
+  readonly key: string;
+  readonly isOptional: boolean;
+}
+
+export function keyReferenceOf(variable: unknown): KeyReference | undefined {
+  const secret = fieldOf(variable, "valueFrom", "secretKeyRef");
+  const reference = secret ?? fieldOf(variable, "valueFrom", "configMapKeyRef");
+  if (!isRecord(reference)) return undefined;
+  const { name, key, optional } = reference;
+  return { kind: secret ? "Secret" : "ConfigMap", name: String(name), key: String(key), isOptional: optional === true };
+}
+
+/** A value is undefined if `objects` do not show it. The first of several objects with one name counts. */
+export function variablesOf(
+  container: Container,
+  namespace: string | undefined,
+  objects: readonly LiveObject[],
+): Map<string, string | undefined> {
+  const valuesOf = (kind: string, name: unknown) =>
+    valuesIn(findIn(objects, kind, namespace, String(name))?.object ?? {});
+  const found = new Map<string, string | undefined>();
+  for (const source of listAt(container, "envFrom")) {
+    const [kind, field] = fieldOf(source, "secretRef") ? ["Secret", "secretRef"] : ["ConfigMap", "configMapRef"];
+    for (const [key, value] of valuesOf(kind, fieldOf(source, field, "name")))
+      found.set(`${fieldOf(source, "prefix") ?? ""}${key}`, value);
+  }
+  for (const variable of listAt(container, "env")) {
+    const reference = keyReferenceOf(variable);
+    const literal = fieldOf(variable, "valueFrom") ? undefined : String(fieldOf(variable, "value") ?? "");
+    const value = reference ? valuesOf(reference.kind, reference.name).get(reference.key) : literal;
+    found.set(String(fieldOf(variable, "name")), value);
+  }
+  return found;
+}

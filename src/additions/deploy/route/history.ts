@@ -1,0 +1,41 @@
+/** The last applies of a deployment with their logs, in the Secret that has its saved files. */
+import { type RestClient, resourcePath } from "../../../client/rest/api_connection.ts";
+import { findObject } from "../../../client/rest/object.ts";
+import { secretKind } from "../../../kinds/core/secret.ts";
+import { fieldOf } from "../../../lib/record.ts";
+import type { DeployEvent } from "../context.ts";
+import { type PastDeployment, savedFilesLabel, savedFilesSecret, savedHistoryKey } from "./protocol.ts";
+import type { SavedName } from "./saved_files.ts";
+
+/** Together they must fit into the Secret beside the largest request. */
+const [maxEntries, maxLogLength] = [10, 4000];
+
+/** The end of the log, because errors come last. */
+export function logOf(events: readonly DeployEvent[]): string {
+  const lines = events.flatMap((event) => {
+    if (event.type !== "object") return event.type === "progress" ? event.text : `${event.type}: ${event.text}`;
+    return event.action === "unchanged" ? [] : `${event.object.kind} ${event.object.name} ${event.action}`;
+  });
+  return lines.join("\n").slice(-maxLogLength) || "nothing was changed";
+}
+
+function parseHistory(stored: unknown): unknown[] {
+  try {
+    const value: unknown = JSON.parse(Buffer.from(String(stored), "base64").toString());
+    return Array.isArray(value) ? value : [];
+  } catch {
+    return [];
+  }
+}
+
+/** Does nothing if the deployment has no saved files. */
+export async function addToHistory(api: RestClient, saved: SavedName, entry: PastDeployment): Promise<void> {
+  const path = resourcePath(secretKind, saved.namespace, savedFilesSecret(saved.name));
+  const secret = await findObject(api, path);
+  if (secret?.metadata?.labels?.[savedFilesLabel] !== saved.name) return;
+  const history = [entry, ...parseHistory(fieldOf(secret, "data", savedHistoryKey))].slice(0, maxEntries);
+  const data = Object.assign({}, secret.data, {
+    [savedHistoryKey]: Buffer.from(JSON.stringify(history)).toString("base64"),
+  });
+  await api.json({ method: "PUT", path, body: { ...secret, data } });
+}

@@ -1,0 +1,84 @@
+import { z } from "zod";
+import { badRequest } from "../../../kinds/meta/status_error.ts";
+import type { DeployInput } from "../read/input.ts";
+import type { DeployRequest, ProjectRequest, RemoveRequest, StartRequest } from "./protocol.ts";
+
+const Name = z.string().max(1024);
+const File = z
+  .strictObject({
+    path: Name,
+    text: z.string().optional(),
+    base64: z.base64().optional(),
+    isExecutable: z.boolean().optional(),
+  })
+  .refine(({ text, base64 }) => (text === undefined) !== (base64 === undefined), "expected either text or base64");
+const Allow = z.array(Name).max(500).optional();
+const Request = z.strictObject({
+  files: z
+    .array(File)
+    .min(1)
+    .max(500)
+    .refine((files) => new Set(files.map(({ path }) => path)).size === files.length, "two files have the same path"),
+  paths: z.array(Name).max(500).optional(),
+  variables: z.record(Name, z.string()).optional(),
+  profiles: z.array(Name).max(100).optional(),
+  name: z.string().max(63).optional(),
+  namespace: Name.optional(),
+  allow: Allow,
+  digest: Name.optional(),
+  prune: z.boolean().optional(),
+  recreate: z.boolean().optional(),
+});
+const Namespace = z.string().regex(/^[a-z0-9]([a-z0-9-]{0,61}[a-z0-9])?$/, "expected the name of a namespace");
+const ProjectName = Name.regex(/^[a-z0-9][a-z0-9_-]*$/, "expected the name of a project");
+const Project = z.strictObject({ namespace: Namespace, project: ProjectName });
+const Start = Project.extend({ allow: Allow });
+const Reference = z.strictObject({ apiVersion: Name, kind: Name, namespace: Name.optional(), name: Name });
+const Removal = z
+  .strictObject({
+    namespace: Namespace,
+    project: ProjectName.optional(),
+    workloads: z.array(Reference).max(500).optional(),
+    volumes: z.boolean().optional(),
+    onlyToTrash: z.boolean().optional(),
+    forgets: z.boolean().optional(),
+    allow: Allow,
+    digest: Name.optional(),
+  })
+  .refine(
+    ({ project, workloads }) => project !== undefined || workloads !== undefined,
+    "expected project or workloads",
+  );
+/** A valid request has about ten for each file. Validating far more would block the event loop. */
+const maxValues = 10_000;
+
+export const parseRequest = (body: Uint8Array): DeployRequest => parse(Request, body);
+export const parseRemoveRequest = (body: Uint8Array): RemoveRequest => parse(Removal, body);
+export const parseProjectRequest = (body: Uint8Array): ProjectRequest => parse(Project, body);
+export const parseStartRequest = (body: Uint8Array): StartRequest => parse(Start, body);
+
+/** Throws StatusError 400. */
+function parse<T>(schema: z.ZodType<T>, body: Uint8Array): T {
+  let value: unknown;
+  try {
+    let values = 0;
+    value = JSON.parse(new TextDecoder().decode(body), (_, inner: unknown) => {
+      if (++values > maxValues) throw new RangeError();
+      return inner;
+    });
+  } catch {
+    throw badRequest(`the request body must be JSON with at most ${maxValues} values`);
+  }
+  const { data, error } = schema.safeParse(value);
+  if (error === undefined) return data;
+  const [issue] = error.issues;
+  throw badRequest(`the request is invalid: ${issue?.path.join(".") || "body"}: ${issue?.message}`);
+}
+
+export function inputOf({ files, name, paths, variables, profiles, namespace }: DeployRequest): DeployInput {
+  const tree = files.map(({ path, text, base64 = "", isExecutable }) => {
+    const bytes = text === undefined ? Buffer.from(base64, "base64") : Buffer.from(text);
+    return [path, { bytes, isExecutable }] as const;
+  });
+  return { paths, variables, profiles, namespace, files: new Map(tree), project: name || undefined };
+}

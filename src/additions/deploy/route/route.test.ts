@@ -1,0 +1,321 @@
+import { expect, test } from "bun:test";
+import "yaml";
+import "../../../server/api/deploy_route.ts";
+import "../read/read.ts";
+import { bodyChunks } from "../../../env/http.ts";
+import { SimulatedNode } from "../../../sim/node.ts";
+import { type Simulation, simulate } from "../../../sim/simulation.ts";
+import type { ApplyEvent, DeployRequest, PreviewResponse } from "./protocol.ts";
+
+const secrets = "/api/v1/namespaces/shop/secrets";
+const deployments = (namespace: string) => `/apis/apps/v1/namespaces/${namespace}/deployments`;
+const oneFile = (text: string, rest: Partial<DeployRequest> = {}) => ({ files: [{ path: "app.yaml", text }], ...rest });
+
+async function startCluster(sim: Simulation) {
+  const { clock } = sim;
+  const node = new SimulatedNode(sim, { flags: ["--audit-policy-file", "/audit.yaml"] });
+  const policy = "{apiVersion: audit.k8s.io/v1, kind: Policy, rules: [{level: Metadata, users: [ann]}]}";
+  await clock.complete(node.disk.writeFileAtomic("/audit.yaml", Buffer.from(policy)), 1000);
+  await clock.complete(node.start(), 10_000);
+  await clock.complete(node.server.ready, 60_000);
+  const token = new TextDecoder().decode(await node.disk.readFile("/var/lib/wherry/pki/admin.token")).trim();
+  const send = (path: string, body?: unknown, headers: Record<string, string> = {}, method = "POST") => {
+    const request = new Request(`https://boat:6443${path}`, {
+      headers: { authorization: `Bearer ${token}`, "content-type": "application/json", ...headers },
+      ...(body === undefined ? {} : { method, body: JSON.stringify(body) }),
+    });
+    return clock.complete(node.http.fetch(6443, request), 60_000);
+  };
+  const as = (user: string | undefined) => (user === undefined ? {} : { "impersonate-user": user });
+  const apply = async (request: DeployRequest, user?: string) => {
+    const response = await send("/wherry/v1/deploy/apply", request, as(user));
+    const lines = (await clock.complete(response.text(), 600_000)).split("\n").filter(Boolean);
+    return lines.map((line) => {
+      const event: ApplyEvent = JSON.parse(line);
+      if (event.type === "done") return event.isOk ? "ok" : "failed";
+      return event.type === "object"
+        ? `${event.action} ${event.object.kind}/${event.object.name}`
+        : `${event.type}: ${event.text}`;
+    });
+  };
+  const preview = async (request: DeployRequest, user?: string) => {
+    const response = await send("/wherry/v1/deploy/preview", request, as(user));
+    const body = (await response.json()) as PreviewResponse;
+    const changed = body.preview?.changes.filter(({ action }) => action !== "unchanged") ?? [];
+    return { ...body, changed: changed.map(({ action, object }) => `${action} ${object.kind}/${object.name}`) };
+  };
+  const names = async (path: string) => {
+    const { items } = (await (await send(path)).json()) as { items: { metadata: { name: string } }[] };
+    return items.map(({ metadata }) => metadata.name);
+  };
+  const auditLog = async () => {
+    await clock.advance(5000);
+    const text = Buffer.from(await node.disk.readFile("/var/lib/wherry/audit/audit.log")).toString();
+    return text
+      .trim()
+      .split("\n")
+      .map((line): unknown => JSON.parse(line));
+  };
+  return { send, apply, preview, names, auditLog };
+}
+
+const shop = (image: string, more = "") => `
+name: shop
+services:
+  web: {image: "${image}", depends_on: [db]}
+  db: {image: "nginx:1", volumes: ["data:/data"]}
+${more}
+volumes: {data: }
+`;
+
+test("a Compose project is previewed, applied in its own namespace in order, saved and changed", async () => {
+  await simulate(1, async (sim) => {
+    const { apply, preview, names, send } = await startCluster(sim);
+    const first = oneFile(shop("nginx:1", '  old: {image: "nginx:1"}'));
+    const planned = await preview(first);
+    expect(planned.preview).toMatchObject({ namespace: "shop", problems: [] });
+    expect(planned.changed).toContain("create Namespace/shop");
+    expect(await names("/api/v1/namespaces")).not.toContain("shop");
+
+    const events = await apply(first);
+    expect(events.filter((line) => /Namespace|Deployment|^ok|^error/.test(line))).toEqual([
+      "created Namespace/shop",
+      "created Deployment/db",
+      "created Deployment/web",
+      "created Deployment/old",
+      "ok",
+    ]);
+    expect(await names(secrets)).toEqual(["wherry-deploy-shop"]);
+    expect((await preview(first)).changed).toEqual([]);
+
+    const second = await preview(oneFile(shop("nginx:2")));
+    expect(second.changed).toContain("orphan Deployment/old");
+    expect(second.preview?.changes.find(({ action }) => action === "change")?.fields).toEqual([
+      { path: "spec.template.spec.containers[web].image", before: "nginx:1", after: "nginx:2" },
+    ]);
+    expect(await apply(oneFile(shop("nginx:2")))).toContain("configured Deployment/web");
+    expect(await names(deployments("shop"))).toEqual(["db", "old", "web"]);
+
+    const withMode = oneFile(shop("nginx:2", '  old: {image: "nginx:1", environment: [MODE=live]}'));
+    await apply(withMode);
+    const value = { name: "MODE", valueFrom: { secretKeyRef: { name: "other", key: "MODE" } } };
+    const patch = [{ op: "replace", path: "/spec/template/spec/containers/0/env/0", value }];
+    const patched = await send(
+      `${deployments("shop")}/old`,
+      patch,
+      { "content-type": "application/json-patch+json" },
+      "PATCH",
+    );
+    expect(patched.status).toBe(200);
+    expect(await apply(withMode)).toEqual(expect.arrayContaining(["configured Deployment/old", "ok"]));
+  });
+});
+
+test("a project stays with its namespace and its data, and a changed Job is replaced", async () => {
+  await simulate(2, async (sim) => {
+    const { apply, preview } = await startCluster(sim);
+    const text = (word: string) =>
+      `name: shop\nservices:\n  init: {image: "nginx:1", command: [sim, print, ${word}, exit, "0"], restart: "no"}\n  web: {image: "nginx:1", depends_on: {init: {condition: service_completed_successfully}}}`;
+    expect(await apply(oneFile(text("one"), { namespace: "default" }))).toContain("created Job/init");
+    const { changed, preview: planned } = await preview(oneFile(text("two")));
+    expect(planned).toMatchObject({ namespace: "default", problems: [] });
+    expect(changed).toEqual(["replace Job/init"]);
+
+    const onNode = (volume: string) =>
+      oneFile(`name: db\nservices: {db: {image: "nginx:1", volumes: ["data:/data"]}}\nvolumes: {data: ${volume}}`);
+    expect((await apply(onNode("{driver_opts: {o: bind, device: /srv/db/data}}"))).at(-1)).toBe("ok");
+    const pasted = oneFile('name: db\nservices: {db: {image: "nginx:1", volumes: ["./data:/data"]}}');
+    expect((await apply(pasted))[0]).toContain(
+      "db uses /srv/db/data on its node at /data, and would start with an empty volume",
+    );
+  });
+});
+
+test("a project is not moved to a labelled namespace, and a service is not separated from its data", async () => {
+  await simulate(5, async (sim) => {
+    const { apply } = await startCluster(sim);
+    const project = (db: string, volume: string, more = {}) =>
+      oneFile(
+        `name: shop\nservices:\n  vpn: {image: "nginx:1"}\n  db: {image: "nginx:1", volumes: ["data:/data"], ${db}}\nvolumes: {data: ${volume}}`,
+        more,
+      );
+    const shared = 'network_mode: "service:vpn"';
+    const where = { namespace: "tenant" };
+    expect((await apply(project(shared, "", where))).at(-1)).toBe("ok");
+    expect((await apply(project(shared, "")))[0]).toContain("already has objects in the namespace tenant");
+    expect((await apply(project(shared, "{external: {name: pg}}", where)))[0]).toContain(
+      "the claim pg does not exist, and vpn now uses data",
+    );
+    const moved = (await apply(project("", "", where))).filter((line) => /Deployment|^ok/.test(line));
+    expect(moved).toEqual(["deleted Deployment/vpn", "created Deployment/vpn", "created Deployment/db", "ok"]);
+  });
+});
+
+const secret = (value: string) => `{apiVersion: v1, kind: Secret, metadata: {name: key}, stringData: {key: ${value}}}`;
+const configMap = (name: string) => `{apiVersion: v1, kind: ConfigMap, metadata: {name: ${name}}}`;
+
+test("manifests are applied after their prerequisites, and a preview masks Secrets and lists orphans", async () => {
+  await simulate(3, async (sim) => {
+    const { apply, preview } = await startCluster(sim);
+    const documents = [
+      "{apiVersion: example.com/v1, kind: Boat, metadata: {name: skiff}}",
+      `{apiVersion: v1, kind: Pod, metadata: {name: p}, spec: {serviceAccountName: crew, priorityClassName: high, containers: [{name: c, image: "nginx:1"}]}}`,
+      "{apiVersion: v1, kind: ServiceAccount, metadata: {name: crew, resourceVersion: '7', uid: exported}}",
+      "{apiVersion: scheduling.k8s.io/v1, kind: PriorityClass, metadata: {name: high}, value: 5}",
+      `{apiVersion: apiextensions.k8s.io/v1, kind: CustomResourceDefinition, metadata: {name: boats.example.com}, spec: {group: example.com, scope: Namespaced, names: {kind: Boat, plural: boats}, versions: [{name: v1, served: true, storage: true, schema: {openAPIV3Schema: {type: object}}}]}}`,
+      secret("hunter2"),
+    ];
+    const where = { name: "boats", namespace: "shop" };
+    const first = oneFile(documents.join("\n---\n"), where);
+    const planned = await preview(first);
+    expect(planned.preview?.problems).toEqual([]);
+    expect(JSON.stringify(planned)).not.toContain("hunter2");
+    expect((await apply(first)).slice(-4)).toEqual(["created Boat/skiff", "created Pod/p", "created Secret/key", "ok"]);
+    expect((await preview(first)).changed).toEqual([]);
+
+    const second = await preview(oneFile(secret("swordfish"), where));
+    expect(second.preview?.changes[0]?.fields).toEqual([{ path: "data.key", before: "***", after: "***" }]);
+    expect(second.changed).toContain("orphan Boat/skiff");
+    const mistyped = await preview(oneFile(secret("swordfish, port: 5432"), where));
+    expect(mistyped.preview?.problems).toEqual([expect.stringContaining("a value has the wrong type")]);
+    expect(JSON.stringify(mistyped)).not.toContain("swordfish");
+  });
+});
+
+test("an invalid object or a missing right is named, and nothing is changed", async () => {
+  await simulate(4, async (sim) => {
+    const { apply, preview, names, send, auditLog } = await startCluster(sim);
+    const service = "apiVersion: v1\nkind: Service\nmetadata: {name: web}\nspec:\n  ports:\n  - port: 99999\n";
+    const invalid = oneFile(`${configMap("a")}\n---\n${service}`, { namespace: "shop" });
+    expect((await apply(invalid))[0]).toContain("app.yaml, line 8: Service web: spec.ports[0].port: Invalid value");
+    expect((await preview(oneFile(service.replace("ports", "prots")))).preview?.problems).toEqual([
+      "app.yaml, line 5: Service web: unknown field spec.prots. Check its spelling and indentation",
+    ]);
+    expect(await names("/api/v1/namespaces")).not.toContain("shop");
+
+    const role = `{apiVersion: rbac.authorization.k8s.io/v1, kind: Role, metadata: {name: ann}, rules: [{apiGroups: [""], resources: [configmaps], verbs: ["*"]}, {apiGroups: [""], resources: [secrets], verbs: [get]}]}`;
+    const binding = `{apiVersion: rbac.authorization.k8s.io/v1, kind: RoleBinding, metadata: {name: ann}, roleRef: {apiGroup: rbac.authorization.k8s.io, kind: Role, name: ann}, subjects: [{kind: User, name: ann}]}`;
+    expect((await apply(oneFile(`${binding}\n---\n${role}`))).at(-1)).toBe("ok");
+    expect(await apply(oneFile(`${configMap("a")}\n---\n${secret("x")}`), "ann")).toEqual([
+      "error: nothing was changed, because you do not have the right to create secrets in the namespace default. Ask an administrator for it",
+      "failed",
+    ]);
+    expect(await names("/api/v1/namespaces/default/configmaps")).not.toContain("a");
+    expect((await apply(oneFile(shop("nginx:1")), "ann")).at(-1)).toBe("failed");
+    expect(await names("/api/v1/namespaces")).not.toContain("shop");
+    expect(await apply(oneFile(configMap("a")), "ann")).toEqual(["created ConfigMap/a", "ok"]);
+    expect((await auditLog()).at(-2)).toMatchObject({
+      verb: "create",
+      user: { username: "ann" },
+      objectRef: { resource: "configmaps" },
+      responseStatus: { code: 201 },
+    });
+    expect(await (await send("/api/v1/namespaces/default/configmaps/a")).json()).toMatchObject({
+      metadata: { managedFields: [{ manager: "ann (console)" }] },
+    });
+
+    const status = async (headers: Record<string, string>, body: unknown = invalid) =>
+      (await send("/wherry/v1/deploy/preview", body, headers)).status;
+    expect(await status({ "impersonate-user": "system:node:boat", "impersonate-group": "system:nodes" })).toBe(403);
+    expect(await status({ "impersonate-user": "system:anonymous" })).toBe(403);
+    expect(await status({ authorization: "Bearer wrong" })).toBe(401);
+    expect(await status({}, { files: [{ path: "a" }] })).toBe(400);
+    expect(await status({}, oneFile("#".repeat(1_000_000)))).toBe(413);
+  });
+});
+
+test("a new namespace is deleted again if its admission rejects an object", async () => {
+  await simulate(5, async (sim) => {
+    const { apply, names } = await startCluster(sim);
+    const namespace = `{apiVersion: v1, kind: Namespace, metadata: {name: shop, labels: {pod-security.kubernetes.io/enforce: restricted}}}`;
+    const pod = `{apiVersion: v1, kind: Pod, metadata: {name: p}, spec: {containers: [{name: c, image: "nginx:1"}]}}`;
+    const events = await apply(oneFile([configMap("a"), pod, namespace].join("\n---\n"), { namespace: "shop" }));
+    expect(events).toEqual([expect.stringMatching(/^error: nothing was changed.*violates PodSecurity/), "failed"]);
+    await sim.clock.advance(30_000);
+    expect(await names("/api/v1/namespaces")).not.toContain("shop");
+  });
+});
+
+test("an apply goes on after its client disconnects, and one user cannot start many", async () => {
+  await simulate(6, async (sim) => {
+    const { send, names } = await startCluster(sim);
+    const statuses: number[] = [];
+    for (const name of ["a", "b", "c", "d"]) {
+      const response = await send("/wherry/v1/deploy/apply", oneFile(shop("nginx:1"), { name }));
+      statuses.push(response.status);
+      for await (const _ of bodyChunks(response.body)) break;
+    }
+    expect(statuses).toEqual([200, 200, 200, 429]);
+    await sim.clock.advance(20_000);
+    expect(await names(deployments("c"))).toEqual(["db", "web"]);
+  });
+});
+
+test("generated variables are the same in a preview, its apply and later edits, and outlive a trashed volume", async () => {
+  await simulate(7, async (sim) => {
+    const { apply, preview, names, send } = await startCluster(sim);
+    const template = (image: string, rest: Partial<DeployRequest> = {}) =>
+      oneFile(
+        `name: shop\nservices: {db: {image: "${image}", volumes: ["data:/data"], environment: [PASSWORD=$SERVICE_PASSWORD_DB]}}`,
+        rest,
+      );
+    const stream = async (action: string, more = {}) => {
+      const response = await send(`/wherry/v1/deploy/${action}`, { namespace: "shop", project: "shop", ...more });
+      expect(await sim.clock.complete(response.text(), 600_000)).toContain('{"type":"done","isOk":true}');
+    };
+    const { digest } = (await preview(template("nginx:1"))).preview ?? {};
+    expect((await apply(template("nginx:1", { digest }))).at(-1)).toBe("ok");
+    const created = await names(secrets);
+    expect(created).toContain("wherry-generated-shop");
+    expect((await preview(template("nginx:2"))).changed).toEqual(["change Deployment/db"]);
+    expect(await apply(template("nginx:1", { recreate: true }))).toContain("configured Deployment/db");
+    await stream("stop");
+    expect(await names("/api/v1/namespaces/shop/pods")).toEqual([]);
+    await stream("start");
+
+    await stream("remove", { forgets: true });
+    expect(await names(secrets)).toEqual(["wherry-generated-shop"]);
+    expect((await apply(template("nginx:1"))).at(-1)).toBe("ok");
+    expect(await names(secrets)).toEqual(created);
+    for (const action of ["preview-removal", "remove"]) {
+      const request = { namespace: "shop", project: "shop" };
+      const response = await send(`/wherry/v1/deploy/${action}`, request, { "impersonate-user": "ann" });
+      expect(await sim.clock.complete(response.text(), 600_000)).toContain("do not have the right to list");
+    }
+    await stream("remove", { forgets: true, volumes: true });
+    await stream("remove", { forgets: true, volumes: true });
+    expect([await names(secrets), await names(deployments("shop"))]).toEqual([["wherry-generated-shop"], []]);
+
+    await apply(oneFile('name: shop\nservices: {web: {image: "nginx:1", environment: [KEY=$SERVICE_PASSWORD_DB]}}'));
+    await stream("remove", { forgets: true, volumes: true });
+    expect(await names(secrets)).toEqual([]);
+  });
+});
+
+test("a stopped project keeps one writer, its password and its saved files", async () => {
+  await simulate(8, async (sim) => {
+    const { apply, names, send } = await startCluster(sim);
+    const project = (service: string, variables: Record<string, string> = { SERVICE_PASSWORD_DB: "mine" }) =>
+      oneFile(
+        `name: shop\nservices: {${service}: {image: "nginx:1", volumes: ["data:/data"], environment: [PASSWORD=$SERVICE_PASSWORD_DB]}}`,
+        { variables },
+      );
+    const run = async (action: string) => {
+      const response = await send(`/wherry/v1/deploy/${action}`, { namespace: "shop", project: "shop" });
+      return sim.clock.complete(response.text(), 600_000);
+    };
+    await apply(project("db"));
+    await run("stop");
+    expect((await apply(project("pg"))).at(-1)).toBe("ok");
+    expect(await run("start")).toContain("db is not started");
+    expect(await names("/api/v1/namespaces/shop/pods")).toEqual([expect.stringMatching(/^pg-/)]);
+
+    const savedFiles = async () => (await send(`${secrets}/wherry-deploy-shop`)).text();
+    const before = await savedFiles();
+    expect((await apply(oneFile(configMap("a"), { name: "shop", namespace: "shop" }))).at(-1)).toBe("ok");
+    expect(await savedFiles()).toBe(before);
+
+    await run("remove");
+    expect((await apply(project("pg", {})))[0]).toContain("SERVICE_PASSWORD_DB has no value");
+  });
+});

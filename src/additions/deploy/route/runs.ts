@@ -1,0 +1,84 @@
+/**
+ * The applies, removals, stops and starts of this server, with their events. A client can lose its connection at any
+ * time, so a run belongs to the server and not to a response: a client that has named its run can follow it again.
+ */
+import type { Clock, Timer } from "../../../env/clock.ts";
+import type { ApplyEvent } from "./protocol.ts";
+
+/** Proxies close connections that are idle for long, and a dependency can take minutes. */
+const keepAliveMs = 15_000;
+const maxFinishedRuns = 50;
+
+/** A run never waits for a client. Its last event is "done". */
+export type Work = (send: (event: ApplyEvent) => void) => Promise<void>;
+
+export class Run {
+  readonly #clock: Clock;
+  readonly #lines: string[] = [];
+  readonly #followers = new Set<() => void>();
+  #isFinished = false;
+
+  constructor(clock: Clock, work: Work) {
+    this.#clock = clock;
+    const notify = () => {
+      for (const follower of this.#followers) follower();
+    };
+    const finish = () => {
+      this.#isFinished = true;
+      notify();
+    };
+    work((event) => {
+      this.#lines.push(`${JSON.stringify(event)}\n`);
+      notify();
+    }).then(finish, finish);
+  }
+
+  get isFinished(): boolean {
+    return this.#isFinished;
+  }
+
+  /** All events from the first one, as lines of JSON. */
+  stream(): ReadableStream<Uint8Array> {
+    let sent = 0;
+    let timer: Timer | undefined;
+    let flush: () => void;
+    const stop = () => {
+      timer?.cancel();
+      this.#followers.delete(flush);
+    };
+    return new ReadableStream<Uint8Array>({
+      start: (controller) => {
+        flush = () => {
+          controller.enqueue(new TextEncoder().encode(this.#lines.slice(sent).join("") || "\n"));
+          sent = this.#lines.length;
+          timer?.cancel();
+          timer = this.#clock.schedule(keepAliveMs, flush);
+          if (!this.#isFinished) return;
+          stop();
+          controller.close();
+        };
+        this.#followers.add(flush);
+        flush();
+      },
+      cancel: stop,
+    });
+  }
+}
+
+/** Only the user who started a run can find it. */
+export class NamedRuns {
+  readonly #runs = new Map<string, Run>();
+
+  find(user: string, id: string): Run | undefined {
+    return this.#runs.get(JSON.stringify([user, id]));
+  }
+
+  /** Calls `start` unless the run exists, so that a client can repeat a request whose response it has lost. */
+  findOrStart(user: string, id: string, start: () => Run): Run {
+    const run = this.find(user, id) ?? start();
+    this.#runs.set(JSON.stringify([user, id]), run);
+    const finished = [...this.#runs].filter(([, { isFinished }]) => isFinished);
+    for (const [key] of finished.slice(0, -maxFinishedRuns)) this.#runs.delete(key);
+    return run;
+  }
+}

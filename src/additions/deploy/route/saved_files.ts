@@ -1,0 +1,73 @@
+/** Keeps the files and variables of a deployment in a Secret in its namespace, so that a user can edit them later. */
+import { z } from "zod";
+import { type RestClient, resourcePath } from "../../../client/rest/api_connection.ts";
+import { type AnyObject, findObject } from "../../../client/rest/object.ts";
+import { secretKind } from "../../../kinds/core/secret.ts";
+import { isForbidden } from "../../../kinds/meta/status_error.ts";
+import { equalJson } from "../../../lib/json/fields.ts";
+import { isRecord } from "../../../lib/record.ts";
+import type { ObjectRef } from "../manifest.ts";
+import { limits } from "../read/input.ts";
+import { type DeployRequest, savedFilesLabel, savedFilesSecret, savedObjectsKey, savedRequestKey } from "./protocol.ts";
+
+const Objects = z.array(
+  z.object({ apiVersion: z.string(), kind: z.string(), namespace: z.string().optional(), name: z.string() }),
+);
+
+export interface SavedName {
+  readonly namespace: string;
+  readonly name: string;
+}
+
+const pathOf = ({ namespace, name }: SavedName) => resourcePath(secretKind, namespace, savedFilesSecret(name));
+const encoded = (value: unknown) => Buffer.from(JSON.stringify(value)).toString("base64");
+
+/** The objects that earlier versions of the files defined. Empty if the user may not read the Secret. */
+export async function savedObjects(api: RestClient, saved: SavedName): Promise<ObjectRef[]> {
+  const secret = await findObject(api, pathOf(saved)).catch((error: unknown) => {
+    if (!isForbidden(error)) throw error;
+    return undefined;
+  });
+  return objectsIn(secret, saved.namespace);
+}
+
+/** The objects that a Secret with saved files lists. */
+export function objectsIn(secret: AnyObject | undefined, ownNamespace: string): ObjectRef[] {
+  if (!isRecord(secret?.data)) return [];
+  try {
+    const value: unknown = JSON.parse(Buffer.from(String(secret.data[savedObjectsKey]), "base64").toString());
+    const objects = Array.isArray(value) ? Objects.parse(value.slice(0, 2 * limits.objects)) : [];
+    // The editors of this namespace can write the list.
+    return objects.filter(({ namespace }) => namespace === ownNamespace);
+  } catch {
+    return [];
+  }
+}
+
+/** Never replaces a Secret that was created in another way. */
+export async function saveFiles(
+  api: RestClient,
+  saved: SavedName,
+  { files, paths, variables, profiles, name: deployment, namespace }: DeployRequest,
+  objects: readonly ObjectRef[],
+): Promise<void> {
+  const name = savedFilesSecret(saved.name);
+  const present = await findObject(api, pathOf(saved));
+  if (present !== undefined && present.metadata?.labels?.[savedFilesLabel] !== saved.name)
+    throw new Error(`the Secret ${name} exists and is used for something else`);
+  const request = { files, paths, variables, profiles, name: deployment, namespace };
+  const before = isRecord(present?.data) ? present.data : {};
+  const data = { ...before, [savedRequestKey]: encoded(request), [savedObjectsKey]: encoded(objects) };
+  if (equalJson(before, data)) return;
+  const body: AnyObject = {
+    apiVersion: "v1",
+    kind: "Secret",
+    metadata: present?.metadata ?? { name, labels: { [savedFilesLabel]: saved.name } },
+    data,
+  };
+  await api.json(
+    present === undefined
+      ? { method: "POST", path: resourcePath(secretKind, saved.namespace), body }
+      : { method: "PUT", path: pathOf(saved), body },
+  );
+}

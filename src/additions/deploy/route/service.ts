@@ -1,0 +1,255 @@
+/** Runs previews, applies and removals for the callers of the deploy route, within limits. */
+import type { RestClient } from "../../../client/rest/api_connection.ts";
+import { type Clock, sleep } from "../../../env/clock.ts";
+import { describeError, type Log } from "../../../env/log.ts";
+import type { Random } from "../../../env/random.ts";
+import { StatusError } from "../../../kinds/meta/status_error.ts";
+import { applyBundle } from "../apply.ts";
+import { type Bundle, readInThisProcess, resolveBundle } from "../bundle.ts";
+import { userManager } from "../change_author.ts";
+import { keepingGuests } from "../compose/running_services.ts";
+import { type DeployContext, DeployError, type DeployEvent, HazardError } from "../context.ts";
+import { missingRight } from "../failure_text.ts";
+import { readWithGenerated, readWithPlaceholders } from "../generated_values.ts";
+import { refOf } from "../manifest.ts";
+import { type Preview, type PreviewOptions, preview } from "../preview.ts";
+import type { Reader, ReadResult } from "../read/input.ts";
+import { readRecord } from "../record/store.ts";
+import { applyRemoval, previewRemoval } from "../remove.ts";
+import { startProject, stopProject } from "../stop_start.ts";
+import { addToHistory, logOf } from "./history.ts";
+import type {
+  DeployRequest,
+  Inspection,
+  PreviewResponse,
+  ProjectRequest,
+  RemoveRequest,
+  StartRequest,
+} from "./protocol.ts";
+import { inputOf } from "./request.ts";
+import { Run } from "./runs.ts";
+import { type SavedName, savedObjects, saveFiles } from "./saved_files.ts";
+import { joinDigest, seededRandom, splitDigest } from "./seed.ts";
+
+export interface DeployServiceOptions {
+  readonly clock: Clock;
+  readonly log: Log;
+  readonly random: Random;
+  readonly read?: Reader | undefined;
+  /** Aborted when the server stops. */
+  readonly signal: AbortSignal;
+}
+
+export interface Caller {
+  readonly name: string;
+  readonly api: RestClient;
+}
+
+type Variables = Readonly<Record<string, string>>;
+
+const [maxRequests, maxRequestsOfUser] = [8, 3];
+/** The API server responds with 504 after a minute. */
+const previewTimeoutMs = 55_000;
+const applyTimeoutMs = 30 * 60_000;
+const howToPrune = "go back and select the option to delete what is no longer in the files";
+
+export class DeployService {
+  readonly #options: DeployServiceOptions;
+  /** The caller of each request that is in flight. */
+  readonly #callers: string[] = [];
+
+  constructor(options: DeployServiceOptions) {
+    this.#options = options;
+  }
+
+  inspect(caller: Caller, request: DeployRequest): Promise<Inspection> {
+    const run = this.#admit(caller, previewTimeoutMs);
+    return run(async () => {
+      // The user may not have entered a name yet, and the needed files are known only after a complete conversion.
+      const read = await readWithPlaceholders(this.#reader(request, "unnamed"), request.variables ?? {});
+      return { ...inspectionOf(read), project: read.project === "unnamed" ? undefined : read.project };
+    });
+  }
+
+  preview(caller: Caller, request: DeployRequest): Promise<PreviewResponse> {
+    const run = this.#admit(caller, previewTimeoutMs);
+    return run(async (context) => {
+      const { seed } = splitDigest(request.digest, this.#options.random);
+      let inspection: Inspection = { variables: [], missingFiles: [] };
+      try {
+        const { bundle, options } = await this.#load(context, request, seed, (read) => {
+          inspection = inspectionOf(read);
+        });
+        const result = await preview(context, bundle, options);
+        const hasGenerated = Object.keys(bundle.generated ?? {}).length > 0;
+        return {
+          ...inspection,
+          preview: hasGenerated ? { ...result, digest: joinDigest(result.digest, seed) } : result,
+        };
+      } catch (error) {
+        if (!(error instanceof DeployError)) throw error;
+        return { ...inspection, problem: error.message };
+      }
+    });
+  }
+
+  apply(caller: Caller, request: DeployRequest): Run {
+    return this.#start(caller, (context) => this.#apply(context, caller, request));
+  }
+
+  previewRemoval(caller: Caller, request: RemoveRequest): Promise<Preview> {
+    return this.#admit(
+      caller,
+      previewTimeoutMs,
+    )((context) =>
+      previewRemoval(context, request).catch((error: unknown) => {
+        // The preview lists its problems. Only a missing right prevents it.
+        throw error instanceof DeployError ? new StatusError(403, "Forbidden", error.message) : error;
+      }),
+    );
+  }
+
+  remove(caller: Caller, request: RemoveRequest): Run {
+    return this.#start(
+      caller,
+      async (context) => (await applyRemoval(context, request, { digest: request.digest })).isOk,
+    );
+  }
+
+  stop(caller: Caller, request: ProjectRequest): Run {
+    return this.#start(caller, (context) => stopProject(context, request).then(() => true));
+  }
+
+  start(caller: Caller, request: StartRequest): Run {
+    return this.#start(caller, (context) => startProject(context, request));
+  }
+
+  /** Throws StatusError 429 if too many requests are in flight. All later failures are events. */
+  #start(caller: Caller, work: (context: DeployContext) => Promise<boolean>): Run {
+    const run = this.#admit(caller, applyTimeoutMs);
+    return new Run(this.#options.clock, async (send) => {
+      const manager = userManager(caller.name, "console");
+      const isOk = await run((context) => work({ ...context, manager, report: send })).catch((error: unknown) => {
+        const text = missingRight(error) ?? describeError(error);
+        send(error instanceof HazardError ? { type: "error", text, hazards: error.hazards } : { type: "error", text });
+        return false;
+      });
+      send({ type: "done", isOk });
+    });
+  }
+
+  async #apply(context: DeployContext, caller: Caller, request: DeployRequest): Promise<boolean> {
+    const { digest, seed } = splitDigest(request.digest, this.#options.random);
+    const { bundle, saved, options } = await this.#load(context, request, seed);
+    const events: DeployEvent[] = [];
+    const report = (event: DeployEvent) => {
+      events.push(event);
+      return context.report(event);
+    };
+    const remember = async (isOk: boolean) => {
+      const entry = {
+        at: new Date(this.#options.clock.now()).toISOString(),
+        user: caller.name,
+        isOk,
+        log: logOf(events),
+      };
+      // The history is a convenience, so a missing right to Secrets does not change the result.
+      if (saved !== undefined) await addToHistory(context.api, saved, entry).catch(() => undefined);
+    };
+    const onChecked = async ({ changes }: Preview) => {
+      if (saved === undefined) return;
+      const orphans = changes.filter(({ action }) => action === "orphan").map(({ object }) => object);
+      const objects = bundle.project === undefined ? [...bundle.manifests.map(refOf), ...orphans] : [];
+      await saveFiles(context.api, saved, request, objects).catch((error: unknown) => {
+        const text = `the files are not saved for later editing: ${missingRight(error) ?? describeError(error)}`;
+        return context.report({ type: "note", text });
+      });
+    };
+    const { isOk } = await applyBundle({ ...context, report }, bundle, { ...options, digest, onChecked }).catch(
+      async (error: unknown) => {
+        events.push({ type: "error", text: describeError(error) });
+        await remember(false);
+        throw error;
+      },
+    );
+    await remember(isOk);
+    const fields = { area: "deploy", user: caller.name, namespace: bundle.namespace, name: saved?.name, isOk };
+    this.#options.log.info("applied a user's files", fields);
+    return isOk;
+  }
+
+  /** Rejects with DeployError. `onRead` gets the result of each reading. */
+  async #load({ api }: DeployContext, request: DeployRequest, seed: string, onRead?: (read: ReadResult) => void) {
+    const readInput = keepingGuests(api, this.#options.read ?? readInThisProcess, request.namespace);
+    const reader = async (variables: Variables) => {
+      const read = await readInput({ ...inputOf(request), variables });
+      onRead?.(read);
+      return read;
+    };
+    const { variables = {}, namespace } = request;
+    const { read, generated } = await readWithGenerated(api, seededRandom(seed), reader, variables, namespace);
+    const { bundle, saved, previous } = await resolve(api, read, request);
+    const { allow, prune: prunes, recreate = false } = request;
+    const options: PreviewOptions = { previous, allow, prunes, howToPrune, mustRecreate: () => recreate };
+    return { bundle: { ...bundle, generated }, saved, options };
+  }
+
+  #reader(request: DeployRequest, defaultProject: string): (variables: Variables) => Promise<ReadResult> {
+    return (variables) => (this.#options.read ?? readInThisProcess)({ ...inputOf(request), variables, defaultProject });
+  }
+
+  /** Takes a slot, which the returned function releases. It must be called exactly once. */
+  #admit({ name, api }: Caller, timeoutMs: number) {
+    const { clock, signal: stopSignal } = this.#options;
+    const callers = this.#callers;
+    if (callers.length >= maxRequests || callers.filter((other) => other === name).length >= maxRequestsOfUser)
+      throw new StatusError(429, "TooManyRequests", "too many deployments are in progress. Try again in a moment", {
+        retryAfterSeconds: 5,
+      });
+    callers.push(name);
+    return async <T>(work: (context: DeployContext) => Promise<T>): Promise<T> => {
+      const stop = new AbortController();
+      const stopWith = (cause: string) => () =>
+        stop.abort(new StatusError(504, "Timeout", `${cause}. Try again: applied objects are not changed twice`));
+      const stopping = stopWith("the server is stopping");
+      const timer = clock.schedule(timeoutMs, stopWith(`the request did not finish within ${timeoutMs / 1000} s`));
+      stopSignal.addEventListener("abort", stopping);
+      try {
+        return await work({ api: paced(api, clock, stop.signal), clock, report: () => undefined, signal: stop.signal });
+      } finally {
+        timer.cancel();
+        stopSignal.removeEventListener("abort", stopping);
+        callers.splice(callers.indexOf(name), 1);
+      }
+    };
+  }
+}
+
+/** Requests inside the server need no I/O, so hundreds in a row would not let the event loop run Raft. */
+export function paced(api: RestClient, clock: Clock, stop: AbortSignal): RestClient {
+  const within = (signal: AbortSignal | undefined) => (signal === undefined ? stop : AbortSignal.any([stop, signal]));
+  return {
+    server: api.server,
+    json: (request, signal) => sleep(clock, 0).then(() => api.json(request, within(signal))),
+    stream: (request, signal) => api.stream(request, within(signal)),
+  };
+}
+
+function inspectionOf({ problem, project, variables, missingFiles, unusedFiles }: ReadResult): Inspection {
+  return { problem, project, variables, missingFiles, unusedFiles };
+}
+
+async function resolve(api: RestClient, read: ReadResult, request: DeployRequest) {
+  const bundle: Bundle = await resolveBundle(api, read, request.namespace);
+  const name = bundle.project ?? request.name;
+  if (name && !/^[a-z0-9]([a-z0-9-]*[a-z0-9])?$/.test(name))
+    throw new DeployError(`"${name}" is not a valid name: use lower-case letters, digits and hyphens`);
+  const namespace = bundle.manifests.find((manifest) => manifest.namespace)?.namespace ?? bundle.namespace;
+  const saved: SavedName | undefined = name ? { namespace, name } : undefined;
+  if (name && bundle.project === undefined && (await readRecord(api, { type: "compose", name, namespace }))) {
+    const note = `the files are not saved for later editing, because the Compose project ${name} has this name`;
+    return { bundle: { ...bundle, name, notes: [...bundle.notes, note] }, saved: undefined, previous: [] };
+  }
+  const previous = saved !== undefined && bundle.project === undefined ? await savedObjects(api, saved) : [];
+  return { bundle: bundle.project === undefined ? { ...bundle, name: saved?.name } : bundle, saved, previous };
+}

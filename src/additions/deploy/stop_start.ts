@@ -1,0 +1,81 @@
+/** Stops, starts and restarts a project's services without its files: it locks, observes, plans and executes. */
+import type { RestClient } from "../../client/rest/api_connection.ts";
+import { type DeployContext, DeployError, HazardError } from "./context.ts";
+import { waitForDependencies } from "./execute/dependencies.ts";
+import { stopHolder, withLock } from "./execute/lock.ts";
+import { reportOutcomes } from "./execute/outcome.ts";
+import { inspectThroughApi, pinnedImages } from "./execute/pinned_images.ts";
+import { runGroups } from "./execute/run_groups.ts";
+import { startWorkload, stopWorkload } from "./execute/run_steps.ts";
+import { refOf } from "./manifest.ts";
+import { hazardText } from "./plan/hazard.ts";
+import type { LiveObject } from "./plan/plan.ts";
+import { planRunState, type RunPlan, type RunRequest, type RunStep } from "./plan/run_state.ts";
+import { observeRunState } from "./record/observe.ts";
+import type { ProjectRequest, StartRequest } from "./route/protocol.ts";
+
+export interface RunOptions {
+  /** It is a part of `up`. Otherwise, only a stop interrupts the deploy that has the lock. */
+  readonly isDeploy?: boolean | undefined;
+  /** Called before the first change. Resolves to the images that containers get in place of their own, by name. */
+  readonly imagesFor?: ((starting: readonly LiveObject[]) => Promise<ReadonlyMap<string, string>>) | undefined;
+  /** Wraps each step. A step's dependencies are met when this is called. */
+  readonly around?: ((step: RunStep, perform: () => Promise<void>, signal?: AbortSignal) => Promise<void>) | undefined;
+}
+
+/** It only reads. Rejects with DeployError if the plan has a problem or an unconfirmed hazard. */
+export async function checkRunState(api: RestClient, request: RunRequest): Promise<RunPlan> {
+  const plan = planRunState(await observeRunState(api, request), request);
+  const open = plan.hazards.filter(({ id }) => !request.allow?.includes(id));
+  const problems = [...plan.problems, ...open.map(hazardText)];
+  if (problems.length === 0) return plan;
+  const message = `nothing was changed:\n  ${problems.join("\n  ")}`;
+  throw open.length > 0 ? new HazardError(message, open) : new DeployError(message);
+}
+
+/** Resolves to the workloads that it has started. If steps fail, it runs the unrelated ones and then rejects. */
+export function changeRunState(
+  given: DeployContext,
+  request: RunRequest,
+  { isDeploy = false, imagesFor, around = (_, perform) => perform() }: RunOptions = {},
+): Promise<LiveObject[]> {
+  const { namespace, project: name, graceSeconds } = request;
+  const isStop = request.action === "stop";
+  const work = async (context: DeployContext) => {
+    const { groups, awaited, notes } = await checkRunState(context.api, request);
+    for (const text of notes) await context.report({ type: "note", text });
+    const starting = groups.flat().flatMap(({ type, target }) => (type === "start" ? [target] : []));
+    const images = (await imagesFor?.(starting)) ?? new Map<string, string>();
+    const run = async (step: RunStep) => {
+      context.signal?.throwIfAborted();
+      if (step.type === "start") await awaitDependencies(context, step.target, awaited);
+      const perform = () =>
+        step.type === "stop" ? stopWorkload(context, step, graceSeconds) : startWorkload(context, step, images);
+      await around(step, perform, context.signal);
+      await context.report({ type: "object", object: refOf(step.target), action: "configured" });
+    };
+    await runGroups(context, groups, run);
+    return starting;
+  };
+  const holder = isStop ? stopHolder : given.holder;
+  return withLock({ ...given, holder }, { namespace, name }, work, { takesOver: isStop || isDeploy });
+}
+
+async function awaitDependencies(context: DeployContext, workload: LiveObject, awaited: readonly LiveObject[]) {
+  const needs = await waitForDependencies(context, workload, awaited, new Map());
+  if (needs !== "met")
+    throw new Error(
+      `${workload.name} was not started because ${needs.failed} ${needs.problem ?? "failed"}. For details, run: wherry why ${needs.failed} -n ${workload.namespace}`,
+    );
+}
+
+/** The console's Stop. Resolves when no pod of the project runs. */
+export async function stopProject(context: DeployContext, request: ProjectRequest): Promise<void> {
+  await changeRunState(context, { ...request, action: "stop" });
+}
+
+/** The console's Start. Resolves to false if a service did not start. */
+export async function startProject(context: DeployContext, request: StartRequest): Promise<boolean> {
+  const imagesFor: RunOptions["imagesFor"] = (starting) => pinnedImages(context, starting, inspectThroughApi(context));
+  return reportOutcomes(context, await changeRunState(context, { ...request, action: "resume" }, { imagesFor }));
+}

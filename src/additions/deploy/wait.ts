@@ -1,0 +1,77 @@
+import { query, resourcePath } from "../../client/rest/api_connection.ts";
+import { type AnyObject, anyObject, findObject } from "../../client/rest/object.ts";
+import { watchEvents } from "../../client/rest/watch.ts";
+import { sleep } from "../../env/clock.ts";
+import { StatusError } from "../../kinds/meta/status_error.ts";
+import type { DeployContext } from "./context.ts";
+import type { Target } from "./manifest.ts";
+
+type Waiter = Omit<DeployContext, "report">;
+
+/**
+ * Calls `seen` with the current object (undefined if it does not exist) and after each change, until `seen` returns
+ * true. Resolves to false if `timeoutMs` passes first; Infinity disables the timeout. Rejects if `seen` throws.
+ */
+export async function waitForObject(
+  context: Waiter,
+  target: Target,
+  timeoutMs: number,
+  seen: (object: AnyObject | undefined) => boolean | Promise<boolean>,
+): Promise<boolean> {
+  const controller = new AbortController();
+  const signal =
+    context.signal === undefined ? controller.signal : AbortSignal.any([controller.signal, context.signal]);
+  const timer = Number.isFinite(timeoutMs) ? context.clock.schedule(timeoutMs, () => controller.abort()) : undefined;
+  try {
+    for await (const object of statesOf(context, target, signal)) if (await seen(object)) return true;
+    context.signal?.throwIfAborted();
+    return false;
+  } finally {
+    timer?.cancel();
+    controller.abort();
+  }
+}
+
+/**
+ * Ends with `signal`. If a server that has responded once becomes unreachable, for example during a restart or a
+ * failover, the request is retried every second.
+ */
+async function* statesOf(
+  context: Waiter,
+  { kind, namespace, name }: Target,
+  signal: AbortSignal,
+): AsyncGenerator<AnyObject | undefined> {
+  const { api } = context;
+  let reached = false;
+  do {
+    try {
+      const object = await findObject(api, resourcePath(kind, namespace, name), signal);
+      reached = true;
+      yield object;
+      if (signal.aborted) return;
+      // If the object does not exist yet, a watch without a resourceVersion still reports one that was just created.
+      const resourceVersion = object?.metadata?.resourceVersion;
+      const request = {
+        method: "GET",
+        path: resourcePath(kind, namespace),
+        query: query({ fieldSelector: `metadata.name=${name}`, resourceVersion }),
+      } as const;
+      for await (const event of watchEvents(api, request, signal))
+        if (event.type !== "BOOKMARK") yield event.type === "DELETED" ? undefined : anyObject(event.object);
+      // The server closed the watch, so read the object again and start a new watch.
+    } catch (error) {
+      const isRejected = error instanceof StatusError;
+      if (signal.aborted && !isRejected) return;
+      if (isRejected ? error.code < 500 && error.code !== 410 : !reached) throw error;
+      if (!isRejected || error.code !== 410) await sleep(context.clock, 1000, signal);
+    }
+  } while (!signal.aborted);
+}
+
+/** Resolves when the object with this UID is gone. Rejects after `timeoutMs`. */
+export async function waitForDeletion(context: Waiter, target: Target, uid: string, timeoutMs: number): Promise<void> {
+  const isGone = (object: AnyObject | undefined) =>
+    object === undefined || (uid !== "" && object.metadata?.uid !== uid);
+  if (!(await waitForObject(context, target, timeoutMs, isGone)))
+    throw new Error(`timed out waiting for the condition on ${target.kind.plural}/${target.name}`);
+}

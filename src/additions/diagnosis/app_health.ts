@@ -1,0 +1,179 @@
+/** The one definition of an app's health, used by `why`, `doctor`, `status` and the console. Pure. See DESIGN.md. */
+import type { Job } from "../../kinds/batch/job.ts";
+import { podSummary } from "../../kinds/core/pod/columns.ts";
+import type { Pod } from "../../kinds/core/pod.ts";
+import { servesUnready } from "../../kinds/core/service/annotations.ts";
+import type { Observed } from "../../kinds/kind.ts";
+import { timeMs } from "../../kinds/meta/timestamp.ts";
+import { ingressProblems } from "./causes/ingress_causes.ts";
+import { serviceProblems } from "./causes/service_causes.ts";
+import { closedRouteCauses } from "./closed_routes.ts";
+import type { Cause, HealthState } from "./diagnosis.ts";
+import type { RolloutStatus } from "./observation.ts";
+import {
+  crashed,
+  hasFinished,
+  isDone,
+  isPodFailing,
+  isRateLimit,
+  isReady,
+  isRejected,
+  isWithinGrace,
+  recentRestartMs,
+  statusesOf,
+} from "./pod_view.ts";
+import type { Problem, Reachability } from "./reachability.ts";
+
+export interface HealthInput extends Reachability {
+  /** "Deployment", "Pod". */
+  readonly kind: string;
+  readonly createdAt?: string | undefined;
+  /** The desired number of pods. Undefined: those that exist. */
+  readonly replicas: number | undefined;
+  /** The app itself if it is a Job, or the Jobs of a CronJob. */
+  readonly jobs?: readonly Observed<Job>[] | undefined;
+  readonly rollout?: RolloutStatus | undefined;
+}
+
+export interface Health {
+  readonly state: HealthState;
+  readonly ready: number;
+  readonly wanted: number;
+  /** Why the app is degraded, down or failed. It never quotes logs, probes or settings, which may hold secrets. */
+  readonly reason: string | undefined;
+  /** The app's pods, except for failed ones that a later pod or Job has superseded. */
+  readonly pods: readonly Observed<Pod>[];
+  /** Those of `pods` that are failing, and not just starting. */
+  readonly failingPods: readonly Observed<Pod>[];
+  /** The problems that prevent clients from reaching the pods. */
+  readonly unreachable: readonly Cause[];
+  /** Undefined if all pods have the current template. */
+  readonly rollout?: RolloutStatus | undefined;
+}
+
+export function appHealth(input: HealthInput): Health {
+  const { kind, nowMs, replicas, rollout } = input;
+  const isBatch = kind === "Job" || kind === "CronJob" || (kind === "Pod" && input.pods.some(runsOnce));
+  const job = lastEndedJob(input.jobs ?? []);
+  const active = input.pods.filter((pod) => !isDone(pod) && !hasFailed(pod));
+  const ready = active.filter(isReady).length;
+  const finished = input.pods.filter(hasFinished).length;
+  const wanted =
+    isBatch || replicas === undefined
+      ? Math.max(active.length, kind === "Pod" && input.pods.some(hasFailed) ? 1 : 0)
+      : Math.max(0, replicas - finished);
+  const isSuperseded = (pod: Observed<Pod>) =>
+    isBatch
+      ? job !== undefined && job.failure === undefined && createdMs(pod) <= job.endedMs
+      : ready >= wanted && (wanted === 0 || nowMs - failedMs(pod) > recentRestartMs);
+  const pods = input.pods.filter((pod) => !(hasFailed(pod) && isSuperseded(pod)));
+  const unhealthy = pods.filter((pod) => !isDone(pod) && isPodFailing(pod, nowMs));
+  const failingPods = unhealthy.filter((pod) => !isStarting(pod, nowMs));
+  const problems = reachabilityProblems({ ...input, pods });
+  const unreachable = problems.map(({ cause }) => cause);
+  const result = (state: HealthState, reason?: string): Health => ({
+    state,
+    ready,
+    wanted,
+    reason,
+    pods,
+    failingPods,
+    unreachable,
+    rollout,
+  });
+
+  const worst = failingPods.find((pod) => !hasFailed(pod)) ?? failingPods[0];
+  const stall = rollout?.state === "stalled" ? rollout.reason : undefined;
+  const cause = worst === undefined ? stall : podProblem(worst);
+  const podsReason = `${ready} of ${wanted} pods ready${cause === undefined ? "" : `: ${cause}`}`;
+  if (job?.failure !== undefined) return result("failed", job.failure);
+  if (isBatch && worst !== undefined)
+    return result(kind === "Pod" && hasFailed(worst) ? "failed" : "degraded", podProblem(worst));
+  const waiting = active.length === 0 && replicas !== 0 ? input.jobs?.find(hasNoPodYet) : undefined;
+  if (waiting !== undefined) {
+    const isNew = isWithinGrace(waiting.status.startTime ?? waiting.metadata.creationTimestamp, nowMs, firstPodMs);
+    return { ...(isNew ? result("starting") : result("degraded", "its pods are not created")), wanted: 1 };
+  }
+  if (wanted === 0) return result(finished > 0 || job !== undefined ? "completed" : "stopped");
+
+  // A new workload has no pods yet, and the Recreate strategy creates them only when the old ones are gone.
+  const awaitsPods =
+    isWithinGrace(input.createdAt, nowMs) ||
+    input.pods.some(({ metadata }) => isWithinGrace(metadata.deletionTimestamp, nowMs));
+  const hasPodProblem = cause !== undefined || (active.length < wanted && !awaitsPods && unhealthy.length === 0);
+  // An operator's pod is one of several, and whether the others serve is unknown.
+  const isPart = kind === "Pod" && input.pods.some(({ metadata }) => metadata.ownerReferences?.some(isController));
+  const isRunning = ({ status }: Observed<Pod>) => status.containerStatuses?.every(({ state }) => state?.running);
+  const isServing = ready > 0 || (input.services.some(servesUnready) && active.some(isRunning));
+  if (hasPodProblem && !isServing) return result(isPart ? "degraded" : "down", podsReason);
+  const outage = problems.find(({ impact }) => impact === "down");
+  if (outage !== undefined) return result("down", outage.cause.summary);
+  if (hasPodProblem) return result("degraded", podsReason);
+  const partial = problems.find(({ impact }) => impact === "degraded");
+  if (partial !== undefined) return result("degraded", partial.cause.summary);
+  return result(ready < wanted || unhealthy.length > 0 || problems.length > 0 ? "starting" : "healthy");
+}
+
+function reachabilityProblems(input: Reachability): Problem[] {
+  return [
+    ...serviceProblems(input),
+    ...closedRouteCauses(input.closedRoutes ?? []).map((cause): Problem => ({ cause, impact: "down" })),
+    ...ingressProblems(input),
+  ];
+}
+
+const isController = ({ controller }: { readonly controller?: boolean | undefined }) => controller === true;
+const hasFailed = ({ status }: Observed<Pod>) => status.phase === "Failed";
+const runsOnce = ({ spec }: Observed<Pod>) => spec.restartPolicy === "Never" || spec.restartPolicy === "OnFailure";
+const createdMs = ({ metadata }: Observed<Pod> | Observed<Job>) => timeMs(metadata.creationTimestamp) ?? 0;
+
+function failedMs(pod: Observed<Pod>): number {
+  const changes = (pod.status.conditions ?? []).map(({ lastTransitionTime }) => timeMs(lastTransitionTime) ?? 0);
+  return Math.max(createdMs(pod), ...changes);
+}
+
+/** A startup probe declares that the start is slow. It is still limited, because its threshold may be huge. */
+const slowStartMs = 10 * 60_000;
+
+function isStarting(pod: Observed<Pod>, nowMs: number): boolean {
+  const statuses = statusesOf(pod);
+  const hasError = statuses.some((one) => crashed(one) || /BackOff|Err|Invalid/.test(one.state?.waiting?.reason ?? ""));
+  if (hasFailed(pod) || hasError) return false;
+  if (isWithinGrace(pod.metadata.creationTimestamp, nowMs)) return true;
+  return statuses.some(({ state, started, restartCount }) => {
+    const startedAt = restartCount === 0 ? state?.running?.startedAt : undefined;
+    return isWithinGrace(startedAt, nowMs, started === false ? slowStartMs : undefined);
+  });
+}
+
+function podProblem(pod: Observed<Pod>): string {
+  if (isRejected(pod)) return `the node rejected the pod (${pod.status.reason})`;
+  if (statusesOf(pod).some(({ state }) => isRateLimit(state?.waiting?.message ?? "")))
+    return "the registry is rate-limiting image pulls";
+  const { status } = podSummary(pod);
+  return status !== "Running" ? status : isReady(pod) ? "a container restarted recently" : "running, but not ready";
+}
+
+const firstPodMs = 60_000;
+
+/** A Job has no condition for pods that the API server rejects. */
+function hasNoPodYet({ spec, status }: Observed<Job>): boolean {
+  const isHeld = spec.suspend === true || spec.parallelism === 0 || spec.managedBy !== undefined;
+  const hasEnded = status.conditions?.some(({ status }) => status === "True");
+  return !isHeld && !hasEnded && !status.active && !status.succeeded && !status.failed;
+}
+
+/** The newest finished Job, because a successful run supersedes earlier failures. */
+function lastEndedJob(jobs: readonly Observed<Job>[]) {
+  for (const job of jobs.toSorted((a, b) => createdMs(b) - createdMs(a))) {
+    const end = job.status.conditions?.find(
+      ({ type, status }) => status === "True" && (type === "Failed" || type === "Complete"),
+    );
+    if (end === undefined) continue;
+    return {
+      endedMs: timeMs(end.lastTransitionTime) ?? Number.POSITIVE_INFINITY,
+      failure: end.type === "Failed" ? end.message || end.reason || "cause unknown" : undefined,
+    };
+  }
+  return undefined;
+}

@@ -1,0 +1,49 @@
+import { expect, test } from "bun:test";
+import { ingressOf, stored } from "../../../ingress/objects.test_support.ts";
+import type { Event } from "../../../kinds/core/event_versions.ts";
+import { type CertificateInput, certificateStatus } from "./certificate_status.ts";
+
+const host = "shop.example.com";
+const paths = [host, `www.${host}`].map((one) => ({ host: one, to: "web" }));
+const managed = ingressOf("web", { paths, annotations: { "wherry.io/tls": "auto" } });
+const own = ingressOf("own", { paths, tls: [{ hosts: [host], secretName: "mine" }] });
+const at = (minute: number) => `2026-01-01T00:0${minute}:00Z`;
+
+function stateOf(ingress: typeof own, secret: CertificateInput["secret"], ...reports: (readonly [string, string])[]) {
+  const involvedObject = { uid: ingress.metadata.uid };
+  const events = reports.map(([reason, message], minute) =>
+    stored<Event>({ metadata: { name: reason }, involvedObject, reason, message, lastTimestamp: at(minute) }),
+  );
+  const status = certificateStatus({
+    ingress,
+    host,
+    events,
+    secret,
+    nowMs: Date.parse(ingress.metadata.creationTimestamp),
+  });
+  return status.state === "failing" ? status.reason : status.state;
+}
+
+test("a managed certificate is pending, then fails with the latest reason, and is ready when it is issued", () => {
+  const waits = ["CertificateWaits", `${host} has no address`] as const;
+  expect(stateOf(managed, null)).toBe("pending");
+  expect(stateOf(managed, null, waits)).toBe(waits[1]);
+  expect(stateOf(managed, {}, waits, ["CertificateMade", `for ${host}`])).toBe("ready");
+  expect(stateOf(managed, undefined, ["CertificateMade", `for ${host}`])).toBe("ready");
+  expect(stateOf(managed, { creationTimestamp: "2020-01-01T00:00:00Z" })).toBe("pending");
+  expect(stateOf(managed, { labels: { "wherry.io/tls": "internal" } })).toBe("pending");
+});
+
+test("the failure of another host does not affect this one", () => {
+  expect(
+    stateOf(managed, {}, ["CertificateMade", `for ${host}`], ["CertificateWaits", `www.${host} has no address`]),
+  ).toBe("ready");
+});
+
+test("the user's own certificate fails until its Secret is created or replaced", () => {
+  const unusable = ["TLSSecretUnusable", "wrong key"] as const;
+  expect(stateOf(own, null)).toBe("Secret mine does not exist");
+  expect(stateOf(own, {}, unusable)).toBe("wrong key");
+  expect(stateOf(own, { managedFields: [{ time: at(5) }] }, unusable)).toBe("ready");
+  expect(stateOf(ingressOf("plain", { paths }), null)).toBe("none");
+});

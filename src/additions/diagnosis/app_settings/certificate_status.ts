@@ -1,0 +1,73 @@
+/** The state of the certificate of one host of an Ingress, from its events and the metadata of its Secret. Pure. */
+import type { Event } from "../../../kinds/core/event_versions.ts";
+import type { Observed } from "../../../kinds/kind.ts";
+import type { ObjectMeta } from "../../../kinds/meta/meta.ts";
+import type { Ingress } from "../../../kinds/networking/ingress.ts";
+import type { DeepReadonly } from "../../../kinds/schema.ts";
+import { tlsAnnotation } from "../../wherry_api/networking/tls_annotation.ts";
+import { lastSeenMs } from "../pod_view.ts";
+
+export type CertificateStatus =
+  | { readonly state: "none" | "pending" | "ready" }
+  | { readonly state: "failing"; readonly reason: string };
+
+/** The Secret that holds the host's certificate. Undefined if the Ingress has no TLS for the host. */
+export function tlsSecretName({ metadata, spec: { tls = [] } }: Observed<Ingress>, host: string): string | undefined {
+  const wildcard = host.replace(/^[^.]+/, "*");
+  const entry = tls.find(({ hosts = [] }) => hosts.length === 0 || hosts.includes(host) || hosts.includes(wildcard));
+  const isManaged = metadata.annotations?.[tlsAnnotation] !== undefined && (entry !== undefined || tls.length === 0);
+  return entry?.secretName || (isManaged ? `${metadata.name}-tls` : undefined);
+}
+
+const issueFailures = ["CertificateWaits", "CertificateFailed", "CertificateRefused"];
+const secretFailures = ["TLSSecretUnusable", "TLSCertificateEnded", "TLSHostMismatch"];
+
+/** By then, an order has almost always been reported as issued or failed. */
+const firstOrderMs = 45_000;
+
+export interface CertificateInput {
+  readonly ingress: Observed<Ingress>;
+  readonly host: string;
+  readonly nowMs: number;
+  readonly events: readonly Observed<Event>[];
+  /** Null if the Secret does not exist. Undefined if the user may not read it. */
+  readonly secret: DeepReadonly<ObjectMeta> | null | undefined;
+}
+
+export function certificateStatus({ ingress, host, events, secret, nowMs }: CertificateInput): CertificateStatus {
+  const secretName = tlsSecretName(ingress, host);
+  if (secretName === undefined) return { state: "none" };
+  const { uid, annotations = {}, creationTimestamp } = ingress.metadata;
+  const mode = annotations[tlsAnnotation];
+  const otherHosts = (ingress.spec.rules ?? []).flatMap((rule) => (rule.host && rule.host !== host ? rule.host : []));
+  const isAboutHost = ({ message = "" }: Observed<Event>) =>
+    mentions(message, host) || !otherHosts.some((other) => mentions(message, other));
+  const failures = mode === undefined ? secretFailures : issueFailures;
+  // No event reports that the user's own Secret was repaired, so earlier events are ignored.
+  const writes = mode === undefined ? (secret?.managedFields ?? []) : [];
+  const changedMs = Math.max(0, ...writes.map(({ time }) => Date.parse(time ?? "") || 0));
+  const isFailure = (event: Observed<Event>) => failures.includes(event.reason ?? "") && lastSeenMs(event) >= changedMs;
+  const isSuccess = ({ reason = "" }: Observed<Event>) =>
+    mode !== undefined && ["CertificateMade", "CertificateKept", "CertificateNotManaged"].includes(reason);
+  // Event times have whole seconds, so a success wins over a failure of the same second.
+  const [last] = events
+    .filter((event) => event.involvedObject.uid === uid && (isFailure(event) || isSuccess(event)) && isAboutHost(event))
+    .sort((a, b) => lastSeenMs(b) - lastSeenMs(a) || Number(isSuccess(b)) - Number(isSuccess(a)));
+  if (last !== undefined && isFailure(last)) return { state: "failing", reason: last.message ?? "" };
+  if (mode === undefined) {
+    if (secret !== null) return { state: "ready" };
+    const isIssuedElsewhere = Object.keys(annotations).some((key) => key.startsWith("cert-manager.io/"));
+    return isIssuedElsewhere
+      ? { state: "pending" }
+      : { state: "failing", reason: `Secret ${secretName} does not exist` };
+  }
+  if (secret === undefined) return { state: last === undefined ? "pending" : "ready" };
+  // A Secret that an earlier Ingress of this name left behind may be for another host.
+  const isLeftOver = (secret?.creationTimestamp ?? creationTimestamp) < creationTimestamp;
+  const isUnconfirmed = isLeftOver && last === undefined && nowMs - Date.parse(creationTimestamp) < firstOrderMs;
+  const isReady = secret !== null && !isUnconfirmed && (secret.labels?.[tlsAnnotation] ?? mode) === mode;
+  return { state: isReady ? "ready" : "pending" };
+}
+
+const mentions = (message: string, host: string) =>
+  message.split(/[^a-z0-9.*-]+/).some((word) => word.replace(/\.$/, "") === host);

@@ -1,0 +1,177 @@
+/** Groups each workload with its pods, Services and Ingresses into an app, and determines its health. Pure. */
+import type { DaemonSet } from "../../kinds/apps/daemon_set.ts";
+import type { Deployment } from "../../kinds/apps/deployment.ts";
+import type { ReplicaSet } from "../../kinds/apps/replica_set.ts";
+import type { StatefulSet } from "../../kinds/apps/stateful_set.ts";
+import type { CronJob } from "../../kinds/batch/cron_job.ts";
+import type { Job } from "../../kinds/batch/job.ts";
+import type { PodSpec } from "../../kinds/core/pod/spec.ts";
+import type { Pod } from "../../kinds/core/pod.ts";
+import type { Service } from "../../kinds/core/service.ts";
+import type { Observed } from "../../kinds/kind.ts";
+import type { ObjectMeta } from "../../kinds/meta/meta.ts";
+import type { Ingress } from "../../kinds/networking/ingress.ts";
+import type { DeepReadonly } from "../../kinds/schema.ts";
+import { imagePullLabel } from "../wherry_api/deploy/compose_label.ts";
+import { appHealth, type Health } from "./app_health.ts";
+import type { RouteChecks } from "./reachability.ts";
+import { rolloutOf } from "./rollout.ts";
+import { ingressesTo, servicesOfApp } from "./routing.ts";
+
+export interface ClusterObjects {
+  readonly deployments: readonly Observed<Deployment>[];
+  readonly statefulSets: readonly Observed<StatefulSet>[];
+  readonly daemonSets: readonly Observed<DaemonSet>[];
+  readonly replicaSets: readonly Observed<ReplicaSet>[];
+  readonly jobs: readonly Observed<Job>[];
+  readonly cronJobs: readonly Observed<CronJob>[];
+  readonly pods: readonly Observed<Pod>[];
+  readonly services: readonly Observed<Service>[];
+  readonly ingresses: readonly Observed<Ingress>[];
+}
+
+type Metadata = DeepReadonly<ObjectMeta>;
+
+export interface ClusterApp {
+  /** The resource name in commands, such as "deployment". */
+  readonly typeName: string;
+  readonly kind: string;
+  readonly namespace: string;
+  readonly name: string;
+  readonly uid: string;
+  readonly metadata: Metadata;
+  readonly createdAt: string;
+  /** The pod template's labels. */
+  readonly labels: Readonly<Record<string, string>>;
+  readonly template: DeepReadonly<PodSpec>;
+  /** Undefined for kinds without a replica count, such as DaemonSets and Jobs. */
+  readonly replicas: number | undefined;
+  readonly pods: readonly Observed<Pod>[];
+  /** The names of its ReplicaSets and Jobs. */
+  readonly parts: readonly string[];
+  readonly jobs: readonly Observed<Job>[];
+  readonly services: readonly Observed<Service>[];
+  readonly ingresses: readonly Observed<Ingress>[];
+  readonly status: Health;
+}
+
+interface Workload {
+  readonly kind: string;
+  readonly metadata: Metadata;
+  readonly template: { readonly metadata?: Metadata | undefined; readonly spec?: DeepReadonly<PodSpec> | undefined };
+  readonly replicas?: number | undefined;
+  /** The number of nodes that should run a DaemonSet's pod. */
+  readonly nodes?: number | undefined;
+  /** Set for the kinds that have a rollout. */
+  readonly object?: object | undefined;
+}
+
+const workloadKinds = new Set(["Deployment", "ReplicaSet", "StatefulSet", "DaemonSet", "Job", "CronJob"]);
+const controllerOf = ({ ownerReferences }: Metadata) => ownerReferences?.find(({ controller }) => controller === true);
+const byNamespace = <T extends { readonly metadata: Metadata }>(all: readonly T[]) =>
+  Map.groupBy(all, ({ metadata }) => metadata.namespace ?? "default");
+
+/** Sorted by namespace and name. An object that a workload controls is part of that workload's app. */
+export function clusterApps(objects: ClusterObjects, nowMs: number, checks: RouteChecks = {}): ClusterApp[] {
+  const parts = [...objects.replicaSets, ...objects.jobs];
+  const owners = new Map(parts.map(({ metadata }) => [metadata.uid, controllerOf(metadata)?.uid]));
+  const workloads = workloadsOf(objects);
+  const known = new Set(workloads.map(({ metadata }) => metadata.uid));
+  /** The uid of the app that an object belongs to. */
+  const appOf = ({ metadata }: { readonly metadata: Metadata }) => {
+    const owner = controllerOf(metadata);
+    if (owner === undefined || !(known.has(owner.uid) || workloadKinds.has(owner.kind))) return metadata.uid;
+    const grandparent = owners.get(owner.uid);
+    return grandparent !== undefined && known.has(grandparent) ? grandparent : owner.uid;
+  };
+  const [podsOf, partsOf, jobsOf] = [
+    Map.groupBy(objects.pods, appOf),
+    Map.groupBy(parts, appOf),
+    Map.groupBy(objects.jobs, appOf),
+  ];
+  const [podsIn, servicesIn] = [byNamespace(objects.pods), byNamespace(objects.services)];
+  const ingressesIn = byNamespace(objects.ingresses);
+  return workloads
+    .filter((workload) => appOf(workload) === workload.metadata.uid)
+    .map(({ kind, metadata, template, replicas, nodes, object }): ClusterApp => {
+      const { namespace = "default", name = "", creationTimestamp: createdAt = "" } = metadata;
+      const labels = template.metadata?.labels ?? {};
+      const pods = podsOf.get(metadata.uid ?? "") ?? objects.pods.filter((pod) => pod.metadata === metadata);
+      const jobs = jobsOf.get(metadata.uid ?? "") ?? [];
+      const services = servicesOfApp(
+        { name, labels, pods },
+        servicesIn.get(namespace) ?? [],
+        podsIn.get(namespace) ?? [],
+      );
+      const ingresses = ingressesTo(services, ingressesIn.get(namespace) ?? []);
+      const own = { kind, createdAt, pods, jobs, services, ingresses };
+      const status = appHealth({
+        ...checks,
+        ...own,
+        nowMs,
+        replicas: metadata.deletionTimestamp === undefined ? (replicas ?? nodes) : 0,
+        rollout: object && rolloutOf(kind, object, pods, nowMs),
+        workload: { name, labels },
+        closedPorts: checks.closedPorts?.filter((port) => port.namespace === namespace),
+        closedRoutes: checks.closedRoutes?.filter(
+          (route) => route.namespace === namespace && ingresses.some((one) => one.metadata.name === route.name),
+        ),
+      });
+      return {
+        ...own,
+        typeName: kind.toLowerCase(),
+        namespace,
+        name,
+        uid: metadata.uid ?? "",
+        metadata,
+        labels,
+        template: template.spec ?? { containers: [] },
+        replicas,
+        parts: (partsOf.get(metadata.uid ?? "") ?? []).flatMap((part) =>
+          part.metadata === metadata ? [] : part.metadata.name,
+        ),
+        status,
+      };
+    })
+    .sort((a, b) => compareNames(a.namespace, b.namespace) || compareNames(a.name, b.name));
+}
+
+function workloadsOf(objects: ClusterObjects): Workload[] {
+  const scaled = (
+    kind: string,
+    all: readonly (Observed<Deployment> | Observed<StatefulSet> | Observed<ReplicaSet>)[],
+  ) =>
+    all.map((object) => ({
+      kind,
+      object,
+      metadata: object.metadata,
+      template: object.spec?.template ?? {},
+      replicas: Number(object.spec?.replicas ?? 1),
+    }));
+  return [
+    ...scaled("Deployment", objects.deployments),
+    ...scaled("StatefulSet", objects.statefulSets),
+    ...scaled("ReplicaSet", objects.replicaSets),
+    ...objects.daemonSets.map((object) => ({
+      kind: "DaemonSet",
+      object,
+      metadata: object.metadata,
+      template: object.spec.template,
+      nodes: object.status.desiredNumberScheduled,
+    })),
+    ...objects.cronJobs.map(({ metadata, spec }) => ({
+      kind: "CronJob",
+      metadata,
+      template: spec.jobTemplate.spec?.template ?? {},
+      replicas: 0,
+    })),
+    ...objects.jobs.map(({ metadata, spec }) => ({ kind: "Job", metadata, template: spec.template })),
+    // Image-pull pods are skipped, because the deploy that created them reports their failures.
+    ...objects.pods
+      .filter(({ metadata }) => metadata.labels?.[imagePullLabel] === undefined)
+      .map(({ metadata, spec }) => ({ kind: "Pod", metadata, template: { metadata, spec } })),
+  ];
+}
+
+/** Names are ASCII, so no locale needs to be loaded. */
+const compareNames = (a: string, b: string) => Number(a > b) - Number(a < b);

@@ -1,0 +1,304 @@
+import type { Pod } from "../../../kinds/core/pod.ts";
+import type { Observed } from "../../../kinds/kind.ts";
+import { addQuantities, formatQuantity, parseQuantity } from "../../../kinds/machinery/quantity.ts";
+import { command, quoted, target } from "../command_text.ts";
+import type { Cause, Remedy } from "../diagnosis.ts";
+import { terminationText } from "../exit_code.ts";
+import type { Observation } from "../observation.ts";
+import {
+  crashed,
+  eventsOf,
+  isContainerFailing,
+  isDone,
+  isPodFailing,
+  isRateLimit,
+  isRejected,
+  lastTermination,
+  type Status,
+  statusesOf,
+} from "../pod_view.ts";
+import { missingObject } from "./missing_object.ts";
+import { probeCause } from "./probe_cause.ts";
+
+/** Explains why containers of scheduled pods are not running. Replicas with the same cause are reported once. */
+export function containerCauses(observation: Observation): Cause[] {
+  const found = new Map<string, Cause>();
+  for (const pod of observation.pods) {
+    if (!isPodFailing(pod, observation.nowMs) || isDone(pod) || !pod.spec.nodeName) continue;
+    if (isRejected(pod) || pod.status.reason === "Evicted") {
+      const cause = isRejected(pod) ? rejected(observation, pod) : evicted(pod);
+      found.set(cause.id, cause);
+      continue;
+    }
+    for (const status of statusesOf(pod)) {
+      const cause = causeOf(observation, pod, status);
+      const key = `${status.name} ${cause?.id}`;
+      if (cause !== undefined && !found.has(key)) found.set(key, cause);
+    }
+  }
+  return [...found.values()];
+}
+
+function causeOf(observation: Observation, pod: Observed<Pod>, status: Status): Cause | undefined {
+  const waiting = status.state?.waiting;
+  if (!isContainerFailing(status, observation.nowMs)) return undefined;
+  switch (waiting?.reason) {
+    case "ErrImagePull":
+    case "ImagePullBackOff":
+    case "InvalidImageName":
+    case "ErrImageNeverPull":
+      return imageCause(observation, pod, status, waiting.message ?? "");
+  }
+  return (
+    missingObject(observation, pod, status) ??
+    memoryCause(observation, pod, status) ??
+    fullDisk(observation, pod, status) ??
+    probeCause(observation, pod, status) ??
+    crashCause(observation, pod, status) ??
+    cannotStart(observation, pod, status)
+  );
+}
+
+function rejected({ workload }: Observation, pod: Observed<Pod>): Cause {
+  const { reason = "", message } = pod.status;
+  return {
+    id: "PodRejected",
+    summary: `the node ${pod.spec.nodeName} rejected the pod (${reason})`,
+    evidence: message,
+    remedy: /^(OutOf|Evicted|NodeShutdown)/.test(reason)
+      ? { text: "Check the node's state and capacity", command: command(["describe", `node/${pod.spec.nodeName}`]) }
+      : workload === undefined
+        ? podRemedy(
+            pod,
+            ["describe", `pod/${pod.metadata.name}`],
+            "Re-create the pod without the rejected setting. To see it",
+          )
+        : podRemedy(pod, ["edit", target(workload)], "Change the rejected setting"),
+  };
+}
+
+function evicted({ status, spec }: Observed<Pod>): Cause {
+  const message = status.message ?? "";
+  const disk = /ephemeral-storage|inodes|local ephemeral/.test(message);
+  return {
+    id: disk ? "DiskFull" : "OutOfMemory",
+    summary: `the node ${spec.nodeName} ran low on ${disk ? "disk space" : "memory"} and evicted the pod`,
+    evidence: message,
+    remedy: disk
+      ? { text: "Remove unused images", command: command(["images", "prune"]) }
+      : { text: "Find the pods that use the most memory", command: command(["top", "pods", "-A", "--sort-by=memory"]) },
+  };
+}
+
+/** Suggests a rollback if the previous revision had a different image. */
+function rollbackRemedy({ workload }: Observation, differs: (image: string | undefined) => boolean, name: string) {
+  const before = workload?.revisions.at(-2)?.template.containers.find((one) => one.name === name)?.image;
+  if (workload === undefined || before === undefined || !differs(before)) return undefined;
+  return {
+    text: `Roll back to the previous image, ${before}`,
+    command: command(["rollout", "undo", target(workload)], workload.namespace),
+  };
+}
+
+function imageCause(observation: Observation, pod: Observed<Pod>, { name }: Status, message: string): Cause {
+  const image = [...(pod.spec.initContainers ?? []), ...pod.spec.containers].find((one) => one.name === name)?.image;
+  const { workload } = observation;
+  const owner = workload ?? { typeName: "pod", name: pod.metadata.name, namespace: pod.metadata.namespace };
+  const event = observation.events.find(
+    ({ involvedObject, reason, message: text = "" }) =>
+      involvedObject.name === pod.metadata.name && reason === "Failed" && text.startsWith("Failed to pull"),
+  );
+  const pullError = event?.message ?? message;
+  if (/no such host|dial tcp|i\/o timeout|connection refused|network is unreachable/i.test(pullError))
+    return {
+      id: "RegistryAway",
+      summary: `the image ${image} is not on the node, and its registry is unreachable`,
+      evidence: pullError,
+      remedy: {
+        text: "Check the node's outbound network access. If you have the image, you can push it from here",
+        command: command(["push", image ?? ""]),
+      },
+    };
+  const other = pullProblem(pod, image ?? "", pullError);
+  if (other !== undefined) return other;
+  const state = /unauthorized|denied|forbidden|authentication required|no basic auth/i.test(pullError)
+    ? "does not exist, or requires registry credentials"
+    : /manifest unknown|not found/i.test(pullError)
+      ? "does not exist"
+      : "cannot be pulled";
+  return {
+    id: "WrongImage",
+    summary: `the image ${image} of the container ${name} ${state}`,
+    evidence: pullError,
+    remedy: rollbackRemedy(observation, (before) => before !== image, name) ?? {
+      text: "Set an image that exists (replace NAME:TAG)",
+      command: command(["set", "image", target(owner), `${name}=NAME:TAG`], owner.namespace),
+    },
+  };
+}
+
+/** Failed pulls for which the image's name is not at fault. */
+function pullProblem(pod: Observed<Pod>, image: string, evidence: string): Cause | undefined {
+  const push = (text: string) => ({ text, command: command(["push", image]) });
+  if (isRateLimit(evidence))
+    return {
+      id: "RegistryRateLimit",
+      summary: `the registry is rate-limiting pulls of the image ${image}`,
+      evidence,
+      remedy: push("The node keeps retrying. Add an imagePullSecret for a higher limit, or push the image from here"),
+    };
+  if (/no space left on device/i.test(evidence))
+    return {
+      id: "DiskFull",
+      summary: `the node ${pod.spec.nodeName} has no disk space for the image ${image}`,
+      evidence,
+      remedy: { text: "Remove unused images", command: command(["images", "prune"]) },
+    };
+  if (/x509:|HTTP response to HTTPS client/i.test(evidence))
+    return {
+      id: "RegistryAway",
+      summary: `Docker on the node ${pod.spec.nodeName} has no trusted TLS connection to the registry of ${image}`,
+      evidence,
+      remedy: push("Add the registry's CA to /etc/docker/certs.d on the node, or push the image from here"),
+    };
+  if (
+    /(status|HTTP)[^"]{0,20}\b5\d\d\b|\b5\d\d (internal|bad gateway|service|gateway)|TLS handshake timeout|Client\.Timeout|deadline exceeded|connection reset|no route to host|\bEOF$/i.test(
+      evidence,
+    )
+  )
+    return {
+      id: "RegistryAway",
+      summary: `the registry of the image ${image} is failing`,
+      evidence,
+      remedy: push("The node keeps retrying. If you have the image, you can push it from here"),
+    };
+  return undefined;
+}
+
+/** The node cannot provide something that the pod requires, such as its runtime. */
+function cannotStart(observation: Observation, pod: Observed<Pod>, status: Status): Cause | undefined {
+  const { waiting } = status.state ?? {};
+  const hasSandbox = pod.status.conditions?.some(
+    (one) => one.type === "PodReadyToStartContainers" && one.status === "True",
+  );
+  const sandboxError = eventsOf(observation, "Pod", pod.metadata.name, "FailedCreatePodSandBox")[0]?.message;
+  const evidence =
+    waiting?.reason === "CreateContainerConfigError" ? waiting.message : hasSandbox ? undefined : sandboxError;
+  if (waiting === undefined || evidence === undefined) return undefined;
+  return {
+    id: "CannotStart",
+    summary: `the node ${pod.spec.nodeName} cannot start the container ${status.name}`,
+    evidence,
+    remedy: podRemedy(pod, ["describe", `pod/${pod.metadata.name}`], "Check the pod's settings and events"),
+  };
+}
+
+function memoryCause(observation: Observation, pod: Observed<Pod>, status: Status): Cause | undefined {
+  const termination = lastTermination(status);
+  if (termination?.reason !== "OOMKilled") return undefined;
+  const { workload } = observation;
+  const container = [...(pod.spec.initContainers ?? []), ...pod.spec.containers].find(
+    (one) => one.name === status.name,
+  );
+  const limit = container?.resources?.limits?.memory;
+  if (limit === undefined)
+    return {
+      id: "OutOfMemory",
+      summary: `the node ${pod.spec.nodeName} ran out of memory and killed the container ${status.name}`,
+      remedy: {
+        text: "Find the pods that use the most memory",
+        command: command(["top", "pods", "-A", "--sort-by=memory"]),
+      },
+    };
+  const quantity = parseQuantity(limit);
+  const twice = formatQuantity(addQuantities(quantity, quantity));
+  const raise = ["-c", status.name, `--limits=memory=${twice}`];
+  return {
+    id: "OutOfMemory",
+    summary: `the container ${status.name} exceeded its memory limit of ${limit}`,
+    evidence: `it was killed ${times(Math.max(1, status.restartCount))} (${terminationText(termination)})`,
+    remedy: {
+      text: "Double the memory limit",
+      command: command(["set", "resources", target(workload ?? podSubject(pod)), ...raise], pod.metadata.namespace),
+    },
+  };
+}
+
+const podSubject = ({ metadata }: Observed<Pod>) => ({ typeName: "pod", name: metadata.name });
+const times = (count: number) => (count === 1 ? "once" : `${count} times`);
+
+function fullDisk(observation: Observation, pod: Observed<Pod>, status: Status): Cause | undefined {
+  if (!crashed(status)) return undefined;
+  const logs = observation.lastLogLines.find((one) => one.pod === pod.metadata.name && one.container === status.name);
+  const line = logs?.lines.findLast((text) => /no space left on device|ENOSPC|disk (is )?full/i.test(text));
+  if (line === undefined) return undefined;
+  const volume = volumeIn(line, pod, status.name);
+  return {
+    id: "DiskFull",
+    summary: `the container ${status.name} has no space left ${volume === undefined ? "on its disk" : `in its volume ${volume.name}`}`,
+    evidence: line.trim(),
+    remedy: diskSpaceRemedy(volume, pod, target(observation.workload ?? podSubject(pod))),
+  };
+}
+
+type Volume = NonNullable<Observed<Pod>["spec"]["volumes"]>[number];
+
+/** The volume that contains a path mentioned in the log line. The deepest mount wins. */
+function volumeIn(line: string, { spec }: Observed<Pod>, container: string): Volume | undefined {
+  const { volumeMounts = [] } =
+    [...(spec.initContainers ?? []), ...spec.containers].find(({ name }) => name === container) ?? {};
+  const paths = line.match(/(?<![\w.])\/[^\s'":]*/g) ?? [];
+  const [mount] = volumeMounts
+    .filter(({ mountPath }) => paths.some((path) => `${path}/`.startsWith(mountPath.replace(/\/?$/, "/"))))
+    .sort((a, b) => b.mountPath.length - a.mountPath.length);
+  return spec.volumes?.find(({ name }) => name === mount?.name);
+}
+
+function diskSpaceRemedy(volume: Volume | undefined, pod: Observed<Pod>, owner: string): Remedy {
+  const { emptyDir, persistentVolumeClaim: claim, hostPath } = volume ?? {};
+  if (emptyDir?.sizeLimit !== undefined)
+    return podRemedy(pod, ["edit", owner], `Raise the volume's sizeLimit (now ${emptyDir.sizeLimit})`);
+  if (claim !== undefined)
+    return podRemedy(
+      pod,
+      ["describe", "pvc", claim.claimName],
+      "Find where the volume is stored, and check the free space there",
+    );
+  const text = `On ${pod.spec.nodeName}, check what is using the disk space`;
+  return { text, command: hostPath === undefined ? "docker system df" : `df -h ${quoted(hostPath.path)}` };
+}
+
+function crashCause(observation: Observation, pod: Observed<Pod>, status: Status): Cause | undefined {
+  const termination = lastTermination(status);
+  if (termination === undefined || !crashed(status)) {
+    const { reason, message } = status.state?.waiting ?? {};
+    if (reason !== "CreateContainerError" && reason !== "RunContainerError") return undefined;
+    return {
+      id: "Crash",
+      summary: `the container ${status.name} cannot be started`,
+      evidence: message,
+      remedy: podRemedy(pod, ["describe", `pod/${pod.metadata.name}`], "Check the pod's settings and events"),
+    };
+  }
+  const { workload } = observation;
+  const [before, now] = workload?.revisions.slice(-2) ?? [];
+  const undo: Remedy | undefined =
+    workload !== undefined && before !== undefined && now !== undefined
+      ? {
+          text: "If the last change caused this, roll back",
+          command: command(["rollout", "undo", target(workload)], workload.namespace),
+        }
+      : undefined;
+  const previous = status.state?.terminated === undefined ? ["--previous"] : [];
+  const logs = ["logs", `pod/${pod.metadata.name}`, "-c", status.name, ...previous];
+  return {
+    id: "Crash",
+    summary: `the process in the container ${status.name} exited: ${terminationText(termination)}`,
+    evidence: termination.message,
+    remedy: undo ?? podRemedy(pod, logs, "Read the container's full log"),
+  };
+}
+
+function podRemedy({ metadata }: Observed<Pod>, args: readonly string[], text: string): Remedy {
+  return { text, command: command(args, metadata.namespace) };
+}

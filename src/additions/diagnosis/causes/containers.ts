@@ -1,0 +1,47 @@
+import { podSummary } from "../../../kinds/core/pod/columns.ts";
+import type { Pod } from "../../../kinds/core/pod.ts";
+import type { Observed } from "../../../kinds/kind.ts";
+import { integerValue, milliValue, parseQuantity } from "../../../kinds/machinery/quantity.ts";
+import { wholeMebibytes } from "../../../lib/byte_size.ts";
+import { terminationText } from "../exit_code.ts";
+import type { Observation } from "../observation.ts";
+import { lastTermination, statusesOf } from "../pod_view.ts";
+
+/** One line for each container of a pod: its state, and its resource usage compared with its limits. */
+export function containerLines({ usage }: Observation, pod: Observed<Pod>): string[] {
+  const all = [...(pod.spec.initContainers ?? []), ...pod.spec.containers];
+  return statusesOf(pod).map((status) => {
+    const limits = all.find(({ name }) => name === status.name)?.resources?.limits;
+    const used = usage.find((one) => one.pod === pod.metadata.name && one.container === status.name);
+    const termination = status.ready ? undefined : lastTermination(status);
+    const parts = [
+      status.ready
+        ? "ready"
+        : status.state?.running
+          ? "running, not ready"
+          : (status.state?.waiting?.reason ?? "terminated"),
+      termination === undefined ? undefined : terminationText(termination),
+      status.restartCount === 0 ? undefined : `${status.restartCount} restart${status.restartCount === 1 ? "" : "s"}`,
+      usageText("memory", used && `${wholeMebibytes(used.memoryBytes)}Mi`, limits?.memory, (text) => {
+        return `${wholeMebibytes(integerValue(parseQuantity(text)))}Mi`;
+      }),
+      usageText("cpu", used && `${used.cpuMilli}m`, limits?.cpu, (text) => `${milliValue(parseQuantity(text))}m`),
+    ];
+    return `${status.name}: ${parts.filter((part) => part !== undefined).join("; ")}`;
+  });
+}
+
+function usageText(
+  what: string,
+  used: string | undefined,
+  limit: string | undefined,
+  show: (text: string) => string,
+): string | undefined {
+  if (limit === undefined) return used === undefined ? undefined : `${what} ${used}, no limit`;
+  return used === undefined ? `${what} limit ${show(limit)}` : `${what} ${used} of ${show(limit)}`;
+}
+
+/** "web-1 on n1: CrashLoopBackOff". */
+export function podLine(pod: Observed<Pod>): string {
+  return `${pod.metadata.name}${pod.spec.nodeName ? ` on ${pod.spec.nodeName}` : ""}: ${podSummary(pod).status}`;
+}

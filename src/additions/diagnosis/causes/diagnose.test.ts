@@ -1,0 +1,312 @@
+import { describe, expect, test } from "bun:test";
+import type { Event } from "../../../kinds/core/event_versions.ts";
+import type { Pod } from "../../../kinds/core/pod.ts";
+import type { Observed } from "../../../kinds/kind.ts";
+import type { Observation } from "../observation.ts";
+import { diagnose } from "./diagnose.ts";
+
+const nowMs = Date.parse("2026-11-23T03:00:00Z");
+const at = (minutesAgo: number) => new Date(nowMs - minutesAgo * 60_000).toISOString().replace(".000", "");
+
+interface Given {
+  readonly container?: object;
+  readonly spec?: object;
+  readonly status?: object;
+  readonly containerStatus?: object;
+  readonly events?: readonly (readonly [kind: string, name: string, reason: string, message: string])[];
+  readonly observation?: object;
+}
+
+/** An app "shop" with one pod on the node "n1". It is healthy, except for the given overrides. */
+function shop({ container, spec, status, containerStatus, events = [], observation }: Given): Observation {
+  const app = { name: "app", image: "shop:1", ...container };
+  const ready = containerStatus === undefined && status === undefined;
+  const pod = {
+    metadata: { name: "shop-1", namespace: "default", labels: { app: "shop" }, creationTimestamp: at(60) },
+    spec: { nodeName: "n1", containers: [app], ...spec },
+    status: {
+      phase: "Running",
+      conditions: [{ type: "Ready", status: ready ? "True" : "False" }],
+      containerStatuses: [{ name: "app", ready, restartCount: 0, state: { running: {} }, ...containerStatus }],
+      ...status,
+    },
+  };
+  const workload = {
+    kind: "Deployment",
+    typeName: "deployment",
+    name: "shop",
+    namespace: "default",
+    uid: "u",
+    replicas: 1,
+    template: pod.spec,
+    labels: { app: "shop" },
+    parts: ["shop-7"],
+    revisions: [],
+  };
+  const recorded = events.map(([kind, name, reason, message]) => ({
+    metadata: { name: `${name}.1`, creationTimestamp: at(1) },
+    involvedObject: { kind, name },
+    reason,
+    message,
+  }));
+  const node = { metadata: { name: "n1" }, spec: {}, status: { conditions: [{ type: "Ready", status: "True" }] } };
+  return {
+    nowMs,
+    subject: { kind: "Deployment", typeName: "deployment", name: "shop", namespace: "default" },
+    workload,
+    // The casts are safe, because the diagnosis reads no other fields.
+    pods: [pod as unknown as Observed<Pod>],
+    events: recorded as unknown as readonly Observed<Event>[],
+    nodes: [node],
+    services: [],
+    claims: [],
+    storageClasses: [],
+    settings: [],
+    lastLogLines: [],
+    closedPorts: [],
+    usage: [],
+    past: [],
+    ...observation,
+  } as unknown as Observation;
+}
+
+const waiting = (reason: string, message = "") => ({ state: { waiting: { reason, message } } });
+const crashing = (termination: object) => ({
+  restartCount: 4,
+  lastState: { terminated: { exitCode: 1, finishedAt: at(1), ...termination } },
+  ...waiting("CrashLoopBackOff"),
+});
+const service = (selector: object, port: object) => ({
+  services: [{ metadata: { name: "shop", namespace: "default" }, spec: { selector, ports: [port] } }],
+});
+const unscheduled = { spec: { nodeName: undefined } };
+
+/** Broken applications, each with its expected cause and the suggested command. */
+const broken: readonly (readonly [name: string, given: Given, id: string, command: string])[] = [
+  [
+    "an image that does not exist",
+    { containerStatus: waiting("ImagePullBackOff", "manifest for shop:1 not found: manifest unknown") },
+    "WrongImage",
+    "wherry set image deployment/shop app=NAME:TAG -n default",
+  ],
+  [
+    "a registry's rate limit",
+    { containerStatus: waiting("ErrImagePull", "toomanyrequests: You have reached your pull rate limit") },
+    "RegistryRateLimit",
+    "wherry push shop:1",
+  ],
+  [
+    "a registry that fails",
+    { containerStatus: waiting("ErrImagePull", "received unexpected HTTP status: 503 Service Unavailable") },
+    "RegistryAway",
+    "wherry push shop:1",
+  ],
+  [
+    "a registry with an untrusted certificate",
+    { containerStatus: waiting("ErrImagePull", "x509: certificate signed by unknown authority") },
+    "RegistryAway",
+    "wherry push shop:1",
+  ],
+  [
+    "no disk space for an image",
+    { containerStatus: waiting("ErrImagePull", "failed to register layer: no space left on device") },
+    "DiskFull",
+    "wherry images prune",
+  ],
+  [
+    "a runtime that the node does not have",
+    {
+      containerStatus: waiting("ContainerCreating", ""),
+      events: [["Pod", "shop-1", "FailedCreatePodSandBox", 'no runtime for "runsc" is configured']],
+    },
+    "CannotStart",
+    "wherry describe pod/shop-1 -n default",
+  ],
+  [
+    "a Secret that is missing",
+    {
+      container: { env: [{ name: "P", valueFrom: { secretKeyRef: { name: "login", key: "password" } } }] },
+      containerStatus: waiting("CreateContainerConfigError", 'secret "login" not found'),
+    },
+    "MissingObject",
+    "wherry create secret generic login --from-literal=password=VALUE -n default",
+  ],
+  [
+    "too little memory",
+    {
+      container: { resources: { limits: { memory: "64Mi" } } },
+      containerStatus: crashing({ exitCode: 137, reason: "OOMKilled" }),
+    },
+    "OutOfMemory",
+    "wherry set resources deployment/shop -c app --limits=memory=128Mi -n default",
+  ],
+  [
+    "a probe that fails",
+    {
+      container: { livenessProbe: { httpGet: { path: "/up", port: 80 } } },
+      containerStatus: crashing({ exitCode: 0 }),
+      events: [
+        ["Pod", "shop-1", "Unhealthy", "Liveness probe failed: HTTP probe failed with statuscode: 404"],
+        ["Pod", "shop-1", "Killing", "Container app failed liveness probe, will be restarted"],
+      ],
+    },
+    "FailingProbe",
+    "wherry edit deployment/shop -n default",
+  ],
+  [
+    "a full disk",
+    {
+      containerStatus: crashing({ exitCode: 1 }),
+      observation: { lastLogLines: [{ pod: "shop-1", container: "app", lines: ["write: No space left on device"] }] },
+    },
+    "DiskFull",
+    "docker system df",
+  ],
+  [
+    "a full host path whose name has shell syntax",
+    {
+      container: { volumeMounts: [{ name: "data", mountPath: "/data" }] },
+      spec: { volumes: [{ name: "data", hostPath: { path: "/srv/my shop; $(id)" } }] },
+      containerStatus: crashing({ exitCode: 1 }),
+      observation: { lastLogLines: [{ pod: "shop-1", container: "app", lines: ["/data/a: No space left on device"] }] },
+    },
+    "DiskFull",
+    "df -h '/srv/my shop; $(id)'",
+  ],
+  [
+    "a Service that leads to no pod",
+    { observation: service({ app: "stop" }, { port: 80 }) },
+    "NoEndpoints",
+    `wherry patch service shop -p '{"spec":{"selector":{"app":"shop"}}}' -n default`,
+  ],
+  [
+    "a Service that leads to a wrong port",
+    {
+      container: { ports: [{ containerPort: 80 }] },
+      observation: {
+        ...service({ app: "shop" }, { port: 80, targetPort: 8080 }),
+        closedPorts: [{ pod: "shop-1", port: 8080 }],
+      },
+    },
+    "WrongPort",
+    `wherry patch service shop --type=json -p '[{"op":"add","path":"/spec/ports/0/targetPort","value":80}]' -n default`,
+  ],
+  [
+    "a quota that is used up",
+    {
+      events: [
+        [
+          "ReplicaSet",
+          "shop-7",
+          "FailedCreate",
+          'pods "shop-2" is forbidden: exceeded quota: small, requested: memory=1Gi,pods=1, used: memory=1Gi,pods=1, limited: memory=1Gi,pods=1',
+        ],
+      ],
+      observation: { pods: [] },
+    },
+    "Quota",
+    `wherry patch quota small --type=merge -p '{"spec":{"hard":{"memory":"2Gi","pods":"2"}}}' -n default`,
+  ],
+  [
+    "a claim without a volume",
+    {
+      ...unscheduled,
+      spec: { nodeName: undefined, volumes: [{ name: "v", persistentVolumeClaim: { claimName: "data" } }] },
+      status: { phase: "Pending", conditions: [{ type: "PodScheduled", status: "False" }], containerStatuses: [] },
+      observation: {
+        claims: [{ metadata: { name: "data" }, spec: { storageClassName: "fast" }, status: { phase: "Pending" } }],
+        storageClasses: [{ metadata: { name: "local-path" } }],
+      },
+    },
+    "UnboundClaim",
+    "wherry delete pvc data -n default",
+  ],
+  [
+    "a node that is lost",
+    {
+      status: { conditions: [{ type: "Ready", status: "False" }] },
+      observation: {
+        nodes: [{ metadata: { name: "n1" }, spec: {}, status: { conditions: [{ type: "Ready", status: "Unknown" }] } }],
+      },
+    },
+    "NodeLost",
+    "systemctl restart wherry",
+  ],
+];
+
+describe("a diagnosis names the cause of", () => {
+  for (const [name, given, id, command] of broken)
+    test(name, () => {
+      const { causes, healthy } = diagnose(shop(given));
+      expect(healthy).toBe(false);
+      expect([causes[0]?.id, causes[0]?.remedy.command]).toEqual([id, command]);
+    });
+});
+
+test("a healthy app has no causes", () => {
+  expect(diagnose(shop({}))).toMatchObject({ healthy: true, causes: [], state: "1 of 1 pods ready" });
+});
+
+test("a recently restarted container is reported, although it is ready now", () => {
+  const lastState = { terminated: { exitCode: 137, reason: "OOMKilled", finishedAt: at(1) } };
+  const given = shop({
+    container: { resources: { limits: { memory: "64Mi" } } },
+    status: { conditions: [{ type: "Ready", status: "True" }] },
+    containerStatus: { ready: true, restartCount: 1, lastState },
+  });
+  expect(diagnose(given).causes[0]?.id).toBe("OutOfMemory");
+});
+
+test("the timeline lists changes in order and merges repeated steps", () => {
+  const template = (image: string) => ({ containers: [{ name: "app", image }] });
+  const base = shop({ containerStatus: crashing({}) });
+  const revisions = [
+    { number: 1, atMs: nowMs - 50 * 60_000, template: template("shop:1") },
+    { number: 2, atMs: nowMs - 5 * 60_000, template: template("shop:2") },
+  ];
+  const found = diagnose({
+    ...base,
+    workload: base.workload && { ...base.workload, revisions },
+    settings: [{ kind: "Secret", name: "login", createdMs: nowMs - 90 * 60_000, changedMs: nowMs - 3 * 60_000 }],
+  });
+  expect(found.timeline.map(({ text, count }) => [text, count])).toEqual([
+    ["revision 1 was created with shop:1", 1],
+    ["revision 2 changed the image of app from shop:1 to shop:2", 1],
+    ["the Secret login was changed", 1],
+    ["the container app exited: exit code 1", 4],
+  ]);
+  expect(found.causes[0]?.remedy.command).toBe("wherry rollout undo deployment/shop -n default");
+});
+
+test("a crash that an earlier release recorded with different wording appears once in the timeline", () => {
+  const recorded = {
+    metadata: { name: "shop-1", creationTimestamp: at(1) },
+    involvedObject: { kind: "Pod", name: "shop-1" },
+    reason: "ContainerCrashed",
+    message: "the container app ended: exit code 143, it was told to end",
+  };
+  const found = diagnose(shop({ containerStatus: crashing({ exitCode: 143 }), observation: { past: [recorded] } }));
+  expect(found.timeline.map(({ text }) => text)).toEqual([
+    "the container app exited: exit code 143, it received SIGTERM",
+  ]);
+});
+
+test("a recovered app still shows a crash from days ago and its last log lines", () => {
+  const crash = (name: string, reason = "ContainerCrashed") => ({
+    metadata: { name, uid: name, creationTimestamp: at(3000), annotations: { "wherry.io/last-lines": "no database" } },
+    involvedObject: { kind: "Pod", name, fieldPath: "spec.containers{app}" },
+    reason,
+    message: `the container app exited: exit code ${name.length}`,
+    lastTimestamp: at(3000),
+  });
+  const past = [crash("shop-7d8c7dc949-lcp6p"), crash("shop-front-7d8c7dc949-lcp6p"), crash("shop-window")];
+  const found = diagnose(shop({ observation: { past } }));
+  expect(found.healthy).toBe(true);
+  expect(found.timeline.map(({ text }) => text)).toEqual(["the container app exited: exit code 21"]);
+  expect(found.lastLogLines).toEqual([
+    { pod: "shop-7d8c7dc949-lcp6p", container: "app", lines: ["no database"], endedMs: nowMs - 3000 * 60_000 },
+  ]);
+  // A past failure is not reported as a current cause.
+  const refused = { ...crash("shop-7", "FailedCreate"), involvedObject: { kind: "ReplicaSet", name: "shop-7" } };
+  expect(diagnose(shop({ observation: { past: [refused] } })).causes).toEqual([]);
+});

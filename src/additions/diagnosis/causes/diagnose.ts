@@ -1,0 +1,147 @@
+import type { Pod } from "../../../kinds/core/pod.ts";
+import type { Observed } from "../../../kinds/kind.ts";
+import { appHealth, type Health } from "../app_health.ts";
+import { command } from "../command_text.ts";
+import type { Cause, Diagnosis } from "../diagnosis.ts";
+import { hasProblem } from "../diagnosis.ts";
+import { sourceCauses } from "../findings/source_findings.ts";
+import type { Observation } from "../observation.ts";
+import { isDone, isPodFailing, isReady } from "../pod_view.ts";
+import { rolloutCauses } from "../rollout.ts";
+import { heldVolumeCauses } from "../storage/held_volumes.ts";
+import { replicaCauses } from "../storage/replica_problems.ts";
+import { volumeCauses } from "../storage/volume_problems.ts";
+import { stuckPodCauses } from "../stuck_pods.ts";
+import { containerCauses } from "./container_causes.ts";
+import { containerLines, podLine } from "./containers.ts";
+import { pastLogLines } from "./event_history.ts";
+import { nodeCauses } from "./node_causes.ts";
+import { creationCauses, schedulingCauses } from "./scheduling_causes.ts";
+import { timelineOf } from "./timeline.ts";
+
+/**
+ * Diagnoses an application, a pod or a node from API objects. Pure, so the CLI and the console show the same result.
+ * Root causes come first: a lost node before its pods, and pods before their Service.
+ */
+export function diagnose(given: Observation): Diagnosis {
+  const health = healthOf(given);
+  const observation = { ...given, pods: health?.pods ?? given.pods };
+  const { subject, workload, pods, lastLogLines, nowMs } = observation;
+  const active = pods.filter((pod) => !isDone(pod));
+  const worst = health?.failingPods[0] ?? active.find((pod) => isPodFailing(pod, nowMs));
+  const wanted = workload?.replicas ?? active.length;
+  const ready = active.filter(isReady).length;
+  const volumes = [...heldVolumeCauses(observation), ...volumeCauses(observation), ...replicaCauses(observation)];
+  // A stuck pod does not harm a workload that has already replaced it.
+  const isReplaced = subject.kind !== "Pod" && subject.kind !== "Node" && ready > 0 && ready >= wanted;
+  const stuck = isReplaced ? [] : stuckPodCauses(observation);
+  // If the replacement exists and fails, its own problem comes first.
+  const isBlocking = active.length < Math.max(1, wanted);
+  const isStranded = volumes.some(({ id }) => id !== "VolumeDirectoryMissing");
+  const creation = creationCauses(observation);
+  const found =
+    subject.kind === "Node"
+      ? // If the node has a problem, its pods' failures are only consequences.
+        firstOf([...nodeCauses(observation), ...volumes, ...stuck], failingPods(observation))
+      : [
+          ...volumes,
+          ...(isBlocking ? stuck : []),
+          ...nodeCauses(observation),
+          ...creation,
+          // The scheduler only reports a node affinity conflict, which no change to the workload can fix.
+          ...(isStranded ? [] : schedulingCauses(observation)),
+          ...containerCauses(observation),
+          ...(isBlocking ? [] : stuck),
+          ...(creation.length > 0 ? [] : rolloutCauses(health?.rollout, workload)),
+          ...(health?.unreachable ?? []),
+        ];
+  const currentLogLines = lastLogLines.filter(({ pod }) => pod === worst?.metadata.name);
+  const isHealthy = health === undefined ? ready >= wanted : !hasProblem(health.state) && health.state !== "starting";
+  const hasNoProblem = found.length === 0 && worst === undefined && isHealthy;
+  const ofSource = sourceCauses(observation.sources ?? [], workload ?? subject);
+  return {
+    subject: `${subject.typeName}/${subject.name}`,
+    namespace: subject.namespace,
+    state: health === undefined ? nodeState(observation, ready, active) : appState(health, subject.kind),
+    healthy: hasNoProblem && ofSource.length === 0,
+    health: health?.state,
+    causes: [...(hasNoProblem || found.length > 0 ? found : [unknown(observation, worst, health)]), ...ofSource],
+    timeline: timelineOf(given),
+    containers:
+      worst === undefined || subject.kind === "Node" || isOnUnreachableNode(observation, worst)
+        ? []
+        : [podLine(worst), ...containerLines(observation, worst)],
+    lastLogLines: subject.kind === "Node" ? [] : [...currentLogLines, ...pastLogLines(observation, currentLogLines)],
+  };
+}
+
+function healthOf(observation: Observation): Health | undefined {
+  const { subject, workload } = observation;
+  if (subject.kind === "Node") return undefined;
+  const own = subject.kind === "Pod" ? undefined : workload;
+  const { createdAt, replicas, rollout } = own ?? {};
+  return appHealth({ ...observation, kind: (own ?? subject).kind, createdAt, replicas, rollout });
+}
+
+function appState({ state, ready, wanted }: Health, kind: string): string {
+  if (state === "stopped" && kind !== "CronJob") return "0 of 0 pods ready (stopped)";
+  const hasNoPods = wanted === 0 && (state === "completed" || state === "failed");
+  return hasNoPods ? state : `${ready} of ${wanted} pods ready`;
+}
+
+/** Whether the pod's node is unreachable, in which case the pod's status is stale. */
+function isOnUnreachableNode({ nodes }: Observation, { spec }: Observed<Pod>): boolean {
+  const node = nodes.find(({ metadata }) => metadata.name === spec.nodeName);
+  return node?.status.conditions?.some(({ type, status }) => type === "Ready" && status === "Unknown") === true;
+}
+
+function nodeState({ nodes, subject }: Observation, ready: number, pods: readonly Observed<Pod>[]): string {
+  const node = nodes.find(({ metadata }) => metadata.name === subject.name);
+  const isUp = node?.status.conditions?.some(({ type, status }) => type === "Ready" && status === "True") === true;
+  return `${isUp ? "ready" : "not ready"}, with ${podCount(pods.length)}, ${ready} of them ready`;
+}
+
+const firstOf = (...lists: readonly (readonly Cause[])[]) => lists.find((list) => list.length > 0) ?? [];
+const podCount = (count: number) => `${count} pod${count === 1 ? "" : "s"}`;
+
+/** Each pod has its own cause, so a node's diagnosis only lists them and suggests the next command. */
+function failingPods({ pods, nowMs }: Observation): Cause[] {
+  const failing = pods.filter((pod) => !isDone(pod) && isPodFailing(pod, nowMs));
+  const [first] = failing;
+  if (first === undefined) return [];
+  const names = failing.map(({ metadata }) => `${metadata.namespace}/${metadata.name}`);
+  return [
+    {
+      id: "FailingPods",
+      summary: `${failing.length} of its ${podCount(pods.length)} ${failing.length === 1 ? "is" : "are"} failing`,
+      evidence: names.join(", "),
+      remedy: {
+        text: "Diagnose each pod, for example",
+        command: command(["why", `pod/${first.metadata.name}`], first.metadata.namespace),
+      },
+    },
+  ];
+}
+
+/** The fallback if no cause was found. Most often the pods have only just been created. */
+function unknown({ subject, workload }: Observation, worst: Observed<Pod> | undefined, health?: Health): Cause {
+  if (health?.state === "failed" && subject.kind !== "Pod")
+    return {
+      id: "JobFailed",
+      summary: `the Job failed: ${health.reason}`,
+      remedy: {
+        text: "Check its settings and events",
+        command: command(["describe", `${subject.typeName}/${subject.name}`], subject.namespace),
+      },
+    };
+  const name = worst?.metadata.name;
+  const state = health?.state === "starting" ? "is still starting" : "is not ready; cause unknown";
+  return {
+    id: "Unknown",
+    summary: worst !== undefined ? `the pod ${name} ${state}` : "its pods have not been created yet",
+    remedy: {
+      text: "Watch for changes",
+      command: command(["get", "pods", ...(name === undefined ? [] : [name]), "-w"], (workload ?? subject).namespace),
+    },
+  };
+}

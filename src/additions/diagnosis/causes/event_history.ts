@@ -1,0 +1,54 @@
+/** Finds an application's events in the history, including those of deleted pods. */
+
+import type { Event } from "../../../kinds/core/event_versions.ts";
+import type { Observed } from "../../../kinds/kind.ts";
+import { crashReason, lastLinesAnnotation } from "../../wherry_api/cluster/event_history.ts";
+import type { LastLogLines, Observation } from "../observation.ts";
+import { lastSeenMs } from "../pod_view.ts";
+
+type Concerned = Pick<Observation, "subject" | "workload" | "pods" | "claims">;
+
+/**
+ * Matches the suffixes that controllers append to their own name: random characters for ReplicaSets and pods, and
+ * numbers for a StatefulSet's pods and a CronJob's Jobs.
+ */
+const suffixChar = "[bcdf-hj-np-tv-xz24-9]";
+const generatedSuffix = new RegExp(
+  `^(-${suffixChar}{5,10})?-${suffixChar}{5}$|^-${suffixChar}{8,10}$|^-\\d+(-${suffixChar}{5})?$`,
+);
+
+/** Returns a test for whether a name belongs to the subject, or to one of its current or former dependents. */
+export function concerns({ subject, workload, pods, claims }: Concerned): (name: string) => boolean {
+  const names = new Set([
+    subject.name,
+    ...(workload === undefined ? [] : [workload.name, ...workload.parts]),
+    ...pods.map(({ metadata }) => metadata.name),
+    ...claims.map(({ metadata }) => metadata.name),
+  ]);
+  const ownerName = subject.kind === "Pod" || subject.kind === "Node" ? undefined : (workload ?? subject).name;
+  return (name) =>
+    names.has(name) ||
+    (ownerName !== undefined && name.startsWith(ownerName) && generatedSuffix.test(name.slice(ownerName.length)));
+}
+
+export const isCrash = ({ reason }: Observed<Event>) => reason === crashReason;
+
+const maxPastLogs = 2;
+
+/** The last log lines of past crashes, newest first, except for containers that are already reported. */
+export function pastLogLines(observation: Observation, reported: readonly LastLogLines[]): LastLogLines[] {
+  const isOwn = concerns(observation);
+  return observation.past
+    .filter((event) => isCrash(event) && isOwn(event.involvedObject.name ?? ""))
+    .sort((a, b) => lastSeenMs(b) - lastSeenMs(a))
+    .flatMap((event): LastLogLines[] => {
+      const lines = event.metadata.annotations?.[lastLinesAnnotation];
+      const pod = event.involvedObject.name ?? "";
+      const container = /\{(.*)\}/.exec(event.involvedObject.fieldPath ?? "")?.[1] ?? "";
+      const isReported = reported.some((one) => one.pod === pod && one.container === container);
+      return lines === undefined || isReported
+        ? []
+        : [{ pod, container, lines: lines.split("\n"), endedMs: lastSeenMs(event) }];
+    })
+    .slice(0, maxPastLogs);
+}

@@ -1,0 +1,118 @@
+/** Problems of an app's Ingresses: a rejected host, a backend port that does not exist, or no certificate. */
+
+import type { Observed } from "../../../kinds/kind.ts";
+import type { Ingress } from "../../../kinds/networking/ingress.ts";
+import { rejectionEndedReason, rejectionReasons, rejectionRepeatMs } from "../../wherry_api/networking/host_record.ts";
+import { tlsAnnotation } from "../../wherry_api/networking/tls_annotation.ts";
+import { command } from "../command_text.ts";
+import { isWithinGrace, lastSeenMs } from "../pod_view.ts";
+import type { Problem, Reachability } from "../reachability.ts";
+import { backendsOf, isPortOf } from "../routing.ts";
+
+/** The selectors and the media type with which clients read `RouteChecks.events` and `RouteChecks.tlsSecrets`. */
+export const ingressEventSelector = "involvedObject.kind=Ingress";
+export const tlsSecretSelector = "type=kubernetes.io/tls";
+export const metadataList = "application/json;as=PartialObjectMetadataList;v=v1;g=meta.k8s.io";
+
+/** Whether Wherry or cert-manager is to issue the Ingress's certificate. */
+export function requestsCertificate({ metadata: { annotations = {} } }: Observed<Ingress>): boolean {
+  return [tlsAnnotation, "cert-manager.io/issuer", "cert-manager.io/cluster-issuer"].some((key) => key in annotations);
+}
+
+export function ingressProblems(input: Reachability): Problem[] {
+  return (input.ingresses ?? []).flatMap((ingress) => [
+    ...rejectedHosts(input, ingress),
+    ...backendPorts(input, ingress),
+    ...certificate(input, ingress),
+  ]);
+}
+
+/**
+ * Reads the leader's decision from events, because a namespace's users cannot see which other Ingress uses the host.
+ */
+function rejectedHosts({ events = [], nowMs }: Reachability, { metadata, status }: Observed<Ingress>): Problem[] {
+  const { name, namespace, uid } = metadata;
+  const [last] = events
+    .filter(({ involvedObject }) => involvedObject.uid === uid)
+    .filter(({ reason = "" }) => reason === rejectionEndedReason || rejectionReasons.includes(reason))
+    .sort((a, b) => lastSeenMs(b) - lastSeenMs(a));
+  if (last === undefined || last.reason === rejectionEndedReason) return [];
+  if (nowMs - lastSeenMs(last) > 2 * rejectionRepeatMs) return [];
+  const isPartlyServed = (status?.loadBalancer?.ingress ?? []).length > 0;
+  return [
+    {
+      impact: isPartlyServed ? "degraded" : "down",
+      cause: {
+        id: "RouteRefused",
+        summary: `the Ingress ${name} is ${isPartlyServed ? "served only for some of its hosts" : "not served"}`,
+        evidence: last.message,
+        remedy: { text: "Change the Ingress's rules", command: command(["edit", "ingress", name], namespace) },
+      },
+    },
+  ];
+}
+
+function backendPorts({ services }: Reachability, ingress: Observed<Ingress>): Problem[] {
+  const { name, namespace } = ingress.metadata;
+  const own = backendsOf(ingress).flatMap((backend) => {
+    const service = services.find(({ metadata }) => metadata.name === backend.name);
+    if (service === undefined || service.spec.type === "ExternalName") return [];
+    const { ports = [] } = service.spec;
+    return { backend, ports, isWrong: !ports.some((port) => isPortOf(backend, port)) };
+  });
+  const wrong = own.find(({ isWrong }) => isWrong);
+  if (wrong === undefined) return [];
+  const { backend, ports } = wrong;
+  return [
+    {
+      impact: own.every(({ isWrong }) => isWrong) ? "down" : "degraded",
+      cause: {
+        id: "WrongPort",
+        summary: `the Ingress ${name} routes to port ${backend.port?.name || backend.port?.number} of the Service ${backend.name}, which has no such port`,
+        evidence: `the Service's ports: ${ports.map(({ port }) => port).join(", ") || "none"}`,
+        remedy: { text: "Route to one of the Service's ports", command: command(["edit", "ingress", name], namespace) },
+      },
+    },
+  ];
+}
+
+const failures = new Set(["CertificateWaits", "CertificateFailed", "CertificateRefused"]);
+const successes = new Set(["CertificateMade", "CertificateKept", "CertificateNotManaged"]);
+
+function certificate({ events = [], tlsSecrets, nowMs }: Reachability, ingress: Observed<Ingress>): Problem[] {
+  if (!requestsCertificate(ingress)) return [];
+  const { name, namespace, uid, annotations, creationTimestamp } = ingress.metadata;
+  const { tls = [], rules = [] } = ingress.spec;
+  const hosts = [...new Set(rules.flatMap(({ host }) => host || []))].join(", ");
+  const isOurs = annotations?.[tlsAnnotation] !== undefined;
+  if (hosts === "" || (!isOurs && tls.length === 0)) return [];
+  const isFailure = (reason: string | undefined) => failures.has(reason ?? "");
+  // Times have whole seconds. A certificate for some of the hosts is reported together with the others' failure.
+  const [last] = events
+    .filter(
+      ({ involvedObject, reason = "" }) => involvedObject.uid === uid && (isFailure(reason) || successes.has(reason)),
+    )
+    .sort((a, b) => lastSeenMs(b) - lastSeenMs(a) || Number(isFailure(b.reason)) - Number(isFailure(a.reason)));
+  const secrets = (tls.length === 0 ? [undefined] : tls).map((one) => one?.secretName || `${name}-tls`);
+  const exists = (secret: string) =>
+    tlsSecrets?.some(({ metadata }) => metadata.name === secret && metadata.namespace === namespace);
+  const hasNone = secrets.every((secret) => exists(secret) === false);
+  if (last === undefined ? !hasNone : !isFailure(last.reason)) return [];
+  const isOrdering = last === undefined && isWithinGrace(creationTimestamp, nowMs);
+  return [
+    {
+      impact: isOrdering ? "starting" : hasNone ? "down" : "degraded",
+      cause: {
+        id: "CertificateNotIssued",
+        summary: hasNone
+          ? `the certificate for ${hosts} has not been issued${isOrdering ? " yet" : ", so HTTPS clients reject the connection"}`
+          : `the certificate for ${hosts} cannot be issued or renewed`,
+        evidence: last?.message,
+        remedy: {
+          text: "Check that the hostname resolves to the cluster and that port 80 is reachable. To see each attempt",
+          command: command(isOurs ? ["describe", "ingress", name] : ["describe", "certificates"], namespace),
+        },
+      },
+    },
+  ];
+}

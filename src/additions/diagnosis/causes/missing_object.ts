@@ -1,0 +1,64 @@
+import type { Pod } from "../../../kinds/core/pod.ts";
+import type { Observed } from "../../../kinds/kind.ts";
+import { command } from "../command_text.ts";
+import type { Cause } from "../diagnosis.ts";
+import type { Observation } from "../observation.ts";
+import { eventsOf, type Status } from "../pod_view.ts";
+
+interface Missing {
+  readonly kind: "secret" | "configmap";
+  readonly name: string;
+  /** Undefined if the whole object is missing. */
+  readonly key: string | undefined;
+}
+
+/** A Secret or ConfigMap, or one of its keys, without which a container cannot start. */
+export function missingObject(observation: Observation, pod: Observed<Pod>, status: Status): Cause | undefined {
+  const waiting = status.state?.waiting;
+  if (waiting === undefined) return undefined;
+  const mount = eventsOf(observation, "Pod", pod.metadata.name, "FailedMount")[0]?.message;
+  const message = waiting.reason === "CreateContainerConfigError" ? waiting.message : mount;
+  const missing = message === undefined ? undefined : readMissing(message);
+  if (missing === undefined) return undefined;
+  const { kind, name, key } = missing;
+  const what = kind === "secret" ? "Secret" : "ConfigMap";
+  const { namespace } = pod.metadata;
+  if (key !== undefined)
+    return {
+      id: "MissingObject",
+      summary: `the ${what} ${name} has no key ${key}, which the container ${status.name} needs`,
+      evidence: message,
+      remedy: { text: "Add the key", command: command(["edit", kind, name], namespace) },
+    };
+  const keys = wantedKeys(pod, missing);
+  const content = keys.length > 0 ? keys.map((one) => `--from-literal=${one}=VALUE`) : ["--from-file=FILE"];
+  const create = kind === "secret" ? ["create", "secret", "generic", name] : ["create", "configmap", name];
+  return {
+    id: "MissingObject",
+    summary: `the ${what} ${name}, which the container ${status.name} needs, does not exist`,
+    evidence: message,
+    remedy: {
+      text: `Create the ${what} (replace ${keys.length > 0 ? "VALUE" : "FILE"})`,
+      command: command([...create, ...content], namespace),
+    },
+  };
+}
+
+function readMissing(text: string): Missing | undefined {
+  const notFound = /\b(secret|configmap)s? "([^"]+)" not found/i.exec(text);
+  const kindOf = (kind: string | undefined) => (kind?.toLowerCase() === "secret" ? "secret" : "configmap");
+  if (notFound !== null) return { kind: kindOf(notFound[1]), name: notFound[2] ?? "", key: undefined };
+  const key = /couldn't find key (\S+) in (Secret|ConfigMap) [^/\s]+\/(\S+)/i.exec(text);
+  if (key !== null) return { kind: kindOf(key[2]), name: key[3] ?? "", key: key[1] };
+  return undefined;
+}
+
+function wantedKeys({ spec }: Observed<Pod>, { kind, name }: Missing): string[] {
+  const keys = [...(spec.initContainers ?? []), ...spec.containers].flatMap(({ env = [] }) =>
+    env.flatMap(({ valueFrom }) => {
+      const reference = kind === "secret" ? valueFrom?.secretKeyRef : valueFrom?.configMapKeyRef;
+      return reference?.name === name ? [reference.key] : [];
+    }),
+  );
+  return [...new Set(keys)];
+}

@@ -1,0 +1,80 @@
+import type { Node } from "../../../kinds/core/node.ts";
+import type { Observed } from "../../../kinds/kind.ts";
+import { command } from "../command_text.ts";
+import type { Cause } from "../diagnosis.ts";
+import type { Observation } from "../observation.ts";
+import { isDone, isReady } from "../pod_view.ts";
+
+/** Problems of the subject if it is a node, otherwise of the nodes that run its pods. */
+export function nodeCauses(observation: Observation): Cause[] {
+  const { subject, pods, nodes } = observation;
+  const waiting = pods.filter((pod) => !isReady(pod) && !isDone(pod));
+  const concerned = nodes.filter(({ metadata: { name } }) =>
+    subject.kind === "Node" ? name === subject.name : waiting.some(({ spec }) => spec.nodeName === name),
+  );
+  const gone = [...new Set(waiting.flatMap(({ spec }) => spec.nodeName ?? []))]
+    .filter((name) => nodes.length > 0 && !nodes.some(({ metadata }) => metadata.name === name))
+    .map(
+      (name): Cause => ({
+        id: "NodeLost",
+        summary: `the node ${name} is no longer part of the cluster`,
+        remedy: { text: "List the nodes", command: command(["get", "nodes"]) },
+      }),
+    );
+  return [...gone, ...concerned.flatMap((node) => [...lost(node), ...full(node)])];
+}
+
+const condition = ({ status }: Observed<Node>, type: string) => status.conditions?.find((one) => one.type === type);
+
+/** True if the node has stopped sending heartbeats. */
+export function isUnreachable(node: Observed<Node>): boolean {
+  return condition(node, "Ready")?.status === "Unknown";
+}
+
+function lost(node: Observed<Node>): Cause[] {
+  const { name } = node.metadata;
+  const ready = condition(node, "Ready");
+  if (ready?.status === "True") {
+    const network = condition(node, "NetworkProblem");
+    if (network?.status !== "True") return [];
+    return [
+      {
+        id: "NodeLost",
+        summary: `the node ${name} has a network problem that blocks pod traffic`,
+        evidence: network.message,
+        remedy: { text: `Check the host. On ${name}, run`, command: command(["doctor"]) },
+      },
+    ];
+  }
+  // The status is Unknown only without heartbeats. A reachable node reports its own problem.
+  const silent = ready === undefined || ready.status === "Unknown";
+  return [
+    {
+      id: "NodeLost",
+      summary: silent
+        ? `the node ${name} is unreachable: it has stopped sending heartbeats`
+        : `the node ${name} is not ready`,
+      evidence: ready?.message,
+      remedy: {
+        text: silent
+          ? `Check that ${name} has power and network; its pods recover when it does. On ${name}, run`
+          : `Check the host. On ${name}, run`,
+        command: silent ? "systemctl restart wherry" : command(["doctor"]),
+      },
+    },
+  ];
+}
+
+function full(node: Observed<Node>): Cause[] {
+  const pressure = condition(node, "DiskPressure");
+  if (pressure?.status !== "True") return [];
+  const { name } = node.metadata;
+  return [
+    {
+      id: "DiskFull",
+      summary: `the disk of the node ${name} is full: the node rejects new pods and evicts running pods`,
+      evidence: pressure.message,
+      remedy: { text: "Remove unused images", command: command(["images", "prune"]) },
+    },
+  ];
+}

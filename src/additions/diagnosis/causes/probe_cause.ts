@@ -1,0 +1,67 @@
+import type { Container } from "../../../kinds/core/pod/container.ts";
+import type { Pod } from "../../../kinds/core/pod.ts";
+import type { Observed } from "../../../kinds/kind.ts";
+import type { DeepReadonly } from "../../../kinds/schema.ts";
+import { command, target } from "../command_text.ts";
+import type { Cause } from "../diagnosis.ts";
+import type { Observation } from "../observation.ts";
+import { eventsOf, type Status } from "../pod_view.ts";
+
+const probes = { Liveness: "livenessProbe", Readiness: "readinessProbe", Startup: "startupProbe" } as const;
+
+/** Finds a failing probe that keeps a container unready or causes it to restart. */
+export function probeCause(observation: Observation, pod: Observed<Pod>, status: Status): Cause | undefined {
+  const container = [...(pod.spec.initContainers ?? []), ...pod.spec.containers].find(
+    ({ name }) => name === status.name,
+  );
+  if (container === undefined) return undefined;
+  const field = `{${status.name}}`;
+  const unhealthy = eventsOf(observation, "Pod", pod.metadata.name, "Unhealthy").find(
+    ({ involvedObject }) => involvedObject.fieldPath === undefined || involvedObject.fieldPath.includes(field),
+  );
+  const [, probeType, output = ""] = /^(Liveness|Readiness|Startup) probe (?:failed|errored)[^:]*: ([\s\S]*)$/.exec(
+    unhealthy?.message ?? "",
+  ) ?? [undefined, undefined];
+  if (probeType !== "Liveness" && probeType !== "Readiness" && probeType !== "Startup") return undefined;
+  // Probes also fail if the container exited by itself, but they are not the cause then.
+  const ended = status.state?.terminated ?? status.lastState?.terminated;
+  const killed = eventsOf(observation, "Pod", pod.metadata.name, "Killing").some(({ message = "" }) =>
+    message.includes("probe"),
+  );
+  if (ended !== undefined && !killed && status.state?.running === undefined) return undefined;
+  const probe = container[probes[probeType]];
+  if (probe === undefined) return undefined;
+  const { wrongPort, text } = portOf(container, probe, output);
+  const owner = observation.workload ?? { typeName: "pod", name: pod.metadata.name };
+  return {
+    id: wrongPort === undefined ? "FailingProbe" : "WrongPort",
+    summary:
+      wrongPort === undefined
+        ? `the ${probeType.toLowerCase()} probe of the container ${status.name}${text} is failing`
+        : `the ${probeType.toLowerCase()} probe of the container ${status.name} uses port ${wrongPort}, but nothing is listening on that port`,
+    evidence: output.trim(),
+    remedy: {
+      text: `Change ${probes[probeType]} to match what the app serves, or allow the app more time`,
+      command: command(["edit", target(owner)], pod.metadata.namespace),
+    },
+  };
+}
+
+/**
+ * Describes the probe. `wrongPort` is set if the connection was refused and the container declares only other ports.
+ */
+function portOf(
+  { ports = [] }: DeepReadonly<Container>,
+  probe: NonNullable<DeepReadonly<Container>["livenessProbe"]>,
+  output: string,
+): { readonly wrongPort: number | undefined; readonly text: string } {
+  const port = probe.httpGet?.port ?? probe.tcpSocket?.port ?? probe.grpc?.port;
+  const refused = /connection refused/.test(output);
+  const others = ports.length > 0 && ports.every(({ containerPort }) => containerPort !== port);
+  const command = probe.exec?.command?.join(" ").slice(0, 80);
+  const action = probe.httpGet === undefined ? command : `GET ${probe.httpGet.path || "/"} on port ${port}`;
+  return {
+    wrongPort: typeof port === "number" && refused && others ? port : undefined,
+    text: action === undefined ? "" : ` (${action})`,
+  };
+}

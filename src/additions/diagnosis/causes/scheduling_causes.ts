@@ -1,0 +1,136 @@
+import { addQuantities, formatQuantity, tryParseQuantity } from "../../../kinds/machinery/quantity.ts";
+import { command } from "../command_text.ts";
+import type { Cause } from "../diagnosis.ts";
+import type { Observation } from "../observation.ts";
+import { eventsOf, isDone, isReady } from "../pod_view.ts";
+
+/** Explains why a workload's pods are not created. */
+export function creationCauses(observation: Observation): Cause[] {
+  const { workload, pods } = observation;
+  if (workload === undefined) return [];
+  const existing = pods.filter((pod) => !isDone(pod)).length;
+  if (existing >= (workload.replicas ?? 1)) return [];
+  const rejection = workload.parts
+    .concat(workload.name)
+    .flatMap((name) => observation.events.filter((event) => event.involvedObject.name === name))
+    .find(({ reason }) => reason === "FailedCreate");
+  if (rejection === undefined) return [];
+  const message = rejection.message ?? "";
+  const quota = /exceeded quota: ([\w.-]+), requested: (.+), used: (.+), limited: (.+)$/.exec(message);
+  if (quota !== null) {
+    const [, name = "", requested = "", used = "", limited = ""] = quota;
+    const hard = JSON.stringify({ spec: { hard: sums(amounts(requested), amounts(used)) } });
+    return [
+      {
+        id: "Quota",
+        summary: `the quota ${name} is exhausted: it allows ${limited}`,
+        evidence: `in use: ${used}; one more pod requests ${requested}`,
+        remedy: {
+          text: "Raise the quota to fit one more pod",
+          command: command(["patch", "quota", name, "--type=merge", "-p", hard], workload.namespace),
+        },
+      },
+    ];
+  }
+  return [
+    {
+      id: "NotAdmitted",
+      summary: "the API server rejects its pods",
+      evidence: message,
+      remedy: {
+        text: "Fix the rejected settings in the pod template",
+        command: command(["edit", `${workload.typeName}/${workload.name}`], workload.namespace),
+      },
+    },
+  ];
+}
+
+/** "requests.cpu=1,pods=1" */
+function amounts(text: string): Readonly<Record<string, string>> {
+  return Object.fromEntries(text.split(",").map((pair) => pair.split("=") as [string, string]));
+}
+
+function sums(a: Readonly<Record<string, string>>, b: Readonly<Record<string, string>>): Record<string, string> {
+  return Object.fromEntries(
+    Object.entries(a).map(([name, text]) => {
+      const [more, used] = [tryParseQuantity(text), tryParseQuantity(b[name] ?? "0")];
+      return [name, more === undefined || used === undefined ? text : formatQuantity(addQuantities(used, more))];
+    }),
+  );
+}
+
+/** Why pods have no node. */
+export function schedulingCauses(observation: Observation): Cause[] {
+  const pod = observation.pods.find((one) => !one.spec.nodeName && !isDone(one) && !isReady(one));
+  if (pod === undefined) return [];
+  const claims = claimCauses(observation);
+  if (claims.length > 0) return claims;
+  const scheduled = pod.status.conditions?.find(({ type }) => type === "PodScheduled");
+  if (scheduled?.status !== "False") return [];
+  const message = scheduled.message ?? "";
+  const { workload, subject, nodes } = observation;
+  const cordoned = nodes.find(({ spec }) => spec.unschedulable === true)?.metadata.name;
+  const lacking = /Insufficient (cpu|memory)/.exec(message)?.[1];
+  const owner = workload ?? subject;
+  const remedy =
+    cordoned !== undefined && /unschedulable/.test(message)
+      ? { text: `Allow scheduling on ${cordoned} again`, command: command(["uncordon", cordoned]) }
+      : lacking !== undefined
+        ? {
+            text: "Check the nodes' free capacity, and lower the pods' resource requests",
+            command: command(["describe", "nodes"]),
+          }
+        : {
+            text: "Change the pods' scheduling constraints",
+            command: command(["edit", `${owner.typeName}/${owner.name}`], owner.namespace),
+          };
+  const what =
+    lacking === undefined
+      ? "its pods cannot be scheduled on any node"
+      : `no node has enough ${lacking} left for its pods`;
+  return [{ id: "Unschedulable", summary: what, evidence: message, remedy }];
+}
+
+function claimCauses(observation: Observation): Cause[] {
+  const { pods, claims, storageClasses, subject } = observation;
+  const classes = storageClasses.map(({ metadata }) => metadata.name);
+  const named = new Set(
+    pods
+      .filter((pod) => !pod.spec.nodeName && !isDone(pod))
+      .flatMap(({ spec }) => (spec.volumes ?? []).flatMap((volume) => volume.persistentVolumeClaim?.claimName ?? [])),
+  );
+  return [...named].flatMap((name): Cause[] => {
+    const claim = claims.find(({ metadata }) => metadata.name === name);
+    if (claim === undefined)
+      return [
+        {
+          id: "UnboundClaim",
+          summary: `the PVC ${name} does not exist`,
+          remedy: {
+            text: "Apply the manifest that defines the PersistentVolumeClaim, or list the existing PVCs",
+            command: command(["get", "pvc"], subject.namespace),
+          },
+        },
+      ];
+    if (claim.status.phase === "Bound") return [];
+    const problem = eventsOf(observation, "PersistentVolumeClaim", name, "ProvisioningFailed", "FailedBinding")[0];
+    const wanted = claim.spec.storageClassName;
+    const unknown = wanted !== undefined && wanted !== "" && !classes.includes(wanted);
+    const waits = storageClasses.find(({ metadata }) => metadata.name === wanted)?.volumeBindingMode;
+    // Such a claim is bound only after its pod is scheduled, so something else is blocking the pod.
+    if (problem === undefined && !unknown && waits === "WaitForFirstConsumer") return [];
+    return [
+      {
+        id: "UnboundClaim",
+        summary: unknown
+          ? `the PVC ${name} requests the StorageClass ${wanted}, which does not exist`
+          : `the PVC ${name} is not bound to a volume`,
+        evidence: problem?.message,
+        remedy: {
+          text: `Available StorageClasses: ${classes.join(", ") || "none"}. The PVC holds no data: delete it, then re-create it with an available class`,
+          command: command(["delete", "pvc", name], subject.namespace),
+        },
+      },
+    ];
+  });
+}

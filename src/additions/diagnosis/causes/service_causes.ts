@@ -1,0 +1,158 @@
+import type { Service } from "../../../kinds/core/service.ts";
+import type { Observed } from "../../../kinds/kind.ts";
+import { imagePortsOf } from "../../wherry_api/deploy/image_ports.ts";
+import { portConflictCondition } from "../../wherry_api/networking/held_ports.ts";
+import { command } from "../command_text.ts";
+import type { Cause } from "../diagnosis.ts";
+import { isDone, isReady, isWithinGrace, statusesOf } from "../pod_view.ts";
+import type { Problem, Reachability } from "../reachability.ts";
+import { expectedPorts, ingressesTo, isRouted, selects } from "../routing.ts";
+
+/**
+ * Explains why running pods cannot be reached through their Services. The app is down if an Ingress depends on what is
+ * broken, or if none of its Service ports works. Otherwise it is degraded, for example by an unused metrics port.
+ */
+export function serviceProblems(input: Reachability): Problem[] {
+  const { services, ingresses = [], nowMs } = input;
+  const checked = services.map((service) => {
+    const [unselected] = selection(input, service);
+    const wrong = unselected === undefined ? wrongPorts(input, service) : [];
+    const works = unselected === undefined && wrong.length < Math.max(1, expectedPorts(service, ingresses).length);
+    return { service, unselected, wrong, works };
+  });
+  const impactOf = (isNeeded: boolean) => (isNeeded || !checked.some(({ works }) => works) ? "down" : "degraded");
+  // Without a readiness probe, a container is ready before its process listens.
+  const hasJustStarted = input.pods.some((pod) =>
+    statusesOf(pod).some(({ state }) => isWithinGrace(state?.running?.startedAt, nowMs)),
+  );
+  return checked.flatMap(({ service, unselected, wrong }): Problem[] => [
+    ...(unselected === undefined
+      ? []
+      : [{ cause: unselected, impact: impactOf(ingressesTo([service], ingresses).length > 0) } as const]),
+    ...wrong.map(
+      ({ cause, port, isClosed }): Problem => ({
+        cause,
+        impact: isClosed && hasJustStarted ? "starting" : impactOf(isRouted(service, port, ingresses)),
+      }),
+    ),
+    ...pendingPort(input, service),
+    ...takenPort(service),
+  ]);
+}
+
+const hasAddress = ({ status }: Observed<Service>) => (status?.loadBalancer?.ingress ?? []).length > 0;
+
+/** A LoadBalancer Service without an address. */
+function pendingPort({ nowMs, pods, services, ingresses = [] }: Reachability, service: Observed<Service>): Problem[] {
+  if (service.spec.type !== "LoadBalancer" || hasAddress(service)) return [];
+  const { name, namespace, creationTimestamp } = service.metadata;
+  const unassigned = service.status?.conditions?.find(
+    (one) => one.type === "AddressAssigned" && one.status === "False",
+  );
+  // With externalTrafficPolicy Local, this is only a consequence of having no ready pod.
+  if (unassigned?.reason === "NoNode" && !pods.some(isReady)) return [];
+  const isOnlyEntry = ingresses.length === 0 && !services.some(hasAddress);
+  const isNew = isWithinGrace(creationTimestamp, nowMs);
+  const ports = (service.spec.ports ?? []).map(({ port }) => port).join(", ");
+  return [
+    {
+      impact: unassigned === undefined ? (isNew ? "starting" : "degraded") : isOnlyEntry ? "down" : "degraded",
+      cause: {
+        id: "PortPending",
+        summary: `the Service ${name} is not published on port ${ports}: ${unassigned?.message ?? "it has no external address"}`,
+        remedy:
+          unassigned?.reason === "PortTaken"
+            ? { text: "Free the port, or choose another one", command: command(["edit", "service", name], namespace) }
+            : { text: "Check the Service's events", command: command(["describe", "service", name], namespace) },
+      },
+    },
+  ];
+}
+
+/** A node port, an external IP's port or a port added to a load balancer that is already in use. */
+function takenPort(service: Observed<Service>): Problem[] {
+  const { name, namespace } = service.metadata;
+  const conflict = service.status?.conditions?.find(
+    ({ type, reason }) => type === portConflictCondition || (reason === "PortTaken" && hasAddress(service)),
+  );
+  if (conflict === undefined) return [];
+  const cause: Cause = {
+    id: "PortPending",
+    summary: `the Service ${name} is not published on all of its ports`,
+    evidence: conflict.message,
+    remedy: { text: "Free the port, or choose another one", command: command(["edit", "service", name], namespace) },
+  };
+  return [{ impact: "degraded", cause }];
+}
+
+const pairs = (labels: Readonly<Record<string, string>>) =>
+  Object.entries(labels)
+    .map(([key, value]) => `${key}=${value}`)
+    .join(",");
+
+function selection({ pods, workload }: Reachability, service: Observed<Service>): Cause[] {
+  const { selector } = service.spec;
+  if (selector === undefined || Object.keys(selector).length === 0) return [];
+  const { name, namespace } = service.metadata;
+  if (pods.some(({ metadata }) => selects(service, metadata.labels))) return [];
+  const wanted = workload?.labels;
+  if (wanted !== undefined && selects(service, wanted)) return [];
+  const dropped = Object.fromEntries(Object.keys(selector).map((key) => [key, null]));
+  return [
+    {
+      id: "NoEndpoints",
+      summary: `the Service ${name} has no endpoints: no pod matches its selector ${pairs(selector)}`,
+      evidence: wanted === undefined ? undefined : `the pods of ${workload?.name} have the labels ${pairs(wanted)}`,
+      remedy:
+        wanted === undefined
+          ? { text: "List the pods' labels", command: command(["get", "pods", "--show-labels"], namespace) }
+          : {
+              text: `Change the selector to match the pods of ${workload?.name}`,
+              command: command(
+                ["patch", "service", name, "-p", JSON.stringify({ spec: { selector: { ...dropped, ...wanted } } })],
+                namespace,
+              ),
+            },
+    },
+  ];
+}
+
+function wrongPorts({ pods, closedPorts = [], ingresses = [] }: Reachability, service: Observed<Service>) {
+  const { name, namespace } = service.metadata;
+  const backends = pods.filter((pod) => selects(service, pod.metadata.labels) && isReady(pod) && !isDone(pod));
+  if (backends.length === 0) return [];
+  const declared = [
+    ...backends
+      .flatMap(({ spec }) => [...spec.containers, ...(spec.initContainers ?? [])])
+      .flatMap(({ ports = [] }) => ports),
+    ...backends.flatMap(imagePortsOf),
+  ];
+  const isClosed = (port: number) =>
+    closedPorts.some((closed) => closed.port === port && backends.some(({ metadata }) => metadata.name === closed.pod));
+  return expectedPorts(service, ingresses).flatMap((port) => {
+    const to = port.targetPort ?? port.port;
+    const number = typeof to === "string" ? declared.find((one) => one.name === to)?.containerPort : to;
+    if (number !== undefined && !((port.protocol ?? "TCP") === "TCP" && isClosed(number))) return [];
+    const better = declared.find(({ containerPort }) => containerPort !== number && !isClosed(containerPort));
+    const path = `/spec/ports/${service.spec.ports?.indexOf(port)}/targetPort`;
+    const patch = [{ op: "add", path, value: better?.containerPort }];
+    const cause: Cause = {
+      id: "WrongPort",
+      summary:
+        number === undefined
+          ? `the Service ${name} targets the port named ${to}, but its pods have no port with that name`
+          : `the Service ${name} targets port ${number}, but its pods do not listen on that port`,
+      remedy:
+        better === undefined
+          ? {
+              text: "Set targetPort to the port that the app listens on",
+              command: command(["edit", "service", name], namespace),
+            }
+          : {
+              text: `The pods listen on ${better.containerPort}. Set targetPort to ${better.containerPort}`,
+              command: command(["patch", "service", name, "--type=json", "-p", JSON.stringify(patch)], namespace),
+            },
+    };
+    return [{ cause, port, isClosed: number !== undefined }];
+  });
+}

@@ -1,0 +1,145 @@
+import type { PodSpec } from "../../../kinds/core/pod/spec.ts";
+import { firstDifference } from "../../../kinds/machinery/equality.ts";
+import { timeMs } from "../../../kinds/meta/timestamp.ts";
+import type { DeepReadonly } from "../../../kinds/schema.ts";
+import type { Step } from "../diagnosis.ts";
+import { terminationText } from "../exit_code.ts";
+import type { Observation } from "../observation.ts";
+import { lastSeenMs, statusesOf } from "../pod_view.ts";
+import { concerns } from "./event_history.ts";
+
+/** Event reasons left out of the timeline, because they report normal progress or repeat another step or the cause. */
+const omittedReasons = new Set([
+  "BackOff",
+  "Created",
+  "NodeNotReady",
+  "Pulled",
+  "Pulling",
+  "Scheduled",
+  "Started",
+  "SuccessfulCreate",
+  "SuccessfulDelete",
+  "ScalingReplicaSet",
+  "WaitForFirstConsumer",
+  "WaitForPodScheduled",
+  "ProvisioningSucceeded",
+  "ExternalProvisioning",
+  "Provisioning",
+]);
+
+/** What happened to the subject and its dependencies, oldest first. A repeated step appears once, at its last time. */
+export function timelineOf(observation: Observation): Step[] {
+  const steps = [
+    ...changes(observation),
+    ...(observation.subject.kind === "Node" ? [] : observation.pods.flatMap(terminationSteps)),
+    ...nodeSteps(observation),
+    ...eventSteps(observation),
+  ];
+  const merged = new Map<string, Step>();
+  for (const step of steps) {
+    const key = withoutSuffixes(step.text);
+    const before = merged.get(key);
+    const latest = before === undefined || step.atMs >= before.atMs ? step : before;
+    merged.set(key, { ...latest, count: (before?.count ?? 0) + step.count });
+  }
+  return [...merged.values()].sort((a, b) => a.atMs - b.atMs);
+}
+
+/** Masks generated name suffixes, durations and long numbers, so that steps of successive pods are merged. */
+function withoutSuffixes(text: string): string {
+  return text.replace(/-[bcdf-hj-np-tv-xz24-9]{5}\b/g, "-*").replace(/\d+m?s\b|\b\d{4,}\b/g, "*");
+}
+
+/** Changes by users: new revisions, ConfigMaps and Secrets. */
+function changes({ workload, settings }: Observation): Step[] {
+  const steps: Step[] = [];
+  for (const [at, revision] of (workload?.revisions ?? []).entries()) {
+    const before = workload?.revisions[at - 1];
+    const images = revision.template.containers.map(({ image }) => image).join(", ");
+    const text =
+      before === undefined
+        ? `revision ${revision.number} was created with ${images}`
+        : changeText(before.template, revision);
+    const note = revision.isTimeUnknown === true ? " (a rollback, at this time or later)" : "";
+    steps.push({ atMs: revision.atMs, text: text + note, count: 1 });
+  }
+  // Ignore a write within the first second, because a tool may write an object twice while creating it.
+  for (const { kind, name, createdMs, changedMs } of settings)
+    if (changedMs !== undefined && changedMs > createdMs + 1000)
+      steps.push({ atMs: changedMs, text: `the ${kind} ${name} was changed`, count: 1 });
+    else steps.push({ atMs: createdMs, text: `the ${kind} ${name} was created`, count: 1 });
+  return steps;
+}
+
+function changeText(
+  before: DeepReadonly<PodSpec>,
+  { number, template }: { readonly number: number; readonly template: DeepReadonly<PodSpec> },
+): string {
+  const images = [...template.containers, ...(template.initContainers ?? [])].flatMap(({ name, image }) => {
+    const old = [...before.containers, ...(before.initContainers ?? [])].find((one) => one.name === name)?.image;
+    return old === undefined || old === image ? [] : [`the image of ${name} from ${old} to ${image}`];
+  });
+  const what =
+    images.length > 0 ? images.join(", ") : (firstDifference(before, template, "") ?? "labels or annotations");
+  return `revision ${number} changed ${what}`;
+}
+
+function terminationSteps(pod: Observation["pods"][number]): Step[] {
+  return statusesOf(pod).flatMap(({ name, state, lastState, restartCount }) => {
+    const now = state?.terminated;
+    const termination = now ?? lastState?.terminated;
+    const atMs = timeMs(termination?.finishedAt);
+    if (termination === undefined || atMs === undefined) return [];
+    // A successful exit without restarts is normal, as for an init container.
+    if (termination.exitCode === 0 && restartCount === 0) return [];
+    const count = Math.max(1, restartCount + (now !== undefined && lastState?.terminated !== undefined ? 1 : 0));
+    return [{ atMs, text: `the container ${name} exited: ${terminationText(termination)}`, count }];
+  });
+}
+
+function nodeSteps({ nodes, pods, subject }: Observation): Step[] {
+  const concerned = nodes.filter(
+    ({ metadata: { name } }) => name === subject.name || pods.some(({ spec }) => spec.nodeName === name),
+  );
+  return concerned.flatMap(({ metadata: { name }, status }) =>
+    (status.conditions ?? []).flatMap(({ type, status: value, lastTransitionTime }) => {
+      const atMs = timeMs(lastTransitionTime);
+      const bad = type === "Ready" ? value !== "True" : value === "True" && type !== "IngressReady";
+      if (atMs === undefined || !bad) return [];
+      return [{ atMs, text: `the node ${name} became ${type === "Ready" ? "not ready" : type}`, count: 1 }];
+    }),
+  );
+}
+
+/** Steps from events about the subject, its dependents and its claims. Uses the event history if there is one. */
+function eventSteps(observation: Observation): Step[] {
+  const { events, past, pods } = observation;
+  const isOwn = concerns(observation);
+  // Existing pods report their last terminations in their status, so skip the duplicate events.
+  const ended = new Set(pods.flatMap((pod) => terminationSteps(pod).map(({ text }) => `${pod.metadata.name} ${text}`)));
+  return (past.length === 0 ? events : past)
+    .filter(({ involvedObject, reason }) => isOwn(involvedObject.name ?? "") && !omittedReasons.has(reason ?? ""))
+    .filter(({ message = "" }) => !/^Error: (ErrImagePull|ImagePullBackOff)/.test(message))
+    .filter(({ involvedObject, message = "" }) => !ended.has(`${involvedObject.name} ${inCurrentWording(message)}`))
+    .map((event) => ({
+      atMs: lastSeenMs(event),
+      text: shortened(event.message || event.reason || ""),
+      count: event.series?.count ?? event.count ?? 1,
+    }));
+}
+
+/** The history may hold crashes that an earlier release recorded with "ended", and other wording for exit code 143. */
+const inCurrentWording = (message: string) =>
+  message.replace(" ended: ", " exited: ").replace(/(?<=exit code 143), .*/, ", it received SIGTERM");
+
+const maxTextLength = 160;
+
+function shortened(message: string): string {
+  const text = message
+    .trim()
+    .replace("(combined from similar events): ", "")
+    .replaceAll(/\s+/g, " ")
+    // Mask container IDs, which are noise and would prevent repeated steps from being merged.
+    .replaceAll(/\b[0-9a-f]{32,}\b/g, "...");
+  return text.length > maxTextLength ? `${text.slice(0, maxTextLength - 3)}...` : text;
+}

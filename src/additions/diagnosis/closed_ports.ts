@@ -1,0 +1,78 @@
+/** Decides which ports of which pods to probe. The CLI and the console each provide the probe. */
+
+import type { Pod } from "../../kinds/core/pod.ts";
+import type { Service } from "../../kinds/core/service.ts";
+import type { Observed } from "../../kinds/kind.ts";
+import type { Ingress } from "../../kinds/networking/ingress.ts";
+import { imagePortsOf } from "../wherry_api/deploy/image_ports.ts";
+import type { Named, PodPort } from "./observation.ts";
+import { isDone, isReady } from "./pod_view.ts";
+import { expectedPorts, selects } from "./routing.ts";
+
+/** Results of port probes, so that a live view does not connect to every app at each redraw. */
+export type ProbeCache = Map<string, { readonly atMs: number; readonly isClosed: Promise<boolean> }>;
+
+const cachedMs = 60_000;
+const concurrentServices = 16;
+/** No more probes are started after this time, so that a large cluster does not delay the result. */
+const budgetMs = 10_000;
+
+export interface Routes {
+  readonly pods: readonly Observed<Pod>[];
+  readonly services: readonly Observed<Service>[];
+  readonly ingresses: readonly Observed<Ingress>[];
+}
+
+export interface Prober {
+  isPortClosed(pod: Named["metadata"], port: number): Promise<boolean>;
+  monotonicMs(): number;
+  readonly cache: ProbeCache;
+}
+
+/**
+ * Probes each Service's target ports on one ready pod. If a port is closed, also probes the declared container ports.
+ * A port that cannot be probed counts as open.
+ */
+export async function probeTargetPorts(
+  { pods, services, ingresses }: Routes,
+  { isPortClosed, monotonicMs, cache }: Prober,
+): Promise<PodPort[]> {
+  const startMs = monotonicMs();
+  for (const [key, { atMs }] of cache) if (startMs - atMs > cachedMs) cache.delete(key);
+  const closedOf = async ({ metadata }: Observed<Pod>, ports: readonly number[]): Promise<PodPort[]> => {
+    const { namespace, name } = metadata;
+    const probe = async (port: number) => {
+      const key = `${namespace}/${name}:${port}`;
+      const entry = cache.get(key) ?? {
+        atMs: startMs,
+        isClosed: isPortClosed(metadata, port).catch(() => false),
+      };
+      cache.set(key, entry);
+      return (await entry.isClosed) ? [{ namespace, pod: name, port }] : [];
+    };
+    return (await Promise.all(ports.map(probe))).flat();
+  };
+  const check = async (service: Observed<Service>): Promise<PodPort[]> => {
+    const isInNamespace = ({ metadata }: Named) => metadata.namespace === service.metadata.namespace;
+    const pod = pods.find(
+      (one) => isInNamespace(one) && isReady(one) && !isDone(one) && selects(service, one.metadata.labels),
+    );
+    if (pod === undefined) return [];
+    const declared = [...pod.spec.containers.flatMap(({ ports = [] }) => ports), ...imagePortsOf(pod)];
+    const targets = expectedPorts(service, ingresses.filter(isInNamespace))
+      .filter(({ protocol = "TCP" }) => protocol === "TCP")
+      .map(({ targetPort, port }) => targetPort ?? port)
+      .flatMap((to) => (typeof to === "number" ? to : (declared.find(({ name }) => name === to)?.containerPort ?? [])));
+    const closed = await closedOf(pod, targets);
+    if (closed.length === 0) return [];
+    const others = declared.map(({ containerPort }) => containerPort).filter((port) => !targets.includes(port));
+    return [...closed, ...(await closedOf(pod, others))];
+  };
+  const found: PodPort[] = [];
+  const queue = services.values();
+  const work = async () => {
+    for (const service of queue) if (monotonicMs() - startMs < budgetMs) found.push(...(await check(service)));
+  };
+  await Promise.all(Array.from({ length: concurrentServices }, work));
+  return found;
+}

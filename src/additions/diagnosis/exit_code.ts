@@ -1,0 +1,20 @@
+import type { ContainerState } from "../../kinds/core/pod.ts";
+import type { DeepReadonly } from "../../kinds/schema.ts";
+
+export type Termination = DeepReadonly<NonNullable<ContainerState["terminated"]>>;
+
+const meanings: ReadonlyMap<number, string> = new Map([
+  [125, "the container could not be started"],
+  [126, "its command cannot be executed"],
+  [127, "its command was not found"],
+  [134, "it aborted"],
+  [137, "it was killed"],
+  [139, "it crashed: segmentation fault"],
+  [143, "it received SIGTERM"],
+]);
+
+/** "exit code 137, killed for lack of memory". */
+export function terminationText({ exitCode, reason }: Termination): string {
+  const meaning = reason === "OOMKilled" ? "killed for lack of memory" : meanings.get(exitCode);
+  return `exit code ${exitCode}${meaning === undefined ? "" : `, ${meaning}`}`;
+}

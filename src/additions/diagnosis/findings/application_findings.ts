@@ -1,0 +1,137 @@
+import type { DaemonSet } from "../../../kinds/apps/daemon_set.ts";
+import type { Deployment } from "../../../kinds/apps/deployment.ts";
+import type { StatefulSet } from "../../../kinds/apps/stateful_set.ts";
+import type { Job } from "../../../kinds/batch/job.ts";
+import { podSummary } from "../../../kinds/core/pod/columns.ts";
+import type { Pod } from "../../../kinds/core/pod.ts";
+import type { Observed } from "../../../kinds/kind.ts";
+import { timeMs } from "../../../kinds/meta/timestamp.ts";
+import { imagePullLabel } from "../../wherry_api/deploy/compose_label.ts";
+import { command } from "../command_text.ts";
+import type { Finding } from "../finding.ts";
+import { hasFinished, isDone, isReady } from "../pod_view.ts";
+
+export interface Applications {
+  readonly deployments: readonly Observed<Deployment>[];
+  readonly statefulSets: readonly Observed<StatefulSet>[];
+  readonly daemonSets: readonly Observed<DaemonSet>[];
+  readonly jobs: readonly Observed<Job>[];
+  readonly pods: readonly Observed<Pod>[];
+}
+
+interface WorkloadStatus {
+  readonly typeName: string;
+  readonly metadata: { readonly namespace?: string | undefined; readonly name: string };
+  readonly labels: Readonly<Record<string, string>> | undefined;
+  readonly wanted: number;
+  readonly ready: number;
+}
+
+/** Reports each failing application once, rather than each of its pods, because pods come and go. */
+export function applicationFindings(all: Applications): Finding[] {
+  const workloads: WorkloadStatus[] = [
+    ...all.deployments.map(({ metadata, spec, status }) => ({
+      typeName: "deployment",
+      metadata,
+      labels: spec.selector.matchLabels,
+      wanted: spec.replicas ?? 1,
+      ready: status.readyReplicas ?? 0,
+    })),
+    ...all.statefulSets.map(({ metadata, spec, status }) => ({
+      typeName: "statefulset",
+      metadata,
+      labels: spec.selector?.matchLabels,
+      wanted: spec.replicas ?? 1,
+      ready: status.readyReplicas ?? 0,
+    })),
+    ...all.daemonSets.map(({ metadata, spec, status }) => ({
+      typeName: "daemonset",
+      metadata,
+      labels: spec.selector?.matchLabels,
+      wanted: status.desiredNumberScheduled ?? 0,
+      ready: status.numberReady ?? 0,
+    })),
+  ];
+  return [
+    ...workloads.flatMap((one) => workloadFindings(one, all.pods)),
+    ...all.pods.flatMap(unmanagedPodFindings),
+    ...jobFindings(all.jobs),
+  ];
+}
+
+function workloadFindings(
+  { typeName, metadata, labels, wanted, ready }: WorkloadStatus,
+  pods: readonly Observed<Pod>[],
+): Finding[] {
+  if (ready >= wanted) return [];
+  const { namespace = "default", name } = metadata;
+  const own = pods.filter((pod) => pod.metadata.namespace === namespace && hasLabels(pod, labels));
+  if (ready + own.filter(hasFinished).length >= wanted) return [];
+  const failing = own.find((pod) => !isReady(pod) && !isDone(pod));
+  const why = failing === undefined ? "" : `: ${podSummary(failing).status}`;
+  const isDown = ready === 0;
+  return [
+    {
+      id: isDown ? "AppDown" : "AppDegraded",
+      about: `${namespace}/${name}`,
+      severity: isDown ? "high" : "medium",
+      finding: `${namespace}/${name} ${isDown ? "is down" : "is degraded"}: ${ready} of ${wanted} pods ready${why}`,
+      risk: isDown ? "clients cannot reach the app" : "the app has less capacity, and another failure may take it down",
+      command: command(["why", `${typeName}/${name}`], namespace),
+      autoFixable: false,
+    },
+  ];
+}
+
+function hasLabels({ metadata }: Observed<Pod>, labels: WorkloadStatus["labels"]): boolean {
+  const wanted = Object.entries(labels ?? {});
+  return wanted.length > 0 && wanted.every(([key, value]) => metadata.labels?.[key] === value);
+}
+
+/** Pods that no controller would re-create. */
+function unmanagedPodFindings(pod: Observed<Pod>): Finding[] {
+  const { namespace = "default", name, ownerReferences = [] } = pod.metadata;
+  const isOwned = ownerReferences.some(({ controller, kind }) => controller === true && kind !== "Node");
+  if (isOwned || isDone(pod) || isReady(pod) || pod.metadata.labels?.[imagePullLabel] !== undefined) return [];
+  return [
+    {
+      id: "PodDown",
+      about: `${namespace}/${name}`,
+      severity: "medium",
+      finding: `the pod ${namespace}/${name} is down: ${podSummary(pod).status}`,
+      risk: "the app is down",
+      command: command(["why", `pod/${name}`], namespace),
+      autoFixable: false,
+    },
+  ];
+}
+
+/** Only a CronJob's newest finished Job counts, because a successful run supersedes earlier failures. */
+function jobFindings(jobs: readonly Observed<Job>[]): Finding[] {
+  const byOwner = Map.groupBy(jobs, ({ metadata: { namespace, name, ownerReferences = [] } }) => {
+    const owner = ownerReferences.find(({ controller }) => controller === true)?.name;
+    return `${namespace}/${owner ?? name}`;
+  });
+  return [...byOwner].flatMap(([about, owned]): Finding[] => {
+    const ended = owned.filter(({ status }) => status.conditions?.some((one) => isFinished(one)));
+    const createdMs = ({ metadata }: Observed<Job>) => timeMs(metadata.creationTimestamp) ?? 0;
+    const last = ended.sort((a, b) => createdMs(b) - createdMs(a))[0];
+    const failure = last?.status.conditions?.find(({ type, status }) => type === "Failed" && status === "True");
+    if (last === undefined || failure === undefined) return [];
+    const { namespace, name } = last.metadata;
+    return [
+      {
+        id: "JobFailed",
+        about,
+        severity: "medium",
+        finding: `the job ${about} failed: ${failure.message || failure.reason || "cause unknown"}`,
+        risk: "the job's work was not completed",
+        command: command(["why", `job/${name}`], namespace),
+        autoFixable: false,
+      },
+    ];
+  });
+}
+
+const isFinished = ({ type, status }: { readonly type: string; readonly status: string }) =>
+  status === "True" && (type === "Failed" || type === "Complete");

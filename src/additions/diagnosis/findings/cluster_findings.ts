@@ -1,0 +1,315 @@
+import type { Lease } from "../../../kinds/coordination/lease.ts";
+import type { Event } from "../../../kinds/core/event_versions.ts";
+import type { Node } from "../../../kinds/core/node.ts";
+import type { PersistentVolume } from "../../../kinds/core/persistent_volume.ts";
+import type { PersistentVolumeClaim } from "../../../kinds/core/persistent_volume_claim.ts";
+import { podSummary } from "../../../kinds/core/pod/columns.ts";
+import type { Pod } from "../../../kinds/core/pod.ts";
+import type { Service } from "../../../kinds/core/service.ts";
+import type { Observed } from "../../../kinds/kind.ts";
+import { timeMs } from "../../../kinds/meta/timestamp.ts";
+import type { BackupObjects } from "../../inventory/backup_status.ts";
+import { command, quoted } from "../command_text.ts";
+import type { Finding } from "../finding.ts";
+import { isDone, isPodFailing, isReady } from "../pod_view.ts";
+import { heldVolumeFindings } from "../storage/held_volumes.ts";
+import { type KeptData, keptDataFindings } from "../storage/kept_data_findings.ts";
+import type { NodeStorage } from "../storage/node_storage_findings.ts";
+import { protectionFindings } from "../storage/protection_findings.ts";
+import { volumeFindings } from "../storage/volume_problems.ts";
+import type { Backups } from "../storage/volume_protection.ts";
+import { stuckPodFindings } from "../stuck_pods.ts";
+import { type CertificateView, certificateFindings } from "./certificate_findings.ts";
+
+/** The input of the cluster checks. Data that could not be read is undefined or empty. */
+export interface ClusterSnapshot {
+  readonly nowMs: number;
+  readonly servers:
+    | {
+        readonly members: readonly {
+          readonly name: string;
+          readonly role: string;
+          readonly connected: boolean;
+          readonly fullDisk?: string | undefined;
+        }[];
+        readonly hasQuorum: boolean;
+      }
+    | undefined;
+  readonly nodes: readonly Observed<Node>[];
+  /** The nodes' Leases. Each renewal time comes from its node's clock. */
+  readonly leases: readonly Observed<Lease>[];
+  readonly pods: readonly Observed<Pod>[];
+  /** The pods that count against their app's health. Defaults to all failing pods. */
+  readonly failingPods?: readonly Observed<Pod>[] | undefined;
+  readonly claims: readonly Observed<PersistentVolumeClaim>[];
+  readonly volumes?: readonly Observed<PersistentVolume>[];
+  /** Only those that match `mountFailureSelector` are needed. */
+  readonly events?: readonly Observed<Event>[];
+  readonly services: readonly Observed<Service>[];
+  readonly backups: Backups;
+  readonly backupObjects?: BackupObjects | undefined;
+  /** The reports of those nodes that have volumes and responded. */
+  readonly nodeStorage?: readonly NodeStorage[];
+  readonly keptData?: readonly KeptData[];
+  readonly certificates: readonly CertificateView[];
+}
+
+export type { CertificateView };
+
+/** The field selector for the events of a snapshot. */
+export const mountFailureSelector = "reason=FailedMount";
+
+export function clusterFindings(snapshot: ClusterSnapshot): Finding[] {
+  return [
+    ...memberFindings(snapshot),
+    ...fullStoreFindings(snapshot),
+    ...snapshot.nodes.flatMap(nodeFindings),
+    ...volumeFindings(snapshot),
+    ...heldVolumeFindings(snapshot),
+    ...keptDataFindings(snapshot.keptData ?? []),
+    ...stuckPodFindings(snapshot),
+    ...clockFindings(snapshot),
+    ...backupFindings(snapshot),
+    ...protectionFindings(snapshot),
+    ...snapshot.certificates.flatMap((one) => certificateFindings(one, snapshot.nowMs)),
+    ...podFindings(snapshot),
+    ...claimFindings(snapshot),
+  ];
+}
+
+/** The host ports that pods and Services request. */
+export function sharedPorts({ pods, services }: ClusterSnapshot): number[] {
+  const ofPods = pods
+    .filter(({ spec }) => spec.hostNetwork !== true)
+    .flatMap(({ spec }) =>
+      spec.containers.flatMap(({ ports = [] }) => ports.flatMap(({ hostPort }) => hostPort ?? [])),
+    );
+  const ofServices = services.flatMap(({ spec: { type, ports = [] } }) =>
+    ports.flatMap(({ nodePort, port }) => [
+      ...(nodePort ? [nodePort] : []),
+      ...(type === "LoadBalancer" ? [port] : []),
+    ]),
+  );
+  return [...ofPods, ...ofServices];
+}
+
+function memberFindings({ servers }: ClusterSnapshot): Finding[] {
+  if (servers === undefined) return [];
+  const voting = servers.members.filter(({ role }) => role !== "learner");
+  const lost = voting.filter(({ connected }) => !connected).map(({ name }) => name);
+  if (lost.length > 0)
+    return [
+      {
+        id: "MemberLost",
+        severity: "high",
+        finding: `${lost.join(" and ")} ${lost.length === 1 ? "is" : "are"} unreachable`,
+        risk: servers.hasQuorum
+          ? "if another server fails, the cluster may lose quorum"
+          : "quorum is lost: writes are rejected until another server is back; pods keep running, but freeze if their volumes have automatic failover",
+        command: `wherry member list   # start ${lost[0]}; if it is permanently lost: wherry member remove ${lost[0]}`,
+        autoFixable: false,
+      },
+    ];
+  if (voting.length % 2 === 1) return [];
+  return [
+    {
+      id: "EvenMembers",
+      severity: "medium",
+      finding: `the cluster has an even number of voting members (${voting.length})`,
+      risk: `if ${voting.length === 2 ? "either member fails" : "half of the members fail"}, the cluster loses quorum and rejects writes`,
+      command:
+        "wherry token create --role witness   # then, on another host: wherry witness --server URL --token TOKEN",
+      autoFixable: false,
+    },
+  ];
+}
+
+/** A member with a full disk is connected, but does not count towards the quorum for writes. */
+function fullStoreFindings({ servers }: ClusterSnapshot): Finding[] {
+  const members = servers?.members ?? [];
+  const voting = members.filter(({ role }) => role !== "learner");
+  const writable = voting.filter(({ connected, fullDisk }) => connected && fullDisk === undefined).length;
+  const spare = writable - (Math.floor(voting.length / 2) + 1);
+  const effect =
+    spare < 0
+      ? "all writes are rejected"
+      : spare === 0
+        ? "one more failure would stop all writes"
+        : `${spare} more may fail`;
+  return members.flatMap(({ name, fullDisk }): Finding[] =>
+    fullDisk === undefined
+      ? []
+      : [
+          {
+            id: "MemberDiskFull",
+            about: name,
+            severity: "high",
+            finding: `the server ${name} cannot write: the disk of ${fullDisk} is full`,
+            risk: `${writable} of ${voting.length} voting servers can write, so ${effect}`,
+            command: `df -h ${quoted(fullDisk)}   # on ${name}: free some space; writes resume automatically`,
+            autoFixable: false,
+          },
+        ],
+  );
+}
+
+function nodeFindings({ metadata: { name }, status, spec }: Observed<Node>): Finding[] {
+  const condition = (type: string) => status.conditions?.find((one) => one.type === type);
+  const ready = condition("Ready");
+  const findings: Finding[] = [];
+  const add = (id: Finding["id"], finding: string, risk: string, line: string) =>
+    findings.push({ id, about: name, severity: "high", finding, risk, command: line, autoFixable: false });
+  if (ready?.status !== "True")
+    add(
+      "NodeNotReady",
+      `the node ${name} is not ready${ready?.message ? `: ${ready.message}` : ""}`,
+      "its pods are unavailable, or will be re-created on other nodes",
+      command(["why", `node/${name}`]),
+    );
+  const network = condition("NetworkProblem");
+  if (network?.status === "True")
+    add(
+      "PodsCutOff",
+      `a network problem on ${name} blocks pod traffic: ${network.message}`,
+      "pods cannot reach each other, Services or external hosts",
+      /firewall-cmd .*$/m.exec(network.message ?? "")?.[0] ?? "nft list ruleset",
+    );
+  if (condition("DiskPressure")?.status === "True")
+    add(
+      "DiskPressure",
+      `the disk of the node ${name} is too full for pods (DiskPressure)`,
+      "its pods are evicted, and no new pods are scheduled on it",
+      command(["why", `node/${name}`]),
+    );
+  if (condition("MemoryPressure")?.status === "True")
+    add(
+      "MemoryPressure",
+      `the node ${name} is low on memory`,
+      "its pods are evicted, and no new pods are scheduled on it",
+      command(["top", "pods", "-A", "--sort-by=memory"]),
+    );
+  if (spec.unschedulable === true)
+    findings.push({
+      id: "NodeCordoned",
+      about: name,
+      severity: "low",
+      finding: `the node ${name} is cordoned: no new pods are scheduled on it`,
+      risk: "new pods stay pending or overload the other nodes",
+      command: command(["uncordon", name]),
+      autoFixable: true,
+    });
+  return findings;
+}
+
+/** A Lease is renewed every ten seconds. */
+const [aheadMs, behindMs] = [5000, 60_000];
+
+function clockFindings({ leases, nodes, nowMs }: ClusterSnapshot): Finding[] {
+  return leases.flatMap(({ metadata: { name }, spec }): Finding[] => {
+    const renewed = timeMs(spec.renewTime);
+    const node = nodes.find((one) => one.metadata.name === name);
+    const isReady = node?.status.conditions?.some(({ type, status }) => type === "Ready" && status === "True");
+    if (renewed === undefined || isReady !== true) return [];
+    const skewMs = renewed - nowMs;
+    if (skewMs < aheadMs && skewMs > -behindMs) return [];
+    return [
+      {
+        id: "ClockOff",
+        about: name,
+        severity: "high",
+        finding: `the clock of ${name} is ${Math.round(Math.abs(skewMs) / 1000)} s ${skewMs > 0 ? "ahead of" : "behind"} this host's`,
+        risk: "certificates and logins are rejected, and CronJobs run at the wrong time",
+        command: "timedatectl set-ntp true   # on both hosts",
+        autoFixable: false,
+      },
+    ];
+  });
+}
+
+function backupFindings({ backups, servers }: ClusterSnapshot): Finding[] {
+  if (backups === undefined) return [];
+  if (backups === "none")
+    return [
+      {
+        id: "NoBackup",
+        severity: (servers?.members.length ?? 1) > 1 ? "medium" : "high",
+        finding: "the cluster is not backed up",
+        risk: "a disk failure or a wrong command can destroy everything in the cluster",
+        command: 'wherry backup schedule "0 3 * * *" --to /mnt/backups',
+        autoFixable: false,
+      },
+    ];
+  if (backups.problem === undefined) return [];
+  return [
+    {
+      id: "BackupFailed",
+      severity: "high",
+      finding: `the backup ${backups.problem}`,
+      risk: "changes since the last successful backup cannot be restored",
+      command: "wherry backup schedule",
+      autoFixable: false,
+    },
+  ];
+}
+
+/** The number of failing pods that get their own finding. */
+const maxPodFindings = 5;
+
+function podFindings({ pods, failingPods = pods, nowMs }: ClusterSnapshot): Finding[] {
+  const failing = failingPods.filter(
+    (pod) => !isDone(pod) && isPodFailing(pod, nowMs) && !isYoung(pod.metadata, nowMs),
+  );
+  const findings = failing.slice(0, maxPodFindings).map((pod): Finding => {
+    const { status, restarts } = podSummary(pod);
+    const { namespace, name } = pod.metadata;
+    const detail = status !== "Running" ? status : isReady(pod) ? "restarted recently" : "not ready";
+    return {
+      id: "PodFails",
+      about: `${namespace}/${name}`,
+      severity: "medium",
+      finding: `the pod ${namespace}/${name} is failing: ${detail}${restarts > 0 ? `, ${restarts} restarts` : ""}`,
+      risk: "the app is down or degraded",
+      command: command(["why", `pod/${name}`], namespace),
+      autoFixable: false,
+    };
+  });
+  if (failing.length > maxPodFindings)
+    findings.push({
+      id: "PodsFail",
+      severity: "medium",
+      finding: `${failing.length - maxPodFindings} more ${failing.length - maxPodFindings === 1 ? "pod is" : "pods are"} failing`,
+      risk: "their apps are down or degraded",
+      command: command(["status", "--watch"]),
+      autoFixable: false,
+    });
+  return findings;
+}
+
+/** An object younger than two minutes may just be starting. */
+const isYoung = ({ creationTimestamp }: { readonly creationTimestamp: string }, nowMs: number) =>
+  nowMs - (timeMs(creationTimestamp) ?? 0) < 120_000;
+
+function claimFindings({ claims, pods, nowMs }: ClusterSnapshot): Finding[] {
+  return claims
+    .filter(({ status, metadata }) => status.phase !== "Bound" && !isYoung(metadata, nowMs))
+    .flatMap(({ metadata: { namespace, name }, status }): Finding[] => {
+      const users = pods.filter(
+        ({ metadata, spec }) =>
+          metadata.namespace === namespace &&
+          spec.volumes?.some((volume) => volume.persistentVolumeClaim?.claimName === name),
+      );
+      // An unused claim may be waiting for its first consumer.
+      if (users.length === 0 && status.phase !== "Lost") return [];
+      return [
+        {
+          id: "ClaimUnbound",
+          about: `${namespace}/${name}`,
+          severity: "medium",
+          finding: `the PVC ${namespace}/${name} is not bound to a volume`,
+          risk: "pods that use this PVC cannot start",
+          command: command(["describe", "pvc", name], namespace),
+          autoFixable: false,
+        },
+      ];
+    });
+}

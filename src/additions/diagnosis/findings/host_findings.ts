@@ -1,0 +1,323 @@
+import type { DiskDiagnostics, HostDiagnostics } from "../../../env/host_inspector.ts";
+import { formatCapacity } from "../../../lib/byte_size.ts";
+import { parseCidr } from "../../../lib/ip.ts";
+import { isSmallHost } from "../../../lib/small_host.ts";
+import { quoted } from "../command_text.ts";
+import type { Finding, Severity } from "../finding.ts";
+
+/** Checks one host. `sharedPorts` are the host ports that Services and pods use. */
+export function hostFindings(hostInfo: HostDiagnostics, sharedPorts: readonly number[] = []): Finding[] {
+  return [
+    ...hostInfo.disks.flatMap(diskFindings),
+    ...memoryFindings(hostInfo),
+    ...hugePageFindings(hostInfo),
+    ...clockFindings(hostInfo),
+    ...dockerFindings(hostInfo),
+    ...shimFindings(hostInfo),
+    ...bootFindings(hostInfo),
+    ...inotifyFindings(hostInfo),
+    ...portFindings(hostInfo, sharedPorts),
+    ...hostInfo.missingPrograms.map(missingProgram),
+  ];
+}
+
+/** The default address ranges of `wherry up`, each with its flag and an alternative. */
+const ranges = [
+  ["10.42.0.0/16", "--cluster-cidr", "10.52.0.0/16", "pods"],
+  ["10.43.0.0/16", "--service-cidr", "10.53.0.0/16", "Services"],
+] as const;
+
+/** Additional checks for a host on which Wherry is not installed yet. */
+export function beforeInstallFindings(hostInfo: HostDiagnostics): Finding[] {
+  const taken = ranges.flatMap(([range, flag, other, what]): Finding[] => {
+    const route = hostInfo.routes.find((one) => overlap(one, range));
+    if (route === undefined) return [];
+    return [
+      {
+        id: "AddressesTaken",
+        severity: "high",
+        finding: `this host has a route to ${route}, which overlaps the address range for ${what} (${range})`,
+        risk: `${what} and hosts on that network cannot reach each other`,
+        command: `wherry up ${flag} ${other}   # or any other unused range`,
+        autoFixable: false,
+      },
+    ];
+  });
+  if (hostInfo.firewall === undefined) return taken;
+  const open = { firewalld: "firewall-cmd --permanent --add-port=", ufw: "ufw allow " }[hostInfo.firewall];
+  return [
+    ...taken,
+    {
+      id: "FirewallActive",
+      severity: "low",
+      finding: `${hostInfo.firewall} is active on this host`,
+      risk: "the firewall may block other servers and clients; Wherry allows pod traffic automatically",
+      command: ["6443/tcp", "2380/tcp"].map((port) => open + port).join(" && "),
+      autoFixable: false,
+    },
+  ];
+}
+
+function overlap(one: string, other: string): boolean {
+  const [a, b] = [parseCidr(one), parseCidr(other)];
+  if (a === undefined || b === undefined) return false;
+  const shift = BigInt(32 - Math.min(a.length, b.length));
+  return a.value >> shift === b.value >> shift;
+}
+
+const percent = (part: number, total: number) => Math.round((100 * part) / total);
+
+function severityOf(free: number, high: number, medium: number): Severity | undefined {
+  return free < high ? "high" : free < medium ? "medium" : undefined;
+}
+
+/** At the thresholds for high severity, the kubelet is evicting pods or soon will. */
+export function diskFindings({ path, sizeBytes, availableBytes, inodes, freeInodes }: DiskDiagnostics): Finding[] {
+  // `docker image prune` is not suggested, because it would also delete images that users built or pushed here.
+  const clear = (counting: string) => ({
+    command: `wherry images prune   # then check: du ${counting} --max-depth=2 ${quoted(path)} | sort -h | tail`,
+    autoFixable: false,
+  });
+  const spaceSeverity = severityOf(availableBytes / sizeBytes, 0.1, 0.2);
+  const inodeSeverity = inodes === 0 ? undefined : severityOf(freeInodes / inodes, 0.05, 0.1);
+  const risk =
+    "pods are evicted and images cannot be pulled; on a completely full disk, the cluster cannot store changes";
+  return [
+    ...(spaceSeverity === undefined
+      ? []
+      : [
+          {
+            id: "DiskFull" as const,
+            severity: spaceSeverity,
+            finding: `the disk of ${path} is ${100 - percent(availableBytes, sizeBytes)} % full: ${formatCapacity(availableBytes)} left`,
+            risk,
+            ...clear("-xh"),
+          },
+        ]),
+    ...(inodeSeverity === undefined
+      ? []
+      : [
+          {
+            id: "NoInodes" as const,
+            severity: inodeSeverity,
+            finding: `the disk of ${path} has only ${freeInodes} free inodes`,
+            risk,
+            ...clear("-x --inodes"),
+          },
+        ]),
+  ];
+}
+
+function memoryFindings({ memory }: HostDiagnostics): Finding[] {
+  if (memory === undefined) return [];
+  const severity = severityOf(memory.availableBytes / memory.totalBytes, 0.05, 0.1);
+  const command = { command: "wherry top pods -A --sort-by=memory", autoFixable: false };
+  if (severity !== undefined)
+    return [
+      {
+        id: "MemoryShort",
+        severity,
+        finding: `memory is low: ${percent(memory.availableBytes, memory.totalBytes)} % of ${formatCapacity(memory.totalBytes)} is available`,
+        risk: "the kernel's OOM killer terminates processes, starting with the largest",
+        ...command,
+      },
+    ];
+  if (memory.swapBytes === 0 || memory.freeSwapBytes / memory.swapBytes > 0.2) return [];
+  return [
+    {
+      id: "SwapFull",
+      severity: "medium",
+      finding: `${percent(memory.swapBytes - memory.freeSwapBytes, memory.swapBytes)} % of swap is in use`,
+      risk: "the host slows down, and then the kernel's OOM killer terminates processes",
+      ...command,
+    },
+  ];
+}
+
+function clockFindings({ clockSynchronised }: HostDiagnostics): Finding[] {
+  if (clockSynchronised !== false) return [];
+  return [
+    {
+      id: "ClockFree",
+      severity: "medium",
+      finding: "this host's clock is not synchronized (NTP)",
+      risk: "if the clock drifts, certificates and logins are rejected, and CronJobs run at the wrong time",
+      command: "timedatectl set-ntp true",
+      autoFixable: true,
+    },
+  ];
+}
+
+const installDocker = "apt-get install -y docker.io";
+
+function dockerFindings({ docker, dockerSettings, units }: HostDiagnostics): Finding[] {
+  if ("problem" in docker)
+    return [
+      {
+        id: "DockerAway",
+        severity: "high",
+        finding: `Docker is not responding: ${docker.problem}`,
+        risk: "no pod can start on this host",
+        command:
+          units === undefined ? "dockerd" : units.docker === "absent" ? installDocker : "systemctl restart docker",
+        autoFixable: units !== undefined,
+      },
+    ];
+  const [major = 0, minor = 0] = docker.version.split(".").map((part) => Number.parseInt(part, 10));
+  if (major < 20 || (major === 20 && minor < 10))
+    return [
+      {
+        id: "DockerOld",
+        severity: "high",
+        finding: `Docker ${docker.version} is too old: Wherry requires 20.10 or later`,
+        risk: "pods do not start",
+        command: installDocker,
+        autoFixable: false,
+      },
+    ];
+  if (docker.liveRestore) return [];
+  const settings = withLiveRestore(dockerSettings);
+  const reload = units === undefined ? "service docker reload" : "systemctl reload docker";
+  return [
+    {
+      id: "NoLiveRestore",
+      severity: "medium",
+      finding: "Docker runs without live-restore",
+      risk: "restarting or upgrading Docker stops every pod on this host",
+      command:
+        settings === undefined
+          ? `\${EDITOR:-vi} /etc/docker/daemon.json && ${reload}   # "live-restore": true`
+          : `mkdir -p /etc/docker && printf '%s\\n' '${settings}' > /etc/docker/daemon.json && ${reload}`,
+      // Without systemd, it is unknown whether this Docker reads that file.
+      autoFixable: settings !== undefined && units !== undefined,
+    },
+  ];
+}
+
+/** Debian's default. It doubles the memory of Docker's shims, which matters only on a small host. */
+function hugePageFindings({ memory, units }: HostDiagnostics): Finding[] {
+  if (memory?.hugePagesAlways !== true || !isSmallHost(memory.totalBytes)) return [];
+  const setting = "/sys/kernel/mm/transparent_hugepage/enabled";
+  const file = "/etc/tmpfiles.d/wherry-huge-pages.conf";
+  return [
+    {
+      id: "HugePagesAlways",
+      severity: "low",
+      finding: `transparent huge pages are always on, and this host has only ${formatCapacity(memory.totalBytes)} of memory`,
+      risk: "Docker's shims use about twice as much memory, so fewer pods fit",
+      command:
+        units === undefined
+          ? `echo madvise > ${setting}   # and boot with transparent_hugepage=madvise`
+          : `echo 'w ${setting} - - - - madvise' > ${file} && systemd-tmpfiles --create ${file}`,
+      autoFixable: units !== undefined,
+    },
+  ];
+}
+
+/** Measured with `bun run bench idle`: an idle shim's PSS. */
+const shimBytes = 2.6e6;
+/** Below this, sharing saves too little to be worth an upgrade. */
+const minContainers = 20;
+
+function shimFindings({ docker }: HostDiagnostics): Finding[] {
+  if ("problem" in docker || Number.parseInt(docker.version, 10) >= 24) return [];
+  const { runningContainers: count = 0 } = docker;
+  if (count < minContainers) return [];
+  // The eight shared shims are larger than single ones.
+  const savedMb = Math.round(((count - 14) * shimBytes) / 1e7) * 10;
+  return [
+    {
+      id: "DockerShimsNotShared",
+      severity: "low",
+      finding: `Docker ${docker.version} runs a shim process for each of its ${count} containers`,
+      risk: `they use up to ${savedMb} MB that Docker 24 or later would save, because pods share shims there`,
+      command: "docker version   # then upgrade: https://docs.docker.com/engine/install/",
+      autoFixable: false,
+    },
+  ];
+}
+
+/** Adds live-restore to the existing settings. Undefined if they are invalid or cannot be single-quoted. */
+function withLiveRestore(settings: string): string | undefined {
+  if (settings.includes("'")) return undefined;
+  try {
+    const present: unknown = settings.trim() === "" ? {} : JSON.parse(settings);
+    if (typeof present !== "object" || present === null || Array.isArray(present)) return undefined;
+    return JSON.stringify({ ...present, "live-restore": true });
+  } catch {
+    return undefined;
+  }
+}
+
+function bootFindings({ units }: HostDiagnostics): Finding[] {
+  return (["docker", "wherry"] as const).flatMap((unit): Finding[] => {
+    if (units === undefined || units[unit] !== "disabled") return [];
+    return [
+      {
+        id: "NotAtBoot",
+        severity: "high",
+        finding: `${unit} is not enabled to start at boot`,
+        risk: "pods do not start again after a reboot or power failure",
+        command: `systemctl enable ${unit}`,
+        autoFixable: true,
+      },
+    ];
+  });
+}
+
+function inotifyFindings({ inotify }: HostDiagnostics): Finding[] {
+  if (inotify === undefined || inotify.used < 0.7 * inotify.limit) return [];
+  return [
+    {
+      id: "InotifyShort",
+      severity: inotify.used >= 0.95 * inotify.limit ? "high" : "medium",
+      finding: `${inotify.used} of ${inotify.limit} inotify instances are in use`,
+      risk: 'processes that watch files, including those in pods, fail with "too many open files"',
+      command:
+        "printf 'fs.inotify.max_user_instances=8192\\nfs.inotify.max_user_watches=524288\\n' > /etc/sysctl.d/60-wherry.conf && sysctl -p /etc/sysctl.d/60-wherry.conf",
+      autoFixable: true,
+    },
+  ];
+}
+
+/** The ports that `wherry up` listens on, and their purposes. */
+const ownPorts: readonly (readonly [port: number, what: string])[] = [
+  [6443, "the API"],
+  [2380, "traffic between servers"],
+  [10250, "metrics and logs"],
+];
+/** The process names of Wherry, and of Bun when Wherry runs from source. */
+const ownPrograms = /wherry|^bun/;
+
+function portFindings({ listening }: HostDiagnostics, sharedPorts: readonly number[]): Finding[] {
+  const others = listening.filter(
+    ({ protocol, program, isWherry }) => protocol === "TCP" && !isWherry && !ownPrograms.test(program ?? ""),
+  );
+  return others.flatMap(({ port, program = "another process" }): Finding[] => {
+    const own = ownPorts.find(([wanted]) => wanted === port)?.[1];
+    if (own === undefined && !sharedPorts.includes(port)) return [];
+    return [
+      {
+        id: "PortTaken",
+        severity: own === undefined ? "medium" : "high",
+        finding: `${program} is listening on port ${port}, which ${own === undefined ? "a Service or a pod also uses" : `Wherry needs for ${own}`}`,
+        risk: own === undefined ? `connections to this port on this host go to ${program}` : "wherry up cannot start",
+        command: `ss -ltnp 'sport = :${port}'`,
+        autoFixable: false,
+      },
+    ];
+  });
+}
+
+const packages: Readonly<Record<string, string>> = { nft: "nftables", ip: "iproute2", nsenter: "util-linux" };
+
+function missingProgram(program: string): Finding {
+  return {
+    id: "ProgramMissing",
+    severity: "high",
+    finding: `the required command ${program} is not installed`,
+    risk: "pod networking does not work",
+    command: `apt-get install -y ${packages[program] ?? program}`,
+    autoFixable: true,
+  };
+}

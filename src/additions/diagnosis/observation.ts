@@ -1,0 +1,126 @@
+import type { Job } from "../../kinds/batch/job.ts";
+import type { Event } from "../../kinds/core/event_versions.ts";
+import type { Node } from "../../kinds/core/node.ts";
+import type { PersistentVolume } from "../../kinds/core/persistent_volume.ts";
+import type { PersistentVolumeClaim } from "../../kinds/core/persistent_volume_claim.ts";
+import type { PodSpec } from "../../kinds/core/pod/spec.ts";
+import type { Pod } from "../../kinds/core/pod.ts";
+import type { Service } from "../../kinds/core/service.ts";
+import type { Observed } from "../../kinds/kind.ts";
+import type { Ingress } from "../../kinds/networking/ingress.ts";
+import type { DeepReadonly } from "../../kinds/schema.ts";
+import type { StorageClass } from "../../kinds/storage/storage_class.ts";
+import type { ClosedRoute } from "../wherry_api/networking/closed_route.ts";
+import type { SourceView } from "./source_view.ts";
+
+/** The input of a diagnosis, as read from the API. A list is empty if the user may not read it. */
+export interface Observation {
+  readonly nowMs: number;
+  readonly subject: Subject;
+  /** The subject if it is a workload, or the workload that owns it if it is a pod. */
+  readonly workload: WorkloadView | undefined;
+  readonly pods: readonly Observed<Pod>[];
+  /** The namespace's events. For a node, the events about that node. */
+  readonly events: readonly Observed<Event>[];
+  /** The same events from the history of recent days, including deleted objects. Empty if there is no history. */
+  readonly past: readonly Observed<Event>[];
+  readonly nodes: readonly Observed<Node>[];
+  /** The Services that select the pods or have the subject's name. */
+  readonly services: readonly Observed<Service>[];
+  /** The Ingresses that route to those Services. */
+  readonly ingresses?: readonly Observed<Ingress>[];
+  readonly closedRoutes?: readonly ClosedRoute[];
+  /** The Secrets of the type kubernetes.io/tls. Undefined if they were not read. */
+  readonly tlsSecrets?: readonly Named[] | undefined;
+  /** The subject if it is a Job, or the Jobs of a CronJob. */
+  readonly jobs?: readonly Observed<Job>[];
+  readonly claims: readonly Observed<PersistentVolumeClaim>[];
+  readonly volumes?: readonly Observed<PersistentVolume>[];
+  readonly storageClasses: readonly Observed<StorageClass>[];
+  /** The ConfigMaps and Secrets that the pods reference and that exist. */
+  readonly settings: readonly Setting[];
+  /** The last log lines of terminated containers. */
+  readonly lastLogLines: readonly LastLogLines[];
+  /** Pod ports that a Service targets, but on which nothing listens. */
+  readonly closedPorts: readonly PodPort[];
+  /** The containers' current resource usage. */
+  readonly usage: readonly ContainerUsage[];
+  /** All Git sources. Those of other apps are ignored. */
+  readonly sources?: readonly SourceView[] | undefined;
+}
+
+export interface Subject {
+  readonly kind: string;
+  /** The resource name in commands, such as "deployment" or "pod". */
+  readonly typeName: string;
+  readonly name: string;
+  /** Undefined for a node. */
+  readonly namespace: string | undefined;
+}
+
+/** A workload of any kind. */
+export interface WorkloadView extends Subject {
+  readonly uid: string;
+  readonly createdAt?: string | undefined;
+  /** Undefined for kinds without a replica count, such as DaemonSets and Jobs. */
+  readonly replicas: number | undefined;
+  readonly template: DeepReadonly<PodSpec>;
+  readonly labels: Readonly<Record<string, string>>;
+  /** The names of its ReplicaSets, Jobs and similar dependents, whose events count as the workload's. */
+  readonly parts: readonly string[];
+  /** Its pod templates, from the oldest to the current one. Empty if the kind has no revision history. */
+  readonly revisions: readonly Revision[];
+  readonly rollout?: RolloutStatus | undefined;
+}
+
+export interface RolloutStatus {
+  /** "held": the workload's own settings keep the old pods. */
+  readonly state: "progressing" | "stalled" | "held";
+  /** It quotes no settings, like a health's reason. */
+  readonly reason: string;
+  /** The controller's message. */
+  readonly evidence?: string | undefined;
+}
+
+export interface Revision {
+  readonly number: number;
+  readonly atMs: number;
+  /** A rollback reuses an older revision, which keeps its creation time. `atMs` is then only a lower bound. */
+  readonly isTimeUnknown?: boolean;
+  readonly template: DeepReadonly<PodSpec>;
+}
+
+export interface Setting {
+  readonly kind: "ConfigMap" | "Secret";
+  readonly name: string;
+  readonly createdMs: number;
+  /** The time of the last write, if it is known. */
+  readonly changedMs: number | undefined;
+}
+
+export interface Named {
+  readonly metadata: { readonly namespace?: string | undefined; readonly name: string };
+}
+
+export interface PodPort {
+  readonly namespace?: string | undefined;
+  readonly pod: string;
+  readonly port: number;
+}
+
+export interface LastLogLines {
+  readonly pod: string;
+  readonly container: string;
+  readonly lines: readonly string[];
+  /** When the container terminated. Set only for lines from the event history. */
+  readonly endedMs?: number;
+}
+
+export interface ContainerUsage {
+  readonly pod: string;
+  readonly container: string;
+  readonly memoryBytes: number;
+  readonly cpuMilli: number;
+}
+
+export type { ClosedRoute };

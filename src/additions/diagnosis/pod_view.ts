@@ -1,0 +1,88 @@
+import type { Event } from "../../kinds/core/event_versions.ts";
+import type { ContainerStatus, Pod } from "../../kinds/core/pod.ts";
+import type { Observed } from "../../kinds/kind.ts";
+import { timeMs } from "../../kinds/meta/timestamp.ts";
+import type { DeepReadonly } from "../../kinds/schema.ts";
+import type { Termination } from "./exit_code.ts";
+import type { Observation } from "./observation.ts";
+
+export type Status = DeepReadonly<ContainerStatus>;
+
+export function isReady({ status }: Observed<Pod>): boolean {
+  return status.conditions?.some((condition) => condition.type === "Ready" && condition.status === "True") === true;
+}
+
+/** True if the pod has succeeded or is being deleted, so it is not expected to become ready. */
+export function isDone({ status, metadata }: Observed<Pod>): boolean {
+  return status.phase === "Succeeded" || metadata.deletionTimestamp !== undefined;
+}
+
+/**
+ * True if the pod has done its work, as opposed to one that was deleted, evicted or shut down. Among the pods of a
+ * Deployment, only those of a one-shot Compose service finish.
+ */
+export function hasFinished({ status, metadata }: Observed<Pod>): boolean {
+  const isDisrupted = status.conditions?.some((one) => one.type === "DisruptionTarget" && one.status === "True");
+  return status.phase === "Succeeded" && !status.reason && !isDisrupted && metadata.deletionTimestamp === undefined;
+}
+
+/** True if the pod's node did not admit it. */
+export function isRejected({ status }: Observed<Pod>): boolean {
+  return status.phase === "Failed" && status.message?.startsWith("Pod was rejected") === true;
+}
+
+export const isRateLimit = (pullError: string) => /toomanyrequests|too many requests|rate limit/i.test(pullError);
+
+/** True if so little time has passed that an object may just be starting. */
+export function isWithinGrace(since: string | undefined, nowMs: number, graceMs = 120_000): boolean {
+  const sinceMs = timeMs(since);
+  return sinceMs !== undefined && nowMs - sinceMs < graceMs;
+}
+
+export function statusesOf({ status }: Observed<Pod>): readonly Status[] {
+  return [...(status.initContainerStatuses ?? []), ...(status.containerStatuses ?? [])];
+}
+
+/** The container's last termination, if any. */
+export function lastTermination({ state, lastState }: Status): Termination | undefined {
+  return state?.terminated ?? lastState?.terminated;
+}
+
+/** True if the container exited with an error or is in a crash loop. */
+export function crashed(status: Status): boolean {
+  const termination = lastTermination(status);
+  return (
+    termination !== undefined && (termination.exitCode !== 0 || status.state?.waiting?.reason === "CrashLoopBackOff")
+  );
+}
+
+/** For this long after a restart, a container counts as failing even if it is ready. */
+export const recentRestartMs = 10 * 60_000;
+
+export function isContainerFailing(status: Status, nowMs: number): boolean {
+  const endedMs = timeMs(status.lastState?.terminated?.finishedAt);
+  const restarted = status.restartCount > 0 && endedMs !== undefined && nowMs - endedMs < recentRestartMs;
+  return restarted || !(status.ready || status.state?.terminated?.exitCode === 0);
+}
+
+export function isPodFailing(pod: Observed<Pod>, nowMs: number): boolean {
+  return !isReady(pod) || statusesOf(pod).some((status) => isContainerFailing(status, nowMs));
+}
+
+export function lastSeenMs(event: Observed<Event>): number {
+  const { series, lastTimestamp, eventTime, metadata } = event;
+  return timeMs(series?.lastObservedTime ?? lastTimestamp ?? eventTime ?? metadata.creationTimestamp) ?? 0;
+}
+
+/** The events about one object, the newest first. */
+export function eventsOf(
+  { events }: Pick<Observation, "events">,
+  kind: string,
+  name: string,
+  ...reasons: readonly string[]
+): Observed<Event>[] {
+  return events
+    .filter(({ involvedObject }) => involvedObject.kind === kind && involvedObject.name === name)
+    .filter(({ reason }) => reasons.length === 0 || reasons.includes(reason ?? ""))
+    .sort((a, b) => lastSeenMs(b) - lastSeenMs(a));
+}

@@ -1,0 +1,85 @@
+/** Whether a workload's pods have its current template. Pure. */
+import type { DaemonSet } from "../../kinds/apps/daemon_set.ts";
+import type { Deployment } from "../../kinds/apps/deployment.ts";
+import type { StatefulSet } from "../../kinds/apps/stateful_set.ts";
+import type { Pod } from "../../kinds/core/pod.ts";
+import type { Observed } from "../../kinds/kind.ts";
+import { command, target } from "./command_text.ts";
+import type { Cause } from "./diagnosis.ts";
+import type { RolloutStatus, Subject } from "./observation.ts";
+import { isReady, isWithinGrace } from "./pod_view.ts";
+
+/** A new namespace has no ServiceAccount for a moment, and a quota is freed when the old pod is gone. */
+const transientMs = 15_000;
+const idleMs = 120_000;
+const progressing: RolloutStatus = { state: "progressing", reason: "its pods are being replaced" };
+
+/** Undefined if the rollout is complete, or if objects of this kind have none. */
+export function rolloutOf(
+  kind: string,
+  object: object,
+  pods: readonly Observed<Pod>[],
+  nowMs: number,
+): RolloutStatus | undefined {
+  if (kind !== "Deployment" && kind !== "StatefulSet" && kind !== "DaemonSet") return undefined;
+  // The cast is safe, because the server has validated the object against its kind's schema.
+  const workload = object as Observed<Deployment> | Observed<StatefulSet> | Observed<DaemonSet>;
+  const { metadata, status } = workload;
+  if (metadata.generation === undefined || metadata.deletionTimestamp !== undefined) return undefined;
+  if (metadata.generation > (status.observedGeneration ?? 0)) return progressing;
+  return kind === "Deployment"
+    ? deploymentRollout(workload as Observed<Deployment>, nowMs)
+    : setRollout(workload as Observed<StatefulSet & DaemonSet>, kind, pods, nowMs);
+}
+
+function deploymentRollout({ spec, status }: Observed<Deployment>, nowMs: number): RolloutStatus | undefined {
+  const { replicas = 0, updatedReplicas = 0, conditions = [] } = status;
+  if (updatedReplicas >= (spec.replicas ?? 1) && replicas <= updatedReplicas) return undefined;
+  if (spec.paused === true) return { state: "held", reason: "its rollout is paused" };
+  // A pod that has finished is not counted, and is not replaced.
+  const isSettled = conditions.some(({ reason }) => reason === "NewReplicaSetAvailable") && replicas <= updatedReplicas;
+  const failure = conditions.find(({ type, status }) => type === "ReplicaFailure" && status === "True");
+  if (failure !== undefined && !isWithinGrace(failure.lastTransitionTime, nowMs, transientMs)) {
+    const cause = /serviceaccount "[\w.-]+" not found|exceeded quota: [\w.-]+|violates PodSecurity "[\w:.]+"/i;
+    const [known] = cause.exec(failure.message ?? "") ?? [];
+    const reason = `its new pods cannot be created${known === undefined ? "" : `: ${known}`}`;
+    return { state: "stalled", reason, evidence: failure.message };
+  }
+  const stop = conditions.find(({ type, status }) => type === "Progressing" && status === "False");
+  if (stop === undefined) return isSettled ? undefined : progressing;
+  return { state: "stalled", reason: `its rollout has stopped (${stop.reason})`, evidence: stop.message };
+}
+
+/** These kinds have no progress deadline. Their rollout has stalled if all pods are ready and nothing happens. */
+function setRollout(
+  { metadata, spec, status }: Observed<StatefulSet & DaemonSet>,
+  kind: string,
+  pods: readonly Observed<Pod>[],
+  nowMs: number,
+): RolloutStatus | undefined {
+  const { type, rollingUpdate } = spec.updateStrategy ?? {};
+  const outdated =
+    kind === "DaemonSet"
+      ? (status.currentNumberScheduled ?? 0) - (status.updatedNumberScheduled ?? 0)
+      : (status.replicas ?? 0) - (status.updatedReplicas ?? 0) - (rollingUpdate?.partition ?? 0);
+  if (outdated <= 0) return undefined;
+  if (type === "OnDelete")
+    return { state: "held", reason: "it has pods of an earlier version, and its update strategy is OnDelete" };
+  const changes = [
+    ...(metadata.managedFields ?? []).map(({ time }) => time),
+    ...pods.flatMap((pod) => (pod.status.conditions ?? []).map(({ lastTransitionTime }) => lastTransitionTime)),
+  ];
+  const isBusy =
+    pods.some((pod) => !isReady(pod) || pod.metadata.deletionTimestamp !== undefined) ||
+    changes.some((time) => isWithinGrace(time, nowMs, idleMs + (spec.minReadySeconds ?? 0) * 1000));
+  return isBusy ? progressing : { state: "stalled", reason: "its rollout has stopped, and old pods still run" };
+}
+
+export function rolloutCauses(rollout: RolloutStatus | undefined, workload: Subject | undefined): Cause[] {
+  if (rollout?.state !== "stalled" || workload === undefined) return [];
+  const remedy = {
+    text: "Check its settings and events",
+    command: command(["describe", target(workload)], workload.namespace),
+  };
+  return [{ id: "RolloutStalled", summary: rollout.reason, evidence: rollout.evidence, remedy }];
+}

@@ -1,0 +1,64 @@
+/** Which Services and Ingresses route to an app. All arguments are of one namespace. */
+
+import type { Pod } from "../../kinds/core/pod.ts";
+import { hasAllPorts } from "../../kinds/core/service/annotations.ts";
+import type { Service } from "../../kinds/core/service.ts";
+import type { Observed } from "../../kinds/kind.ts";
+import type { Ingress } from "../../kinds/networking/ingress.ts";
+
+type Labels = Readonly<Record<string, string>>;
+
+/** A Service without a selector selects nothing. */
+export function selects({ spec }: Observed<Service>, labels: Labels | undefined): boolean {
+  const wanted = Object.entries(spec.selector ?? {});
+  return wanted.length > 0 && wanted.every(([key, value]) => labels?.[key] === value);
+}
+
+/**
+ * The Services that select the app. A Service with the app's name is included if it selects no pod at all, because it
+ * was most likely meant for the app.
+ */
+export function servicesOfApp(
+  app: { readonly name: string; readonly labels: Labels | undefined; readonly pods: readonly Observed<Pod>[] },
+  services: readonly Observed<Service>[],
+  allPods: readonly Observed<Pod>[],
+): Observed<Service>[] {
+  return services.filter((service) => {
+    const isSelected = ({ metadata }: Observed<Pod>) => selects(service, metadata.labels);
+    if (selects(service, app.labels) || app.pods.some(isSelected)) return true;
+    const hasSelector = Object.keys(service.spec.selector ?? {}).length > 0;
+    return service.metadata.name === app.name && hasSelector && !allPods.some(isSelected);
+  });
+}
+
+export function backendsOf({ spec: { rules = [], defaultBackend } }: Observed<Ingress>) {
+  const backends = [defaultBackend, ...rules.flatMap(({ http }) => http?.paths.map(({ backend }) => backend) ?? [])];
+  return backends.flatMap((backend) => backend?.service ?? []);
+}
+
+export function ingressesTo(
+  services: readonly Observed<Service>[],
+  ingresses: readonly Observed<Ingress>[],
+): Observed<Ingress>[] {
+  const names = new Set(services.map(({ metadata }) => metadata.name));
+  return ingresses.filter((ingress) => backendsOf(ingress).some(({ name }) => names.has(name)));
+}
+
+type Backend = ReturnType<typeof backendsOf>[number];
+type ServicePort = NonNullable<Observed<Service>["spec"]["ports"]>[number];
+
+export const isPortOf = ({ port: wanted }: Backend, { name, port }: ServicePort) =>
+  wanted?.name ? wanted.name === name : wanted?.number === port;
+
+/** Whether one of the Ingresses routes to this port of the Service. */
+export function isRouted(service: Observed<Service>, port: ServicePort, ingresses: readonly Observed<Ingress>[]) {
+  return ingresses.flatMap(backendsOf).some((one) => one.name === service.metadata.name && isPortOf(one, port));
+}
+
+/** The ports of the Service that its pods are expected to listen on. */
+export function expectedPorts(service: Observed<Service>, ingresses: readonly Observed<Ingress>[]): ServicePort[] {
+  const { ports = [], type = "ClusterIP" } = service.spec;
+  // A Compose service is reachable on every port. The listed ones come from its image, and need not be in use.
+  const isAdvisory = type === "ClusterIP" && hasAllPorts(service);
+  return ports.filter((port) => !isAdvisory || isRouted(service, port, ingresses));
+}

@@ -1,0 +1,114 @@
+/** Explains why pods do not start while a move, restore or rollback holds their volume or host path. */
+import { timeMs } from "../../../kinds/meta/timestamp.ts";
+import { holdOf, type VolumeHold } from "../../../kinds/storage/volume_hold.ts";
+import { isRecord } from "../../../lib/record.ts";
+import { readPathHoldMessage } from "../../wherry_api/storage/path_hold.ts";
+import type { Cause, Diagnosis } from "../diagnosis.ts";
+import type { Finding } from "../finding.ts";
+import { eventsOf } from "../pod_view.ts";
+import { podsUsing } from "./local_volumes.ts";
+import type { StorageState } from "./storage_state.ts";
+
+/** A younger hold most likely belongs to a command that is still running. */
+const overdueMs = 600_000;
+
+function heldVolumes({ pods, volumes = [] }: Pick<StorageState, "pods" | "volumes">) {
+  return volumes.flatMap((volume) => {
+    const hold = holdOf(volume);
+    const { namespace, name } = volume.spec.claimRef ?? {};
+    if (hold === undefined || namespace === undefined || name === undefined) return [];
+    const about = `${namespace}/${name}`;
+    const summary = `the volume of the PVC ${about} is held because ${hold.reason}`;
+    return [
+      {
+        hold,
+        about,
+        summary,
+        isNeeded: volume.status.phase !== "Released" && podsUsing(pods, { namespace, name }).length > 0,
+      },
+    ];
+  });
+}
+
+/** Only an administrator can read a path's hold, so it is taken from the events of the pods that wait for it. */
+function heldPaths({ pods, events = [] }: StorageState) {
+  const found = pods.flatMap(({ metadata, spec, status }) => {
+    const containers = [...(status.initContainerStatuses ?? []), ...(status.containerStatuses ?? [])];
+    const isWaiting = containers.every(({ state }) => state?.waiting !== undefined);
+    if (!isWaiting || !spec.volumes?.some(({ hostPath }) => hostPath !== undefined)) return [];
+    const event = eventsOf({ events }, "Pod", metadata.name, "FailedMount").find(
+      ({ involvedObject }) => involvedObject.uid === metadata.uid,
+    );
+    const hold = readPathHoldMessage(event?.message ?? "");
+    return hold === undefined ? [] : [{ ...hold, sinceMs: timeMs(metadata.creationTimestamp) ?? 0 }];
+  });
+  return [...new Map(found.map((hold) => [hold.summary, hold])).values()];
+}
+
+export function heldVolumeCauses(state: StorageState): Cause[] {
+  const paths = heldPaths(state).map(({ summary, finish, cancel }): Cause => {
+    const evidence = cancel && `to use the path as it is, run: ${cancel}`;
+    const text = "The pods start when the restore finishes. If it is no longer running, finish it with";
+    return { id: "VolumeHeld", summary, evidence, remedy: { text, command: finish } };
+  });
+  const volumes = heldVolumes(state).filter(({ isNeeded }) => isNeeded);
+  return [...volumes.map(causeOf), ...paths];
+}
+
+/** For a pod without a controller that exists only in a hold, until the hold is released. */
+export function diagnoseSavedPod(
+  name: string,
+  namespace: string,
+  volumes: NonNullable<StorageState["volumes"]>,
+): Diagnosis | undefined {
+  const held = heldVolumes({ pods: [], volumes }).find(({ hold }) =>
+    hold.pods?.some(
+      ({ manifest: { metadata } }) => isRecord(metadata) && metadata.namespace === namespace && metadata.name === name,
+    ),
+  );
+  if (held === undefined) return undefined;
+  const state = "stopped until its volume is released";
+  const nothing = { timeline: [], containers: [], lastLogLines: [] };
+  return { subject: `pod/${name}`, namespace, state, healthy: false, causes: [causeOf(held)], ...nothing };
+}
+
+function causeOf({ hold, summary }: { readonly hold: VolumeHold; readonly summary: string }): Cause {
+  const cancel = hold.cancel === undefined ? "" : `cancel it with "${hold.cancel}", or `;
+  const text =
+    hold.operation === "unknown"
+      ? "No container starts on a held volume. To release it, run"
+      : `The pods start when the ${hold.operation} finishes. If its command is no longer running, ${cancel}finish it with`;
+  const evidence = hold.since === "" ? undefined : `held since ${hold.since}`;
+  return { id: "VolumeHeld", summary, evidence, remedy: { text, command: hold.finish } };
+}
+
+/** Includes volumes that no pod waits for, because a pod without a controller exists only in the hold. */
+export function heldVolumeFindings(state: StorageState): Finding[] {
+  const paths = heldPaths(state)
+    .filter(({ sinceMs }) => state.nowMs - sinceMs >= overdueMs)
+    .map(
+      ({ path, summary, finish }): Finding => ({
+        id: "VolumeHeld",
+        about: path,
+        severity: "high",
+        finding: summary,
+        risk: "no pod that mounts the path can start until it is released",
+        command: `${finish}   # if it is no longer running`,
+        autoFixable: false,
+      }),
+    );
+  const volumes = heldVolumes(state)
+    .filter(({ hold }) => state.nowMs - (timeMs(hold.since) ?? 0) >= overdueMs)
+    .map(
+      ({ hold, about, summary, isNeeded }): Finding => ({
+        id: "VolumeHeld",
+        about,
+        severity: isNeeded || hold.pods !== undefined ? "high" : "medium",
+        finding: summary,
+        risk: "no pod can start on the volume until it is released",
+        command: hold.operation === "unknown" ? hold.finish : `${hold.finish}   # if it is no longer running`,
+        autoFixable: false,
+      }),
+    );
+  return [...volumes, ...paths];
+}

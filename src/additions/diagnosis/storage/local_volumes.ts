@@ -1,0 +1,55 @@
+import type { PersistentVolume } from "../../../kinds/core/persistent_volume.ts";
+import type { Pod } from "../../../kinds/core/pod.ts";
+import type { Observed } from "../../../kinds/kind.ts";
+import { backupStatusOf } from "../../wherry_api/storage/volume_backup.ts";
+import { command } from "../command_text.ts";
+
+export const hostnameLabel = "kubernetes.io/hostname";
+
+/** A PersistentVolume whose data is on the disk of a named node. */
+export interface LocalVolume {
+  readonly name: string;
+  /** The nodes that its node affinity names; almost always one. */
+  readonly nodeNames: readonly string[];
+  readonly path: string;
+  readonly size: string | undefined;
+  /** Undefined unless it is bound. A released volume still names a claim, which may now have another volume. */
+  readonly claim: { readonly namespace: string; readonly name: string } | undefined;
+}
+
+export function localVolumes(volumes: readonly Observed<PersistentVolume>[]): LocalVolume[] {
+  return volumes.flatMap(({ metadata, spec, status }) => {
+    const path = spec.local?.path ?? spec.hostPath?.path;
+    const named = (spec.nodeAffinity?.required?.nodeSelectorTerms ?? []).map(
+      ({ matchExpressions = [], matchFields = [] }) =>
+        [...matchExpressions, ...matchFields]
+          .filter(({ key, operator }) => operator === "In" && (key === hostnameLabel || key === "metadata.name"))
+          .flatMap(({ values = [] }) => values),
+    );
+    // A term that names no node can match any node.
+    if (path === undefined || named.length === 0 || named.some((names) => names.length === 0)) return [];
+    const { namespace, name } = spec.claimRef ?? {};
+    const claim = status.phase === "Bound" && namespace && name ? { namespace, name } : undefined;
+    return [{ name: metadata.name, nodeNames: named.flat(), path, size: spec.capacity?.storage, claim }];
+  });
+}
+
+export type ClaimName = NonNullable<LocalVolume["claim"]>;
+
+/** The pods that use the claim and have not finished. */
+export function podsUsing(pods: readonly Observed<Pod>[], claim: ClaimName): Observed<Pod>[] {
+  return pods.filter(
+    (pod) => pod.status.phase !== "Succeeded" && pod.status.phase !== "Failed" && usesVolume(pod, { claim }),
+  );
+}
+
+/** Restores the claim's data from the destination of its last good backup, or from "SOURCE" if none is recorded. */
+export function restoreCommand(volume: Observed<PersistentVolume> | undefined, { namespace, name }: ClaimName): string {
+  const source = (volume && backupStatusOf(volume)?.lastGood?.to) ?? "SOURCE";
+  return command(["restore", source, "--volume", name, "--in-place"], namespace);
+}
+
+export function usesVolume({ metadata, spec }: Observed<Pod>, { claim }: Pick<LocalVolume, "claim">): boolean {
+  if (claim === undefined || claim.namespace !== metadata.namespace) return false;
+  return spec.volumes?.some(({ persistentVolumeClaim }) => persistentVolumeClaim?.claimName === claim.name) === true;
+}

@@ -1,0 +1,104 @@
+/** Finds replicated volumes whose holder is unreachable or removed. */
+import { copyAgeMs, type ReplicaRecord, replicaRecordOf } from "../../../kinds/storage/replicated.ts";
+import { humanDuration } from "../../../lib/duration.ts";
+import { isUnreachable } from "../causes/node_causes.ts";
+import { command } from "../command_text.ts";
+import { podsUsing, restoreCommand } from "./local_volumes.ts";
+import type { StorageState, VolumeProblem } from "./storage_state.ts";
+
+const isFailingOver = ({ state, armed }: ReplicaRecord) => state === "Fencing" || (state === "Protected" && armed);
+
+export function lostHolders({ nodes, pods, volumes = [], nodeStorage = [], nowMs }: StorageState): VolumeProblem[] {
+  // The user may not list nodes, so a missing node proves nothing.
+  if (nodes.length === 0) return [];
+  const nodeNamed = (name: string | undefined) => nodes.find(({ metadata }) => metadata.name === name);
+  return volumes.flatMap((volume): VolumeProblem[] => {
+    const record = replicaRecordOf(volume);
+    const { namespace, name } = volume.spec.claimRef ?? {};
+    if (record === undefined || volume.status.phase !== "Bound" || !namespace || !name) return [];
+    const { holder, standby, state } = record;
+    const holderNode = nodeNamed(holder);
+    // replica_problems.ts reports a conflict, in which another node has the data.
+    if (state === "Conflict" || (holderNode !== undefined && !isUnreachable(holderNode))) return [];
+    const about = `${namespace}/${name}`;
+    const where = holderNode === undefined ? "no longer in the cluster" : "unreachable";
+    const blocked = record.requested?.action === "promote" ? undefined : record.failoverBlocked;
+    const obstacle = blocked === undefined ? "" : `, and its automatic failover is blocked: ${blocked}`;
+    const problem = (evidence: string, text: string, line: string, hint: string): VolumeProblem[] => [
+      {
+        about,
+        hint,
+        pods: podsUsing(pods, { namespace, name }),
+        risk: ` until ${holder} is back or the volume has another holder`,
+        cause: {
+          id: holderNode === undefined ? "VolumeOnRemovedNode" : "VolumeOnLostNode",
+          summary: `the replicated volume of the PVC ${about} is held by the node ${holder}, which is ${where}${obstacle}`,
+          evidence,
+          remedy: { text, command: line },
+        },
+      },
+    ];
+    const others = nodes.filter((node) => !isUnreachable(node)).map(({ metadata }) => metadata.name);
+    const group = volumes
+      .filter(({ metadata }) => record.group?.includes(metadata.name))
+      .flatMap((member) => replicaRecordOf(member) ?? [])
+      .filter((member) => member.holder === holder);
+    const successor = record.requested?.node ?? standby ?? "";
+    if (blocked === undefined && others.includes(successor) && [record, ...group].every(isFailingOver)) {
+      const list = command(["volume", "list"], namespace);
+      return problem(
+        `it is ${state}`,
+        `It fails over to ${successor} automatically. To follow that, run`,
+        list,
+        "it fails over automatically",
+      );
+    }
+    const reportOf = (node: string) => nodeStorage.find((report) => report.node === node)?.copies;
+    // The record names only the standby. A former standby may have the newest complete copy, or the only one.
+    const ageOn = (node: string, age: "ageMs" | "ownAgeMs") => {
+      const report = reportOf(node);
+      if (report !== undefined) return report.find((copy) => copy.volume === volume.metadata.name)?.[age];
+      return node === standby ? copyAgeMs(record, nowMs) : undefined;
+    };
+    const newest = (age: "ageMs" | "ownAgeMs") =>
+      others
+        .map((node) => ({ node, ageMs: ageOn(node, age) }))
+        .flatMap(({ node, ageMs }) => (ageMs === undefined ? [] : [{ node, ageMs }]))
+        .sort((a, b) => a.ageMs - b.ageMs)[0];
+    const complete = newest("ageMs");
+    const best = complete ?? newest("ownAgeMs");
+    if (best === undefined) {
+      const remove = holderNode === undefined ? "" : `run "${command(["delete", "node", holder])}", and then `;
+      const haveAllReported = others.every((node) => reportOf(node) !== undefined);
+      const check = haveAllReported
+        ? ""
+        : `"${command(["volume", "copies", name], namespace)}" shows which nodes have a copy. `;
+      const hasLostStandby =
+        standby !== undefined && !others.includes(standby) && copyAgeMs(record, nowMs) !== undefined;
+      const none = haveAllReported ? "no reachable node has a complete copy" : "it has no standby with a complete copy";
+      return problem(
+        hasLostStandby ? `its standby ${standby} is unavailable too` : none,
+        `${check}Bring back a node that has the data if you can. Otherwise ${remove}restore the last backup`,
+        restoreCommand(volume, { namespace, name }),
+        `only if ${holder} is permanently lost and deleted`,
+      );
+    }
+    const { node, ageMs } = best;
+    const promote = ["volume", "promote", name, ...(node === standby ? [] : ["--to", node])];
+    if (complete === undefined)
+      return problem(
+        `${node} has a copy that is ${humanDuration(ageMs)} old, but not from one instant with the workload's other volumes`,
+        `Start ${holder} again if you can. Otherwise make sure that it is powered off, and restore the last backup or ` +
+          "continue from the copies, which can corrupt a database. The command shows their ages and asks first",
+        command([...promote, "--allow-mixed"], namespace),
+        `only if ${holder} is powered off; the copies on ${node} are from different instants, so a backup may be safer`,
+      );
+    return problem(
+      `${node} has a copy${ageMs === 0 ? "" : ` that is ${humanDuration(ageMs)} old`}`,
+      `Start ${holder} again if you can, because the copy lacks the last writes. Otherwise make sure that it is ` +
+        "powered off, and continue from the copy. The command shows its age and asks first",
+      command(promote, namespace),
+      `only if ${holder} is powered off; the copy on ${node} lacks the last writes`,
+    );
+  });
+}

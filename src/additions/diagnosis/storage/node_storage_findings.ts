@@ -1,0 +1,154 @@
+/** Findings that only a node can report: a missing restic, a full, missing or damaged pool, and kept data. */
+import { formatBytes, wholeMebibytes } from "../../../lib/byte_size.ts";
+import { command } from "../command_text.ts";
+import type { Finding } from "../finding.ts";
+import {
+  isBackedUpByWherry,
+  type ProtectionInput,
+  scheduleOf,
+  type VolumeProtection,
+  volumeProtection,
+} from "./volume_protection.ts";
+
+/** A node's response to the operation in volumes/health/node_health.ts. */
+export interface NodeStorage {
+  readonly node: string;
+  readonly resticProblem?: string | undefined;
+  readonly poolSpace?: { readonly totalBytes: number; readonly freeBytes: number } | undefined;
+  readonly poolProblem?: { readonly isFull: boolean; readonly message: string } | undefined;
+  readonly poolDamage?:
+    | { readonly volumes: readonly { readonly volume: string; readonly part: string; readonly file: string }[] }
+    | undefined;
+  readonly nearlyFull?:
+    | readonly { readonly name: string; readonly sizeBytes: number; readonly usedBytes: number }[]
+    | undefined;
+  readonly kept: readonly { readonly volume: string; readonly snapshot: string }[];
+}
+
+const minFreeShare = 0.1;
+
+export function nodeStorageFindings(
+  input: ProtectionInput & { readonly nodeStorage?: readonly NodeStorage[] },
+): Finding[] {
+  const rows = volumeProtection(input);
+  const isScheduled = scheduleOf(input.backups)?.volumes === "on";
+  return (input.nodeStorage ?? []).flatMap((report) => [
+    ...resticFindings(report, rows, isScheduled),
+    ...poolFindings(report),
+    ...damageFindings(report, rows),
+    ...fullVolumeFindings(report, rows),
+    ...keptFindings(report, rows),
+  ]);
+}
+
+function resticFindings(report: NodeStorage, rows: readonly VolumeProtection[], isScheduled: boolean): Finding[] {
+  const { node, resticProblem } = report;
+  if (resticProblem === undefined || !rows.some((row) => row.node === node && isBackedUpByWherry(row))) return [];
+  return [
+    {
+      id: "ResticMissing",
+      about: node,
+      severity: isScheduled ? "high" : "low",
+      finding: `the node ${node} has volumes, but cannot run restic: ${resticProblem}`,
+      risk: "backups do not contain the data of its volumes",
+      command: `apt-get install restic   # on ${node}, or use its distribution's package manager`,
+      autoFixable: false,
+    },
+  ];
+}
+
+function poolFindings({ node, poolSpace, poolProblem }: NodeStorage): Finding[] {
+  const common = { about: node, severity: "high", autoFixable: false } as const;
+  if (poolProblem?.isFull === false)
+    return [
+      {
+        id: "PoolUnavailable",
+        ...common,
+        finding: `the volume pool of the node ${node} is unavailable: ${poolProblem.message}`,
+        risk: "its replicated volumes cannot be used, and it cannot receive standby copies",
+        command: `mount -a; journalctl -u wherry -n 30   # on ${node}`,
+      },
+    ];
+  const isLow = poolSpace !== undefined && poolSpace.freeBytes < minFreeShare * poolSpace.totalBytes;
+  const cause = isLow
+    ? `${formatBytes(poolSpace.freeBytes)} of ${formatBytes(poolSpace.totalBytes)} is free`
+    : poolProblem?.message;
+  if (cause === undefined) return [];
+  return [
+    {
+      id: "PoolNearlyFull",
+      ...common,
+      finding: `the volume pool of the node ${node} is nearly full: ${cause}`,
+      risk: "in a full pool, writes to every replicated volume fail, and copying stops",
+      command: `${command(["volume", "copies", "--node", node])}   # delete kept data or snapshots, or free space on the disk`,
+    },
+  ];
+}
+
+function damageFindings({ node, poolDamage }: NodeStorage, rows: readonly VolumeProtection[]): Finding[] {
+  if (poolDamage === undefined) return [];
+  const common = { id: "PoolDamaged", severity: "high", autoFixable: false } as const;
+  const checkDisk = `journalctl -k --grep BTRFS   # on ${node}; check its disk`;
+  if (poolDamage.volumes.length === 0)
+    return [
+      {
+        ...common,
+        about: node,
+        finding: `a scrub found unreadable blocks in the volume pool of the node ${node}, outside its volumes and copies`,
+        risk: "a snapshot or the trash may be damaged, and the disk may be failing",
+        command: checkDisk,
+      },
+    ];
+  return poolDamage.volumes.map(({ volume, part, file }): Finding => {
+    const row = rows.find((each) => each.volume.metadata.name === volume);
+    const name = row === undefined ? `the volume ${volume}` : `the PVC ${row.about}`;
+    const isCopy = part === "copy";
+    return {
+      ...common,
+      about: `${row?.about ?? volume} on ${node}`,
+      finding: `${isCopy ? `the copy of ${name}` : name} on the node ${node} is damaged: ${JSON.stringify(file)} cannot be read`,
+      risk: isCopy
+        ? "the volume is not protected until it has been copied again, and the disk may be failing"
+        : "reading that file fails, and so do backups; the standby or an earlier backup may have it intact",
+      command: checkDisk,
+    };
+  });
+}
+
+function fullVolumeFindings({ nearlyFull = [] }: NodeStorage, rows: readonly VolumeProtection[]): Finding[] {
+  return rows.flatMap(({ volume, about, claim, namespace }): Finding[] => {
+    const usage = nearlyFull.find(({ name }) => name === volume.metadata.name);
+    if (usage === undefined) return [];
+    const patch = { spec: { resources: { requests: { storage: `${wholeMebibytes(2 * usage.sizeBytes)}Mi` } } } };
+    return [
+      {
+        id: "VolumeNearlyFull",
+        about,
+        severity: "medium",
+        finding: `the PVC ${about} uses ${formatBytes(usage.usedBytes)} of ${formatBytes(usage.sizeBytes)}`,
+        risk: 'in a full volume, even overwriting a file fails with "Disk quota exceeded"',
+        command: command(["patch", "pvc", claim, "-p", JSON.stringify(patch)], namespace),
+        autoFixable: false,
+      },
+    ];
+  });
+}
+
+function keptFindings({ node, kept }: NodeStorage, rows: readonly VolumeProtection[]): Finding[] {
+  return rows.flatMap(({ volume, about, claim, namespace }): Finding[] => {
+    const names = kept.filter((each) => each.volume === volume.metadata.name).map(({ snapshot }) => snapshot);
+    const [oldest] = names;
+    if (oldest === undefined) return [];
+    return [
+      {
+        id: "VolumeDataKept",
+        about: `${about} on ${node}`,
+        severity: "low",
+        finding: `the node ${node} keeps replaced data of the PVC ${about}: ${names.join(", ")}`,
+        risk: "it may have writes that the volume lacks, and it uses space until you delete it",
+        command: `${command(["volume", "copies", claim], namespace)}   # shows its path; to delete it, add --delete ${oldest}`,
+        autoFixable: false,
+      },
+    ];
+  });
+}

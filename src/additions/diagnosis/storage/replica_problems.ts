@@ -1,0 +1,194 @@
+/** Finds replicated volumes that pods cannot use, or that would not survive the loss of their node. */
+import type { Node } from "../../../kinds/core/node.ts";
+import type { Pod } from "../../../kinds/core/pod.ts";
+import type { Observed } from "../../../kinds/kind.ts";
+import { timeMs } from "../../../kinds/meta/timestamp.ts";
+import {
+  copyAgeMs,
+  isReplicated,
+  type ReplicaRecord,
+  replicaAnnotation,
+  replicationParameters,
+} from "../../../kinds/storage/replicated.ts";
+import { humanDuration } from "../../../lib/duration.ts";
+import { isUnreachable } from "../causes/node_causes.ts";
+import { command } from "../command_text.ts";
+import type { Cause } from "../diagnosis.ts";
+import type { Finding, Severity } from "../finding.ts";
+import { podsUsing } from "./local_volumes.ts";
+import type { NodeCopies } from "./storage_state.ts";
+import { type ProtectionInput, type VolumeProtection, volumeProtection } from "./volume_protection.ts";
+
+export interface ReplicaInput extends ProtectionInput {
+  readonly nowMs: number;
+  /** Empty if the user may not list nodes. */
+  readonly nodes: readonly Observed<Node>[];
+  readonly servers?: { readonly hasQuorum: boolean } | undefined;
+  readonly nodeStorage?: readonly NodeCopies[];
+}
+
+/** Choosing a standby, a promotion and arming each take seconds. */
+const settleMs = 60_000;
+/** The first copy of a large volume takes a while. */
+const firstCopyMs = 30 * 60_000;
+
+export function replicaFindings(input: ReplicaInput): Finding[] {
+  return replicatedVolumes(input).flatMap((row): Finding[] => {
+    const outage = outageOf(row, input);
+    if (outage === undefined)
+      return row.record === undefined ? [] : [...riskFindings(row, row.record, input), ...strandedFindings(row, input)];
+    const { id, summary, risk, next, hint } = outage;
+    const line = `${next}   # ${hint}`;
+    return [{ id, about: row.about, severity: "high", finding: summary, risk, command: line, autoFixable: false }];
+  });
+}
+
+/** Explains why these pods cannot use their replicated volumes. */
+export function replicaCauses(input: ReplicaInput & { readonly pods: readonly Observed<Pod>[] }): Cause[] {
+  return replicatedVolumes(input)
+    .filter(({ namespace, claim: name }) => podsUsing(input.pods, { namespace, name }).length > 0)
+    .flatMap((row) => outageOf(row, input) ?? [])
+    .map(({ id, summary, risk, next, hint }) => ({
+      id,
+      summary,
+      evidence: risk,
+      remedy: { text: `${hint.charAt(0).toUpperCase()}${hint.slice(1)}`, command: next },
+    }));
+}
+
+/** Leaves out volumes whose holder is lost, which lost_holders.ts reports. */
+function replicatedVolumes(input: ReplicaInput): VolumeProtection[] {
+  return volumeProtection(input).filter(
+    ({ volume, record }) =>
+      isReplicated(volume) && (record === undefined || record.state === "Conflict" || !isLost(record.holder, input)),
+  );
+}
+
+interface Outage extends Pick<Cause, "summary"> {
+  readonly id: Cause["id"] & Finding["id"];
+  readonly risk: string;
+  /** A command, and when or why to run it. */
+  readonly next: string;
+  readonly hint: string;
+}
+
+function outageOf(row: VolumeProtection, input: ReplicaInput): Outage | undefined {
+  const { about, claim, namespace, record, volume } = row;
+  const copies = command(["volume", "copies", claim], namespace);
+  if (record === undefined)
+    return {
+      id: "ReplicaRecordUnreadable",
+      summary: `the annotation ${replicaAnnotation} of the volume of the PVC ${about} is missing or unreadable`,
+      risk: "no pod can start on the volume; its data is unchanged",
+      next: command(["get", "pv", volume.metadata.name, "-o", "yaml"]),
+      hint: "if a later release wrote it, upgrade Wherry; otherwise undo the edit",
+    };
+  const { state, holder, standby, reason, armed } = record;
+  if (input.servers?.hasQuorum === false) {
+    if (!armed) return undefined;
+    return {
+      id: "VolumeFrozen",
+      summary: `the pods that use the PVC ${about} are frozen, because the cluster has no quorum`,
+      risk: "a volume with automatic failover stops without quorum, so that it never has two writers",
+      next: command(["member", "list"]),
+      hint: "start the unreachable members; the pods then continue",
+    };
+  }
+  if (state === "Conflict")
+    return {
+      id: "VolumeConflict",
+      summary: `the copies of the PVC ${about} disagree with the cluster's record${detail(reason)}`,
+      risk: "no pod starts on the volume until you choose a copy; nothing is overwritten",
+      next: copies,
+      hint: `compare the copies, then choose one with "${command(["volume", "promote", claim, "--to", "NODE"], namespace)}"`,
+    };
+  if (state === "Fencing")
+    return {
+      id: "VolumeFrozen",
+      summary: `the PVC ${about} is failing over from ${holder} to ${record.requested?.node ?? standby}`,
+      risk: `its pods on ${holder} are frozen, and start on the other node after about 30 s`,
+      next: command(["get", "nodes"]),
+      hint: "if it takes longer, check that the other node is ready",
+    };
+  if (state !== "Promoting" || (reason === undefined && stateAgeMs(record, input) < settleMs)) return undefined;
+  return {
+    id: "VolumePromotionStuck",
+    summary: `the node ${holder} has not finished taking over the PVC ${about}${detail(reason)}`,
+    risk: "no pod starts on the volume until it has",
+    next: "journalctl -u wherry -n 30",
+    hint: `on ${holder}; it retries automatically after you fix the cause`,
+  };
+}
+
+function riskFindings(row: VolumeProtection, record: ReplicaRecord, input: ReplicaInput): Finding[] {
+  // The record may be out of date.
+  if (input.servers?.hasQuorum === false) return [];
+  const { about, volume, claim, namespace } = row;
+  const { state, holder, standby, reason, armed, failoverBlocked } = record;
+  const found = (id: Finding["id"], severity: Severity, finding: string, risk: string, line: string): Finding[] => [
+    { id, about, severity, finding, risk, command: line, autoFixable: false },
+  ];
+  const isSettled = stateAgeMs(record, input) >= settleMs;
+  const onlyCopy = `only ${holder} has its data`;
+  if (state === "Alone" && isSettled)
+    return found(
+      "VolumeNoStandby",
+      // A single server cannot have a standby, and is not expected to survive its own loss.
+      input.nodes.length === 1 ? "low" : "medium",
+      `the replicated PVC ${about} has no standby${detail(reason)}`,
+      onlyCopy,
+      input.nodes.length === 1
+        ? `${command(["token", "create"])}   # then join a second server, with btrfs-progs installed`
+        : `${command(["get", "nodes"])}   # another server must be ready, and have btrfs-progs installed`,
+    );
+  const ageMs = copyAgeMs(record, input.nowMs);
+  // With a long maxLoss, the state stays Protected long after copying has stopped.
+  const isStalled = state === "Protected" && (ageMs ?? 0) >= settleMs;
+  if (state === "Behind" || isStalled || (state === "Copying" && stateAgeMs(record, input) >= firstCopyMs)) {
+    const noFailover = isStalled ? "" : ", and there is no automatic failover";
+    return found(
+      "VolumeBehind",
+      "medium",
+      `the standby copy of the PVC ${about} on ${standby} is ${ageMs === undefined ? "incomplete" : `${humanDuration(ageMs)} old`}${detail(reason)}`,
+      ageMs === undefined ? onlyCopy : `if ${holder} fails, later writes are lost${noFailover}`,
+      standby !== undefined && isLost(standby, input)
+        ? `systemctl restart wherry   # on ${standby}, after you check its power and network`
+        : `${command(["volume", "copies", claim], namespace)}   # copying resumes after you fix the cause`,
+    );
+  }
+  const wantsFailover = replicationParameters(volume).failoverAfterMs !== undefined;
+  if (!wantsFailover || state !== "Protected" || (failoverBlocked === undefined && (armed || !isSettled))) return [];
+  return found(
+    "FailoverNotArmed",
+    "medium",
+    `automatic failover of the PVC ${about} is not armed${detail(failoverBlocked)}`,
+    `if ${holder} fails, its pods stay down until you promote the standby`,
+    `${command(["describe", "pv", volume.metadata.name])}${failoverBlocked === undefined ? `   # its events give the cause, such as no watchdog on ${holder}` : ""}`,
+  );
+}
+
+function strandedFindings({ about, volume, claim, namespace }: VolumeProtection, input: ReplicaInput): Finding[] {
+  return (input.nodeStorage ?? []).flatMap(({ node, copies }): Finding[] => {
+    const stranded = copies?.find((copy) => copy.volume === volume.metadata.name)?.stranded;
+    if (stranded === undefined) return [];
+    return [
+      {
+        id: "VolumeDataStranded",
+        about,
+        severity: "medium",
+        finding: `the former holder ${node} cannot set aside its data of the PVC ${about}: ${stranded.reason}`,
+        risk: `${stranded.path} on ${node} may have files that no other node has, and ${node} cannot be the standby`,
+        command: `${command(["volume", "copies", claim], namespace)}   # copy the files that you need, then fix the cause`,
+        autoFixable: false,
+      },
+    ];
+  });
+}
+
+const detail = (reason: string | undefined) => (reason === undefined ? "" : `: ${reason}`);
+const stateAgeMs = ({ since }: ReplicaRecord, { nowMs }: ReplicaInput) => nowMs - (timeMs(since) ?? 0);
+
+function isLost(name: string, { nodes }: ReplicaInput): boolean {
+  const node = nodes.find(({ metadata }) => metadata.name === name);
+  return node === undefined ? nodes.length > 0 : isUnreachable(node);
+}

@@ -1,0 +1,34 @@
+/** Finds workloads whose volumes are on different nodes, as a move by an earlier release could leave them. */
+
+import { replicaRecordOf } from "../../../kinds/storage/replicated.ts";
+import { holdOf } from "../../../kinds/storage/volume_hold.ts";
+import { groupsOf, takeInventory } from "../../inventory/inventory.ts";
+import { command } from "../command_text.ts";
+import type { Finding } from "../finding.ts";
+import type { ProtectionInput } from "./volume_protection.ts";
+
+const changingStates: readonly (string | undefined)[] = ["Switching", "Fencing", "Promoting", "Conflict"];
+
+export function splitGroupFindings({ volumes, claims, pods }: ProtectionInput): Finding[] {
+  return groupsOf(takeInventory({ volumes, claims, pods })).flatMap(({ items }): Finding[] => {
+    const members = items.flatMap(({ kind, claim, volume, node }) =>
+      kind === "claim" && claim && volume && node !== undefined ? [{ ...claim.metadata, volume, node }] : [],
+    );
+    const [first] = members;
+    if (first === undefined || members.every(({ node }) => node === first.node)) return [];
+    if (members.some(({ volume }) => holdOf(volume) || changingStates.includes(replicaRecordOf(volume)?.state)))
+      return [];
+    const where = members.map(({ name, node }) => `${name} on ${node}`).join(", ");
+    return [
+      {
+        id: "VolumesOnDifferentNodes",
+        about: `${first.namespace}/${first.name}`,
+        severity: "high",
+        finding: `volumes that pods in ${first.namespace} use together are on different nodes: ${where}`,
+        risk: "the pods cannot be scheduled",
+        command: command(["volume", "move", first.name, "--to", first.node], first.namespace),
+        autoFixable: false,
+      },
+    ];
+  });
+}

@@ -1,0 +1,190 @@
+/** Finds the volumes, bind mounts, dumps and images that are not in a recent, readable backup. */
+
+import { timeMs } from "../../../kinds/meta/timestamp.ts";
+import { humanDuration } from "../../../lib/duration.ts";
+import { includeMountsAnnotation, skipMountsAnnotation } from "../../inventory/host_path_items.ts";
+import { backupAnnotation } from "../../wherry_api/storage/volume_backup.ts";
+import { command } from "../command_text.ts";
+import type { Finding } from "../finding.ts";
+import {
+  type ItemProtection,
+  isBackedUpByWherry,
+  itemProtection,
+  type ProtectionInput,
+  type ScheduleState,
+  scheduleOf,
+} from "./volume_protection.ts";
+
+/** Setting the schedule again starts a backup and a read-back check at once. */
+const runSchedule = command(["backup", "schedule", "--volumes"]);
+/** A schedule reads data back after a backup, at most once a day. */
+const checkOverdueMs = 48 * 3_600_000;
+
+export function volumeBackupFindings(input: ProtectionInput & { readonly nowMs: number }): Finding[] {
+  const all = itemProtection(input);
+  const rows = all.filter(isBackedUpByWherry);
+  const schedule = scheduleOf(input.backups);
+  const isScheduled = schedule?.volumes === "on";
+  const ofItems = rows.flatMap((row) => itemFinding(row, isScheduled, input.nowMs) ?? []);
+  if (schedule === undefined) return ofItems;
+  if (!isScheduled) return [...withoutVolumes(schedule, rows), ...ofItems, ...checkFindings(schedule, [])];
+  return [...(ofItems.length > 0 ? ofItems : incomplete(schedule)), ...checkFindings(schedule, rows), ...leftOut(all)];
+}
+
+const nameOf = ({ claim, namespace, title }: ItemProtection) =>
+  claim === undefined ? `the ${title}` : `the PVC ${namespace}/${claim}`;
+
+/** "the PVC shop/data and 2 more". */
+function namesOf([first, ...others]: readonly ItemProtection[]): string {
+  return `${first && nameOf(first)}${others.length === 0 ? "" : ` and ${others.length} more`}`;
+}
+
+const outcomes = {
+  failed: { id: "VolumeBackupFailed", severity: "high", text: "failed" },
+  inconsistent: { id: "VolumeBackupInconsistent", severity: "medium", text: "is inconsistent" },
+  overdue: { id: "VolumeBackupOverdue", severity: "high", text: "is overdue" },
+} as const;
+
+function itemFinding(row: ItemProtection, isScheduled: boolean, nowMs: number): Finding | undefined {
+  const { kind, claim, backup, backupProblem = "no cause was recorded", lastGoodMs } = row;
+  if (backup !== "failed" && backup !== "inconsistent" && backup !== "overdue") return undefined;
+  const { id, severity, text } = outcomes[backup];
+  return {
+    id: kind === "dump" || kind === "image" ? "BackupIncomplete" : id,
+    about: claim === undefined ? row.id : `${row.namespace}/${claim}`,
+    // Without a schedule, the user ran the backup and saw its error, and no later backup would clear the finding.
+    // An image can usually be built again.
+    severity: !isScheduled ? "low" : kind === "image" ? "medium" : severity,
+    finding: `the backup of ${nameOf(row)} ${text}${backup === "overdue" ? "" : `: ${backupProblem}`}`,
+    risk:
+      lastGoodMs === undefined
+        ? "it has no good backup, so its data is lost if its disk fails"
+        : `its last good backup is ${humanDuration(nowMs - lastGoodMs)} old; later changes cannot be restored`,
+    command: isScheduled
+      ? `${runSchedule}   # after you fix the cause; backs up now`
+      : `${command(["backup", "now", "--to", "DESTINATION"])}   # after you fix the cause`,
+    autoFixable: false,
+  };
+}
+
+/** A schedule with --no-volumes is the user's choice, so it is only informational. */
+function withoutVolumes({ volumes }: ScheduleState, rows: readonly ItemProtection[]): Finding[] {
+  if (rows.length === 0) return [];
+  const cause = volumes === "off" ? "was set with --no-volumes" : "is from an earlier release";
+  const hasBindMounts = volumes === undefined && rows.some(({ kind }) => kind === "bind-mount");
+  return [
+    {
+      id: "VolumesNotBackedUp",
+      severity: volumes === "off" ? "low" : "medium",
+      finding: `the backup schedule ${cause}, and does not save volume data${hasBindMounts ? " or bind mounts" : ""}`,
+      risk: `a restore brings back the objects, but not the data of ${namesOf(rows)}`,
+      command: hasBindMounts ? `${runSchedule} --bind-mounts` : runSchedule,
+      autoFixable: false,
+    },
+  ];
+}
+
+/** The findings about data that the schedule does not try to save. Each command also says how to accept that. */
+const leftOutIds = [
+  "BindMountsNotBackedUp",
+  "MountsNotBackedUp",
+  "HostPathsNotBackedUp",
+  "StorageNotBackedUp",
+] as const;
+export const isLeftOut = (findingId: string): boolean => leftOutIds.some((id) => id === findingId);
+
+/** Host paths and foreign storage are informational, because they are often logs, or have backups of their own. */
+function leftOut(all: readonly ItemProtection[]): Finding[] {
+  const unrequested = all.filter(({ backup }) => backup === "not-requested");
+  const unsupported = all.filter(({ backup }) => backup === "unsupported");
+  const declined = unsupported.filter(({ kind }) => kind === "bind-mount" || kind === "host-path");
+  const finding = (
+    id: (typeof leftOutIds)[number],
+    rows: readonly ItemProtection[],
+    cause: string,
+    line: (first: ItemProtection) => string,
+  ): Finding[] =>
+    rows.slice(0, 1).map((first) => ({
+      id,
+      severity: id === "BindMountsNotBackedUp" || id === "MountsNotBackedUp" ? "medium" : "low",
+      finding: `the backups leave out ${namesOf(rows)}, because ${cause}`,
+      risk: "a restore does not bring that data back",
+      command: line(first),
+      autoFixable: false,
+    }));
+  return [
+    ...finding(
+      "BindMountsNotBackedUp",
+      unrequested.filter(({ kind }) => kind === "bind-mount"),
+      "the schedule is from an earlier release",
+      () => `${command(["backup", "schedule", "--bind-mounts"])}   # or --no-bind-mounts, if they need no backup`,
+    ),
+    ...finding(
+      "MountsNotBackedUp",
+      declined,
+      declined[0]?.backupProblem ?? "",
+      ({ path = "", namespace, workload = "pod/NAME" }) =>
+        `${command(["edit", workload], namespace)}   # mount another directory, or add ${skipMountsAnnotation}: ${path} if it needs no backup`,
+    ),
+    ...finding(
+      "HostPathsNotBackedUp",
+      unrequested.filter(({ kind }) => kind === "host-path"),
+      "host paths are saved only on request",
+      ({ path = "", namespace, workload = "pod/NAME" }) =>
+        `${command(["edit", workload], namespace)}   # add the pod annotation ${includeMountsAnnotation}: ${path}, or ${skipMountsAnnotation} if it needs no backup`,
+    ),
+    ...finding(
+      "StorageNotBackedUp",
+      unsupported.filter((row) => !declined.includes(row)),
+      "only local and replicated volumes are saved",
+      ({ id, claim, namespace }) => {
+        const target = claim === undefined ? ["pv", id.replace("volume/", "")] : ["pvc", claim];
+        const line = command(["annotate", ...target, `${backupAnnotation}=false`], claim && namespace);
+        return `${line}   # once something else backs it up`;
+      },
+    ),
+  ];
+}
+
+/** Covers failures that belong to no item, and a leader of an earlier release, which records only volumes. */
+function incomplete({ volumeProblem }: ScheduleState): Finding[] {
+  if (volumeProblem === undefined) return [];
+  return [
+    {
+      id: "BackupIncomplete",
+      severity: "medium",
+      finding: `the last scheduled backup is incomplete: ${volumeProblem}`,
+      risk: "that part cannot be restored from this backup",
+      command: `${runSchedule}   # after you fix the cause; backs up now`,
+      autoFixable: false,
+    },
+  ];
+}
+
+function checkFindings(schedule: ScheduleState, rows: readonly ItemProtection[]): Finding[] {
+  const { to, file = "FILE", set, last, checked, checkProblem } = schedule;
+  if (checkProblem !== undefined)
+    return [
+      {
+        id: "BackupCheckFailed",
+        severity: "high",
+        finding: `the volume data in ${to} cannot be read back: ${checkProblem}`,
+        risk: "the backups may be damaged, and old volume data is not pruned",
+        command: `${command(["backup", "verify", `${to.replace(/\/$/, "")}/${file}`])}   # if it is damaged, schedule backups to a new destination`,
+        autoFixable: false,
+      },
+    ];
+  const [lastMs, sinceMs] = [timeMs(last), timeMs(checked ?? set)];
+  const hasData = rows.some(({ lastGoodMs }) => lastGoodMs !== undefined);
+  if (!hasData || lastMs === undefined || sinceMs === undefined || lastMs - sinceMs < checkOverdueMs) return [];
+  return [
+    {
+      id: "BackupCheckOverdue",
+      severity: "medium",
+      finding: `the volume data in ${to} has not been read back since ${checked ?? "the schedule was set"}`,
+      risk: "damage to the backups would not be noticed until a restore",
+      command: `${runSchedule}   # backs up and checks now`,
+      autoFixable: false,
+    },
+  ];
+}

@@ -1,0 +1,191 @@
+/** Finds local volumes that pods cannot use: their node is unreachable or removed, or their directory is missing. */
+import type { Pod } from "../../../kinds/core/pod.ts";
+import type { Observed } from "../../../kinds/kind.ts";
+import { timeMs } from "../../../kinds/meta/timestamp.ts";
+import { holdOf, type VolumeHold } from "../../../kinds/storage/volume_hold.ts";
+import { isUnreachable } from "../causes/node_causes.ts";
+import { command, quoted } from "../command_text.ts";
+import type { Cause } from "../diagnosis.ts";
+import type { Finding } from "../finding.ts";
+import { eventsOf, isDone, isReady, lastSeenMs, statusesOf } from "../pod_view.ts";
+import {
+  type ClaimName,
+  hostnameLabel,
+  type LocalVolume,
+  localVolumes,
+  podsUsing,
+  restoreCommand,
+} from "./local_volumes.ts";
+import { lostHolders } from "./lost_holders.ts";
+import type { StorageState, VolumeProblem } from "./storage_state.ts";
+
+/** Explains why the pods cannot get their local volumes. */
+export function volumeCauses(state: StorageState): Cause[] {
+  return [
+    ...[...strandedVolumes(state), ...lostHolders(state)].filter(({ pods }) => pods.length > 0),
+    ...missingDirectories(state),
+  ].map(({ cause }) => cause);
+}
+
+/** Unlike `volumeCauses`, this includes claims that no pod uses at the moment. */
+export function volumeFindings(state: StorageState): Finding[] {
+  return [...strandedVolumes(state), ...lostHolders(state), ...missingDirectories(state)].map(
+    ({ cause, about, pods, risk, hint }) => ({
+      id: cause.id,
+      about,
+      severity: pods.length > 0 ? "high" : "medium",
+      finding: cause.summary,
+      risk: `${pods.length > 0 ? pods.map(({ metadata }) => metadata.name).join(", ") : "pods that use it"} cannot run${risk}`,
+      command: `${cause.remedy.command}   # ${hint}`,
+      autoFixable: false,
+    }),
+  );
+}
+
+function strandedVolumes({ nodes, pods, volumes = [] }: StorageState): VolumeProblem[] {
+  // The user may not list nodes, so a missing node proves nothing.
+  if (nodes.length === 0) return [];
+  return localVolumes(volumes).flatMap((volume) => {
+    const holders = nodes.filter(({ metadata: { name, labels } }) =>
+      volume.nodeNames.some((wanted) => wanted === name || wanted === labels?.[hostnameLabel]),
+    );
+    if (volume.claim === undefined || !holders.every(isUnreachable)) return [];
+    const users = podsUsing(pods, volume.claim);
+    const stored = volumes.find(({ metadata }) => metadata.name === volume.name);
+    const restore = restoreCommand(stored, volume.claim);
+    const [holder] = holders;
+    return holder === undefined
+      ? unlessHeld(onRemovedNode(volume, volume.claim, users, restore), stored && holdOf(stored))
+      : onLostNode(volume, volume.claim, users, holder.metadata.name, restore);
+  });
+}
+
+/** `wherry volume adopt` rejects a held volume, so the advice is then to finish the operation that holds it. */
+function unlessHeld(problem: VolumeProblem, hold: VolumeHold | undefined): VolumeProblem {
+  if (hold === undefined) return problem;
+  const text = `The volume is held because ${hold.reason}. If that operation is no longer running, finish it with`;
+  return {
+    ...problem,
+    cause: { ...problem.cause, remedy: { text, command: hold.finish } },
+    risk: ` while the volume is held, because ${hold.reason}`,
+    hint: "if it is no longer running",
+  };
+}
+
+function onLostNode(
+  { path }: LocalVolume,
+  claim: ClaimName,
+  pods: VolumeProblem["pods"],
+  node: string,
+  restore: string,
+): VolumeProblem {
+  const about = `${claim.namespace}/${claim.name}`;
+  const states = pods.map(({ metadata: { name, deletionTimestamp }, spec }) => {
+    if (!spec.nodeName) return `${name} cannot be scheduled on another node`;
+    return deletionTimestamp === undefined ? `${name} cannot move to another node` : `${name} is stuck in Terminating`;
+  });
+  return {
+    about,
+    pods,
+    cause: {
+      id: "VolumeOnLostNode",
+      summary: `the data of the PVC ${about} is on the node ${node}, which is unreachable`,
+      evidence: [`the volume is ${path} on ${node}`, ...states].join("; "),
+      remedy: {
+        text:
+          `Only ${node} has this data, so deleting the pod does not help. If ${node} is permanently lost, run ` +
+          `"${command(["delete", "node", node])}", and then restore a backup on another node with "${restore}". ` +
+          `Otherwise check its power and network. On ${node}, run`,
+        command: "systemctl restart wherry",
+      },
+    },
+    risk: ` until ${node} is back, because no other node has ${path}`,
+    hint: `on ${node}, after you check its power and network`,
+  };
+}
+
+function onRemovedNode(
+  { path, nodeNames: [node = ""] }: LocalVolume,
+  claim: ClaimName,
+  pods: VolumeProblem["pods"],
+  restore: string,
+): VolumeProblem {
+  const about = `${claim.namespace}/${claim.name}`;
+  const giveUp = command(["delete", "pvc", claim.name], claim.namespace);
+  return {
+    about,
+    pods,
+    cause: {
+      id: "VolumeOnRemovedNode",
+      summary: `the data of the PVC ${about} is on the node ${node}, which is no longer in the cluster`,
+      evidence: `the volume is ${path} on ${node}`,
+      remedy: {
+        text:
+          `To restore a backup on another node, run "${restore}". If there is no copy at all, run "${giveUp}" and ` +
+          "re-create the PVC and its pod: the new volume is empty. If a node has the directory, because " +
+          `${node} was renamed or you copied the data, run`,
+        command: command(["volume", "adopt", claim.name, "--node", "NODE"], claim.namespace),
+      },
+    },
+    risk: `; "${restore}" restores a backup, and "${giveUp}" lets you start again with an empty volume`,
+    hint: `if NODE has the directory; add --path if it is not ${path}`,
+  };
+}
+
+/** The node's message mirrors the kubelet's. */
+const missingPath = /for volume "([^"]+)" : path "(.+)" does not exist$/;
+const mountWaits = new Set(["ContainerCreating", "PodInitializing", "CrashLoopBackOff"]);
+
+function missingDirectories({ pods, volumes = [], events = [] }: StorageState): VolumeProblem[] {
+  const blocked = pods.flatMap((pod) => {
+    const { name, namespace, uid } = pod.metadata;
+    const node = pod.spec.nodeName;
+    if (!node || isReady(pod) || isDone(pod)) return [];
+    // A StatefulSet reuses pod names, and events outlive their pods.
+    const event = eventsOf({ events }, "Pod", name, "FailedMount").find(
+      ({ involvedObject }) => involvedObject.namespace === namespace && (involvedObject.uid ?? uid) === uid,
+    );
+    const [evidence, volume, path] = missingPath.exec(event?.message ?? "") ?? [];
+    if (event === undefined || evidence === undefined || volume === undefined || path === undefined) return [];
+    return hasMountedSince(pod, lastSeenMs(event)) ? [] : [{ pod, node, volume, path, evidence: event.message }];
+  });
+  return [...Map.groupBy(blocked, ({ volume }) => volume).values()].flatMap((group): VolumeProblem[] => {
+    const [first] = group;
+    if (first === undefined) return [];
+    const { node, volume, path, evidence } = first;
+    const claim = localVolumes(volumes).find(({ name }) => name === volume)?.claim;
+    const about = claim === undefined ? volume : `${claim.namespace}/${claim.name}`;
+    const stored = volumes.find(({ metadata }) => metadata.name === volume);
+    const subject = claim?.name ?? `pv/${volume}`;
+    const adopt = command(["volume", "adopt", subject, "--node", node, "--path", "DIRECTORY"], claim?.namespace);
+    const restore =
+      claim === undefined ? "" : `If it was deleted, restore a backup with "${restoreCommand(stored, claim)}". `;
+    const problem: VolumeProblem = {
+      about,
+      pods: group.map(({ pod }) => pod),
+      cause: {
+        id: "VolumeDirectoryMissing",
+        summary: `the directory ${path} of the ${claim === undefined ? "volume" : "PVC"} ${about} is missing on the node ${node}`,
+        evidence,
+        remedy: {
+          text:
+            `The pod starts when the directory is back. ${restore}If the data is elsewhere, run "${adopt}". ` +
+            `Creating the directory with mkdir gives the pod an empty volume. If its disk is not mounted, run on ${node}`,
+          command: `mount -a && ls -ld ${quoted(path)}`,
+        },
+      },
+      risk: `; creating the directory with mkdir would give an empty volume${claim === undefined ? "" : `, and "${restoreCommand(stored, claim)}" restores a backup`}`,
+      hint: `on ${node}; if the data is elsewhere, run "${adopt}"`,
+    };
+    return [unlessHeld(problem, stored && holdOf(stored))];
+  });
+}
+
+/** True if a container has got past mounting its volumes, so that an event of that time is outdated. */
+function hasMountedSince(pod: Observed<Pod>, atMs: number): boolean {
+  return statusesOf(pod).some(({ state, lastState }) => {
+    const reason = state?.waiting?.reason;
+    const started = state?.running ?? state?.terminated ?? lastState?.terminated;
+    return (reason !== undefined && !mountWaits.has(reason)) || (timeMs(started?.startedAt) ?? 0) > atMs;
+  });
+}

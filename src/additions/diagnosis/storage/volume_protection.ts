@@ -1,0 +1,163 @@
+/** How well each item of the inventory is protected. `wherry status`, the findings and the metrics use these rows. */
+
+import type { PersistentVolume } from "../../../kinds/core/persistent_volume.ts";
+import type { Observed } from "../../../kinds/kind.ts";
+import { timeMs } from "../../../kinds/meta/timestamp.ts";
+import { type ReplicaRecord, replicaRecordOf } from "../../../kinds/storage/replicated.ts";
+import { type BackupObjects, backupStatusOfItem, type ItemStatuses } from "../../inventory/backup_status.ts";
+import { type InventoryInput, takeInventory } from "../../inventory/inventory.ts";
+import type { Item } from "../../inventory/item.ts";
+import type { VolumeBackupStatus } from "../../wherry_api/storage/volume_backup.ts";
+
+/** The fields of the schedule's ConfigMap that concern volumes. `BackupState` in backup/schedule.ts describes them. */
+export interface ScheduleState {
+  readonly set?: string | undefined;
+  readonly to: string;
+  readonly due: string;
+  readonly last?: string | undefined;
+  readonly file?: string | undefined;
+  readonly volumes?: "on" | "off" | undefined;
+  readonly bindMounts?: "on" | "off" | undefined;
+  readonly volumeProblem?: string | undefined;
+  readonly checked?: string | undefined;
+  readonly checkProblem?: string | undefined;
+}
+
+/** "none" if no backups are scheduled, and undefined if the schedule cannot be read. */
+export type Backups =
+  | "none"
+  | { readonly problem: string | undefined; readonly state?: ScheduleState | undefined }
+  | undefined;
+
+export interface ProtectionInput extends Pick<InventoryInput, "volumes" | "claims" | "pods"> {
+  readonly backups?: Backups;
+  readonly backupObjects?: BackupObjects | undefined;
+}
+
+/**
+ * "none": no backup was attempted. "unsupported": an NFS, CSI or block volume, or a path that its node declines.
+ * "not-requested": a host path that no annotation asks for, or a bind mount that an earlier release's schedule omits.
+ */
+export type BackupResult =
+  | "good"
+  | "inconsistent"
+  | "failed"
+  | "overdue"
+  | "none"
+  | "excluded"
+  | "unsupported"
+  | "not-requested";
+
+interface BackupProtection {
+  readonly node: string | undefined;
+  readonly backup: BackupResult;
+  readonly backupProblem: string | undefined;
+  readonly lastGoodMs: number | undefined;
+}
+
+export interface ItemProtection extends BackupProtection, Pick<Item, "id" | "kind" | "title" | "namespace" | "path"> {
+  /** The name of its claim, if it is a bound volume. */
+  readonly claim: string | undefined;
+  /** The first workload that uses it, such as "deployment/web". */
+  readonly workload: string | undefined;
+}
+
+/** A bound volume. */
+export interface VolumeProtection extends BackupProtection {
+  readonly volume: Observed<PersistentVolume>;
+  readonly namespace: string;
+  readonly claim: string;
+  /** "NAMESPACE/CLAIM". */
+  readonly about: string;
+  readonly record: ReplicaRecord | undefined;
+}
+
+/** The schedule and a volume's record may be written by hosts whose clocks differ. */
+const clockSlackMs = 60_000;
+
+export const scheduleOf = (backups: Backups) => (typeof backups === "object" ? backups.state : undefined);
+
+/** Sorted by namespace and claim. */
+export function volumeProtection({ volumes, claims, backups }: ProtectionInput): VolumeProtection[] {
+  const rows = takeInventory({ volumes, claims }).flatMap((item): VolumeProtection[] => {
+    const { volume, namespace = "" } = item;
+    const claim = boundClaimOf(item);
+    if (volume === undefined || claim === undefined) return [];
+    const about = `${namespace}/${claim}`;
+    return [{ volume, namespace, claim, about, record: replicaRecordOf(volume), ...protectionOf(item, {}, backups) }];
+  });
+  return rows.sort((a, b) => a.about.localeCompare(b.about));
+}
+
+/** Everything that workloads keep, sorted by ID. Local images come last, because only a backup finds them. */
+export function itemProtection({ volumes, claims, pods, backups, backupObjects }: ProtectionInput): ItemProtection[] {
+  const { itemStatuses = {}, ...objects } = backupObjects ?? {};
+  const images = Object.entries(itemStatuses).flatMap(([id, { title }]): Item[] => {
+    const image = { id, group: id, title, excludes: [], workloads: [] };
+    return id.startsWith("image/") ? [{ ...image, kind: "image", coverage: { action: "save" } }] : [];
+  });
+  return [...takeInventory({ ...objects, volumes, claims, pods }), ...images]
+    .filter(({ coverage }) => coverage.action !== "system")
+    .map((item) => {
+      const { id, kind, title, namespace, path } = item;
+      const [claim, workload] = [boundClaimOf(item), workloadOf(item)];
+      return { id, kind, title, namespace, path, claim, workload, ...protectionOf(item, itemStatuses, backups) };
+    });
+}
+
+export const isBackedUpByWherry = ({ backup }: Pick<BackupProtection, "backup">) =>
+  backup !== "excluded" && backup !== "unsupported" && backup !== "not-requested";
+
+/** From the volume, because the reader may not have the claims. */
+const boundClaimOf = ({ volume }: Item): string | undefined =>
+  volume?.status.phase === "Bound" && volume.spec.claimRef?.namespace ? volume.spec.claimRef.name : undefined;
+
+function workloadOf({ workloads: [first] }: Item): string | undefined {
+  const owner = first?.pod?.metadata.ownerReferences?.find(({ kind }) => kind === "StatefulSet");
+  return owner === undefined ? first?.name : `statefulset/${owner.name}`;
+}
+
+function protectionOf(item: Item, statuses: ItemStatuses, backups: Backups): BackupProtection {
+  const { lastGood, lastAttempt } = backupStatusOfItem(item, statuses) ?? {};
+  return {
+    node: item.node,
+    backup: whyLeftOut(item, backups) ?? resultOf(item, lastAttempt, backups),
+    backupProblem: lastAttempt?.problem,
+    lastGoodMs: timeMs(lastGood?.time),
+  };
+}
+
+function whyLeftOut({ kind, coverage: { action } }: Item, backups: Backups): BackupResult | undefined {
+  if (action === "excluded" || action === "unsupported") return action;
+  if (action === "on-request") return "not-requested";
+  const { volumes, bindMounts } = scheduleOf(backups) ?? {};
+  if (kind !== "bind-mount" || volumes !== "on" || bindMounts === "on") return undefined;
+  return bindMounts === "off" ? "excluded" : "not-requested";
+}
+
+function resultOf(item: Item, attempt: VolumeBackupStatus["lastAttempt"] | undefined, backups: Backups): BackupResult {
+  if (attempt?.result === "failed" || attempt?.result === "inconsistent") return attempt.result;
+  // The node has declined the path, for example because it links to a system directory.
+  if (attempt?.result === "excluded" && item.volume === undefined && attempt.problem !== undefined)
+    return "unsupported";
+  const seenMs = lastSeenMs(item, attempt, backups);
+  if (seenMs !== undefined && seenMs + clockSlackMs < (expectedBackupMs(backups) ?? 0)) return "overdue";
+  return attempt?.result === "good" ? "good" : "none";
+}
+
+/**
+ * When the item was last attempted or created, because it cannot be late for an earlier backup. Undefined if unknown.
+ */
+function lastSeenMs(item: Item, attempt: VolumeBackupStatus["lastAttempt"] | undefined, backups: Backups) {
+  const attemptMs = timeMs(attempt?.time);
+  if (item.volume !== undefined) return Math.max(attemptMs ?? 0, timeMs(item.volume.metadata.creationTimestamp) ?? 0);
+  // Other items appear with an annotation, and a leader of an earlier release saves them without recording it.
+  const hasProblem = typeof backups === "object" && (backups.problem ?? backups.state?.volumeProblem) !== undefined;
+  return hasProblem && attempt?.result === "good" ? attemptMs : undefined;
+}
+
+/** When the latest scheduled backup of volumes began, or should have begun. */
+function expectedBackupMs(backups: Backups): number | undefined {
+  if (typeof backups !== "object" || backups.state?.volumes !== "on") return undefined;
+  return timeMs(backups.problem === undefined ? backups.state.last : backups.state.due);
+}

@@ -1,0 +1,74 @@
+/** Finds pods that stay Terminating because their node is unreachable and cannot confirm that they have stopped. */
+import { matchesNodeSelection } from "../../kinds/core/pod/node_fit.ts";
+import type { Pod } from "../../kinds/core/pod.ts";
+import type { Observed } from "../../kinds/kind.ts";
+import { isUnreachable } from "./causes/node_causes.ts";
+import { command } from "./command_text.ts";
+import type { Cause } from "./diagnosis.ts";
+import type { Finding } from "./finding.ts";
+import { localVolumes, usesVolume } from "./storage/local_volumes.ts";
+import { lostHolders } from "./storage/lost_holders.ts";
+import type { StorageState } from "./storage/storage_state.ts";
+
+const outOfService = "node.kubernetes.io/out-of-service";
+const maxNamed = 5;
+
+export function stuckPodCauses(state: StorageState): Cause[] {
+  return stuckPods(state).map(({ node, pods, summary, taint }) => {
+    const others = state.nodes.filter(({ metadata }) => metadata.name !== node);
+    const isPinned = pods.some(
+      (pod) => !isOwnedBy(pod, "DaemonSet") && !others.some((other) => matchesNodeSelection(pod.spec, other)),
+    );
+    return {
+      id: "PodStuckOnLostNode",
+      summary,
+      evidence:
+        `${node} cannot confirm that its containers have stopped` +
+        (pods.some(isStateful) ? ", and a StatefulSet does not replace a pod until then" : "") +
+        (isPinned
+          ? ". No other node matches the pod's nodeSelector and node affinity, so a replacement cannot move"
+          : ""),
+      remedy: {
+        text:
+          `Start ${node} again if you can. Otherwise make sure that it is powered off: if it is still running, two ` +
+          "copies of a pod could write to the same data. Then mark it out of service, and remove the taint when it is back",
+        command: taint,
+      },
+    };
+  });
+}
+
+export function stuckPodFindings(state: StorageState): Finding[] {
+  return stuckPods(state).map(({ node, pods, summary, taint }) => ({
+    id: "PodStuckOnLostNode",
+    about: node,
+    severity: pods.some(isStateful) ? "high" : "medium",
+    finding: summary,
+    risk: "a StatefulSet, or a Deployment with the Recreate strategy, does not replace a pod until it is gone",
+    command: `${taint}   # only if ${node} is powered off: otherwise two copies of a pod could write to the same data`,
+    autoFixable: false,
+  }));
+}
+
+/** Omits pods whose data is on the lost node: releasing them does not help, and volume_problems.ts reports them. */
+function stuckPods(state: StorageState) {
+  const { nodes, pods: all, volumes = [] } = state;
+  const needPromotion = lostHolders(state).flatMap(({ pods }) => pods);
+  const local = localVolumes(volumes);
+  return nodes.filter(isUnreachable).flatMap(({ metadata: { name: node } }) => {
+    const pods = all
+      .filter(({ metadata, spec }) => spec.nodeName === node && metadata.deletionTimestamp !== undefined)
+      .filter((pod) => !needPromotion.includes(pod) && !local.some((volume) => usesVolume(pod, volume)))
+      .sort((a, b) => Number(isStateful(b)) - Number(isStateful(a)));
+    if (pods.length === 0) return [];
+    const names = pods.slice(0, maxNamed).map(({ metadata }) => `${metadata.namespace}/${metadata.name}`);
+    const more = pods.length > maxNamed ? ` and ${pods.length - maxNamed} more` : "";
+    const subject = pods.length === 1 ? `the pod ${names[0]} is` : `the pods ${names.join(", ")}${more} are`;
+    const summary = `${subject} stuck in Terminating on the node ${node}, which is unreachable`;
+    return [{ node, pods, summary, taint: command(["taint", "node", node, `${outOfService}=nodeshutdown:NoExecute`]) }];
+  });
+}
+
+const isOwnedBy = ({ metadata }: Observed<Pod>, owner: string) =>
+  metadata.ownerReferences?.some(({ kind }) => kind === owner) === true;
+const isStateful = (pod: Observed<Pod>) => isOwnedBy(pod, "StatefulSet");

@@ -1,0 +1,143 @@
+import { z } from "zod";
+import type { Event } from "../../kinds/core/event_versions.ts";
+import type { Observed } from "../../kinds/kind.ts";
+import { timeMs } from "../../kinds/meta/timestamp.ts";
+import { changeReason, lastLinesAnnotation } from "../wherry_api/cluster/event_history.ts";
+
+/** One line of the history: an event on an object, with the number of its occurrences. */
+export const HistoryEvent = z.object({
+  namespace: z.string(),
+  /** The namespace's UID, or "" for an earlier namespace of that name. Absent in the entries of earlier releases. */
+  namespaceUid: z.string().optional(),
+  /** The involved object's kind, name and field path: "Pod", "web-0", "spec.containers{web}". */
+  kind: z.string(),
+  name: z.string(),
+  part: z.string().optional(),
+  type: z.string(),
+  reason: z.string(),
+  message: z.string(),
+  /** The reporting component and its node: "kubelet/n1". */
+  by: z.string(),
+  firstMs: z.number(),
+  lastMs: z.number(),
+  /** The UID and the count of the newest Event object that reported this. */
+  uid: z.string(),
+  count: z.number(),
+  /** The total count of the earlier Event objects that reported the same thing. */
+  before: z.number(),
+  /** The last log lines of a container that exited. */
+  lastLines: z.array(z.string()).optional(),
+});
+export type HistoryEvent = z.infer<typeof HistoryEvent>;
+
+export interface NamespaceIdentity {
+  readonly uid: string;
+  readonly createdMs: number;
+}
+
+/** Whether the entry belongs to this namespace, rather than to an earlier one with the same name. */
+export function belongsTo({ namespaceUid, firstMs }: HistoryEvent, { uid, createdMs }: NamespaceIdentity): boolean {
+  return namespaceUid === undefined ? firstMs >= createdMs : namespaceUid === uid;
+}
+
+/** Applies to every text, because the API does not limit all fields of an Event. */
+const maxTextLength = 1024;
+const truncate = (text: string) => (text.length > maxTextLength ? `${text.slice(0, maxTextLength - 3)}...` : text);
+
+export function historyEvent(event: Observed<Event>): HistoryEvent {
+  const { metadata, involvedObject, series, source, reportingComponent } = event;
+  const lastMs =
+    timeMs(series?.lastObservedTime ?? event.lastTimestamp ?? event.eventTime ?? metadata.creationTimestamp) ?? 0;
+  return {
+    namespace: metadata.namespace ?? "",
+    kind: truncate(involvedObject.kind ?? ""),
+    name: truncate(involvedObject.name ?? ""),
+    ...(involvedObject.fieldPath ? { part: truncate(involvedObject.fieldPath) } : {}),
+    type: truncate(event.type ?? "Normal"),
+    reason: truncate(event.reason ?? ""),
+    message: truncate(event.message ?? ""),
+    by: truncate([source?.component || reportingComponent, source?.host].filter(Boolean).join("/")),
+    firstMs: timeMs(event.firstTimestamp ?? event.eventTime ?? metadata.creationTimestamp) ?? lastMs,
+    lastMs,
+    uid: metadata.uid,
+    count: series?.count ?? event.count ?? 1,
+    before: 0,
+  };
+}
+
+/** The key is the same for repeats of an event, even if numbers, addresses or IDs in the message differ. */
+export function deduplicationKey({
+  namespace,
+  namespaceUid,
+  kind,
+  name,
+  part,
+  type,
+  reason,
+  message,
+}: HistoryEvent): string {
+  // Numbers in a change entry are significant: user1 and user2 are different users.
+  const normalized = reason === changeReason ? message : message.replace(/[0-9a-f]{12,}|\d+/g, "#");
+  return JSON.stringify([namespace, namespaceUid, kind, name, part, type, reason, normalized]);
+}
+
+/** Merges two entries with the same key, keeping the later message. An Event that was read twice is counted once. */
+export function joined(a: HistoryEvent, b: HistoryEvent): HistoryEvent {
+  const [older, newer] = a.lastMs <= b.lastMs ? [a, b] : [b, a];
+  const isSameEvent = a.uid === b.uid;
+  const lastLines = newer.lastLines ?? older.lastLines;
+  return {
+    ...newer,
+    firstMs: Math.min(a.firstMs, b.firstMs),
+    count: isSameEvent ? Math.max(a.count, b.count) : newer.count,
+    before: isSameEvent ? Math.max(a.before, b.before) : older.before + older.count + newer.before,
+    ...(lastLines === undefined ? {} : { lastLines }),
+  };
+}
+
+/** Merges two servers' copies of an entry. The total count is the larger of the two, not their sum. */
+export function mergeReplicas(a: HistoryEvent, b: HistoryEvent): HistoryEvent {
+  const one = joined(a, b);
+  return { ...one, before: Math.max(a.before + a.count, b.before + b.count) - one.count };
+}
+
+export function addTo(known: Map<string, HistoryEvent>, event: HistoryEvent, join = joined): void {
+  const key = deduplicationKey(event);
+  const present = known.get(key);
+  known.set(key, present === undefined ? event : join(present, event));
+}
+
+/** Converts an entry to an Event, for clients that read Events. */
+export function asEvent(past: HistoryEvent): Observed<Event> {
+  const { namespace, kind, name, part, uid, lastLines, by } = past;
+  const [component = "", host = ""] = by.split("/");
+  const time = (ms: number) => `${new Date(ms).toISOString().slice(0, 19)}Z`;
+  const about = part === undefined ? {} : { fieldPath: part };
+  return {
+    apiVersion: "v1",
+    kind: "Event",
+    metadata: {
+      namespace,
+      name: `${name}.${past.lastMs.toString(16)}`,
+      uid,
+      resourceVersion: "0",
+      creationTimestamp: time(past.firstMs),
+      ...(lastLines === undefined ? {} : { annotations: { [lastLinesAnnotation]: lastLines.join("\n") } }),
+    },
+    involvedObject: { kind, name, ...about, ...(kind === "Node" ? {} : { namespace }) },
+    type: past.type,
+    reason: past.reason,
+    message: past.message,
+    count: past.before + past.count,
+    firstTimestamp: time(past.firstMs),
+    lastTimestamp: time(past.lastMs),
+    source: { component, ...(host === "" ? {} : { host }) },
+    reportingComponent: component,
+    reportingInstance: host,
+  };
+}
+
+export function historyEventOf(event: Observed<Event>): HistoryEvent {
+  const lines = event.metadata.annotations?.[lastLinesAnnotation];
+  return { ...historyEvent(event), ...(lines === undefined ? {} : { lastLines: lines.split("\n") }) };
+}

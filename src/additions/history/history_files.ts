@@ -1,0 +1,196 @@
+/** The event history on disk: files that are written atomically and deleted when they are old. */
+import { gunzipSync, gzipSync } from "node:zlib";
+import type { Disk } from "../../env/disk.ts";
+import { describeError, type Log } from "../../env/log.ts";
+import { addTo, HistoryEvent } from "./history_event.ts";
+
+export interface HistoryFilesOptions {
+  readonly disk: Disk;
+  readonly log: Log;
+  readonly directory: string;
+  readonly maxDays: number;
+  readonly maxBytes: number;
+}
+
+interface Segment {
+  readonly file: string;
+  /** When the file's first and last parts were written, in the format "20261219T093000Z". */
+  readonly from: string;
+  readonly to: string;
+  /** The store revision up to which the file is complete. */
+  readonly revision: number;
+}
+
+/**
+ * The current day is compacted when it has more than this many files. A day with a file of this compressed size is not
+ * compacted, because decompressing it takes too much memory.
+ */
+const [maxSegmentsPerDay, maxCompactedInputBytes] = [24, 256 * 1024];
+/** The limit on a file's decompressed size. It is far more than is ever written. */
+const maxDecompressedBytes = 64 * 1024 * 1024;
+/** The minimum uncompressed size that a namespace retains per day, before the oldest days are deleted. */
+const minShareBytes = 16 * 1024;
+const dayMs = 86_400_000;
+
+const stampOf = (ms: number) => `${new Date(ms).toISOString().slice(0, 19).replace(/[-:]/g, "")}Z`;
+const dayOf = (stamp: string) => stamp.slice(0, 8);
+
+function segmentOf(file: string): Segment | undefined {
+  const [, from, to, revision] = /^v1-(\d{8}T\d{6}Z)-(\d{8}T\d{6}Z)-(\d+)\.jsonl\.gz$/.exec(file) ?? [];
+  return from === undefined || to === undefined ? undefined : { file, from, to, revision: Number(revision) };
+}
+const fileOf = ({ from, to, revision }: Omit<Segment, "file">) => `v1-${from}-${to}-${revision}.jsonl.gz`;
+
+const supersedes = (whole: Segment, part: Segment) =>
+  whole.file !== part.file &&
+  whole.from <= part.from &&
+  whole.to >= part.to &&
+  whole.revision >= part.revision &&
+  whole.from !== whole.to;
+
+export class HistoryFiles {
+  readonly #options: HistoryFilesOptions;
+  /** Past days in which no namespace exceeds its share. */
+  readonly #trimmedDays = new Set<string>();
+
+  constructor(options: HistoryFilesOptions) {
+    this.#options = options;
+  }
+
+  /** The store revision up to which the history is complete, or 0 if it is empty. */
+  async revision(): Promise<number> {
+    return (await this.#segments()).at(-1)?.revision ?? 0;
+  }
+
+  /** The events are durable when this resolves. A power failure before that leaves the existing history intact. */
+  async write(events: readonly HistoryEvent[], revision: number, nowMs: number): Promise<void> {
+    const { disk, directory } = this.#options;
+    await disk.makeDirectory(directory);
+    const rangeAt = (ms: number) => ({ from: stampOf(ms), to: stampOf(ms), revision });
+    let ms = nowMs;
+    while (await disk.exists(`${directory}/${fileOf(rangeAt(ms))}`)) ms += 1000;
+    await this.#save(rangeAt(ms), events);
+    await this.#compact(stampOf(ms));
+    await this.#trim(nowMs);
+    await this.#drop(nowMs);
+  }
+
+  /** Returns the events since `sinceMs` that match `wanted`, deduplicated. */
+  async read(sinceMs: number, wanted: (event: HistoryEvent) => boolean): Promise<Map<string, HistoryEvent>> {
+    const found = new Map<string, HistoryEvent>();
+    for (const segment of await this.#segments())
+      if (segment.to >= stampOf(sinceMs))
+        for (const event of await this.#load(segment))
+          if (event.lastMs >= sinceMs && wanted(event)) addTo(found, event);
+    return found;
+  }
+
+  async #all(): Promise<Segment[]> {
+    const { disk, directory } = this.#options;
+    if (!(await disk.exists(directory))) return [];
+    return (await disk.list(directory)).flatMap((file) => segmentOf(file) ?? []);
+  }
+
+  /**
+   * The files, oldest first. Skips those that a compacted file supersedes, which an interrupted compaction leaves
+   * behind.
+   */
+  async #segments(): Promise<Segment[]> {
+    const all = await this.#all();
+    const whole = all.filter((segment) => !all.some((other) => supersedes(other, segment)));
+    return whole.sort((a, b) => (a.to < b.to ? -1 : a.to > b.to ? 1 : a.revision - b.revision));
+  }
+
+  async #save(range: Omit<Segment, "file">, events: readonly HistoryEvent[]): Promise<void> {
+    const { disk, directory } = this.#options;
+    const text = events.map((event) => `${JSON.stringify(event)}\n`).join("");
+    await disk.writeFileAtomic(`${directory}/${fileOf(range)}`, gzipSync(text, { level: 9 }));
+  }
+
+  async #load({ file }: Segment): Promise<HistoryEvent[]> {
+    const { disk, directory, log } = this.#options;
+    try {
+      const compressed = await disk.readFile(`${directory}/${file}`);
+      const text = new TextDecoder().decode(gunzipSync(compressed, { maxOutputLength: maxDecompressedBytes }));
+      return text.split("\n").flatMap((line) => (line === "" ? [] : [HistoryEvent.parse(JSON.parse(line))]));
+    } catch (error) {
+      log.warn("cannot read an event history file", { file, error: describeError(error) });
+      return [];
+    }
+  }
+
+  /** Compacts the files of each finished day into one, with a single line per distinct event. */
+  async #compact(now: string): Promise<void> {
+    const { disk, directory } = this.#options;
+    const days = Map.groupBy(await this.#segments(), ({ to }) => dayOf(to));
+    for (const [day, segments] of days) {
+      const sizes = await Promise.all(segments.map(({ file }) => this.#size(file)));
+      const small = segments.filter((_, at) => (sizes[at] ?? 0) < maxCompactedInputBytes);
+      const [first, last] = [small[0], small.at(-1)];
+      if (first === undefined || last === undefined || first === last) continue;
+      if (day === dayOf(now) && small.length <= maxSegmentsPerDay) continue;
+      // Merge only a whole day, because a skipped file within the merged time range would count as superseded.
+      if (small.length !== segments.length) continue;
+      const known = new Map<string, HistoryEvent>();
+      for (const segment of small) for (const event of await this.#load(segment)) addTo(known, event);
+      await this.#save({ from: first.from, to: last.to, revision: last.revision }, [...known.values()]);
+      for (const { file } of small) await disk.remove(`${directory}/${file}`);
+    }
+  }
+
+  async #size(file: string): Promise<number> {
+    const { disk, directory } = this.#options;
+    const opened = await disk.open(`${directory}/${file}`);
+    try {
+      return await opened.size();
+    } finally {
+      await opened.close();
+    }
+  }
+
+  /**
+   * While the history is too large, reduces each namespace to its share of a day, starting with the oldest day. One
+   * namespace therefore cannot push out the entries of the others.
+   */
+  async #trim(nowMs: number): Promise<void> {
+    const { maxDays, maxBytes } = this.#options;
+    const shareBytes = Math.max(minShareBytes, maxBytes / maxDays / 4);
+    const segments = (await this.#segments()).filter(({ to }) => to >= stampOf(nowMs - maxDays * dayMs));
+    let bytes = 0;
+    for (const { file } of segments) bytes += await this.#size(file);
+    for (const [day, ofDay] of Map.groupBy(segments, ({ to }) => dayOf(to))) {
+      if (bytes <= maxBytes) return;
+      if (this.#trimmedDays.has(day)) continue;
+      const used = new Map<string, number>();
+      const fits = (event: HistoryEvent) => {
+        const total = (used.get(event.namespace) ?? 0) + JSON.stringify(event).length;
+        used.set(event.namespace, total);
+        return total <= shareBytes;
+      };
+      for (const segment of ofDay.toReversed()) {
+        const events = await this.#load(segment);
+        const kept = events.toReversed().filter(fits).reverse();
+        if (kept.length === events.length) continue;
+        bytes -= await this.#size(segment.file);
+        await this.#save(segment, kept);
+        bytes += await this.#size(segment.file);
+      }
+      if (day < dayOf(stampOf(nowMs))) this.#trimmedDays.add(day);
+    }
+  }
+
+  /** Deletes expired files, and the oldest files that exceed the size limit. */
+  async #drop(nowMs: number): Promise<void> {
+    const { disk, directory, maxDays, maxBytes } = this.#options;
+    const oldest = stampOf(nowMs - maxDays * dayMs);
+    const kept = new Set<string>();
+    let bytes = 0;
+    for (const { file, to } of (await this.#segments()).reverse()) {
+      bytes += await this.#size(file);
+      if (to >= oldest && bytes <= maxBytes) kept.add(file);
+    }
+    for (const file of await disk.list(directory))
+      if (!kept.has(file) && (segmentOf(file) !== undefined || file.endsWith(".tmp")))
+        await disk.remove(`${directory}/${file}`);
+  }
+}

@@ -1,0 +1,177 @@
+/** Decides which entries of a data directory Wherry created. See DESIGN.md. */
+import type { Disk } from "../../env/disk.ts";
+import { agentStateFile } from "../wherry_api/cluster/agent_state.ts";
+import { type DiskReader, readText } from "./files.ts";
+import { isSamePath } from "./local_node.ts";
+import { readRecord, recordFile } from "./record.ts";
+import { nodeService, witnessService } from "./service.ts";
+
+/** The entries that a node creates in its data directory. */
+const ownNames = [
+  agentStateFile,
+  "api-address",
+  "cluster-uid",
+  "history",
+  recordFile,
+  "kubeconfig.yaml",
+  "kubelet",
+  "lock",
+  "majority-recovered",
+  "minimum-version.json",
+  "pki",
+  "pods",
+  "proxy",
+  "public-images.json",
+  "pulled-images.json",
+  "docker-store.json",
+  "restore-plan.json",
+  "restore-under-way",
+  "restored-settings.json",
+  "store",
+  "trash.json",
+  "upgrade",
+  "wireguard.key",
+  "restic-cache",
+  "frozen-containers.json",
+  "witness",
+];
+/** Copies of the store that a restore or a recovery leaves. They contain the cluster's objects too. */
+const storeCopy = /^store\.(restoring|recovering|damaged-\d+)$/;
+
+/** The node's keys, objects and Secrets. They are removed even from a directory that existed before the node. */
+const ownChildren: Readonly<Record<string, RegExp>> = {
+  kubelet: /^(pods|memory)$/,
+  pki: /^((ca|apiserver|peer|node|front-proxy-client)\.(crt|key)|ca\.sha256|apiserver\.names|admin\.token|encryption\.keys|added-names|token-warning|etcd)$/,
+  store: /^(wal|incoming-.+|snapshot(\..+)?|members\.json|place-lost)$/,
+  upgrade: /^backups$/,
+  witness: /^(record|members\.json|place-lost)$/,
+};
+
+/** Lists the paths that had one of these names before the node's first start. It outlives the node. */
+export const keepFile = ".wherry-keep";
+
+/** Names such as `store` and `pki` are common. Only a node leaves all the paths of one of these groups. */
+const signatures = [
+  ["cluster-uid"],
+  ["restore-under-way"],
+  ["store/wal", "pki/peer.key"],
+  ["witness", "pki/peer.key"],
+  ["pki/peer.key", "pki/encryption.keys"],
+  [agentStateFile, "pki/node.key"],
+  ["kubelet", "pulled-images.json"],
+  ["upgrade/backups/passphrase"],
+  ["proxy/ports.json", "proxy/state.json", "kubelet"],
+];
+const joinFile = /^(peer\.(key|crt)|node\.key|ca\.sha256)$/;
+/** Removed last and in this order, so that the directory is still recognized after an interrupted uninstall. */
+const removedLast = ["pki", "cluster-uid", recordFile];
+
+export class UnusableDirectory extends Error {
+  override readonly name = "UnusableDirectory";
+}
+
+const isOwnName = (name: string) => ownNames.includes(name) || storeCopy.test(name);
+
+async function isDataDirectory(disk: DiskReader, dataDir: string, entries: readonly string[]): Promise<boolean> {
+  if ([nodeService, witnessService].some(({ defaultDataDir }) => isSamePath(defaultDataDir, dataDir))) return true;
+  if ((await readRecord(disk, dataDir).catch(() => undefined))?.role !== undefined) return true;
+  const exists = (path: string) => disk.exists(`${dataDir}/${path}`).catch(() => false);
+  for (const paths of signatures) if ((await Promise.all(paths.map(exists))).every(Boolean)) return true;
+  // An earlier release's uninstall leaves the copies of the store, and the store itself if it is interrupted.
+  for (const store of entries.filter((name) => name === "store" || storeCopy.test(name))) {
+    const segments = await disk.list(`${dataDir}/${store}/wal`).catch(() => []);
+    if (segments.some((name) => /^\d{12}\.wal$/.test(name)) && (await exists(`${store}/snapshot`))) return true;
+  }
+  // An earlier release leaves only its key after a failed join.
+  const keys = await disk.list(`${dataDir}/pki`).catch(() => []);
+  return (
+    keys.length > 0 &&
+    keys.every((name) => joinFile.test(name)) &&
+    entries.every((name) => name === "pki" || name === "lock")
+  );
+}
+
+async function entriesWithOwnNames(disk: DiskReader, dataDir: string): Promise<string[]> {
+  return (await disk.exists(dataDir)) ? (await disk.list(dataDir)).filter(isOwnName).sort() : [];
+}
+
+async function childrenWithOwnNames(disk: DiskReader, dataDir: string, entry: string): Promise<string[]> {
+  const pattern = ownChildren[entry];
+  if (pattern === undefined) return [];
+  const names = await disk.list(`${dataDir}/${entry}`).catch(() => []);
+  return names
+    .filter((name) => pattern.test(name))
+    .map((name) => `${entry}/${name}`)
+    .sort();
+}
+
+async function keptPathsIn(disk: DiskReader, dataDir: string): Promise<string[]> {
+  return ((await readText(disk, `${dataDir}/${keepFile}`)) ?? "").split(/\s+/).filter((path) => path !== "");
+}
+
+async function saveKeptPaths(disk: Disk, dataDir: string, paths: readonly string[]): Promise<void> {
+  if (paths.length === 0) await disk.remove(`${dataDir}/${keepFile}`);
+  else await disk.writeFileAtomic(`${dataDir}/${keepFile}`, new TextEncoder().encode(`${paths.join("\n")}\n`));
+}
+
+/** If a listed path has been moved away, the path that the node creates in its place is the node's. */
+async function forgetMissingPaths(disk: Disk, dataDir: string): Promise<void> {
+  const listed = await keptPathsIn(disk, dataDir);
+  const present: string[] = [];
+  for (const path of listed) if (await disk.exists(`${dataDir}/${path}`)) present.push(path);
+  if (present.length < listed.length) await saveKeptPaths(disk, dataDir, present);
+}
+
+/** The entries that the directory had before the node, and that the node may have written to. */
+export async function keptEntriesIn(disk: DiskReader, dataDir: string): Promise<string[]> {
+  return (await keptPathsIn(disk, dataDir)).filter(isOwnName);
+}
+
+/** The relative paths that uninstall removes, in order. Empty if the directory has never had a node. */
+export async function ownEntriesIn(disk: DiskReader, dataDir: string): Promise<string[]> {
+  const entries = await entriesWithOwnNames(disk, dataDir);
+  if (entries.length === 0 || !(await isDataDirectory(disk, dataDir, entries))) return [];
+  const kept = await keptPathsIn(disk, dataDir);
+  const paths: string[] = [];
+  for (const entry of entries.sort((a, b) => removedLast.indexOf(a) - removedLast.indexOf(b)))
+    paths.push(...(kept.includes(entry) ? await childrenWithOwnNames(disk, dataDir, entry) : [entry]));
+  return paths.filter((path) => !kept.includes(path));
+}
+
+/** A warning about entries that uninstall leaves because it cannot tell whether a node created them. */
+export async function describeUnrecognizedEntries(disk: DiskReader, dataDir: string): Promise<string | undefined> {
+  const entries = await entriesWithOwnNames(disk, dataDir).catch(() => []);
+  if (entries.length === 0 || (await isDataDirectory(disk, dataDir, entries))) return undefined;
+  const kept = await keptEntriesIn(disk, dataDir);
+  const unknown = entries.filter((name) => name !== "lock" && !kept.includes(name));
+  if (unknown.length === 0) return undefined;
+  return `${dataDir} is not recognized as a data directory, so these entries are kept: ${unknown.join(", ")}. If an earlier node left them, delete them, because they may contain its keys`;
+}
+
+/**
+ * Call this before a node or a restore first writes to the directory. It records the entries that uninstall must keep,
+ * and resolves to a warning about them. Rejects with UnusableDirectory if the node itself would delete one.
+ */
+export async function protectExistingEntries(disk: Disk, dataDir: string): Promise<string | undefined> {
+  // The caller reports a directory that it cannot use.
+  await forgetMissingPaths(disk, dataDir).catch(() => undefined);
+  const entries = await entriesWithOwnNames(disk, dataDir).catch(() => []);
+  if (entries.length === 0 || (await isDataDirectory(disk, dataDir, entries))) return undefined;
+  const existing: string[] = [];
+  // The node replaces these files, so they are its own afterwards.
+  for (const name of entries.filter((entry) => !["lock", "kubeconfig.yaml", recordFile].includes(entry))) {
+    const files = await disk.list(`${dataDir}/${name}`).catch(() => undefined);
+    const isEmpty = files?.every((file) => file === "lost+found");
+    const isProvided =
+      name === "pki" && files?.every((file) => /^(ca\.(crt|key)|encryption\.keys|admin\.token)$/.test(file));
+    if (!isEmpty && !isProvided) existing.push(name);
+  }
+  if (existing.length === 0) return undefined;
+  if (existing.includes("pods"))
+    throw new UnusableDirectory(
+      `cannot use the data directory ${dataDir}: Wherry did not create its entry "pods", and a node would take it over. Move that entry, or choose an empty directory with --data-dir`,
+    );
+  const children = await Promise.all(existing.map((entry) => childrenWithOwnNames(disk, dataDir, entry)));
+  await saveKeptPaths(disk, dataDir, [...existing, ...children.flat()]);
+  return `${dataDir} already contains ${existing.join(", ")}. The node may write there, and uninstall will keep these entries. Prefer an empty directory for --data-dir`;
+}

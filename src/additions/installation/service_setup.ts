@@ -1,0 +1,83 @@
+/** Associates a node with the host's service, and removes that association. DESIGN.md has the rules. */
+import type { Disk } from "../../env/disk.ts";
+import { agentStateFile } from "../wherry_api/cluster/agent_state.ts";
+import { type DiskReader, readText } from "./files.ts";
+import { isSamePath } from "./local_node.ts";
+import { nodeService, readPointer, type ServiceKind, type Settings, variableOf, witnessService } from "./service.ts";
+import { formatAssignment } from "./systemd_syntax.ts";
+
+const savedHeading = "# Saved from the node's first start.";
+const encode = (text: string) => new TextEncoder().encode(text);
+
+/** Whether a server, an agent or a witness has been set up in the directory. */
+export async function containsNode(disk: DiskReader, dataDir: string): Promise<boolean> {
+  for (const entry of ["store", "cluster-uid", agentStateFile, "witness"])
+    if (await disk.exists(`${dataDir}/${entry}`)) return true;
+  return false;
+}
+
+/** Whether the process with this /proc/PID/cgroup belongs to the service. */
+export function isInService(cgroups: string, { unit }: ServiceKind): boolean {
+  return cgroups.split("\n").some((line) => line.endsWith(`/${unit}`));
+}
+
+/** Why the service must not create a cluster in `dataDir`. Undefined if it may, or if the directory has a node. */
+export async function whyNoNewCluster(disk: DiskReader, dataDir: string): Promise<string | undefined> {
+  if (await containsNode(disk, dataDir)) return undefined;
+  const { pointer, defaultDataDir, environmentFile } = nodeService;
+  const failure = `${dataDir} contains no node, and the service does not create a new cluster there`;
+  const recorded = await readPointer(disk, nodeService);
+  if (recorded !== undefined && isSamePath(recorded, dataDir))
+    return (
+      `${failure}, because this host has had a node or has tried to join a cluster. If the data is on another disk, ` +
+      `mount it. Otherwise join with "wherry up --server", or run "wherry restore". To create a new cluster, delete ${pointer}`
+    );
+  const other = recorded ?? ((await containsNode(disk, defaultDataDir)) ? defaultDataDir : undefined);
+  const toCreate = `To create a new cluster, ${recorded === undefined ? 'run "wherry up" once' : `delete ${pointer}`}`;
+  if (other !== undefined)
+    return `${failure}, because this host's node is in ${other}. Set ${formatAssignment("WHERRY_DATA_DIR", other)} in ${environmentFile}. ${toCreate}`;
+  if ((await disk.exists(witnessService.pointer)) || (await containsNode(disk, witnessService.defaultDataDir)))
+    return `${failure}, because this host is a witness. Run "systemctl disable --now wherry", and enable wherry-witness instead. ${toCreate}`;
+  return undefined;
+}
+
+export async function writePointer(disk: Disk, kind: ServiceKind, dataDir: string): Promise<void> {
+  if ((await readPointer(disk, kind)) === dataDir) return;
+  await disk.makeDirectory(kind.pointer.slice(0, kind.pointer.lastIndexOf("/")));
+  await disk.writeFileAtomic(kind.pointer, encode(`${dataDir}\n`));
+}
+
+/** Appends the settings to the service's environment file, where they override earlier lines. */
+export async function saveSettings(disk: Disk, { environmentFile }: ServiceKind, settings: Settings): Promise<void> {
+  const before = ((await readText(disk, environmentFile)) ?? "").replace(/(?<=[^\n])$/, "\n");
+  const lines = Object.entries(settings).map(([name, value]) => formatAssignment(variableOf(name), value));
+  await disk.writeFileAtomic(environmentFile, encode(`${before}${savedHeading}\n${lines.join("\n")}\n`));
+}
+
+/**
+ * Takes a removed node's settings out of the environment file, so that the host's next node does not inherit its role.
+ * Secrets are deleted, and other settings become comments. The settings named in `keep` stay in force.
+ */
+export async function retireSettings(
+  disk: Disk,
+  { environmentFile }: ServiceKind,
+  keep: readonly string[],
+): Promise<"unchanged" | "commented" | "deleted"> {
+  const before = await readText(disk, environmentFile);
+  if (before === undefined) return "unchanged";
+  const isRetired = (line: string) => {
+    const name = /^\s*(WHERRY_\w+)\s*=/.exec(line)?.[1];
+    return name !== undefined && !keep.map(variableOf).includes(name);
+  };
+  const lines = before.split("\n");
+  if (!lines.some(isRetired)) return "unchanged";
+  if (lines[0] === savedHeading && lines.every((line) => isRetired(line) || line === savedHeading || line === "")) {
+    await disk.remove(environmentFile);
+    return "deleted";
+  }
+  const after = lines
+    .filter((line) => !/^\s*WHERRY_(TOKEN|\w+_SECRET|\w+_PASSPHRASE)\s*=/.test(line))
+    .map((line) => (isRetired(line) ? `#${line}` : line));
+  await disk.writeFileAtomic(environmentFile, encode(after.join("\n")));
+  return "commented";
+}

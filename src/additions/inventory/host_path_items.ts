@@ -1,0 +1,143 @@
+/** The items for the directories and files of a node that workloads write to. */
+import type { Namespace } from "../../kinds/core/namespace.ts";
+import type { Observed } from "../../kinds/kind.ts";
+import { exactPattern, isBelow, isSystemPath } from "../wherry_api/storage/host_paths.ts";
+import { type Coverage, excludeAnnotation, listOf, type UngroupedItem, whyInvalidExcludes } from "./item.ts";
+import { pinnedNodeOf, type Workload } from "./workloads.ts";
+
+/** On a pod: the host paths to save. Each entry is a path in the container, a path on the node or a volume's name. */
+export const includeMountsAnnotation = "wherry.io/backup-mounts";
+/** On a pod: the host paths and bind mounts to leave out, named in the same way. */
+export const skipMountsAnnotation = "wherry.io/backup-skip-mounts";
+
+const normalized = (path: string): string =>
+  `/${path
+    .split("/")
+    .filter((part) => part !== "" && part !== ".")
+    .join("/")}`;
+
+interface Mount {
+  readonly workload: Workload;
+  readonly path: string;
+  readonly type: string;
+  /** The names by which an annotation can refer to it. */
+  readonly names: readonly string[];
+}
+
+/** Pod Security checks only pods, so a template could otherwise make root read and write any directory. */
+function mayMountHostPaths({ pod, namespace }: Workload, namespaces: readonly Observed<Namespace>[]): boolean {
+  if (pod !== undefined) return true;
+  const found = namespaces.find(({ metadata }) => metadata.name === namespace);
+  return (
+    found !== undefined &&
+    (found.metadata.labels?.["pod-security.kubernetes.io/enforce"] ?? "privileged") === "privileged"
+  );
+}
+
+export function writableMounts(workload: Workload): Mount[] {
+  const { volumes = [], containers, initContainers = [] } = workload.spec;
+  const mounts = [...containers, ...initContainers].flatMap(({ volumeMounts = [] }) => volumeMounts);
+  return volumes.flatMap(({ name, hostPath }) => {
+    const targets = mounts.filter((mount) => mount.name === name && mount.readOnly !== true);
+    if (hostPath?.path === undefined || targets.length === 0) return [];
+    const path = normalized(hostPath.path);
+    const names = [name, path, ...targets.map(({ mountPath }) => normalized(mountPath))];
+    return [{ workload, path, type: hostPath.type ?? "", names }];
+  });
+}
+
+function idOf({ workload: { namespace, service, spec, node }, path }: Mount): string {
+  if (service === undefined) return `host-path/${namespace}${path}${node === undefined ? "" : `@${node}`}`;
+  // A service that is tied to one node keeps its identity if it is restored on a node with another name.
+  const suffix = pinnedNodeOf(spec) !== undefined || node === undefined ? "" : `@${node}`;
+  return `bind-mount/${namespace}/${service.project}${path}${suffix}`;
+}
+
+export function hostPathItems(
+  workloads: readonly Workload[],
+  namespaces: readonly Observed<Namespace>[],
+): UngroupedItem[] {
+  const mounts = workloads.flatMap(writableMounts).filter(({ workload }) => mayMountHostPaths(workload, namespaces));
+  const items = [...Map.groupBy(mounts, idOf)].flatMap(([id, same]): UngroupedItem[] => {
+    const [first] = same;
+    if (first === undefined) return [];
+    const { namespace, service } = first.workload;
+    const users = [...new Set(same.map(({ workload }) => workload))];
+    const node = users.find((workload) => workload.node !== undefined)?.node;
+    const excludes = [...new Set(users.flatMap(({ annotations }) => listOf(annotations[excludeAnnotation])))];
+    const kind = service === undefined ? "host-path" : "bind-mount";
+    const title = `${kind.replace("-", " ")} ${first.path} of ${namespace}`;
+    const coverage = coverageOf(first, same, excludes, node);
+    return [{ id, kind, title, namespace, node, coverage, excludes, workloads: users, path: first.path }];
+  });
+  return items.map((item) => ({ ...item, excludes: [...item.excludes, ...skippedInside(item, items)] }));
+}
+
+/** Whether the data of `inner` is also part of `outer`. */
+export function isNestedIn(inner: UngroupedItem, outer: UngroupedItem): boolean {
+  if (inner.volume !== undefined || outer.volume !== undefined) return false;
+  if (inner.path === undefined || outer.path === undefined) return false;
+  return inner.namespace === outer.namespace && inner.node === outer.node && isBelow(inner.path, outer.path);
+}
+
+/** A mount that a workload leaves out, such as a media library, must not be saved as part of its parent directory. */
+function skippedInside(outer: UngroupedItem, items: readonly UngroupedItem[]): string[] {
+  return items
+    .filter((inner) => inner.coverage.action === "excluded" && isNestedIn(inner, outer))
+    .filter((inner) => outer.workloads.every((workload) => inner.workloads.includes(workload)))
+    .map(({ path = "" }) => exactPattern(path.slice((outer.path ?? "").length + 1)));
+}
+
+/** A message for each entry of the workload's mount annotations that has no effect. */
+export function mountAnnotationProblems(workload: Workload): string[] {
+  const { namespace, name, annotations, spec } = workload;
+  const writable = writableMounts(workload).flatMap(({ names }) => names);
+  const mounts = [...spec.containers, ...(spec.initContainers ?? [])].flatMap(({ volumeMounts = [] }) => volumeMounts);
+  // Claims are saved in any case, and read-only mounts never are, so such an entry is true without having an effect.
+  const namesOf = (isHostPath: boolean) =>
+    (spec.volumes ?? [])
+      .filter(({ hostPath, persistentVolumeClaim }) => (isHostPath ? hostPath : persistentVolumeClaim) !== undefined)
+      .flatMap((volume) => [
+        volume.name,
+        normalized(volume.hostPath?.path ?? ""),
+        ...mounts.filter((mount) => mount.name === volume.name).map(({ mountPath }) => normalized(mountPath)),
+      ]);
+  const unmatched = (annotation: string, known: readonly string[], advice: string) =>
+    listOf(annotations[annotation])
+      .filter((entry) => !known.includes(entry.startsWith("/") ? normalized(entry) : entry))
+      .map(
+        (entry) =>
+          `the annotation ${annotation} of ${name} in ${namespace} names "${entry}", which is not one of its writable bind mounts or host paths: use the mount's path in the container${advice}`,
+      );
+  return [
+    ...unmatched(includeMountsAnnotation, [...writable, ...namesOf(false)], ""),
+    ...unmatched(skipMountsAnnotation, namesOf(true), ', or annotate a claim with wherry.io/backup: "false"'),
+  ];
+}
+
+function coverageOf(
+  first: Mount,
+  same: readonly Mount[],
+  excludes: readonly string[],
+  node: string | undefined,
+): Coverage {
+  const isNamedIn = (annotation: string) =>
+    same.some(({ workload, names }) =>
+      listOf(workload.annotations[annotation]).some((entry) =>
+        names.includes(entry.startsWith("/") ? normalized(entry) : entry),
+      ),
+    );
+  if (isSystemPath(first.path)) return { action: "system", reason: "it is part of the host's system" };
+  if (same.some(({ type }) => /Socket|Device/.test(type)) || first.path.endsWith(".sock"))
+    return { action: "system", reason: "it is a socket or a device" };
+  if (isNamedIn(skipMountsAnnotation))
+    return { action: "excluded", reason: `the annotation ${skipMountsAnnotation} names it` };
+  if (first.workload.service === undefined && !isNamedIn(includeMountsAnnotation))
+    return {
+      action: "on-request",
+      reason: `host paths are saved only if the pod's annotation ${includeMountsAnnotation} names them`,
+    };
+  const unknownNode = "its node is unknown, because no pod uses it and no node selector names one node";
+  const reason = whyInvalidExcludes(excludes) ?? (node === undefined ? unknownNode : undefined);
+  return reason === undefined ? { action: "save" } : { action: "invalid", reason };
+}

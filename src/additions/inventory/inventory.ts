@@ -1,0 +1,130 @@
+/** Lists all persistent state of workloads. Backups, restores, replication and the reports all start from this list. */
+import type { Namespace } from "../../kinds/core/namespace.ts";
+import type { PersistentVolume } from "../../kinds/core/persistent_volume.ts";
+import type { Observed } from "../../kinds/kind.ts";
+import { hostPathItems, isNestedIn } from "./host_path_items.ts";
+import { type Coverage, dumpAnnotation, type Item, type UngroupedItem } from "./item.ts";
+import { volumeItems } from "./volume_items.ts";
+import { type Workload, type WorkloadObjects, workloadsOf } from "./workloads.ts";
+
+/** An image that a node has, and that no registry can provide. */
+export interface LocalImageOnNode {
+  readonly node: string;
+  readonly image: string;
+  readonly imageId: string;
+}
+
+/** The live objects, or those in a backup. A list that is absent counts as empty. */
+export interface InventoryInput extends WorkloadObjects {
+  readonly volumes?: readonly Observed<PersistentVolume>[] | undefined;
+  /** Without its namespace, the host paths of a workload that has no pod are left out. */
+  readonly namespaces?: readonly Observed<Namespace>[] | undefined;
+  readonly localImages?: readonly LocalImageOnNode[] | undefined;
+}
+
+/** The items that are captured, copied, moved and restored together. */
+export interface Group {
+  readonly id: string;
+  readonly items: readonly Item[];
+  readonly workloads: readonly Workload[];
+}
+
+/** Sorted by ID. */
+export function takeInventory(input: InventoryInput): Item[] {
+  const workloads = workloadsOf(input);
+  const storage = [
+    ...volumeItems(input.volumes ?? [], input.claims ?? [], workloads),
+    ...hostPathItems(workloads, input.namespaces ?? []),
+  ];
+  const others = [...dumpItems(input), ...imageItems(input.localImages ?? [])];
+  return [...grouped(storage), ...others.map((item) => ({ ...item, group: item.id }))].sort((a, b) =>
+    a.id < b.id ? -1 : 1,
+  );
+}
+
+export function groupsOf(items: readonly Item[]): Group[] {
+  return [...Map.groupBy(items, ({ group }) => group)].map(([id, members]) => ({
+    id,
+    items: members,
+    workloads: [...new Set(members.flatMap(({ workloads }) => workloads))],
+  }));
+}
+
+/** The group of the PersistentVolume with this name, or undefined if the volume is not in the inventory. */
+export function groupOfVolume(items: readonly Item[], volumeName: string): Group | undefined {
+  const id = items.find(({ volume }) => volume?.metadata.name === volumeName)?.group;
+  return groupsOf(items.filter(({ group }) => group === id))[0];
+}
+
+/** Two items are in one group if a workload uses both, such as a database's data and its write-ahead log. */
+function grouped(items: readonly UngroupedItem[]): Item[] {
+  const parents = new Map<string, string>();
+  const rootOf = (id: string): string => {
+    let root = id;
+    for (let parent = parents.get(root); parent !== undefined; parent = parents.get(root)) root = parent;
+    return root;
+  };
+  const join = (one: string, other: string): void => {
+    const [low = one, high = one] = [rootOf(one), rootOf(other)].sort();
+    if (low !== high) parents.set(high, low);
+  };
+  // Unrelated workloads share Docker's socket, log directories and file servers.
+  const members = items.filter(({ coverage }) => !["system", "on-request", "unsupported"].includes(coverage.action));
+  const lastItems = new Map<Workload, string>();
+  for (const { id, workloads } of members)
+    for (const workload of workloads) {
+      join(id, lastItems.get(workload) ?? id);
+      lastItems.set(workload, id);
+    }
+  // A directory's backup contains the mounts inside it, so both must be of one instant.
+  const paths = members.filter(({ volume, coverage }) => volume === undefined && coverage.action !== "excluded");
+  for (const outer of paths) for (const inner of paths) if (isNestedIn(inner, outer)) join(inner.id, outer.id);
+  return items.map((item) => ({ ...item, group: rootOf(item.id) }));
+}
+
+/** The replicas of one controller are numbered by name, from the second one on. */
+function dumpItems(input: InventoryInput): UngroupedItem[] {
+  // If a pod is being deleted, its controller's template takes its place.
+  const pods = input.pods?.filter(({ metadata }) => metadata.deletionTimestamp === undefined);
+  const dumped = workloadsOf({ ...input, pods }).filter(({ annotations }) => annotations[dumpAnnotation] !== undefined);
+  return [...Map.groupBy(dumped, ({ namespace, name }) => `dump/${namespace}/${name}`)].flatMap(([id, replicas]) =>
+    withoutStarting(replicas)
+      .toSorted((a, b) => ((a.pod?.metadata.name ?? "") < (b.pod?.metadata.name ?? "") ? -1 : 1))
+      .map((workload, rank): UngroupedItem => {
+        const { namespace, name, node, pod } = workload;
+        const title = `dump of ${pod === undefined ? `${name} in ${namespace}` : `pod ${namespace}/${pod.metadata.name}`}`;
+        const item = { kind: "dump", title, namespace, node, excludes: [], workloads: [workload] } as const;
+        return { ...item, id: rank === 0 ? id : `${id}#${rank}`, coverage: dumpCoverage(workload) };
+      }),
+  );
+}
+
+/** During a rollout, the pod that still runs has a Deployment's data. */
+function withoutStarting(replicas: readonly Workload[]): readonly Workload[] {
+  const isServed = replicas.some(({ name, pod }) => name.startsWith("deployment/") && pod?.status.phase === "Running");
+  return isServed ? replicas.filter(({ pod }) => pod?.status.phase !== "Pending") : replicas;
+}
+
+function dumpCoverage({ pod, isIdle }: Workload): Coverage {
+  if (pod?.status.phase === "Running") return { action: "save" };
+  if (isIdle) return { action: "excluded", reason: "its workload is stopped" };
+  return { action: "invalid", reason: "its pod is not running" };
+}
+
+/** An image that several nodes have is one item, on the first of them. Different images with one name are numbered. */
+function imageItems(images: readonly LocalImageOnNode[]): UngroupedItem[] {
+  return [...Map.groupBy(images, ({ image }) => image)].flatMap(([name, copies]) =>
+    [...Map.groupBy(copies, ({ imageId }) => imageId)].map(
+      ([id, [first]], rank): UngroupedItem => ({
+        id: `image/${name}${rank === 0 ? "" : `#${rank}`}`,
+        kind: "image",
+        title: `image ${name}`,
+        node: first?.node,
+        coverage: { action: "save" },
+        excludes: [],
+        workloads: [],
+        image: { name, id },
+      }),
+    ),
+  );
+}

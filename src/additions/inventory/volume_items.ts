@@ -1,0 +1,121 @@
+/** The items for PersistentVolumes, and the one rule for who owns a volume. */
+import type { PersistentVolume } from "../../kinds/core/persistent_volume.ts";
+import type { PersistentVolumeClaim } from "../../kinds/core/persistent_volume_claim.ts";
+import type { Observed } from "../../kinds/kind.ts";
+import { isReplicated, replicaRecordOf } from "../../kinds/storage/replicated.ts";
+import { imageVolumeOf, isSameService } from "../wherry_api/storage/image_volumes.ts";
+import { backupAnnotation } from "../wherry_api/storage/volume_backup.ts";
+import {
+  type Coverage,
+  claimItemId,
+  excludeAnnotation,
+  listOf,
+  type UngroupedItem,
+  whyInvalidExcludes,
+} from "./item.ts";
+import type { Workload } from "./workloads.ts";
+
+type Volume = Observed<PersistentVolume>;
+type Claim = Observed<PersistentVolumeClaim>;
+
+/**
+ * Only an administrator or the binder writes `claimRef`. Any user can write a claim's `volumeName`, so it is no proof.
+ */
+export function isOwner({ metadata }: Claim, { spec: { claimRef } }: Volume): boolean {
+  if (claimRef?.namespace !== metadata.namespace || claimRef?.name !== metadata.name) return false;
+  return claimRef.uid === metadata.uid;
+}
+
+/** Whether the volume has no owner yet, and only a claim of this name can bind it. */
+export function isReservedFor(
+  { spec: { claimRef } }: Volume,
+  { namespace, name }: { readonly namespace?: string | undefined; readonly name: string },
+): boolean {
+  return claimRef?.namespace === namespace && claimRef?.name === name && !claimRef.uid;
+}
+
+/** The claim's own volume among `volumes`. Its `volumeName` may name the volume of any other claim. */
+export function volumeOfClaim(claim: Claim, volumes: readonly Volume[]): Volume | undefined {
+  const volume = volumes.find(({ metadata }) => metadata.name === claim.spec.volumeName);
+  return volume !== undefined && (isOwner(claim, volume) || isReservedFor(volume, claim.metadata)) ? volume : undefined;
+}
+
+/** The node that has the data: the holder of a replicated volume, or the only node that the node affinity names. */
+export function nodeOfVolume(volume: Volume): string | undefined {
+  const named = (volume.spec.nodeAffinity?.required?.nodeSelectorTerms ?? [])
+    .flatMap(({ matchExpressions = [], matchFields = [] }) => [...matchExpressions, ...matchFields])
+    .filter(({ key, operator }) => operator === "In" && (key === "kubernetes.io/hostname" || key === "metadata.name"))
+    .flatMap(({ values = [] }) => values);
+  return replicaRecordOf(volume)?.holder ?? (named.length === 1 ? named[0] : undefined);
+}
+
+/** A volume that is on its way to the trash is no longer a workload's state. */
+function isReclaimed({ metadata, spec, status }: Volume): boolean {
+  if (status.phase === "Released" && spec.persistentVolumeReclaimPolicy === "Delete") return true;
+  return metadata.deletionTimestamp !== undefined && status.phase !== "Bound";
+}
+
+export function volumeItems(
+  volumes: readonly Volume[],
+  claims: readonly Claim[],
+  workloads: readonly Workload[],
+): UngroupedItem[] {
+  const claimByUid = new Map(claims.map((claim) => [claim.metadata.uid, claim]));
+  const ownerOf = (volume: Volume) => {
+    const claim = claimByUid.get(volume.spec.claimRef?.uid ?? "");
+    return claim !== undefined && isOwner(claim, volume) ? claim : undefined;
+  };
+  const byNamespace = Map.groupBy(workloads, ({ namespace }) => namespace);
+  const kept = volumes.filter((volume) => !isReclaimed(volume));
+  const claimedImageVolumes = kept.flatMap((volume) => (ownerOf(volume) && imageVolumeOf(volume)) ?? []);
+  return kept.flatMap((volume): UngroupedItem[] => {
+    const { metadata, spec } = volume;
+    const claim = ownerOf(volume);
+    const namespace = spec.claimRef?.namespace;
+    const image = claim && imageVolumeOf(volume);
+    const users = (byNamespace.get(claim?.metadata.namespace ?? "") ?? []).filter(
+      ({ claims: names, service, pod }) =>
+        names.includes(claim?.metadata.name ?? "") ||
+        // A replica on another node has its own image volumes.
+        (image && isSameService(service, image) && (pod?.spec.nodeName || image.node) === image.node),
+    );
+    const node = nodeOfVolume(volume) ?? users.find(({ pod }) => pod?.spec.nodeName)?.node;
+    const annotations = { ...metadata.annotations, ...claim?.metadata.annotations };
+    const excludes = listOf(annotations[excludeAnnotation]);
+    const coverage = coverageOf(volume, annotations[backupAnnotation] ?? "true", excludes, node);
+    // A static volume that nothing has claimed, on no particular node, has no data to lose.
+    if (!spec.claimRef?.name && node === undefined) return [];
+    const title = `volume ${spec.claimRef?.name ? `${namespace}/${spec.claimRef.name}` : metadata.name}`;
+    const common = {
+      title,
+      namespace,
+      node,
+      coverage,
+      excludes,
+      workloads: users,
+      volume,
+      claim,
+      path: spec.local?.path,
+    };
+    if (claim === undefined) return [{ ...common, kind: "volume", id: `volume/${metadata.name}` }];
+    if (image === undefined)
+      return [{ ...common, kind: "claim", id: claimItemId(namespace ?? "", claim.metadata.name) }];
+    // Each replica of a service has its own volumes. They are numbered by age, from the second one on.
+    const rank = claimedImageVolumes.filter(
+      (other) => isSameService(other, image) && other.path === image.path && other.slot < image.slot,
+    ).length;
+    const id = `image-volume/${image.namespace}/${image.project}/${image.service}${rank === 0 ? "" : `#${rank}`}`;
+    return [{ ...common, kind: "image-volume", id: `${id}${image.path}` }];
+  });
+}
+
+function coverageOf(volume: Volume, wanted: string, excludes: readonly string[], node: string | undefined): Coverage {
+  if (wanted === "false") return { action: "excluded", reason: `its annotation ${backupAnnotation} is "false"` };
+  if ((volume.spec.local === undefined && !isReplicated(volume)) || volume.spec.volumeMode === "Block")
+    return { action: "unsupported", reason: "only local and replicated volumes are saved" };
+  if (wanted !== "true")
+    return { action: "invalid", reason: `its annotation ${backupAnnotation} is "${wanted}": use "true" or "false"` };
+  const unknownNode = "its node is unknown, because its node affinity does not name one node and no pod uses it";
+  const reason = whyInvalidExcludes(excludes) ?? (node === undefined ? unknownNode : undefined);
+  return reason === undefined ? { action: "save" } : { action: "invalid", reason };
+}

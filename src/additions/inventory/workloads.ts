@@ -1,0 +1,160 @@
+/** The workloads that can keep state: every pod, and the pods that controllers would create if they had none. */
+import type { DaemonSet } from "../../kinds/apps/daemon_set.ts";
+import type { Deployment } from "../../kinds/apps/deployment.ts";
+import type { StatefulSet } from "../../kinds/apps/stateful_set.ts";
+import type { CronJob } from "../../kinds/batch/cron_job.ts";
+import type { PersistentVolumeClaim } from "../../kinds/core/persistent_volume_claim.ts";
+import type { PodSpec, PodTemplateSpec } from "../../kinds/core/pod/spec.ts";
+import type { Pod } from "../../kinds/core/pod.ts";
+import type { Observed } from "../../kinds/kind.ts";
+import type { DeepReadonly } from "../../kinds/schema.ts";
+import { type ComposeService, composeServiceOf } from "../wherry_api/storage/image_volumes.ts";
+
+type Texts = Readonly<Record<string, string>>;
+
+export interface WorkloadObjects {
+  readonly pods?: readonly Observed<Pod>[] | undefined;
+  readonly deployments?: readonly Observed<Deployment>[] | undefined;
+  readonly statefulSets?: readonly Observed<StatefulSet>[] | undefined;
+  readonly daemonSets?: readonly Observed<DaemonSet>[] | undefined;
+  readonly cronJobs?: readonly Observed<CronJob>[] | undefined;
+  readonly claims?: readonly Observed<PersistentVolumeClaim>[] | undefined;
+}
+
+/** One pod, or the template of a controller that has no pod at the moment. */
+export interface Workload {
+  readonly namespace: string;
+  /** "deployment/web" or "pod/db-0". It survives the replacement of the pod. A StatefulSet's pods go by their names. */
+  readonly name: string;
+  readonly labels: Texts;
+  readonly annotations: Texts;
+  readonly spec: DeepReadonly<PodSpec>;
+  /** The names of the claims in its spec. */
+  readonly claims: readonly string[];
+  readonly service: ComposeService | undefined;
+  /** The node that it runs on, or else the node that its node selector names. */
+  readonly node: string | undefined;
+  /** The `nodeName` in its controller's template, which bypasses the scheduler. */
+  readonly boundNode?: string | undefined;
+  /** Absent for a template. */
+  readonly pod?: Observed<Pod>;
+  /** True for the template of a controller that is meant to have no pod now: it is scaled to zero, or is a CronJob. */
+  readonly isIdle: boolean;
+}
+
+export const pinnedNodeOf = (spec: DeepReadonly<PodSpec>): string | undefined =>
+  spec.nodeSelector?.["kubernetes.io/hostname"];
+
+const isFinished = ({ status }: Observed<Pod>): boolean => status.phase === "Succeeded" || status.phase === "Failed";
+
+/** Pods come first. A pod that has finished is left out, and its controller's template takes its place. */
+export function workloadsOf(objects: WorkloadObjects): Workload[] {
+  const { pods = [], deployments = [], statefulSets = [], daemonSets = [], cronJobs = [], claims = [] } = objects;
+  const running = pods.filter((pod) => !isFinished(pod)).map(workloadOfPod);
+  const templates = [
+    ...deployments.flatMap(({ metadata, spec }) =>
+      ofTemplate(metadata.namespace, `deployment/${metadata.name}`, spec.template, spec.replicas === 0),
+    ),
+    ...statefulSets.flatMap((set) => ofStatefulSet(set, claims)),
+    ...daemonSets.flatMap(({ metadata, spec }) =>
+      ofTemplate(metadata.namespace, `daemonset/${metadata.name}`, spec.template, true),
+    ),
+    ...cronJobs.flatMap(({ metadata, spec }) =>
+      ofTemplate(metadata.namespace, `cronjob/${metadata.name}`, spec.jobTemplate?.spec?.template, true),
+    ),
+  ];
+  const keyOf = ({ namespace, name }: Workload) => `${namespace}/${name}`;
+  const boundNodes = new Map(templates.map((template) => [keyOf(template), template.boundNode]));
+  const withPods = new Set(running.map(keyOf));
+  return [
+    ...running.map((workload) => ({ ...workload, boundNode: boundNodes.get(keyOf(workload)) })),
+    ...templates.filter((template) => !withPods.has(keyOf(template))),
+  ];
+}
+
+export function workloadOfPod(pod: Observed<Pod>): Workload {
+  const { metadata, spec } = pod;
+  const claims = (spec.volumes ?? []).flatMap((volume) =>
+    volume.ephemeral ? `${metadata.name}-${volume.name}` : (volume.persistentVolumeClaim?.claimName ?? []),
+  );
+  return {
+    namespace: metadata.namespace ?? "",
+    name: stableName(pod),
+    labels: metadata.labels ?? {},
+    annotations: metadata.annotations ?? {},
+    spec,
+    claims,
+    service: composeServiceOf(pod),
+    node: spec.nodeName || pinnedNodeOf(spec),
+    pod,
+    isIdle: false,
+  };
+}
+
+function stableName({ metadata }: Observed<Pod>): string {
+  const owner = metadata.ownerReferences?.find(({ controller }) => controller === true);
+  if (owner === undefined || owner.kind === "StatefulSet") return `pod/${metadata.name}`;
+  const hash = metadata.labels?.["pod-template-hash"];
+  if (owner.kind === "ReplicaSet" && hash !== undefined && owner.name.endsWith(`-${hash}`))
+    return `deployment/${owner.name.slice(0, -hash.length - 1)}`;
+  // A CronJob names its Jobs after the scheduled time, in minutes since 1970.
+  const cronJob = owner.kind === "Job" ? /^(.+)-\d{8,}$/.exec(owner.name)?.[1] : undefined;
+  return cronJob === undefined ? `${owner.kind.toLowerCase()}/${owner.name}` : `cronjob/${cronJob}`;
+}
+
+function ofTemplate(
+  namespace = "",
+  name: string,
+  template: DeepReadonly<PodTemplateSpec> | undefined,
+  isIdle: boolean,
+): Workload[] {
+  const spec = template?.spec;
+  if (spec === undefined) return [];
+  const { labels = {}, annotations = {} } = template?.metadata ?? {};
+  const claims = (spec.volumes ?? []).flatMap((volume) => volume.persistentVolumeClaim?.claimName ?? []);
+  const service = composeServiceOf({ metadata: { namespace, labels } });
+  const node = spec.nodeName || pinnedNodeOf(spec);
+  return [
+    {
+      namespace,
+      name,
+      labels,
+      annotations,
+      spec,
+      claims,
+      service,
+      node,
+      boundNode: spec.nodeName || undefined,
+      isIdle,
+    },
+  ];
+}
+
+/** One workload for each ordinal that has claims, and for the first one. The claims outlive a scale-down. */
+function ofStatefulSet(
+  { metadata, spec }: Observed<StatefulSet>,
+  claims: readonly Observed<PersistentVolumeClaim>[],
+): Workload[] {
+  const start = spec.ordinals?.start ?? 0;
+  const names = (spec.volumeClaimTemplates ?? []).flatMap((template) => template.metadata?.name ?? []);
+  const claimed = claims.flatMap(({ metadata: { namespace, name } }) =>
+    names.flatMap((template) => {
+      const prefix = `${template}-${metadata.name}-`;
+      const ordinal = namespace === metadata.namespace && name.startsWith(prefix) ? name.slice(prefix.length) : "";
+      return /^\d+$/.test(ordinal) ? [Number(ordinal)] : [];
+    }),
+  );
+  return [...new Set([start, ...claimed])].flatMap((ordinal) => {
+    const podName = `${metadata.name}-${ordinal}`;
+    const isIdle = ordinal < start || ordinal >= start + (spec.replicas ?? 1);
+    return ofTemplate(metadata.namespace, `pod/${podName}`, spec.template, isIdle).map((workload) => {
+      // A claim template replaces a volume of the same name.
+      const volumes = [
+        ...(workload.spec.volumes ?? []).filter(({ name }) => !names.includes(name)),
+        ...names.map((name) => ({ name, persistentVolumeClaim: { claimName: `${name}-${podName}` } })),
+      ];
+      const used = volumes.flatMap((volume) => volume.persistentVolumeClaim?.claimName ?? []);
+      return { ...workload, spec: { ...workload.spec, volumes }, claims: used };
+    });
+  });
+}

@@ -1,0 +1,43 @@
+/** Calls several nodes at once. */
+import { abortedWith } from "../../lib/abort.ts";
+import type { NodeCaller, Operation } from "./operation.ts";
+
+export type Outcome<Result> =
+  | { readonly nodeName: string; readonly ok: true; readonly result: Result }
+  | { readonly nodeName: string; readonly ok: false; readonly error: unknown };
+
+/** `callAll` for a given set of nodes. */
+export type GroupCall = <Request, Result>(
+  operation: Operation<Request, Result>,
+  request: Request,
+  timeoutMs: number,
+) => AsyncIterable<Outcome<Result>>;
+
+/**
+ * Yields one outcome per node, fastest first, so that an unreachable node neither fails nor delays the others. If you
+ * stop iterating, the remaining calls are aborted.
+ */
+export async function* callAll<Request, Result, Progress>(
+  caller: Pick<NodeCaller, "call">,
+  nodeNames: readonly string[],
+  operation: Operation<Request, Result, Progress>,
+  request: Request,
+  { timeoutMs, signal }: { readonly timeoutMs: number; readonly signal?: AbortSignal },
+): AsyncGenerator<Outcome<Result>> {
+  const calls = signal === undefined ? new AbortController() : abortedWith(signal);
+  const call = (nodeName: string): Promise<Outcome<Result>> =>
+    caller.call(nodeName, operation, request, { timeoutMs, signal: calls.signal }).then(
+      (result) => ({ nodeName, ok: true, result }),
+      (error: unknown) => ({ nodeName, ok: false, error }),
+    );
+  const pending = new Map([...new Set(nodeNames)].map((nodeName) => [nodeName, call(nodeName)]));
+  try {
+    while (pending.size > 0) {
+      const outcome = await Promise.race(pending.values());
+      pending.delete(outcome.nodeName);
+      yield outcome;
+    }
+  } finally {
+    calls.abort();
+  }
+}

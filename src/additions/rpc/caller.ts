@@ -1,0 +1,124 @@
+/** The caller's side: sends a request over any transport, enforces the idle timeout and decodes the response. */
+import type { Clock } from "../../env/clock.ts";
+import { describeError } from "../../env/log.ts";
+import { StatusError } from "../../kinds/meta/status_error.ts";
+import { abortedWith } from "../../lib/abort.ts";
+import type { NodeOperationRequest } from "../wherry_api/storage/node_operations.ts";
+import type { CallOptions, NodeCaller, Operation } from "./operation.ts";
+import { decodeFrames, decodeMessages, errorOf, frameType, idleTimeoutMs } from "./wire.ts";
+
+type Call = Pick<NodeOperationRequest, "nodeName" | "operation" | "body">;
+
+/** Delivers a request to a node, and resolves to the response body. Rejects with StatusError for an error response. */
+export type NodeTransport = (request: Call & { readonly signal: AbortSignal }) => Promise<AsyncIterable<Uint8Array>>;
+
+export function nodeCaller(transport: NodeTransport, clock: Clock): NodeCaller {
+  const run = async <Request, Result, Progress>(
+    call: Call,
+    operation: Operation<Request, Result, Progress>,
+    { signal, onProgress }: CallOptions<Progress>,
+  ): Promise<Result> => {
+    for await (const { type, value } of decodeMessages(await open(transport, clock, call, signal))) {
+      if (type === "error") throw errorOf(value);
+      if (type === "result") {
+        const result = operation.result.safeParse(value);
+        if (result.success) return result.data;
+        const problem = `node "${call.nodeName}" returned an invalid result for the operation "${operation.name}"`;
+        throw new StatusError(502, "InternalError", `${problem}: ${result.error.message}`);
+      }
+      const progress = type === "progress" ? operation.progress?.safeParse(value) : undefined;
+      if (progress?.success) onProgress?.(progress.data);
+    }
+    signal?.throwIfAborted();
+    throw unavailable(call, "the connection closed before the operation finished");
+  };
+
+  return {
+    call(nodeName, operation, body, options = {}) {
+      const call = { nodeName, operation: operation.name, body };
+      const { signal, timeoutMs } = options;
+      if (timeoutMs === undefined) return run(call, operation, options);
+      const limit = signal === undefined ? new AbortController() : abortedWith(signal);
+      const timer = clock.schedule(timeoutMs, () =>
+        limit.abort(unavailable(call, `the request timed out after ${timeoutMs / 1000} s`)),
+      );
+      return run(call, operation, { ...options, signal: limit.signal }).finally(() => {
+        timer.cancel();
+        limit.abort();
+      });
+    },
+
+    async stream(nodeName, download, body, signal) {
+      const call = { nodeName, operation: download.name, body };
+      const chunks = await open(transport, clock, call, signal);
+      return (async function* () {
+        const decoder = new TextDecoder();
+        let failure = "";
+        for await (const { type, bytes, isLast } of decodeFrames(chunks)) {
+          if (type === frameType.end) return;
+          if (type === frameType.data && bytes.length > 0) yield bytes;
+          if (type !== frameType.error) continue;
+          failure += decoder.decode(bytes, { stream: true });
+          if (isLast) throw errorOf(JSON.parse(failure));
+        }
+        signal.throwIfAborted();
+        throw unavailable(call, "the stream was cut before its end");
+      })();
+    },
+  };
+}
+
+function unavailable({ nodeName, operation }: Call, why: string, cause?: unknown): StatusError {
+  const message = `the operation "${operation}" on node "${nodeName}" failed: ${why}`;
+  return new StatusError(503, "ServiceUnavailable", message, undefined, cause);
+}
+
+/** The idle timeout runs only while the caller waits for the node, so a slow reader does not trigger it. */
+async function open(
+  transport: NodeTransport,
+  clock: Clock,
+  call: Call,
+  signal: AbortSignal | undefined,
+): Promise<AsyncIterable<Uint8Array>> {
+  signal?.throwIfAborted();
+  const connection = signal === undefined ? new AbortController() : abortedWith(signal);
+  let interrupt = (_reason: unknown) => {};
+  connection.signal.addEventListener("abort", () => interrupt(connection.signal.reason), { once: true });
+  const wait = async <T>(start: () => Promise<T>): Promise<T> => {
+    connection.signal.throwIfAborted();
+    const timer = clock.schedule(idleTimeoutMs, () =>
+      connection.abort(unavailable(call, `the node has not responded for ${idleTimeoutMs / 1000} s`)),
+    );
+    try {
+      return await new Promise<T>((resolve, reject) => {
+        interrupt = reject;
+        start().then(resolve, reject);
+      });
+    } catch (error) {
+      connection.abort();
+      if (signal?.aborted || error instanceof StatusError) throw error;
+      throw unavailable(call, describeError(error));
+    } finally {
+      timer.cancel();
+    }
+  };
+  const body = await wait(() => transport({ ...call, signal: connection.signal })).catch((error: unknown) => {
+    // Handlers report their errors inside the body, so 404 means that a server does not have the route.
+    if (!(error instanceof StatusError) || error.code !== 404) throw error;
+    const problem = `node "${call.nodeName}" or the server in use runs a release without volume operations`;
+    throw new StatusError(501, "NotImplemented", `${problem}: upgrade Wherry there`);
+  });
+  const source = body[Symbol.asyncIterator]();
+  return (async function* () {
+    try {
+      for (;;) {
+        const next = await wait(() => source.next());
+        if (next.done) return;
+        yield next.value;
+      }
+    } finally {
+      connection.abort();
+      source.return?.().catch(() => undefined);
+    }
+  })();
+}

@@ -1,0 +1,91 @@
+/** The credential with which one server calls another. It is valid for one request at one server, for a short time. */
+import { createHash, createHmac, hkdfSync, timingSafeEqual } from "node:crypto";
+import type { Clock } from "../../env/clock.ts";
+import { StatusError } from "../../kinds/meta/status_error.ts";
+
+/**
+ * The signed parts of a request. The path and query specify the node and the purpose, which binds the credential to
+ * both.
+ */
+export interface SignedRequest {
+  readonly method: string;
+  readonly url: URL;
+}
+
+/** A credential is accepted this long before and after its time, by the receiver's clock. */
+export const validMs = 300_000;
+
+/**
+ * The response header with the receiver's time, in milliseconds since 1970. Sent if a credential's time is out of
+ * range.
+ */
+export const timeHeader = "wherry-rpc-time";
+
+/**
+ * The signature is valid, but its time is out of range. The caller can sign again with `nowMs`, the receiver's time.
+ */
+export class ExpiredCredential extends StatusError {
+  readonly nowMs: number;
+
+  constructor(nowMs: number, signedMs: number) {
+    const seconds = Math.round(Math.abs(nowMs - signedMs) / 1000);
+    super(401, "Unauthorized", `the credential's time is ${seconds} s from this server's: check both servers' clocks`);
+    this.nowMs = Math.floor(nowMs);
+  }
+}
+
+const format = /^Wherry-RPC (\d{1,15})\.([\w-]{43})\.([\w-]{43})$/;
+const digestOf = (body: Uint8Array) => createHash("sha256").update(body).digest("base64url");
+const rejected = (message: string) => new StatusError(401, "Unauthorized", message);
+
+export class CallCredentials {
+  readonly #key: Uint8Array;
+  readonly #clock: Pick<Clock, "now">;
+  /** How far each server's clock is ahead of the local clock. */
+  readonly #offsetsMs = new Map<string, number>();
+
+  /**
+   * The key is derived from the CA's key, which only servers have, so it needs neither a quorum nor a writable disk.
+   */
+  constructor(caKeyPem: string, clock: Pick<Clock, "now">) {
+    this.#key = new Uint8Array(hkdfSync("sha256", caKeyPem, "", "wherry rpc 1", 32));
+    this.#clock = clock;
+  }
+
+  /** Call this with the headers of a 401 response. Later credentials for that server use that server's time. */
+  learnTime(server: string, headers: Headers): void {
+    const time = headers.get(timeHeader) ?? "";
+    if (/^\d{1,15}$/.test(time)) this.#offsetsMs.set(server, Number(time) - this.#clock.now());
+  }
+
+  /** Returns the value of the Authorization header. */
+  sign(server: string, request: SignedRequest, body: Uint8Array): string {
+    const nowMs = this.#clock.now() + (this.#offsetsMs.get(server) ?? 0);
+    const [time, digest] = [String(Math.max(0, Math.floor(nowMs))), digestOf(body)];
+    return `Wherry-RPC ${time}.${digest}.${this.#signature(server, request, time, digest)}`;
+  }
+
+  /** Resolves to the body, which is read only if the signature is valid. Rejects with StatusError 401. */
+  async verify(
+    server: string,
+    request: SignedRequest,
+    authorization: string | null,
+    readBody: () => Promise<Uint8Array>,
+  ): Promise<Uint8Array> {
+    const [, time, digest, signature] = format.exec(authorization ?? "") ?? [];
+    if (time === undefined || digest === undefined || signature === undefined)
+      throw rejected("only the cluster's servers can use this route");
+    if (!timingSafeEqual(Buffer.from(signature), Buffer.from(this.#signature(server, request, time, digest))))
+      throw rejected("the credential was issued for another server or another request");
+    if (Math.abs(this.#clock.now() - Number(time)) > validMs)
+      throw new ExpiredCredential(this.#clock.now(), Number(time));
+    const body = await readBody();
+    if (digestOf(body) !== digest) throw rejected("the credential was issued for another request body");
+    return body;
+  }
+
+  #signature(server: string, { method, url }: SignedRequest, time: string, digest: string): string {
+    const signed = JSON.stringify([server, method, url.pathname, url.search, time, digest]);
+    return createHmac("sha256", this.#key).update(signed).digest("base64url");
+  }
+}

@@ -1,0 +1,178 @@
+/** The node's side: runs the registered handlers and encodes their responses. */
+import type { Clock } from "../../env/clock.ts";
+import { badRequest, StatusError } from "../../kinds/meta/status_error.ts";
+import { abortedWith } from "../../lib/abort.ts";
+import type { NodeOperationRequest } from "../wherry_api/storage/node_operations.ts";
+import type { Download, Operation, OperationContext, OperationHandlers } from "./operation.ts";
+import { encodeFrame, encodeMessage, failureOf, frameType, heartbeatMs } from "./wire.ts";
+
+/** If the caller reads more slowly than the handler reports, the oldest reports are dropped. */
+const maxQueuedReports = 256;
+
+type Responder = (request: NodeOperationRequest) => AsyncIterable<Uint8Array>;
+
+export class NodeOperations implements OperationHandlers {
+  readonly #nodeName: string;
+  readonly #clock: Clock;
+  readonly #stopSignal: AbortSignal;
+  readonly #responders = new Map<string, Responder>();
+  readonly #alwaysAvailable = new Set<string>();
+  #unavailable: string | undefined = "it is still starting; try again in a moment";
+
+  /** Running handlers are aborted when `stopSignal` aborts. */
+  constructor(nodeName: string, clock: Clock, stopSignal: AbortSignal) {
+    this.#nodeName = nodeName;
+    this.#clock = clock;
+    this.#stopSignal = stopSignal;
+  }
+
+  /** Call this when all handlers are registered. Until then, requests fail with 503 rather than 501. */
+  start(): void {
+    this.#unavailable = undefined;
+  }
+
+  /** For a server that has no volumes. Requests fail with 503 and this reason. */
+  disable(reason: string): void {
+    this.#unavailable = reason;
+  }
+
+  handle<Request, Result, Progress>(
+    operation: Operation<Request, Result, Progress>,
+    handler: (request: Request, context: OperationContext<Progress>) => Promise<Result>,
+  ): void {
+    this.#register(operation, (request, signal) =>
+      messages(this.#clock, (report) => handler(request, { signal, report })),
+    );
+  }
+
+  serve<Request>(
+    download: Download<Request>,
+    handler: (request: Request, signal: AbortSignal) => Promise<AsyncIterable<Uint8Array>>,
+  ): void {
+    this.#register(download, (request, signal) => frames(this.#clock, () => handler(request, signal)));
+  }
+
+  has(operation: string): boolean {
+    return this.#responders.has(operation);
+  }
+
+  /** Returns the response body; the handler starts when it is read. Throws StatusError if the request is rejected. */
+  open(request: NodeOperationRequest): AsyncIterable<Uint8Array> {
+    const node = `node "${this.#nodeName}"`;
+    const notStarted = this.#alwaysAvailable.has(request.operation) ? undefined : this.#unavailable;
+    const unavailable = this.#stopSignal.aborted ? "it is shutting down" : notStarted;
+    if (unavailable !== undefined)
+      throw new StatusError(
+        503,
+        "ServiceUnavailable",
+        `${node} cannot run the operation "${request.operation}": ${unavailable}`,
+      );
+    const respond = this.#responders.get(request.operation);
+    if (respond !== undefined) return respond(request);
+    const problem = `${node} does not support the operation "${request.operation}"`;
+    throw new StatusError(501, "NotImplemented", `${problem}: upgrade Wherry on that node`);
+  }
+
+  #register<Request>(
+    { name, allowed, request: schema, isAlwaysAvailable }: Download<Request>,
+    respond: (request: Request, signal: AbortSignal) => AsyncIterable<Uint8Array>,
+  ): void {
+    if (this.#responders.has(name)) throw new Error(`the operation "${name}" is registered twice`);
+    if (isAlwaysAvailable === true) this.#alwaysAvailable.add(name);
+    this.#responders.set(name, ({ access, body, signal }) => {
+      if (allowed === "servers" && access !== "servers")
+        throw new StatusError(403, "Forbidden", `only the cluster's servers can run the operation "${name}"`);
+      const parsed = schema.safeParse(body);
+      if (parsed.success) return this.#abortable(signal, (own) => respond(parsed.data, own));
+      const problems = parsed.error.issues.map(({ path, message }) => `${path.join(".") || "body"}: ${message}`);
+      throw badRequest(`the request for the operation "${name}" is invalid: ${problems.join("; ")}`);
+    });
+  }
+
+  /** Aborts the handler if the caller disconnects or stops reading, or the server stops. */
+  async *#abortable(
+    caller: AbortSignal,
+    respond: (signal: AbortSignal) => AsyncIterable<Uint8Array>,
+  ): AsyncGenerator<Uint8Array> {
+    if (caller.aborted) return;
+    const own = abortedWith(this.#stopSignal);
+    const abort = () => own.abort(caller.reason);
+    caller.addEventListener("abort", abort, { once: true });
+    try {
+      for await (const chunk of respond(own.signal)) {
+        // The caller sees a cut stream (503), rather than whichever error the abort caused in the handler.
+        if (own.signal.aborted) return;
+        yield chunk;
+      }
+    } finally {
+      caller.removeEventListener("abort", abort);
+      own.abort();
+    }
+  }
+}
+
+async function* messages(
+  clock: Clock,
+  run: (report: (progress: unknown) => void) => Promise<unknown>,
+): AsyncGenerator<Uint8Array> {
+  const queue = [encodeMessage("heartbeat")];
+  let isDone = false;
+  let wake = () => {};
+  const send = (message: Uint8Array) => {
+    if (isDone) return;
+    if (queue.push(message) > maxQueuedReports) queue.shift();
+    wake();
+  };
+  void (async () => encodeMessage("result", await run((progress) => send(encodeMessage("progress", progress)))))()
+    .catch((error: unknown) => encodeMessage("error", failureOf(error)))
+    .then((last) => {
+      send(last);
+      isDone = true;
+    });
+  for (;;) {
+    const next = queue.shift();
+    if (next !== undefined) yield next;
+    else if (isDone) return;
+    else {
+      const timer = clock.schedule(heartbeatMs, () => send(encodeMessage("heartbeat")));
+      await new Promise<void>((resolve) => {
+        wake = resolve;
+      });
+      timer.cancel();
+    }
+  }
+}
+
+/** Takes a chunk from the handler only when the caller wants one, so a slow caller slows the handler down. */
+async function* frames(clock: Clock, open: () => Promise<AsyncIterable<Uint8Array>>): AsyncGenerator<Uint8Array> {
+  const source = (async function* () {
+    yield* await open();
+  })();
+  try {
+    yield encodeFrame(frameType.heartbeat);
+    for (;;) {
+      const pending = source.next();
+      pending.catch(() => undefined);
+      while (!(await settlesWithin(clock, heartbeatMs, pending))) yield encodeFrame(frameType.heartbeat);
+      const next = await pending;
+      if (next.done) break;
+      yield encodeFrame(frameType.data, next.value);
+    }
+    yield encodeFrame(frameType.end);
+  } catch (error) {
+    yield encodeFrame(frameType.error, new TextEncoder().encode(JSON.stringify(failureOf(error))));
+  } finally {
+    source.return().catch(() => undefined);
+  }
+}
+
+function settlesWithin(clock: Clock, limitMs: number, work: Promise<unknown>): Promise<boolean> {
+  return new Promise((resolve) => {
+    const timer = clock.schedule(limitMs, () => resolve(false));
+    const settled = () => {
+      timer.cancel();
+      resolve(true);
+    };
+    work.then(settled, settled);
+  });
+}

@@ -1,0 +1,70 @@
+/** Several nodes in memory, connected by the real handlers, caller and wire format. */
+import type { Clock } from "../../env/clock.ts";
+import { StatusError } from "../../kinds/meta/status_error.ts";
+import type { OperationAccess } from "../wherry_api/storage/node_operations.ts";
+import { nodeCaller } from "./caller.ts";
+import { NodeOperations } from "./handlers.ts";
+import type { NodeCaller, OperationHandlers } from "./operation.ts";
+
+export class FakeNodes {
+  /** Has the rights of a server. */
+  readonly caller: NodeCaller;
+  /** Has the rights of an administrator, as the CLI does. */
+  readonly adminCaller: NodeCaller;
+  /** Every request so far, as "NODE OPERATION". */
+  readonly calls: string[] = [];
+  readonly #clock: Clock;
+  readonly #nodes = new Map<string, { readonly operations: NodeOperations; readonly power: AbortController }>();
+  readonly #cuts = new Map<string, number>();
+
+  constructor(clock: Clock) {
+    this.#clock = clock;
+    this.caller = this.#callerWith("servers");
+    this.adminCaller = this.#callerWith("admins");
+  }
+
+  /** Returns the node's handlers, and starts the node if it is not running. */
+  node(name: string): OperationHandlers {
+    const running = this.#nodes.get(name);
+    if (running !== undefined) return running.operations;
+    const power = new AbortController();
+    const operations = new NodeOperations(name, this.#clock, power.signal);
+    operations.start();
+    this.#nodes.set(name, { operations, power });
+    return operations;
+  }
+
+  /** Aborts the node's running operations and forgets its handlers. Calls fail with 503 until `node` is called. */
+  stop(name: string): void {
+    this.#nodes.get(name)?.power.abort();
+    this.#nodes.delete(name);
+  }
+
+  /** Truncates the next response to this operation or download after `afterBytes` bytes. */
+  cutNext(operation: string, afterBytes: number): void {
+    this.#cuts.set(operation, afterBytes);
+  }
+
+  #callerWith(access: OperationAccess): NodeCaller {
+    return nodeCaller(async (request) => {
+      const { nodeName, operation } = request;
+      this.calls.push(`${nodeName} ${operation}`);
+      const node = this.#nodes.get(nodeName);
+      if (node === undefined) throw new StatusError(503, "ServiceUnavailable", `node "${nodeName}" is unreachable`);
+      const body: unknown = request.body === undefined ? undefined : JSON.parse(JSON.stringify(request.body));
+      const chunks = node.operations.open({ ...request, body, access });
+      const limit = this.#cuts.get(operation);
+      this.#cuts.delete(operation);
+      return limit === undefined ? chunks : truncated(chunks, limit);
+    }, this.#clock);
+  }
+}
+
+async function* truncated(chunks: AsyncIterable<Uint8Array>, limit: number): AsyncGenerator<Uint8Array> {
+  let left = limit;
+  for await (const chunk of chunks) {
+    yield chunk.subarray(0, left);
+    left -= chunk.length;
+    if (left <= 0) return;
+  }
+}

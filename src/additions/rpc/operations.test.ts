@@ -1,0 +1,121 @@
+import { expect, test } from "bun:test";
+import { z } from "zod";
+import { sleep } from "../../env/clock.ts";
+import { StatusError } from "../../kinds/meta/status_error.ts";
+import { VirtualClock } from "../../sim/clock.ts";
+import { nodeCaller } from "./caller.ts";
+import { FakeNodes } from "./nodes.test_support.ts";
+import type { Download, Operation } from "./operation.ts";
+import { decodeFrames, encodeFrame, frameType } from "./wire.ts";
+
+const count: Operation<{ to: number }, string, number> = {
+  name: "count",
+  allowed: "admins",
+  request: z.object({ to: z.number() }),
+  result: z.string(),
+  progress: z.number(),
+};
+const bytes: Download<object> = { name: "bytes", allowed: "servers", request: z.object({}) };
+const never = new AbortController().signal;
+const hourMs = 3_600_000;
+
+async function* streamOf(chunks: readonly Uint8Array[]) {
+  yield* chunks;
+}
+
+function setUp() {
+  const clock = new VirtualClock();
+  const nodes = new FakeNodes(clock);
+  const run = <T>(work: Promise<T>) => clock.complete(work, 10 * hourMs);
+  const failure = (work: Promise<unknown>) => run(work.then(undefined, (error: unknown) => error));
+  const read = async () => {
+    const chunks = await Array.fromAsync(await nodes.caller.stream("n1", bytes, {}, never));
+    return chunks.flatMap((chunk) => [...chunk]);
+  };
+  return { clock, nodes, n1: nodes.node("n1"), run, failure, read };
+}
+
+test("an operation that is silent for hours delivers its progress and its result", async () => {
+  const { clock, nodes, n1, run } = setUp();
+  n1.handle(count, async ({ to }, { report }) => {
+    for (let at = 1; at <= to; at++) await sleep(clock, hourMs).then(() => report(at));
+    return "done";
+  });
+  const seen: number[] = [];
+  expect(await run(nodes.adminCaller.call("n1", count, { to: 2 }, { onProgress: (at) => seen.push(at) }))).toBe("done");
+  expect(seen).toEqual([1, 2]);
+});
+
+test("each kind of failure has its own status code", async () => {
+  const { nodes, n1, failure } = setUp();
+  expect(await failure(nodes.caller.call("n1", count, { to: 1 }))).toMatchObject({ code: 501 });
+  n1.handle(count, () => Promise.reject(new StatusError(409, "Busy", "not now")));
+  n1.serve(bytes, () => Promise.reject(new Error("disk on fire")));
+  expect(await failure(nodes.caller.call("n1", count, { to: 1 }))).toMatchObject({ code: 409, message: "not now" });
+  expect(await failure(nodes.caller.call("n1", count, { to: Number.NaN }))).toMatchObject({ code: 400 });
+  expect(await failure(nodes.caller.call("n2", count, { to: 1 }))).toMatchObject({ code: 503 });
+  expect(await failure(nodes.adminCaller.stream("n1", bytes, {}, never))).toMatchObject({ code: 403 });
+});
+
+test("a handler is aborted when its caller gives up or its node stops", async () => {
+  const { clock, nodes, n1, failure } = setUp();
+  const signals: AbortSignal[] = [];
+  n1.handle(count, async (_, { signal }) => {
+    signals.push(signal);
+    await sleep(clock, hourMs, signal);
+    return "too early";
+  });
+  const caller = new AbortController();
+  clock.schedule(1000, () => caller.abort(new Error("gave up")));
+  const aborted = nodes.caller.call("n1", count, { to: 1 }, { signal: caller.signal });
+  expect(await failure(aborted)).toMatchObject({ message: "gave up" });
+  clock.schedule(1000, () => nodes.stop("n1"));
+  expect(await failure(nodes.caller.call("n1", count, { to: 1 }))).toMatchObject({ code: 503 });
+  expect(signals.map((signal) => signal.aborted)).toEqual([true, true]);
+});
+
+test("a node that stops responding fails the call after 30 s", async () => {
+  const { clock, failure } = setUp();
+  const caller = nodeCaller(() => new Promise(() => {}), clock);
+  expect(await failure(caller.call("n1", count, { to: 1 }))).toMatchObject({ code: 503 });
+  expect(clock.monotonicMs()).toBe(30_000);
+});
+
+test("a download throws if it is truncated at any offset", async () => {
+  const { nodes, n1, run, failure, read } = setUp();
+  n1.serve(bytes, async () => streamOf([Uint8Array.of(1, 2), new Uint8Array(), Uint8Array.of(3)]));
+  expect(await run(read())).toEqual([1, 2, 3]);
+  // Five frames with five bytes of header each, and three bytes of data.
+  for (let length = 0; length < 28; length++) {
+    nodes.cutNext("bytes", length);
+    expect(await failure(read())).toMatchObject({ code: 503 });
+  }
+});
+
+test("a download waits for a slow reader and a slow handler, and delivers the handler's error", async () => {
+  const { clock, nodes, n1, failure } = setUp();
+  let produced = 0;
+  n1.serve(bytes, async () =>
+    (async function* () {
+      while (produced < 2) yield Uint8Array.of(++produced);
+      await sleep(clock, hourMs);
+      throw new StatusError(507, "NoSpace", "the disk is full");
+    })(),
+  );
+  const ahead: number[] = [];
+  const reading = async () => {
+    for await (const [value = 0] of await nodes.caller.stream("n1", bytes, {}, never)) {
+      await sleep(clock, hourMs);
+      ahead.push(produced - value);
+    }
+  };
+  expect(await failure(reading())).toMatchObject({ code: 507, message: "the disk is full" });
+  expect(ahead).toEqual([0, 0]);
+});
+
+test("frames are decoded when they arrive one byte at a time", async () => {
+  const stream = [...encodeFrame(frameType.data, Uint8Array.of(7, 8)), ...encodeFrame(frameType.end)];
+  const parts = await Array.fromAsync(decodeFrames(streamOf(stream.map((byte) => Uint8Array.of(byte)))));
+  expect(parts.flatMap((part) => [...part.bytes])).toEqual([7, 8]);
+  expect(parts.filter(({ isLast }) => isLast).map(({ type }) => type)).toEqual([frameType.data, frameType.end]);
+});

@@ -1,0 +1,84 @@
+/** The two response formats: lines of JSON for operations, and frames for downloads. See DESIGN.md. */
+import { z } from "zod";
+import { describeError } from "../../env/log.ts";
+import { StatusError } from "../../kinds/meta/status_error.ts";
+
+/** A node sends something at least this often while its handler runs. */
+export const heartbeatMs = 5000;
+/** A caller gives up after waiting this long for the next byte. */
+export const idleTimeoutMs = 30_000;
+
+const Failure = z.object({ code: z.number(), reason: z.string(), message: z.string() });
+type Failure = z.infer<typeof Failure>;
+
+/** A caller ignores other types, so that a later release can add some. */
+const Message = z.object({ type: z.string(), value: z.unknown().optional() });
+export type Message = z.infer<typeof Message>;
+
+export function failureOf(error: unknown): Failure {
+  if (error instanceof StatusError) return { code: error.code, reason: error.reason, message: error.message };
+  return { code: 500, reason: "InternalError", message: describeError(error) };
+}
+
+export function errorOf(value: unknown): StatusError {
+  const { code, reason, message } = Failure.parse(value);
+  return new StatusError(code, reason, message);
+}
+
+export const encodeMessage = (type: "progress" | "heartbeat" | "result" | "error", value?: unknown): Uint8Array =>
+  new TextEncoder().encode(`${JSON.stringify({ type, value })}\n`);
+
+/** An incomplete last line is dropped. */
+export async function* decodeMessages(chunks: AsyncIterable<Uint8Array>): AsyncGenerator<Message> {
+  const decoder = new TextDecoder();
+  let rest = "";
+  for await (const chunk of chunks) {
+    const lines = decoder.decode(chunk, { stream: true }).split("\n");
+    lines[0] = rest + lines[0];
+    rest = lines.pop() ?? "";
+    for (const line of lines) yield Message.parse(JSON.parse(line));
+  }
+}
+
+export const frameType = { data: 1, heartbeat: 2, end: 3, error: 4 } as const;
+const headerBytes = 5;
+
+/** One byte for the type, four for the length (big-endian), and the payload. */
+export function encodeFrame(type: number, payload: Uint8Array = new Uint8Array()): Uint8Array {
+  const frame = new Uint8Array(headerBytes + payload.length);
+  frame[0] = type;
+  new DataView(frame.buffer).setUint32(1, payload.length);
+  frame.set(payload, headerBytes);
+  return frame;
+}
+
+export interface FramePart {
+  readonly type: number;
+  readonly bytes: Uint8Array;
+  /** True for the last part of a frame. */
+  readonly isLast: boolean;
+}
+
+/** Yields payloads as they arrive, without collecting or copying them. */
+export async function* decodeFrames(chunks: AsyncIterable<Uint8Array>): AsyncGenerator<FramePart> {
+  const header = new Uint8Array(headerBytes);
+  let [filled, left] = [0, 0];
+  for await (const chunk of chunks) {
+    let at = 0;
+    while (at < chunk.length) {
+      if (filled < headerBytes) {
+        const part = chunk.subarray(at, at + headerBytes - filled);
+        header.set(part, filled);
+        filled += part.length;
+        at += part.length;
+        if (filled < headerBytes) break;
+        left = new DataView(header.buffer).getUint32(1);
+      }
+      const bytes = chunk.subarray(at, at + left);
+      at += bytes.length;
+      left -= bytes.length;
+      if (left === 0) filled = 0;
+      yield { type: header[0] ?? 0, bytes, isLast: left === 0 };
+    }
+  }
+}

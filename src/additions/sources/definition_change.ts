@@ -1,0 +1,66 @@
+/** Merges a request into a source's definition, and checks its credentials. Pure. */
+import { StatusError } from "../../kinds/meta/status_error.ts";
+import { equalJson } from "../../lib/json/fields.ts";
+import { parseRepositoryUrl } from "./git/repository_url.ts";
+import type { Draft } from "./load_commit.ts";
+import type { Credentials, SourceChange } from "./source.ts";
+import { SourceError } from "./source_error.ts";
+
+const maxVariableBytes = 128 * 1024;
+
+const invalid = (message: string) => new SourceError("Invalid", message);
+
+export function withChange(before: Draft, change: SourceChange): Draft {
+  const { spec } = before;
+  const { url = spec.url, ref = spec.ref, path = spec.path, profiles = spec.profiles, prune = spec.prune } = change;
+  const { intervalSeconds = spec.intervalSeconds } = change;
+  const credentials = { ...keptCredentials(before, url, change), ...change.credentials };
+  checkCredentials(url, credentials);
+  const variables = Object.entries({ ...before.variables, ...change.variables }).flatMap(([name, value]) =>
+    value === null ? [] : [[name, value] as const],
+  );
+  if (Buffer.byteLength(JSON.stringify(variables)) > maxVariableBytes)
+    throw invalid(`the variables are larger than ${maxVariableBytes / 1024} KiB. Put large values in a Secret`);
+  return {
+    ...before,
+    spec: { url, ref, path, profiles, intervalSeconds, prune },
+    credentials,
+    variables: Object.fromEntries(variables),
+  };
+}
+
+function serverOf(url: string): string {
+  const { transport, host, port } = parseRepositoryUrl(url);
+  return `${transport}://${host}:${port}`;
+}
+
+/** Stored credentials go to another host, port or protocol only if the caller says so. */
+function keptCredentials({ spec, credentials }: Draft, url: string, change: SourceChange): Credentials {
+  if (change.keepCredentials !== undefined) return change.keepCredentials ? credentials : {};
+  if (serverOf(url) === serverOf(spec.url)) return credentials;
+  const hasSecret = ({ token, sshKey }: Credentials = {}) => (token ?? sshKey) !== undefined;
+  if (!hasSecret(credentials) || hasSecret(change.credentials)) return {};
+  const message = `the source's credentials are for ${serverOf(spec.url)}, so they are not sent to ${serverOf(url)}. Give new credentials, or use --keep-credentials to send them, or --no-keep-credentials to delete them`;
+  throw new StatusError(409, "Conflict", message, {});
+}
+
+function checkCredentials(url: string, { username, token, ca, sshKey, knownHosts }: Credentials): void {
+  const { transport, host, port } = parseRepositoryUrl(url);
+  if (transport === "ssh" && sshKey === undefined)
+    throw invalid("an SSH URL requires a deploy key. Give one, or use the https URL if the repository is public");
+  if (transport === "ssh" && knownHosts === undefined)
+    throw invalid(
+      `an SSH URL requires the server's host key. Get it with "ssh-keyscan -p ${port} ${host}", verify it, and give it as the known hosts`,
+    );
+  if (transport !== "ssh" && (sshKey ?? knownHosts) !== undefined)
+    throw invalid("an SSH key and known hosts apply only to an SSH URL");
+  if (!transport.startsWith("http") && token !== undefined)
+    throw invalid("a token applies only to an https or http URL");
+  if (transport !== "https" && ca !== undefined) throw invalid("a CA certificate applies only to an https URL");
+  if (username !== undefined && token === undefined) throw invalid("a user name requires a token");
+}
+
+/** Whether both deploy the same objects from the same commit. The interval and the credentials do not affect that. */
+export const deploysAlike = (a: Draft, b: Draft): boolean =>
+  equalJson({ ...a.spec, intervalSeconds: 0 }, { ...b.spec, intervalSeconds: 0 }) &&
+  equalJson(a.variables, b.variables);

@@ -1,0 +1,117 @@
+/** Finds the differences between the cluster and the applied commit. Pure. */
+import type { AnyObject } from "../../client/rest/object.ts";
+import { fieldOf, isRecord } from "../../lib/record.ts";
+import type { Bundle } from "../deploy/bundle.ts";
+import { stoppedBy } from "../deploy/execute/stopped.ts";
+import { keyOf, type Manifest, podSpecOf, refOf } from "../deploy/manifest.ts";
+import type { Change } from "../deploy/preview.ts";
+import { command } from "../diagnosis/command_text.ts";
+import { plainObject } from "./inventory.ts";
+import type { Drift, SourceStatus } from "./source.ts";
+import type { LiveWorkload } from "./workloads.ts";
+
+type Override = NonNullable<Drift["override"]> & { readonly field: string };
+
+export function driftOf(
+  sourceName: string,
+  { manifests }: Bundle,
+  changes: readonly Change[],
+  workloads: readonly LiveWorkload[],
+): Pick<SourceStatus, "drift" | "removed"> {
+  const byKey = new Map(manifests.map((manifest) => [keyOf(refOf(manifest)), manifest]));
+  const live = new Map(workloads.map((workload) => [keyOf(workload.ref), workload]));
+  const drift = changes.flatMap(({ object, action, fields }): Drift[] => {
+    if (action === "orphan" || action === "delete") return [];
+    const [manifest, workload] = [byKey.get(keyOf(object)), live.get(keyOf(object))];
+    if (action === "create") {
+      const expires = fieldOf(manifest?.object, "spec", "ttlSecondsAfterFinished") !== undefined;
+      if (object.kind === "Job" && expires) return [];
+      const isApp = /^(Deployment|StatefulSet|DaemonSet|CronJob)$/.test(object.kind);
+      const override = isApp
+        ? { message: "it was deleted", command: command(["source", "sync", sourceName]) }
+        : undefined;
+      return [{ object: plainObject(object), isMissing: true, fields: [], override }];
+    }
+    const paths = fields.slice(0, 10).map(({ path }) => path.slice(0, 200));
+    const found = manifest && workload && overrideOf(sourceName, manifest, manifests, workload);
+    const override = found && { message: found.message, command: found.command };
+    if (paths.length === 0 && found !== undefined) paths.push(found.field);
+    // A failed Job is to be replaced too, although none of its fields differ.
+    return paths.length === 0 ? [] : [{ object: plainObject(object), isMissing: false, fields: paths, override }];
+  });
+  const left = changes.filter(
+    ({ object, action }) => (action === "orphan" || action === "delete") && !byKey.has(keyOf(object)),
+  );
+  return { drift: drift.slice(0, 100), removed: left.map(({ object }) => plainObject(object)) };
+}
+
+/** A setting that overrides the version in Git. A patch misses it, because it compares only fields that Git sets. */
+function overrideOf(
+  sourceName: string,
+  manifest: Manifest,
+  manifests: readonly Manifest[],
+  { object, rollout }: LiveWorkload,
+): Override | undefined {
+  const target = `${manifest.kind.singular}/${manifest.name}`;
+  const run = (...args: readonly string[]) => command(args, manifest.namespace);
+  const sync = command(["source", "sync", sourceName]);
+  const wanted = (...path: readonly string[]) => fieldOf(manifest.object, "spec", ...path);
+  const actual = (...path: readonly string[]) => fieldOf(object, "spec", ...path);
+  const remove = (path: string) => run("patch", target, "--type=json", "-p", JSON.stringify([{ op: "remove", path }]));
+
+  const stop = stoppedBy(object) === stoppedBy(manifest.object) ? undefined : stoppedBy(object);
+  if (stop === "replicas") {
+    const start = wanted("replicas") === undefined ? run("scale", target, "--replicas=1") : sync;
+    return { field: "spec.replicas", message: "it is stopped", command: start };
+  }
+  if (stop === "suspend")
+    return { field: "spec.suspend", message: "it is suspended", command: remove("/spec/suspend") };
+  if (stop === "nodeSelector")
+    return { field: "spec.template.spec.nodeSelector", message: "it is stopped", command: sync };
+  if (rollout?.state === "held")
+    return actual("paused") === true
+      ? { field: "spec.paused", message: rollout.reason, command: run("rollout", "resume", target) }
+      : { field: "spec.updateStrategy", message: rollout.reason, command: run("describe", target) };
+
+  const prefix = { Pod: "/spec", CronJob: "/spec/jobTemplate/spec/template/spec" }[manifest.kind.kind];
+  for (const list of ["containers", "initContainers"] as const)
+    for (const [index, container] of (podOf(object)?.[list] ?? []).entries()) {
+      const inGit = podOf(manifest.object)?.[list]?.find(({ name }) => name === container.name);
+      if (inGit === undefined) continue;
+      const path = `${prefix ?? "/spec/template/spec"}/${list}/${index}`;
+      const field = (name: string) => `${list}[${container.name}].${name}`;
+      const imported = importedNames(inGit, manifest, manifests);
+      const shadow = container.env?.find(({ name }) => imported.has(name) && !inGit.env?.some((e) => e.name === name));
+      if (shadow !== undefined) {
+        const unset = run("set", "env", target, "-c", container.name, `${shadow.name}-`);
+        const message = `its variable ${shadow.name} was set in the cluster, and overrides the value in Git`;
+        return { field: field(`env[${shadow.name}]`), message, command: unset };
+      }
+      // A pod's containers cannot be edited, so any extra settings come from admission.
+      const keys = manifest.kind.kind === "Pod" ? [] : (["command", "args"] as const);
+      const added = keys.find((key) => container[key]?.length && inGit[key] === undefined);
+      if (added !== undefined) {
+        const message = `the field ${added} of its container ${container.name} was set in the cluster`;
+        return { field: field(added), message, command: remove(`${path}/${added}`) };
+      }
+    }
+  return undefined;
+}
+
+function podOf(object: AnyObject) {
+  const job = fieldOf(object, "spec", "jobTemplate");
+  return podSpecOf(isRecord(job) ? job : object);
+}
+
+type Container = NonNullable<ReturnType<typeof podSpecOf>>["containers"][number];
+
+/** The variables that the container gets through `envFrom` from the commit's own Secrets and ConfigMaps. */
+function importedNames({ envFrom }: Container, { namespace }: Manifest, manifests: readonly Manifest[]): Set<string> {
+  const names = (envFrom ?? []).flatMap(({ secretRef, configMapRef, prefix = "" }) => {
+    const [kind, name] = secretRef ? ["Secret", secretRef.name] : ["ConfigMap", configMapRef?.name];
+    const store = manifests.find((one) => one.kind.kind === kind && one.namespace === namespace && one.name === name);
+    const parts = [store?.object.data, store?.object.stringData].filter(isRecord);
+    return parts.flatMap(Object.keys).map((key) => prefix + key);
+  });
+  return new Set(names);
+}

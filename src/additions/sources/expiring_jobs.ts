@@ -1,0 +1,76 @@
+/** A Job with a short `ttlSecondsAfterFinished` can fail and be deleted between two checks. Its events outlast it. */
+import type { RestClient } from "../../client/rest/api_connection.ts";
+import { readList } from "../../client/rest/object.ts";
+import { eventKind } from "../../kinds/core/event.ts";
+import { isForbidden } from "../../kinds/meta/status_error.ts";
+import { fieldOf } from "../../lib/record.ts";
+import type { Bundle } from "../deploy/bundle.ts";
+import { isFinished, isStopped } from "../deploy/execute/stopped.ts";
+import { keyOf, refOf } from "../deploy/manifest.ts";
+import type { Change } from "../deploy/preview.ts";
+import type { RecordedObject } from "../deploy/record/record.ts";
+import { plainObject } from "./inventory.ts";
+import type { AwaitedJob, Rollout } from "./source.ts";
+import type { LiveWorkload } from "./workloads.ts";
+
+/** The controller writes an event shortly after the Job's status. */
+const eventDelayMs = 15_000;
+
+/** The Jobs of an apply that delete themselves, and whose result is not known yet. */
+export function expiringJobs(
+  { manifests }: Bundle,
+  changes: readonly Change[],
+  recorded: readonly RecordedObject[],
+  earlier: readonly AwaitedJob[] = [],
+): AwaitedJob[] {
+  const isNew = (key: string) =>
+    changes.some((one) => keyOf(one.object) === key && /^(create|replace)$/.test(one.action));
+  return manifests
+    .filter(({ kind, object }) => kind.kind === "Job" && fieldOf(object, "spec", "ttlSecondsAfterFinished") != null)
+    .map((manifest) => plainObject(refOf(manifest)))
+    .flatMap((object) => {
+      const uid = recorded.find((one) => keyOf(one) === keyOf(object))?.uid;
+      if (isNew(keyOf(object))) return uid === undefined ? [] : [{ object, uid }];
+      return earlier.filter((one) => one.uid === uid);
+    });
+}
+
+/** Resolves to the Jobs that are still awaited, and to a rollout for each deleted one that has not succeeded. */
+export async function checkExpiringJobs(
+  api: RestClient,
+  jobs: readonly AwaitedJob[],
+  workloads: readonly LiveWorkload[],
+  nowMs: number,
+): Promise<{ readonly awaited: AwaitedJob[]; readonly rollouts: Rollout[] }> {
+  const [awaited, rollouts]: [AwaitedJob[], Rollout[]] = [[], []];
+  for (const job of jobs) {
+    const { object, uid, missingSinceMs = nowMs } = job;
+    const workload = workloads.find((one) => keyOf(one.ref) === keyOf(object));
+    const live = workload?.object;
+    if (live !== undefined) {
+      // A failure is reported from the Job for as long as that exists.
+      if (!isFinished(live) || fieldOf(live, "status", "completionTime") === undefined) awaited.push(job);
+      // Its pods are read after it, and may have exited or been deleted by then.
+      const hasNoPod = workload?.health?.pods.every(({ status }) => /^(Succeeded|Failed)$/.test(status.phase ?? ""));
+      if (hasNoPod && !isFinished(live) && !isStopped(live))
+        rollouts.push({ object, isFailing: false, message: "its result is not known yet" });
+      continue;
+    }
+    const fieldSelector = `involvedObject.uid=${uid}`;
+    const events = await readList(api, eventKind, object.namespace, { fieldSelector }).catch((error: unknown) =>
+      isForbidden(error) ? [] : Promise.reject(error),
+    );
+    if (events.some(({ reason }) => reason === "Completed")) continue;
+    const failure = events.find(({ reason = "" }) => /(Exceeded|FailurePolicy|^FailedIndexes)$/.test(reason));
+    if (failure === undefined && nowMs - missingSinceMs < eventDelayMs) {
+      awaited.push({ ...job, missingSinceMs });
+      rollouts.push({ object, isFailing: false, message: "its result is not known yet" });
+    } else {
+      const message = failure
+        ? `it has failed: ${failure.message}`
+        : "it was deleted, and no event that the source may read shows that it succeeded";
+      rollouts.push({ object, isFailing: true, isFinal: true, message });
+    }
+  }
+  return { awaited, rollouts };
+}

@@ -1,0 +1,238 @@
+/** Runs the host's git as an unprivileged user, with limits on time, memory and file size. */
+import { spawn } from "node:child_process";
+import { lookup } from "node:dns/promises";
+import { existsSync } from "node:fs";
+import { chmod, chown, lstat, mkdir, mkdtemp, readdir, rm, writeFile } from "node:fs/promises";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { proxyFor } from "../../../../env/real/http/proxy_from_env.ts";
+import { SourceError } from "../../source_error.ts";
+import type { Git, Remote } from "../git.ts";
+import {
+  commitFormat,
+  gitFailure,
+  maxDownloadBytes,
+  parseBlobs,
+  parseCommit,
+  parseRemoteRef,
+  parseTree,
+  refPatterns,
+  tooManyFiles,
+} from "../git_output.ts";
+import { type Connection, gitSettings } from "../git_settings.ts";
+import { limitedGit } from "../limited_git.ts";
+import { isForbiddenAddress, parseRepositoryUrl, type RepositoryUrl } from "../repository_url.ts";
+
+export interface HostGitOptions {
+  /** Only PATH and the proxy variables are used. */
+  readonly environment: Readonly<Record<string, string | undefined>>;
+  readonly timeoutMs?: number;
+  readonly maxDownloadBytes?: number;
+}
+
+const resolveTimeoutMs = 20_000;
+const fetchTimeoutMs = 120_000;
+const maxMemoryBytes = 512 * 1024 * 1024;
+const maxListingBytes = 16 * 1024 * 1024;
+/** ssh requires a user that is in /etc/passwd, and every distribution has this one. */
+const nobody = 65534;
+const directoryPrefix = "wherry-git-";
+
+export function hostGit(options: HostGitOptions): Git {
+  return limitedGit({
+    resolve: (remote, ref, signal) =>
+      withSandbox(remote, options, options.timeoutMs ?? resolveTimeoutMs, signal, async ({ git, url }) =>
+        parseRemoteRef(String(await git(["ls-remote", "--", url, ...refPatterns(ref)])), ref),
+      ),
+
+    fetch: (remote, ref, signal, use) =>
+      withSandbox(remote, options, options.timeoutMs ?? fetchTimeoutMs, signal, async ({ git, url, onDisk }) => {
+        const directory = await onDisk();
+        const format = ref.commitId.length === 64 ? ["--object-format=sha256"] : [];
+        await git(["init", "--quiet", "--bare", "--template=", ...format, directory]);
+        const inRepository = (args: readonly string[], how?: RunOptions) =>
+          git([`--git-dir=${directory}`, ...args], how);
+        const flags = ["--quiet", "--depth=1", "--no-tags", "--no-recurse-submodules"];
+        await inRepository(["fetch", ...flags, "--", url, `+${ref.name}:refs/fetched`]);
+        const commit = parseCommit(
+          String(await inRepository(["log", "-1", `--format=${commitFormat}`, "refs/fetched"])),
+        );
+        const listing = await inRepository(["ls-tree", "-r", "-l", "-z", "refs/fetched"], { tooLong: tooManyFiles });
+        return use({
+          commit,
+          entries: parseTree(String(listing)),
+          readBlobs: async (blobs) => {
+            const input = [...new Set(blobs.map(({ id }) => `${id}\n`))].join("");
+            const maxBytes = blobs.reduce((sum, { size }) => sum + size + 128, 0);
+            return parseBlobs(await inRepository(["cat-file", "--batch"], { input, maxBytes }));
+          },
+        });
+      }),
+  });
+}
+
+interface RunOptions {
+  readonly input?: string;
+  readonly maxBytes?: number;
+  readonly tooLong?: () => SourceError;
+}
+
+interface Sandbox {
+  readonly url: string;
+  /** Resolves to git's standard output. */
+  git(args: readonly string[], options?: RunOptions): Promise<Buffer>;
+  /** Creates an empty directory that git can write to. */
+  onDisk(): Promise<string>;
+}
+
+async function withSandbox<T>(
+  remote: Remote,
+  options: HostGitOptions,
+  timeoutMs: number,
+  signal: AbortSignal,
+  work: (sandbox: Sandbox) => Promise<T>,
+): Promise<T> {
+  const path = options.environment.PATH ?? "/usr/local/bin:/usr/bin:/bin";
+  requireProgram("git", "git", path);
+  for (const program of ["prlimit", "setpriv"]) requireProgram(program, "util-linux", path);
+  const connection = await checkedConnection(remote, options);
+  const isRoot = process.getuid?.() === 0;
+  const created: string[] = [];
+  // Root owns these directories, so git cannot replace a path that root writes to.
+  const temporaryDirectory = async (parent: string) => {
+    const directory = await mkdtemp(join(existsSync(parent) ? parent : tmpdir(), directoryPrefix));
+    created.push(directory);
+    if (isRoot) await chmod(directory, 0o711);
+    return directory;
+  };
+  try {
+    // In memory, so that a poll writes nothing to the disk, and credentials never reach it.
+    const home = await temporaryDirectory("/dev/shm");
+    const { files, environment, url } = gitSettings(connection, home);
+    for (const [name, text] of Object.entries(files)) {
+      await writeFile(join(home, name), text, { mode: 0o400, flag: "wx" });
+      if (isRoot) await chown(join(home, name), nobody, nobody);
+    }
+    const limits = [`--fsize=${options.maxDownloadBytes ?? maxDownloadBytes}`, `--data=${maxMemoryBytes}`, "--core=0"];
+    const user = isRoot ? [`--reuid=${nobody}`, `--regid=${nobody}`, "--clear-groups"] : [];
+    // This timeout applies if the server is killed, and its own timer with it.
+    const timeout = ["timeout", "--signal=KILL", `${timeoutMs / 1000 + 10}`];
+    const wrapper = [...limits, "--", "setpriv", ...user, "--no-new-privs", "--", ...timeout, "git"];
+    const env = { ...environment, PATH: path, GIT_CEILING_DIRECTORIES: join(home, "..") };
+    return await work({
+      url,
+      git: (args, how = {}) =>
+        run([...wrapper, ...args], { ...how, env, cwd: home, timeoutMs, signal, url: connection.url }),
+      onDisk: async () => {
+        await Promise.all(["/dev/shm", "/var/tmp"].map(removeAbandoned));
+        const directory = join(await temporaryDirectory("/var/tmp"), "repository");
+        await mkdir(directory, { mode: 0o700 });
+        if (isRoot) await chown(directory, nobody, nobody);
+        return directory;
+      },
+    });
+  } finally {
+    for (const directory of created) await rm(directory, { recursive: true, force: true, maxRetries: 3 });
+  }
+}
+
+function requireProgram(program: string, debianPackage: string, path: string): void {
+  if (!path.split(":").some((directory) => existsSync(join(directory, program))))
+    throw new SourceError(
+      "GitMissing",
+      `${program} is not installed on the server. Install it on every server: apt install ${debianPackage}`,
+    );
+}
+
+async function checkedConnection({ url: text, credentials }: Remote, options: HostGitOptions): Promise<Connection> {
+  const url = parseRepositoryUrl(text);
+  const isHttp = url.transport === "https" || url.transport === "http";
+  const proxy = isHttp && URL.canParse(url.text) ? proxyFor(url.text, options.environment) : undefined;
+  const found = await addressesOf(url.host);
+  if (found.length === 0 && proxy === undefined)
+    throw new SourceError(
+      "Unreachable",
+      `cannot resolve the host name ${url.host}. Check the URL and the server's DNS`,
+    );
+  if (found.some(isForbiddenAddress))
+    throw new SourceError("Invalid", `${url.host} is a link-local or reserved address, which a source may not use`);
+  return { url, credentials, proxy, addresses: proxy === undefined ? found : [] };
+}
+
+/** IPv4 comes first, because SSH and the git protocol use only the first address. */
+async function addressesOf(host: string): Promise<string[]> {
+  let timer: ReturnType<typeof setTimeout> | undefined;
+  const late = new Promise<[]>((resolve) => {
+    timer = setTimeout(() => resolve([]), 10_000);
+  });
+  const found = await Promise.race([lookup(host, { all: true }).catch(() => []), late]);
+  clearTimeout(timer);
+  return found.toSorted((a, b) => a.family - b.family).map(({ address }) => address);
+}
+
+/** Removes the directories of a server that was killed. No fetch takes an hour. */
+async function removeAbandoned(parent: string): Promise<void> {
+  for (const name of await readdir(parent).catch(() => [])) {
+    if (!name.startsWith(directoryPrefix) || name.length !== directoryPrefix.length + 6) continue;
+    const stats = await lstat(join(parent, name)).catch(() => undefined);
+    if (stats?.isDirectory() && stats.uid === process.getuid?.() && Date.now() - stats.mtimeMs > 3_600_000)
+      await rm(join(parent, name), { recursive: true, force: true }).catch(() => undefined);
+  }
+}
+
+interface ProcessOptions extends RunOptions {
+  readonly env: Readonly<Record<string, string>>;
+  readonly cwd: string;
+  readonly timeoutMs: number;
+  readonly signal: AbortSignal;
+  readonly url: RepositoryUrl;
+}
+
+function run(args: readonly string[], options: ProcessOptions): Promise<Buffer> {
+  const { env, cwd, timeoutMs, signal, url, input, maxBytes = maxListingBytes } = options;
+  const { tooLong = () => new SourceError("TooLarge", `${url.host} sent more data than is allowed`) } = options;
+  const unreachable = (why: string) => new SourceError("Unreachable", `cannot read from ${url.host}: ${why}`);
+  const cancelled = () => unreachable("the request was cancelled");
+  if (signal.aborted) return Promise.reject(cancelled());
+  return new Promise((resolve, reject) => {
+    // A separate session has no terminal to prompt on, and its process group includes ssh and git's helpers.
+    const child = spawn("prlimit", args, { env, cwd, detached: true, stdio: "pipe" });
+    const chunks: Buffer[] = [];
+    let size = 0;
+    let stderr = "";
+    let failure: SourceError | undefined;
+    const kill = (why: SourceError) => {
+      failure ??= why;
+      try {
+        if (child.pid !== undefined) process.kill(-child.pid, "SIGKILL");
+      } catch {
+        // It has already exited.
+      }
+    };
+    const abort = () => kill(cancelled());
+    const timer = setTimeout(
+      () =>
+        kill(unreachable(`it did not finish responding within ${timeoutMs / 1000} s. Check the URL and the network`)),
+      timeoutMs,
+    );
+    signal.addEventListener("abort", abort, { once: true });
+    const finish = (error: Error | undefined) => {
+      clearTimeout(timer);
+      signal.removeEventListener("abort", abort);
+      if (error === undefined) resolve(Buffer.concat(chunks));
+      else reject(error);
+    };
+    child.stdout.on("data", (chunk: Buffer) => {
+      size += chunk.length;
+      if (size > maxBytes) kill(tooLong());
+      else chunks.push(chunk);
+    });
+    child.stderr.on("data", (chunk: Buffer) => {
+      stderr = (stderr + chunk.toString()).slice(-8192);
+    });
+    child.on("error", (cause) => finish(new Error("cannot start git", { cause })));
+    child.on("close", (code) => finish(failure ?? (code === 0 ? undefined : gitFailure(stderr, url))));
+    child.stdin.on("error", () => child.stdin.destroy());
+    child.stdin.end(input);
+  });
+}

@@ -1,0 +1,112 @@
+/** Fetches a commit and converts its files to objects. Nothing in the cluster is changed. */
+
+import { describeError } from "../../env/log.ts";
+import { isForbidden } from "../../kinds/meta/status_error.ts";
+import { type Bundle, readInThisProcess, resolveBundle } from "../deploy/bundle.ts";
+import { userManager } from "../deploy/change_author.ts";
+import { keepingGuests } from "../deploy/compose/running_services.ts";
+import { type DeployContext, DeployError } from "../deploy/context.ts";
+import { readWithGenerated } from "../deploy/generated_values.ts";
+import { limits } from "../deploy/read/input.ts";
+import { paced } from "../deploy/route/service.ts";
+import { NeedsApproval } from "./commit_check.ts";
+import type { SourceContext } from "./context.ts";
+import { commitFiles } from "./git/commit_files.ts";
+import type { Commit, RemoteRef } from "./git/git.ts";
+import type { Failure } from "./source.ts";
+import { SourceError } from "./source_error.ts";
+import type { Definition } from "./stored_source.ts";
+
+export interface LoadedCommit {
+  readonly commit: Commit;
+  readonly bundle: Bundle;
+  readonly notes: readonly string[];
+}
+
+/** The commit itself is at fault, so fetching it again would not help. */
+export interface RejectedCommit {
+  readonly commit: Commit;
+  readonly error: SourceError;
+}
+
+/** While a source is being added, its namespace may still depend on the files. */
+export type Draft = Omit<Definition, "namespace"> & { readonly namespace: string | undefined };
+
+const fileLimits = { bytes: limits.treeBytes, files: limits.files };
+
+export type Attempt = DeployContext & { readonly signal: AbortSignal };
+
+/** No request is sent after `signal` is aborted, so a paused source and a former leader stop writing. */
+export function attemptOf(context: SourceContext, { user }: Draft, signal: AbortSignal): Attempt {
+  return {
+    manager: userManager(user.name, "Git"),
+    api: paced(context.clientAs(user, signal), context.clock, signal),
+    clock: context.clock,
+    report: () => {},
+    signal,
+  };
+}
+
+const remoteOf = ({ spec, credentials }: Draft) => ({ url: spec.url, credentials });
+
+export function newestCommit({ git }: SourceContext, draft: Draft, signal: AbortSignal): Promise<RemoteRef> {
+  return git.resolve(remoteOf(draft), draft.spec.ref || undefined, signal);
+}
+
+export async function loadCommit(
+  context: SourceContext,
+  attempt: Attempt,
+  name: string,
+  draft: Draft,
+  ref: RemoteRef,
+  defaultNamespace = "default",
+): Promise<LoadedCommit | RejectedCommit> {
+  const { spec, variables, namespace, type } = draft;
+  return context.git.fetch(remoteOf(draft), ref, attempt.signal, async (fetched) => {
+    const { commit } = fetched;
+    let notes: readonly string[] = [];
+    try {
+      const tree = await commitFiles(fetched, spec.path, fileLimits);
+      notes = tree.notes;
+      const paths = tree.path === "" ? undefined : [tree.path];
+      const input = { files: tree.files, paths, type, profiles: spec.profiles, defaultProject: name };
+      const reader = keepingGuests(attempt.api, context.read ?? readInThisProcess, namespace);
+      const readWith = (values: Draft["variables"]) => reader({ ...input, variables: values });
+      const { read, generated } = await readWithGenerated(attempt.api, context.random, readWith, variables, namespace);
+      // Unlike a Compose project, manifests may span several namespaces.
+      const chosen = read.project === undefined ? undefined : namespace;
+      const bundle = await resolveBundle(attempt.api, read, chosen, namespace ?? defaultNamespace);
+      const owner = { type: "source", name } as const;
+      const owned = bundle.project === undefined ? { ...bundle, name, owner } : { ...bundle, generated, owner };
+      return { commit, bundle: owned, notes: [...notes, ...otherNamespaceNotes(bundle)] };
+    } catch (error) {
+      if (error instanceof SourceError && error.reason !== "Unreachable") return { commit, error };
+      if (!(error instanceof DeployError)) throw error;
+      return { commit, error: new SourceError("Invalid", [error.message, ...notes].join("\n")) };
+    }
+  });
+}
+
+function otherNamespaceNotes({ namespace, manifests }: Bundle): string[] {
+  const others = [...new Set(manifests.map((one) => one.namespace ?? namespace))].filter((one) => one !== namespace);
+  return others.length === 0
+    ? []
+    : [`some objects are not deployed to ${namespace}, because they name their own namespace: ${others.join(", ")}`];
+}
+
+/** An error may quote an invalid value, and that value may come from a variable. Short values are too ambiguous. */
+export function withoutSecrets(text: string, { variables }: Pick<Draft, "variables">): string {
+  return Object.entries(variables)
+    .filter(([, value]) => value.length >= 6)
+    .sort(([, a], [, b]) => b.length - a.length)
+    .reduce((rest, [name, value]) => rest.replaceAll(value, () => `\${${name}}`), text);
+}
+
+export function failureOf(error: unknown, draft: Draft, commit?: Commit): Failure {
+  const other = isForbidden(error) ? "Forbidden" : error instanceof DeployError ? "Invalid" : "ApplyFailed";
+  const reason = error instanceof SourceError ? error.reason : other;
+  const failure = { reason, message: withoutSecrets(describeError(error), draft).slice(0, 4000), commit };
+  if (!(error instanceof NeedsApproval)) return failure;
+  // These messages contain names and commands, but no values.
+  return { ...failure, message: error.message.slice(0, 4000), hazards: error.hazards.slice(0, 500) };
+}

@@ -1,0 +1,128 @@
+/** Runs one polling loop for each source, on the leader. */
+import { sleep } from "../../env/clock.ts";
+import { describeError } from "../../env/log.ts";
+import type { Secret } from "../../kinds/core/secret.ts";
+import type { Observed } from "../../kinds/kind.ts";
+import { abortedWith } from "../../lib/abort.ts";
+import { equalJson } from "../../lib/json/fields.ts";
+import type { SourceContext } from "./context.ts";
+import { SourceSync, type SyncContext } from "./source_sync.ts";
+import { readStoredSource, type StoredSource } from "./stored_source.ts";
+
+interface Loop {
+  source: StoredSource;
+  readonly sync: SourceSync;
+  readonly stop: AbortController;
+  readonly stopped: Promise<void>;
+}
+
+const afterStoreFailureMs = 5000;
+/** Workloads are checked at least this often, however rarely the repository is polled. */
+const followMs = 60_000;
+
+export class Poller {
+  readonly #context: SyncContext;
+  readonly #signal: AbortSignal;
+  /** By the UID of the source's Secret. */
+  readonly #loops = new Map<string, Loop>();
+
+  constructor(context: SourceContext, signal: AbortSignal) {
+    this.#signal = signal;
+    this.#context = {
+      ...context,
+      others: ({ uid }) => [...this.#loops.values()].flatMap(({ source }) => (source.uid === uid ? [] : source.status)),
+    };
+  }
+
+  /** Starts, restarts and stops loops to match the stored sources. */
+  update(secrets: readonly Observed<Secret>[]): void {
+    const sources = secrets.flatMap((secret) => readStoredSource(secret) ?? []);
+    for (const [uid, loop] of this.#loops) {
+      if (sources.some((source) => source.uid === uid)) continue;
+      loop.stop.abort();
+      this.#loops.delete(uid);
+      void loop.stopped.then(() => this.#release(loop.source.name));
+    }
+    for (const source of sources) {
+      const running = this.#loops.get(source.uid);
+      if (running !== undefined && this.#isSame(running.source, source)) {
+        running.source = source;
+        continue;
+      }
+      running?.stop.abort();
+      const sync = running?.sync ?? new SourceSync(this.#context, source);
+      const stop = abortedWith(this.#signal);
+      const stopped = Promise.resolve(running?.stopped).then(() => this.#run(sync, source, stop.signal));
+      this.#loops.set(source.uid, { source, sync, stop, stopped });
+    }
+  }
+
+  /** The time of each source's last poll, by UID. */
+  checks(): Record<string, string> {
+    return Object.fromEntries(
+      [...this.#loops].flatMap(([uid, { sync }]) => (sync.checkedAt ? [[uid, sync.checkedAt]] : [])),
+    );
+  }
+
+  /** Resolves after the signal is aborted and every loop has stopped. */
+  async stopped(): Promise<void> {
+    await Promise.all([...this.#loops.values()].map(({ stopped }) => stopped));
+  }
+
+  /** The request that removed the source has done this too, but an apply in progress may have undone it. */
+  async #release(name: string): Promise<void> {
+    if (this.#signal.aborted || [...this.#loops.values()].some(({ source }) => source.name === name)) return;
+    const { log, releaseRecords } = this.#context;
+    await releaseRecords(name).catch((error: unknown) =>
+      log.warn("cannot release the record of a removed Git source", { source: name, error: describeError(error) }),
+    );
+  }
+
+  #isSame(a: StoredSource, b: StoredSource): boolean {
+    const { signingKey } = this.#context;
+    return (
+      a.revision === b.revision &&
+      a.pausedBy === b.pausedBy &&
+      equalJson(a.definition, b.definition) &&
+      a.isSigned(signingKey) === b.isSigned(signingKey)
+    );
+  }
+
+  async #runPaused(sync: SourceSync, source: StoredSource, signal: AbortSignal): Promise<void> {
+    const { clock, log } = this.#context;
+    for (let lastError = ""; !signal.aborted; await sleep(clock, followMs, signal)) {
+      const attempt = abortedWith(signal);
+      const error = await sync.takeUpPaused(source, attempt.signal).then(() => "", describeError);
+      attempt.abort();
+      if (error === "" || signal.aborted) return;
+      if (error !== lastError) log.warn("cannot record a paused Git source; retrying", { source: source.name, error });
+      lastError = error;
+    }
+  }
+
+  async #run(sync: SourceSync, source: StoredSource, signal: AbortSignal): Promise<void> {
+    if (source.pausedBy !== undefined) return this.#runPaused(sync, source, signal);
+    const { clock, log } = this.#context;
+    let lastError = "";
+    let nextPollMs = clock.monotonicMs();
+    let rounds = 0;
+    while (!signal.aborted) {
+      // The signals that requests derive from this one are released when it is aborted.
+      const poll = abortedWith(signal);
+      const isDue = nextPollMs <= clock.monotonicMs();
+      const error = await sync[isDue ? "poll" : "follow"](source, poll.signal).then(() => "", describeError);
+      poll.abort();
+      if (error !== "" && error !== lastError && !signal.aborted)
+        log.warn("cannot store the status of a Git source; retrying", { source: source.name, error });
+      lastError = error;
+      if (error !== "") nextPollMs = clock.monotonicMs() + afterStoreFailureMs;
+      else if (isDue) nextPollMs = clock.monotonicMs() + source.definition.spec.intervalSeconds * 1000;
+      rounds = sync.isProgressing ? rounds + 1 : 0;
+      const waitMs = rounds === 0 ? followMs : Math.min(rounds * 200, 5000);
+      const untilPollMs = nextPollMs - clock.monotonicMs();
+      await sleep(clock, Math.max(0, Math.min(waitMs, untilPollMs)), signal);
+      // A timer may fire slightly early.
+      if (untilPollMs <= waitMs) nextPollMs = clock.monotonicMs();
+    }
+  }
+}

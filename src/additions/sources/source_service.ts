@@ -1,0 +1,290 @@
+/** The operations on sources. Every method authorizes its caller, and rejects with StatusError or SourceError. */
+
+import { nameSuffix } from "../../env/random.ts";
+import { secretKind } from "../../kinds/core/secret.ts";
+import { isAlreadyExists, isConflict, isNotFound, StatusError } from "../../kinds/meta/status_error.ts";
+import { equalJson } from "../../lib/json/fields.ts";
+import { preview } from "../deploy/preview.ts";
+import {
+  NeedsApproval,
+  requireConfirmed,
+  requireNoProblems,
+  switchHazards,
+  unrecordedOwnerHazards,
+} from "./commit_check.ts";
+import { onSources, type SourceContext, type User } from "./context.ts";
+import { deploysAlike, withChange } from "./definition_change.ts";
+import { parseRepositoryUrl } from "./git/repository_url.ts";
+import { previousObjects } from "./inventory.ts";
+import { attemptOf, type Draft, failureOf, loadCommit, newestCommit } from "./load_commit.ts";
+import { type Approval, defaultSettings, type NewSource, type SourceChange } from "./source.ts";
+import { SourceError } from "./source_error.ts";
+import { secretOfSource, sourceSecretType } from "./source_secrets.ts";
+import { nameFromUrl, shortCommit } from "./source_text.ts";
+import { requireSignature, userToRecord } from "./source_user.ts";
+import {
+  type Control,
+  type Definition,
+  encodeValue,
+  listStoredSources,
+  readStoredSource,
+  type StoredSource,
+  signedData,
+  typeOf,
+} from "./stored_source.ts";
+
+const maxSources = 200;
+
+const conflict = (message: string) => new StatusError(409, "Conflict", message, {});
+const invalid = (message: string) => new SourceError("Invalid", message);
+
+interface Check {
+  readonly name: string;
+  readonly draft: Draft;
+  /** Undefined for a new source. */
+  readonly source?: StoredSource;
+  readonly defaultNamespace?: string;
+  readonly revision: string;
+  readonly allow: readonly string[] | undefined;
+}
+
+export class SourceService {
+  readonly #context: SourceContext;
+  readonly #caller: User;
+
+  constructor(context: SourceContext, caller: User) {
+    this.#context = context;
+    this.#caller = caller;
+  }
+
+  async list(): Promise<StoredSource[]> {
+    const all = await listStoredSources(this.#context.client);
+    return all.filter(({ definition }) => this.#may("list", definition.namespace));
+  }
+
+  async get(name: string, verb = "get"): Promise<StoredSource> {
+    const secret = await this.#context.client.get(secretKind, secretOfSource(name)).catch((error: unknown) => {
+      if (!isNotFound(error)) throw error;
+    });
+    const source = secret && readStoredSource(secret);
+    // A user without any right to the source does not learn its namespace.
+    if (!source || ![verb, "get"].some((each) => this.#may(each, source.definition.namespace, name)))
+      throw new StatusError(404, "NotFound", `there is no source "${name}" that you may see. Run: wherry source list`);
+    this.#authorize(verb, source.definition.namespace, name);
+    return source;
+  }
+
+  /** Stores the source only if its newest commit could be applied now. */
+  async add(request: NewSource, signal: AbortSignal): Promise<StoredSource> {
+    const { client, signingKey } = this.#context;
+    const { url, name = nameFromUrl(url), namespace, defaultNamespace = "default" } = request;
+    // The files may decide the namespace, but no connection is made for a user who cannot add a source.
+    if (namespace !== undefined) this.#authorize("create", namespace);
+    else if (name === "" || !this.#may("create", name)) this.#authorize("create", defaultNamespace);
+    parseRepositoryUrl(url);
+    if (name === "") throw invalid("the URL does not end in a usable name. Give the source a name");
+    const others = await listStoredSources(client);
+    const taken = new StatusError(409, "AlreadyExists", `a source named ${name} already exists. Choose another name`);
+    if (others.some((other) => other.name === name)) throw taken;
+    if (others.length >= maxSources) throw conflict(`the cluster already has ${maxSources} sources. Remove one first`);
+    const user = await userToRecord(this.#context, this.#caller);
+    const empty = { version: 1 as const, namespace, type: request.type, user, credentials: {}, variables: {} };
+    const draft = withChange({ ...empty, spec: { ...defaultSettings, url } }, request);
+    const revision = this.#revision();
+    const definition = await this.#check({ name, draft, defaultNamespace, revision, allow: request.allow }, signal);
+    const data = { ...signedData(signingKey, name, definition), control: encodeValue({ revision }) };
+    await client.create(secretKind, { metadata: secretOfSource(name), type: sourceSecretType, data }).catch((error) => {
+      throw isAlreadyExists(error) ? taken : error;
+    });
+    return this.get(name, "create");
+  }
+
+  /** The caller becomes the source's user. */
+  async change(name: string, change: SourceChange, signal: AbortSignal): Promise<StoredSource> {
+    const source = await this.#getToChange(name);
+    const user = await this.#nextUser(source, change.takeOver);
+    const draft = withChange({ ...source.definition, user, type: typeOf(source) }, change);
+    const revision = this.#revision();
+    const definition = await this.#check({ name, draft, source, revision, allow: change.allow }, signal);
+    return this.#replace(source, definition, revision);
+  }
+
+  /** Confirms the hazards that the leader has found in the waiting commit, and no others. */
+  async approve(name: string, request: Approval): Promise<StoredSource> {
+    const source = await this.#getToChange(name);
+    // An administrator's approval must not give the repository an administrator's rights.
+    const keepsUser = this.#isAdmin() && request.takeOver !== true;
+    const user = keepsUser ? source.definition.user : await this.#nextUser(source, request.takeOver);
+    const { status, pausedBy } = source;
+    const { commit, hazards } = status.error ?? {};
+    const show = `To see its state, run: wherry source show ${name}`;
+    if (pausedBy !== undefined) throw conflict(`the source is paused. Run: wherry source resume ${name}`);
+    if (commit === undefined || hazards === undefined || status.revision !== source.revision)
+      throw conflict(`no commit of the source is waiting for approval. ${show}`);
+    if (!commit.id.startsWith(request.commit))
+      throw conflict(`the commit ${shortCommit(commit)} is waiting for approval, and not ${request.commit}. ${show}`);
+    const ids = hazards.map(({ id }) => id);
+    const unseen = ids.find((id) => request.hazards?.includes(id) === false);
+    if (unseen !== undefined) throw conflict(`the commit also has the hazard ${unseen}. ${show}`);
+    const revision = this.#revision();
+    const approval = { commit: commit.id, revision, hazards: ids };
+    this.#context.log.info("a commit was approved", { source: name, commit: commit.id, user: this.#caller.name });
+    return this.#replace(source, { ...source.definition, user, approval }, revision);
+  }
+
+  async #getToChange(name: string): Promise<StoredSource> {
+    const source = await this.get(name, "update");
+    requireSignature(this.#context, source);
+    this.#authorize("create", source.definition.namespace);
+    return source;
+  }
+
+  /** The caller, if the caller may become the source's user. */
+  async #nextUser({ name, definition: before }: StoredSource, takeOver: boolean | undefined): Promise<User> {
+    const user = await userToRecord(this.#context, this.#caller);
+    if (user.name === before.user.name && user.uid === before.user.uid) return user;
+    const hasSecrets = Object.keys({ ...before.credentials, ...before.variables }).length > 0;
+    const readSecret = { verb: "get", group: "", resource: "secrets", ...secretOfSource(name) };
+    if (hasSecrets && !this.#context.isAllowed(user, readSecret))
+      throw new SourceError(
+        "Forbidden",
+        `the source has the credentials or variables of ${before.user.name}, which you may not read. Remove the source, and add it again with your own`,
+      );
+    if (takeOver !== true)
+      throw conflict(
+        `the source runs with the rights of ${before.user.name}. If you change it, the repository gets your rights instead. To confirm that, use --take-over`,
+      );
+    return user;
+  }
+
+  #replace(source: StoredSource, definition: Definition, revision: string): Promise<StoredSource> {
+    return this.#modify(source.name, "update", (present) => {
+      if (present.uid !== source.uid || !equalJson(present.definition, source.definition))
+        throw conflict("the source was changed by another request. Try again");
+      return { definition, control: { revision, pausedBy: present.pausedBy } };
+    });
+  }
+
+  sync(name: string): Promise<StoredSource> {
+    return this.#modify(name, "patch", ({ pausedBy }) => {
+      if (pausedBy !== undefined) throw conflict(`the source is paused. Run: wherry source resume ${name}`);
+      return { control: { revision: this.#revision() } };
+    });
+  }
+
+  pause(name: string): Promise<StoredSource> {
+    return this.#modify(name, "patch", ({ revision, pausedBy, definition: { user } }) => {
+      // Otherwise, pausing again would allow anyone to resume.
+      const mayReplace = this.#isAdmin() || this.#caller.name === user.name;
+      return { control: { revision, pausedBy: (mayReplace ? undefined : pausedBy) ?? this.#caller.name } };
+    });
+  }
+
+  /** The source's user may have paused it because the repository can no longer be trusted with their rights. */
+  resume(name: string): Promise<StoredSource> {
+    return this.#modify(name, "patch", ({ pausedBy, revision, definition: { user } }) => {
+      if (pausedBy === undefined) return { control: { revision } };
+      if (!this.#isAdmin() && ![user.name, pausedBy].includes(this.#caller.name))
+        throw new SourceError("Forbidden", `${pausedBy} paused the source. Ask them or an administrator to resume it`);
+      return { control: { revision: this.#revision() } };
+    });
+  }
+
+  #isAdmin(): boolean {
+    return this.#context.isAllowed(this.#caller, { verb: "*", group: "*", resource: "*" });
+  }
+
+  async remove(name: string): Promise<StoredSource> {
+    const source = await this.get(name, "delete");
+    await this.#context.client.delete(secretKind, secretOfSource(name), { preconditions: { uid: source.uid } });
+    await this.#context.releaseRecords(name);
+    return source;
+  }
+
+  /** Fetches the newest commit and previews it as the caller. Resolves to the complete definition. */
+  async #check(check: Check, signal: AbortSignal): Promise<Definition> {
+    const { name, draft, source, defaultNamespace, revision, allow = [] } = check;
+    const attempt = attemptOf(this.#context, draft, signal);
+    try {
+      const ref = await newestCommit(this.#context, draft, signal);
+      const load = (one: Draft) => loadCommit(this.#context, attempt, name, one, ref, defaultNamespace);
+      let loaded = await load(draft);
+      // Another path may have the other type, which is then a hazard.
+      if ("error" in loaded && source !== undefined && source.definition.spec.path !== draft.spec.path)
+        loaded = await load({ ...draft, type: undefined });
+      if ("error" in loaded) throw loaded.error;
+      const { bundle, commit } = loaded;
+      const { namespace, project } = bundle;
+      this.#authorize("create", namespace);
+      if (project === undefined && Object.keys(draft.variables).length + draft.spec.profiles.length > 0)
+        throw invalid("variables and profiles apply only to Compose files, but the path has manifests. Remove them");
+      const others = (await listStoredSources(this.#context.client)).filter((other) => other.name !== name);
+      const twin = others.find(
+        ({ definition }) =>
+          project !== undefined && definition.project === project && definition.namespace === namespace,
+      );
+      if (twin !== undefined)
+        throw invalid(
+          `the source ${twin.name} already deploys the project ${project} to ${namespace}. Use another namespace`,
+        );
+      const statuses = others.map(({ status }) => status);
+      const previous = previousObjects(source?.status.objects ?? [], statuses);
+      const checked = await preview(attempt, bundle, { previous, prunes: draft.spec.prune, allow });
+      const own =
+        source === undefined ? unrecordedOwnerHazards(bundle, others) : switchHazards(source.status.deployment, bundle);
+      requireNoProblems(checked, own);
+      // Such a change does not cause the commit's hazards. They stay unconfirmed, so the commit goes on waiting.
+      const isUnrelated = source !== undefined && allow.length === 0 && deploysAlike(source.definition, draft);
+      const found = isUnrelated ? [] : [...own, ...checked.hazards];
+      const hazards = [...new Map(found.map((hazard) => [hazard.id, hazard])).values()];
+      const ids = hazards.map(({ id }) => id);
+      const flags = ids.map((id) => `--allow ${id}`).join(" ");
+      requireConfirmed(hazards, allow, `Nothing was changed. To accept that, add: ${flags}`);
+      // The stored project must not change before the commit that renames it is approved.
+      if (isUnrelated && own.length > 0) return { ...source.definition, ...draft, namespace, approval: undefined };
+      const approval = ids.length === 0 ? undefined : { commit: commit.id, revision, hazards: ids };
+      return { ...draft, namespace, project, type: project === undefined ? "manifests" : "compose", approval };
+    } catch (error) {
+      if (error instanceof NeedsApproval || (error instanceof StatusError && error.code >= 500)) throw error;
+      const { reason, message } = failureOf(error, draft);
+      throw new SourceError(reason, message);
+    }
+  }
+
+  /** Retries if the leader stores a status between the read and the write. */
+  async #modify(
+    name: string,
+    verb: string,
+    plan: (present: StoredSource) => { readonly control: Control; readonly definition?: Definition },
+  ): Promise<StoredSource> {
+    const { client, signingKey } = this.#context;
+    for (let attempt = 1; ; attempt++) {
+      const present = await this.get(name, verb);
+      const { control, definition } = plan(present);
+      const data = { control: encodeValue(control), ...(definition && signedData(signingKey, name, definition)) };
+      const patch = { metadata: { resourceVersion: present.resourceVersion }, data };
+      try {
+        const secret = await client.patch(secretKind, secretOfSource(name), "application/merge-patch+json", patch);
+        return readStoredSource(secret) ?? present;
+      } catch (error) {
+        if (!isConflict(error) || attempt === 5) throw error;
+      }
+    }
+  }
+
+  #revision(): string {
+    return nameSuffix(this.#context.random, 10);
+  }
+
+  #may(verb: string, namespace: string, name?: string): boolean {
+    return this.#context.isAllowed(this.#caller, onSources(verb, namespace, name));
+  }
+
+  #authorize(verb: string, namespace: string, name?: string): void {
+    if (!this.#may(verb, namespace, name))
+      throw new SourceError(
+        "Forbidden",
+        `User "${this.#caller.name}" cannot ${verb} resource "sources" in API group "wherry" in the namespace "${namespace}". Ask an administrator for a Role that allows it`,
+      );
+  }
+}

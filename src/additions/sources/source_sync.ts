@@ -1,0 +1,337 @@
+/** One source on the leader: checks its repository, applies new commits, and records the result. */
+
+import { rfc3339 } from "../../env/clock.ts";
+import { secretKind } from "../../kinds/core/secret.ts";
+import { canonicalJson } from "../../lib/json/fields.ts";
+import { applyBundle } from "../deploy/apply.ts";
+import { DeployError, HazardError } from "../deploy/context.ts";
+import { LockLostError, sourceHolder } from "../deploy/execute/lock.ts";
+import { keyOf } from "../deploy/manifest.ts";
+import { deploymentIdOf } from "../deploy/plan/comparison.ts";
+import { type Preview, type PreviewOptions, preview } from "../deploy/preview.ts";
+import { recordApplied } from "../deploy/record/adopt.ts";
+import { restoreMembership } from "../deploy/record/restore_membership.ts";
+import { readRecord } from "../deploy/record/store.ts";
+import { command } from "../diagnosis/command_text.ts";
+import { requireConfirmed, requireNoProblems, switchHazards } from "./commit_check.ts";
+import type { SourceContext } from "./context.ts";
+import { driftOf } from "./drift.ts";
+import { earlierDeployment, recordWithoutCommit, withCreatedUids } from "./earlier_release.ts";
+import { checkExpiringJobs, expiringJobs } from "./expiring_jobs.ts";
+import type { Commit } from "./git/git.ts";
+import { appliedObjects, nextInventory, previousObjects } from "./inventory.ts";
+import {
+  type Attempt,
+  attemptOf,
+  failureOf,
+  type LoadedCommit,
+  loadCommit,
+  newestCommit,
+  type RejectedCommit,
+  withoutSecrets,
+} from "./load_commit.ts";
+import type { Failure, SourceStatus } from "./source.ts";
+import { SourceError } from "./source_error.ts";
+import { secretOfSource } from "./source_secrets.ts";
+import { objectText, shortCommit } from "./source_text.ts";
+import { authorizeSource } from "./source_user.ts";
+import { requireNoNewStop, StoppedError, stopsOf } from "./stops.ts";
+import { encodeValue, type StoredSource, typeOf } from "./stored_source.ts";
+import { type LiveWorkload, readWorkloads, rolloutsOf, takenEntrances, vanishedFailures } from "./workloads.ts";
+
+export interface SyncContext extends SourceContext {
+  /** The statuses of all other sources. */
+  others(source: StoredSource): readonly SourceStatus[];
+}
+
+const historyLength = 10;
+
+const comparable = ({ changedAt: _, ...status }: SourceStatus) => canonicalJson(JSON.parse(JSON.stringify(status)));
+
+export class SourceSync {
+  checkedAt: string | undefined;
+  readonly #context: SyncContext;
+  /** This object is the status's only writer, so its copy is never older than the stored one. */
+  #status: SourceStatus;
+  #stored: string;
+  #newest: { readonly revision: string; readonly loaded: LoadedCommit | RejectedCommit } | undefined;
+  /** The applied commit, which drift is measured against. */
+  #current: LoadedCommit | undefined;
+  /** Why the newest commit is not applied, as of the last poll. */
+  #failure: Failure | undefined;
+  /** The last poll stopped before it had checked everything, so only the next poll can clear its error. */
+  #hasPollFailed = false;
+  #hasRecord = false;
+  /** The objects that an earlier release applied are adopted only once. */
+  #isTakenUp = false;
+  /** The Compose project that was found running then. */
+  #earlierProject: string | undefined;
+
+  constructor(context: SyncContext, { status }: StoredSource) {
+    this.#context = context;
+    this.#status = status;
+    this.#stored = comparable(status);
+  }
+
+  /** Whether a workload does not run the applied commit yet, but is expected to. */
+  get isProgressing(): boolean {
+    return this.#status.rollouts?.some(({ isFailing }) => !isFailing) === true;
+  }
+
+  /** Rejects only if the status cannot be stored, or if `signal` is aborted. */
+  async poll(source: StoredSource, signal: AbortSignal): Promise<void> {
+    const attempt = attemptOf(this.#context, source.definition, signal);
+    this.#failure = undefined;
+    this.#hasPollFailed = true;
+    await this.#run(source, signal, async () => {
+      await this.#takeUp(source, attempt);
+      this.#failure = await this.#deploy(source, attempt);
+      const workloads = await this.#checkWorkloads(attempt);
+      await restoreMembership(attempt, this.#status.deployment, appliedObjects(this.#status));
+      await this.#measure(source, attempt, workloads);
+      this.#hasPollFailed = false;
+    });
+    this.checkedAt = rfc3339(this.#context.clock.now());
+  }
+
+  /** Checks the workloads between two polls, without contacting the repository. Rejects like `poll`. */
+  async follow(source: StoredSource, signal: AbortSignal): Promise<void> {
+    if (this.#hasPollFailed) return;
+    const attempt = attemptOf(this.#context, source.definition, signal);
+    await this.#run(source, signal, async () => {
+      const wasProgressing = this.isProgressing;
+      const workloads = await this.#checkWorkloads(attempt);
+      if (wasProgressing && !this.isProgressing) await this.#measure(source, attempt, workloads);
+    });
+  }
+
+  /** For a paused source. It changes nothing that runs. Rejects if it is to be tried again. */
+  async takeUpPaused(source: StoredSource, signal: AbortSignal): Promise<void> {
+    if (!this.#isFromEarlierRelease) return;
+    await authorizeSource(this.#context, source);
+    await this.#takeUp(source, attemptOf(this.#context, source.definition, signal));
+  }
+
+  get #isFromEarlierRelease(): boolean {
+    return !this.#isTakenUp && this.#status.deployment === undefined && this.#status.objects.length > 0;
+  }
+
+  async #takeUp(source: StoredSource, attempt: Attempt): Promise<void> {
+    if (!this.#isFromEarlierRelease) return;
+    this.#update({ objects: await withCreatedUids(attempt, this.#status.objects) });
+    const { previous = [] } = this.#options(source);
+    this.#earlierProject = await recordWithoutCommit(attempt, source, appliedObjects(this.#status), previous);
+    this.#isTakenUp = true;
+  }
+
+  async #run(source: StoredSource, signal: AbortSignal, work: () => Promise<void>): Promise<void> {
+    const { definition, revision } = source;
+    let error: Failure | undefined;
+    try {
+      await authorizeSource(this.#context, source);
+      await work();
+    } catch (cause) {
+      error = failureOf(cause, definition);
+      const failures = vanishedFailures(this.#status.rollouts, []);
+      this.#update({ rollouts: failures.length === 0 ? undefined : failures });
+    }
+    signal.throwIfAborted();
+    error = this.#failure ?? error ?? this.#degradation(source);
+    if (error !== undefined && error.message !== this.#status.error?.message)
+      this.#context.log.warn("a Git source failed", { source: source.name, reason: error.reason });
+    this.#update({ revision, error, applying: undefined });
+    await this.#store(source);
+  }
+
+  async #deploy(source: StoredSource, attempt: Attempt): Promise<Failure | undefined> {
+    let commit: Commit | undefined;
+    try {
+      const loaded = await this.#loadNewest(source, attempt);
+      commit = loaded.commit;
+      if ("error" in loaded) throw loaded.error;
+      if (this.#isApplied(source, commit.id)) await this.#adopt(source, attempt, loaded);
+      else await this.#apply(source, attempt, loaded).catch((cause) => this.#abandon(source, loaded, cause));
+      return this.#status.applied?.error;
+    } catch (cause) {
+      return failureOf(cause, source.definition, commit);
+    }
+  }
+
+  #isApplied({ revision }: StoredSource, commitId: string): boolean {
+    const { applied } = this.#status;
+    return applied?.commit.id === commitId && applied.revision === revision;
+  }
+
+  async #loadNewest(source: StoredSource, attempt: Attempt): Promise<LoadedCommit | RejectedCommit> {
+    const { name, definition, revision } = source;
+    const ref = await newestCommit(this.#context, definition, attempt.signal);
+    if (this.#newest?.revision === revision && this.#newest.loaded.commit.id === ref.commitId)
+      return this.#newest.loaded;
+    const isApplied = this.#isApplied(source, ref.commitId);
+    // An earlier release chose the type at each commit, so only the applied commit shows which one runs.
+    const isUnknown = isApplied && (definition.type ?? this.#status.deployment) === undefined;
+    const type = isUnknown ? undefined : typeOf({ definition, status: this.#status });
+    const loaded = await loadCommit(this.#context, attempt, name, { ...definition, type }, ref);
+    this.#newest = { revision, loaded };
+    return loaded;
+  }
+
+  /** Adopts a commit that an earlier leader or release has applied. Only its record is written. */
+  async #adopt(source: StoredSource, attempt: Attempt, loaded: LoadedCommit): Promise<void> {
+    this.#current = loaded;
+    if (this.#hasRecord) return;
+    const { deployment } = this.#status;
+    if (deployment === undefined || (await readRecord(attempt.api, deployment)) === undefined)
+      await recordApplied(attempt, loaded.bundle, this.#options(source));
+    this.#hasRecord = true;
+    this.#update({ deployment: deploymentIdOf(loaded.bundle) });
+  }
+
+  #options(source: StoredSource): PreviewOptions {
+    const previous = previousObjects(this.#status.objects, this.#context.others(source));
+    return { previous, prunes: source.definition.spec.prune };
+  }
+
+  /** An approval is for one commit, and is used up by the next completed apply. */
+  #allowed({ definition: { approval }, revision }: StoredSource, commit: Commit): readonly string[] {
+    const isUnused = approval?.revision === revision && this.#status.applied?.revision !== revision;
+    return isUnused && approval.commit === commit.id ? approval.hazards : [];
+  }
+
+  /** If this rejects, the next poll tries again. A completed apply is not repeated, because it may have run a Job. */
+  async #apply(source: StoredSource, attempt: Attempt, loaded: LoadedCommit): Promise<void> {
+    const { clock, log } = this.#context;
+    const { name, definition, revision } = source;
+    const { commit, bundle } = loaded;
+    const { applied: before, objects, deployment, history = [] } = this.#status;
+    const allow = this.#allowed(source, commit);
+    const options = { ...this.#options(source), allow };
+    const { unfinished } = this.#status;
+    const isRetry = unfinished?.commitId === commit.id && unfinished.revision === revision;
+    if (isRetry) await requireNoNewStop(attempt.api, bundle, unfinished.stops);
+    const checked = await preview(attempt, bundle, options);
+    const switches = switchHazards(deployment ?? earlierDeployment(this.#earlierProject, bundle), bundle);
+    requireNoProblems(checked, switches);
+    const nextStep = `Nothing was changed. To accept that, run: wherry source approve ${name} ${shortCommit(commit)}`;
+    requireConfirmed([...switches, ...checked.hazards], allow, nextStep);
+    const onChecked = async () => {
+      // A stop may have had the lock since the first check.
+      if (isRetry) await requireNoNewStop(attempt.api, bundle, unfinished.stops);
+      else this.#update({ unfinished: { commitId: commit.id, revision, stops: await stopsOf(attempt.api, bundle) } });
+      if (switches.length > 0) await this.#context.releaseRecords(name);
+      // If this apply is interrupted, the earlier commit is no longer complete either.
+      const applied = before && { ...before, revision: "" };
+      this.#update({ applying: commit, applied, error: undefined, deployment: deploymentIdOf(bundle) });
+      await this.#store(source);
+    };
+    const holder = sourceHolder(name, shortCommit(commit));
+    const result = await applyBundle({ ...attempt, holder }, bundle, { ...options, onChecked }).catch((cause) => {
+      if (cause instanceof HazardError) requireConfirmed(cause.hazards, [], nextStep);
+      // Admission rejected it in a new namespace. Each retry would create and delete that namespace.
+      if (cause instanceof DeployError && createsNamespace(checked))
+        this.#newest = { revision, loaded: { commit, error: new SourceError("Invalid", cause.message) } };
+      // Another deploy may have stored other generated values.
+      else if (cause instanceof DeployError) this.#newest = undefined;
+      throw cause;
+    });
+    attempt.signal.throwIfAborted();
+    const { changes, notes } = result.preview;
+    const retry = `To try again, run: wherry source sync ${name}`;
+    const failure = new SourceError("ApplyFailed", [...result.errors, retry].join("\n"));
+    const at = rfc3339(clock.now());
+    this.#current = loaded;
+    this.#hasRecord = true;
+    this.#update({
+      objects: nextInventory(objects, changes, result.record?.objects ?? []),
+      unfinished: undefined,
+      rollouts: undefined,
+      awaitedJobs: expiringJobs(bundle, changes, result.record?.objects ?? [], this.#status.awaitedJobs),
+      removed: driftOf(name, bundle, changes, []).removed,
+      notes: [...loaded.notes, ...notes].slice(0, 50).map((note) => withoutSecrets(note, definition).slice(0, 1000)),
+      applied: { commit, revision, at, error: result.isOk ? undefined : failureOf(failure, definition, commit) },
+      history: [{ commit, at, isOk: result.isOk }, ...history].slice(0, historyLength),
+    });
+    log.info("applied a commit", { source: name, commit: commit.id, user: definition.user.name });
+  }
+
+  /** An apply that a user has interrupted counts as failed, so it is not repeated. Rethrows any other cause. */
+  #abandon({ name, definition, revision }: StoredSource, loaded: LoadedCommit, cause: unknown): void {
+    if (!(cause instanceof LockLostError || cause instanceof StoppedError)) throw cause;
+    const { commit } = loaded;
+    const text = `it is not completely applied, because the project was stopped, removed or deployed in the meantime\nTo apply it, which starts its services, run: wherry source sync ${name}`;
+    const at = rfc3339(this.#context.clock.now());
+    this.#current = loaded;
+    this.#update({
+      unfinished: undefined,
+      applied: { commit, revision, at, error: failureOf(new SourceError("ApplyFailed", text), definition, commit) },
+      history: [{ commit, at, isOk: false }, ...(this.#status.history ?? [])].slice(0, historyLength),
+    });
+  }
+
+  async #checkWorkloads({ api }: Attempt): Promise<LiveWorkload[]> {
+    const nowMs = this.#context.clock.now();
+    const appliedAt = this.#status.applied?.at ?? "";
+    const workloads = await readWorkloads(api, appliedObjects(this.#status), nowMs);
+    const failures = vanishedFailures(this.#status.rollouts, workloads);
+    const unknown = (this.#status.awaitedJobs ?? []).filter(
+      ({ object }) => !failures.some((one) => keyOf(one.object) === keyOf(object)),
+    );
+    const jobs = await checkExpiringJobs(api, unknown, workloads, nowMs);
+    const taken = await takenEntrances(api, appliedObjects(this.#status));
+    const rollouts = [...failures, ...jobs.rollouts, ...taken, ...rolloutsOf(workloads, appliedAt, nowMs)].slice(
+      0,
+      100,
+    );
+    this.#update({
+      rollouts: rollouts.length === 0 ? undefined : rollouts,
+      awaitedJobs: jobs.awaited.length === 0 ? undefined : jobs.awaited,
+    });
+    return workloads;
+  }
+
+  #degradation({ definition }: StoredSource): Failure | undefined {
+    const failing = this.#status.rollouts?.filter(({ isFailing }) => isFailing) ?? [];
+    const [first] = failing;
+    if (first === undefined) return undefined;
+    const lines = failing.map(({ object, message }) => `${objectText(object, definition.namespace)}: ${message}`);
+    const { kind, name, namespace } = first.object;
+    const why = `For the cause, run: ${command(["why", `${kind.toLowerCase()}/${name}`], namespace)}`;
+    const error = new SourceError("Degraded", [...lines.slice(0, 10), why].join("\n"));
+    return failureOf(error, definition, this.#status.applied?.commit);
+  }
+
+  /** Measures drift, and prunes what had to stay for as long as the old pods used it. */
+  async #measure(source: StoredSource, attempt: Attempt, workloads: readonly LiveWorkload[]): Promise<void> {
+    if (this.#current === undefined) return this.#update({ drift: [] });
+    const { bundle } = this.#current;
+    const options = this.#options(source);
+    let checked = await preview(attempt, bundle, options);
+    const removed = new Set(this.#status.removed.map(keyOf));
+    const canPrune = checked.changes.some(({ object, action }) => action === "delete" && removed.has(keyOf(object)));
+    const isSettled = (this.#failure ?? this.#status.rollouts) === undefined && checked.problems.length === 0;
+    if (canPrune && isSettled && options.prunes) {
+      await applyBundle(attempt, bundle, { ...options, only: () => false });
+      checked = await preview(attempt, bundle, options);
+    }
+    this.#update(driftOf(source.name, bundle, checked.changes, workloads));
+    requireNoProblems(checked);
+  }
+
+  #update(change: Partial<SourceStatus>): void {
+    this.#status = { ...this.#status, ...change };
+  }
+
+  async #store({ name, uid }: StoredSource): Promise<void> {
+    const { client, clock } = this.#context;
+    const text = comparable(this.#status);
+    if (text === this.#stored) return;
+    const status = encodeValue({ ...this.#status, changedAt: rfc3339(clock.now()) });
+    // The UID prevents writing to a new source of the same name.
+    const patch = { metadata: { uid }, data: { status } };
+    await client.patch(secretKind, secretOfSource(name), "application/merge-patch+json", patch);
+    this.#stored = text;
+  }
+}
+
+const createsNamespace = ({ changes }: Preview) =>
+  changes.some(({ object, action }) => object.kind === "Namespace" && action === "create");

@@ -1,0 +1,51 @@
+/** The user whose rights a source has. */
+import { serviceAccountKind } from "../../kinds/core/service_account.ts";
+import { isNotFound } from "../../kinds/meta/status_error.ts";
+import { onSources, type SourceContext, type User } from "./context.ts";
+import { SourceError } from "./source_error.ts";
+import type { StoredSource } from "./stored_source.ts";
+
+/** Returns undefined for other users, and null if the ServiceAccount does not exist. */
+async function serviceAccountUid({ client }: SourceContext, user: User): Promise<string | null | undefined> {
+  const [, namespace, name] = /^system:serviceaccount:([^:]+):([^:]+)$/.exec(user.name) ?? [];
+  if (name === undefined) return undefined;
+  try {
+    const { metadata } = await client.get(serviceAccountKind, { namespace, name });
+    return metadata.deletionTimestamp === undefined ? metadata.uid : null;
+  } catch (error) {
+    if (isNotFound(error)) return null;
+    throw error;
+  }
+}
+
+/** An impersonated ServiceAccount has no UID in the request, so the UID is looked up. */
+export async function userToRecord(context: SourceContext, caller: User): Promise<User> {
+  const uid = await serviceAccountUid(context, caller);
+  if (uid === null) throw new SourceError("Forbidden", `the ServiceAccount ${caller.name} does not exist`);
+  const { name, groups, uid: callerUid } = caller;
+  const recorded = uid ?? callerUid;
+  return { name, groups, ...(recorded === undefined ? {} : { uid: recorded }) };
+}
+
+export function requireSignature({ signingKey }: SourceContext, source: StoredSource): void {
+  if (!source.isSigned(signingKey))
+    throw new SourceError(
+      "Forbidden",
+      "the source's Secret was edited, or copied from another source or cluster. Remove the source, and add it again",
+    );
+}
+
+/** Rejects with SourceError unless the source's user could still add the source. */
+export async function authorizeSource(context: SourceContext, source: StoredSource): Promise<void> {
+  requireSignature(context, source);
+  const { user, namespace } = source.definition;
+  const takeOver = `To run it with your rights, use: wherry source set ${source.name} --take-over`;
+  const uid = await serviceAccountUid(context, user);
+  if (uid !== undefined && uid !== user.uid)
+    throw new SourceError("Forbidden", `the source runs as ${user.name}, which was deleted. ${takeOver}`);
+  if (!context.isAllowed(user, onSources("create", namespace)))
+    throw new SourceError(
+      "Forbidden",
+      `the source runs as ${user.name}, who may no longer create sources in the namespace ${namespace}. ${takeOver}`,
+    );
+}

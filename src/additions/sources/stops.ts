@@ -1,0 +1,27 @@
+/** Detects whether a project was stopped after an apply began, so that repeating the apply does not undo the stop. */
+import type { RestClient } from "../../client/rest/api_connection.ts";
+import type { Bundle } from "../deploy/bundle.ts";
+import { notedImages } from "../deploy/execute/pinned_images.ts";
+import { refOf } from "../deploy/manifest.ts";
+import { observeObjects } from "../deploy/record/observe.ts";
+import { isWorkload } from "../deploy/record/workloads.ts";
+
+export class StoppedError extends Error {
+  override readonly name = "StoppedError";
+}
+
+/** An ID for the stop of each stopped service. It changes if the service is started and stopped again. */
+export async function stopsOf(api: RestClient, { project, manifests }: Bundle): Promise<string[]> {
+  if (project === undefined) return [];
+  const workloads = await observeObjects(api, manifests.filter(({ kind }) => isWorkload(kind)).map(refOf));
+  return workloads.flatMap(({ object }) => {
+    const noted = notedImages(object);
+    return noted === undefined ? [] : `${object.metadata?.uid}/${noted.generation}`;
+  });
+}
+
+/** Rejects with StoppedError if there is a stop that is not in `known`. */
+export async function requireNoNewStop(api: RestClient, bundle: Bundle, known: readonly string[]): Promise<void> {
+  if ((await stopsOf(api, bundle)).some((stop) => !known.includes(stop)))
+    throw new StoppedError("a service was stopped");
+}

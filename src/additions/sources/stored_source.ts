@@ -1,0 +1,121 @@
+/** The stored form of a source: one Secret, in which the definition is signed together with the user. */
+import { createHmac, hkdfSync, timingSafeEqual } from "node:crypto";
+import { z } from "zod";
+import type { Client } from "../../client/client.ts";
+import { type Secret, secretKind } from "../../kinds/core/secret.ts";
+import type { Observed } from "../../kinds/kind.ts";
+import { Credentials, type Source, SourceSpec, type SourceState, SourceStatus, SourceType } from "./source.ts";
+import { sourceOfSecret, sourceSecrets, sourceSecretType } from "./source_secrets.ts";
+
+const Definition = z.object({
+  version: z.literal(1),
+  namespace: z.string(),
+  project: z.string().optional(),
+  /** Missing if an earlier release wrote the definition. */
+  type: SourceType.optional(),
+  user: z.object({ name: z.string(), groups: z.array(z.string()), uid: z.string().exactOptional() }),
+  spec: SourceSpec,
+  credentials: Credentials,
+  variables: z.record(z.string(), z.string()),
+  /** The hazards that are confirmed for one commit, in one revision of the source. */
+  approval: z.object({ commit: z.string(), revision: z.string(), hazards: z.array(z.string()) }).optional(),
+});
+/** Everything that decides what is applied, and with whose rights. */
+export type Definition = z.infer<typeof Definition>;
+
+const Control = z.object({ revision: z.string(), pausedBy: z.string().optional() });
+export type Control = z.infer<typeof Control>;
+
+export interface StoredSource extends Control {
+  readonly name: string;
+  readonly uid: string;
+  readonly resourceVersion: string;
+  readonly definition: Definition;
+  readonly status: SourceStatus;
+  /** Whether a server of this cluster wrote this definition under this name. */
+  isSigned(key: Uint8Array): boolean;
+}
+
+/** Every server derives the same key, also after a restore. No API object contains it. */
+export function signingKey(caKeyPem: string): Uint8Array {
+  return new Uint8Array(hkdfSync("sha256", caKeyPem.trim(), "", "wherry git sources", 32));
+}
+
+const signatureOf = (key: Uint8Array, name: string, definition: string) =>
+  createHmac("sha256", key).update(`${name}\n${definition}`).digest();
+
+export const encodeValue = (value: Definition | Control | SourceStatus): string =>
+  Buffer.from(JSON.stringify(value)).toString("base64");
+
+function decodeValue<T>(schema: z.ZodType<T>, text = ""): T | undefined {
+  try {
+    return schema.parse(JSON.parse(Buffer.from(text, "base64").toString()));
+  } catch {
+    return undefined;
+  }
+}
+
+/** The keys of the Secret that hold a definition. */
+export function signedData(key: Uint8Array, name: string, definition: Definition): Record<string, string> {
+  const encoded = encodeValue(definition);
+  return { definition: encoded, signature: signatureOf(key, name, encoded).toString("base64") };
+}
+
+/** Returns undefined for any other Secret, and for a format that this release does not know. */
+export function readStoredSource({ metadata, type, data = {} }: Observed<Secret>): StoredSource | undefined {
+  const name = sourceOfSecret(metadata.name);
+  const definition = decodeValue(Definition, data.definition);
+  if (type !== sourceSecretType || name === undefined || definition === undefined) return undefined;
+  return {
+    name,
+    uid: metadata.uid,
+    resourceVersion: metadata.resourceVersion,
+    definition,
+    ...(decodeValue(Control, data.control) ?? { revision: "unknown" }),
+    status: decodeValue(SourceStatus, data.status) ?? SourceStatus.parse({}),
+    isSigned(key) {
+      const [given, expected] = [
+        Buffer.from(data.signature ?? "", "base64"),
+        signatureOf(key, name, data.definition ?? ""),
+      ];
+      return given.length === expected.length && timingSafeEqual(given, expected);
+    },
+  };
+}
+
+export async function listStoredSources(client: Client): Promise<StoredSource[]> {
+  return (await client.list(secretKind, sourceSecrets)).items.flatMap((secret) => readStoredSource(secret) ?? []);
+}
+
+export function typeOf({ definition, status }: Pick<StoredSource, "definition" | "status">): SourceType {
+  return definition.type ?? status.deployment?.type ?? (definition.project === undefined ? "manifests" : "compose");
+}
+
+function stateOf({ pausedBy, revision, status }: StoredSource): SourceState {
+  if (pausedBy !== undefined) return "Paused";
+  if (status.revision !== revision || status.applying !== undefined) return "Syncing";
+  if (status.error !== undefined) return "Failed";
+  if (status.drift.length > 0) return "Drifted";
+  return status.rollouts?.length ? "Syncing" : "Synced";
+}
+
+/** `checkedAt` is the leader's last poll, which is not stored. */
+export function publicSource(stored: StoredSource, checkedAt?: string): Source {
+  const { name, revision, pausedBy, status, definition } = stored;
+  const { namespace, project, user, spec, credentials, variables } = definition;
+  return {
+    name,
+    namespace,
+    project,
+    type: typeOf(stored),
+    user: user.name,
+    spec,
+    credentials: Object.keys(credentials),
+    variables: Object.keys(variables).sort(),
+    revision,
+    pausedBy,
+    state: stateOf(stored),
+    checkedAt: checkedAt ?? status.changedAt,
+    status,
+  };
+}

@@ -1,0 +1,108 @@
+/** Reads a source's workloads, and finds those that do not run its commit. Their health is defined in diagnosis/. */
+
+import { type RestClient, resourcePath } from "../../client/rest/api_connection.ts";
+import { type AnyObject, findObject, readList } from "../../client/rest/object.ts";
+import { daemonSetKind } from "../../kinds/apps/daemon_set.ts";
+import { deploymentKind } from "../../kinds/apps/deployment.ts";
+import { replicaSetKind } from "../../kinds/apps/replica_set.ts";
+import { statefulSetKind } from "../../kinds/apps/stateful_set.ts";
+import { cronJobKind } from "../../kinds/batch/cron_job.ts";
+import { jobKind } from "../../kinds/batch/job.ts";
+import { podKind } from "../../kinds/core/pod.ts";
+import type { AnyKind } from "../../kinds/kind.ts";
+import { isForbidden } from "../../kinds/meta/status_error.ts";
+import { entranceOutcome } from "../deploy/execute/entrance_outcome.ts";
+import { keyOf } from "../deploy/manifest.ts";
+import type { Health } from "../diagnosis/app_health.ts";
+import { type ClusterObjects, clusterApps } from "../diagnosis/apps.ts";
+import { hasProblem } from "../diagnosis/diagnosis.ts";
+import type { RolloutStatus } from "../diagnosis/observation.ts";
+import { crashed, isReady, isWithinGrace, statusesOf } from "../diagnosis/pod_view.ts";
+import { plainObject } from "./inventory.ts";
+import type { Rollout, SourceObject } from "./source.ts";
+
+export interface LiveWorkload {
+  readonly ref: SourceObject;
+  readonly object: AnyObject;
+  readonly rollout?: RolloutStatus | undefined;
+  /** Undefined if the source's user may not list pods. */
+  readonly health?: Health | undefined;
+}
+
+const kinds: readonly AnyKind[] = [deploymentKind, statefulSetKind, daemonSetKind, jobKind, cronJobKind, podKind];
+
+export async function readWorkloads(
+  api: RestClient,
+  objects: readonly SourceObject[],
+  nowMs: number,
+): Promise<LiveWorkload[]> {
+  const found: LiveWorkload[] = [];
+  for (const ref of objects) {
+    const kind = kinds.find((one) => one.kind === ref.kind && one.apiVersion === ref.apiVersion);
+    const object = kind && (await findObject(api, resourcePath(kind, ref.namespace, ref.name)));
+    if (object !== undefined) found.push({ ref: plainObject(ref), object });
+  }
+  const workloads: LiveWorkload[] = [];
+  for (const [namespace, own] of Map.groupBy(found, ({ ref }) => ref.namespace)) {
+    const parts = await Promise.all([
+      readList(api, podKind, namespace),
+      readList(api, replicaSetKind, namespace),
+    ]).catch((error: unknown) => (isForbidden(error) ? undefined : Promise.reject(error)));
+    const [pods = [], replicaSets = []] = parts ?? [];
+    const of = (kind: string) => own.filter(({ ref }) => ref.kind === kind).map(({ object }) => object);
+    // Safe cast: each object was read from the path of its kind.
+    const lists = {
+      deployments: of("Deployment"),
+      statefulSets: of("StatefulSet"),
+      daemonSets: of("DaemonSet"),
+      jobs: of("Job"),
+    } as unknown as ClusterObjects;
+    const apps = clusterApps({ ...lists, pods, replicaSets, cronJobs: [], services: [], ingresses: [] }, nowMs);
+    for (const workload of own) {
+      const health = apps.find(({ uid }) => uid === workload.object.metadata?.uid)?.status;
+      workloads.push({ ...workload, rollout: health?.rollout, health: parts && health });
+    }
+  }
+  return workloads;
+}
+
+/** After an apply, a container may exit a few times until the services that it needs are up. */
+const settlingMs = 45_000;
+
+export function rolloutsOf(workloads: readonly LiveWorkload[], appliedAt: string, nowMs: number): Rollout[] {
+  return workloads.flatMap(({ ref: object, rollout, health }): Rollout[] => {
+    if (rollout?.state === "stalled") return [{ object, isFailing: true, message: rollout.reason }];
+    if (health !== undefined && isBroken(health, nowMs)) {
+      const isFailing = health.state === "failed" || !isWithinGrace(appliedAt, nowMs, settlingMs);
+      return [{ object, isFailing, message: health.reason ?? "", ...(health.state === "failed" && { isFinal: true }) }];
+    }
+    if (rollout?.state === "progressing") return [{ object, isFailing: false, message: rollout.reason }];
+    const isStarting = health?.state === "starting" && health.ready < health.wanted;
+    return isStarting ? [{ object, isFailing: false, message: "its pods are starting" }] : [];
+  });
+}
+
+/** A failed Job may delete itself, but the commit's work is still not done. */
+export function vanishedFailures(earlier: readonly Rollout[] = [], workloads: readonly LiveWorkload[]): Rollout[] {
+  return earlier.filter(({ object, isFinal }) => isFinal && !workloads.some(({ ref }) => keyOf(ref) === keyOf(object)));
+}
+
+/** An app is also degraded for a while after it has recovered, but it then runs the commit. */
+function isBroken({ state, ready, wanted, failingPods }: Health, nowMs: number): boolean {
+  if (!hasProblem(state)) return false;
+  const isUnstable = (pod: Health["pods"][number]) =>
+    (!isReady(pod) && pod.status.phase !== "Failed") ||
+    statusesOf(pod).some((one) => crashed(one) && isWithinGrace(one.state?.running?.startedAt, nowMs, 10_000));
+  return state === "failed" || ready < wanted || failingPods.some(isUnstable);
+}
+
+/** The Ingresses and Services whose host or port has another owner. */
+export async function takenEntrances(api: RestClient, objects: readonly SourceObject[]): Promise<Rollout[]> {
+  const taken: Rollout[] = [];
+  for (const object of objects) {
+    const outcome = await entranceOutcome(api, object);
+    if (typeof outcome !== "string")
+      taken.push({ object: plainObject(object), isFailing: true, message: outcome.problem });
+  }
+  return taken;
+}

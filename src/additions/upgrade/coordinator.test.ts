@@ -1,0 +1,305 @@
+import { expect, test } from "bun:test";
+import { Client } from "../../client/client.ts";
+import { sleep } from "../../env/clock.ts";
+import { StatusError } from "../../kinds/meta/status_error.ts";
+import { FakeApi } from "../../sim/fake_api.ts";
+import { type Simulation, simulate } from "../../sim/simulation.ts";
+import type { UpgradeCluster, UpgradeNode } from "./cluster.ts";
+import { runUpgrade } from "./coordinator.ts";
+import type { NodeRequest, NodeStatus } from "./node_protocol.ts";
+import { upgradeService } from "./service.ts";
+import { isRunning, type Upgrade, UpgradeRequest } from "./status.ts";
+
+const [old, next] = ["0.2.0", "0.3.0"];
+const archive = { sha256: "a".repeat(64), size: 10, node: "s1" };
+const [armArchive, laterArchive] = [
+  { ...archive, sha256: "b".repeat(64) },
+  { ...archive, sha256: "c".repeat(64) },
+];
+const contents = {
+  [archive.sha256]: { version: next, architecture: "amd64" },
+  [armArchive.sha256]: { version: next, architecture: "arm64" },
+  [laterArchive.sha256]: { version: "0.4.0", architecture: "amd64" },
+};
+
+interface FakeNode extends UpgradeNode {
+  status: NodeStatus;
+  isDown: boolean;
+  fault?: "crashes" | "crashes after 15 s" | "shares its executable" | "vanishes" | "full disk" | undefined;
+}
+
+/** Nodes that follow the protocol, and take two seconds for each start. */
+class FakeCluster {
+  readonly restarts: string[] = [];
+  /** When each node was restarted and confirmed. */
+  readonly timesMs: Record<string, number> = {};
+  readonly nodes: FakeNode[];
+  upgrade: Upgrade | undefined;
+  maxDown = 0;
+  backups = 0;
+  onBackup = (): unknown => undefined;
+  #leader = "s1";
+  #revision = 0;
+  #term = new AbortController();
+  readonly #sim: Simulation;
+  readonly #client: Client;
+
+  constructor(sim: Simulation, names: readonly string[]) {
+    this.#sim = sim;
+    this.#client = new Client(new FakeApi(sim.clock, sim.random));
+    this.nodes = names.map((name) => ({
+      name,
+      role: name.startsWith("s") ? "server" : name.startsWith("w") ? "witness" : "agent",
+      status: { version: old, isReady: true, architecture: "amd64" },
+      isDown: false,
+    }));
+  }
+
+  node = (name: string) => this.nodes.find((node) => node.name === name) ?? expect.unreachable();
+  versions = () => this.nodes.map(({ status }) => status.version);
+
+  overview = async () => (await upgradeService(this.#view(), this.#sim.random).overview()).upgrade;
+  secondsBetween = (from: string, to: string) => ((this.timesMs[to] ?? 0) - (this.timesMs[from] ?? 0)) / 1000;
+
+  /** Interrupts the coordinator, as an election does. */
+  elect(leader = this.#leader): void {
+    this.#leader = leader;
+    this.#term.abort();
+  }
+
+  async run(request: object): Promise<Upgrade> {
+    this.upgrade = await upgradeService(this.#view(), this.#sim.random).start(UpgradeRequest.parse(request), "admin");
+    while (isRunning(this.upgrade)) {
+      this.#term = new AbortController();
+      await runUpgrade(this.#view(), this.#sim.log, this.#term.signal);
+    }
+    return this.upgrade;
+  }
+
+  #view(): UpgradeCluster {
+    return {
+      nodeName: this.#leader,
+      client: this.#client,
+      clock: this.#sim.clock,
+      clusterId: () => "1",
+      nodes: async () => this.nodes.map(({ name, role }) => ({ name, role })),
+      call: async ({ name }, request) => this.#handle(this.node(name), request),
+      isConnected: ({ name }) => !this.node(name).isDown,
+      load: async () => ({ upgrade: this.upgrade, revision: this.#revision }),
+      save: async (upgrade, revision) => {
+        if (revision !== this.#revision) return false;
+        [this.upgrade, this.#revision] = [upgrade, revision + 1];
+        return true;
+      },
+      backUp: async () => {
+        this.onBackup();
+        return { node: this.#leader, path: `/backup-${++this.backups}`, passphraseFile: "/passphrase" };
+      },
+      moveLeader: async (name) => this.elect(name),
+    };
+  }
+
+  #handle(node: FakeNode, request: NodeRequest): NodeStatus {
+    if (node.isDown) throw new StatusError(503, "ServiceUnavailable", "connection refused");
+    const { status } = node;
+    if (request.type === "write" && node.fault === "full disk") throw new StatusError(422, "", "no space");
+    this.timesMs[`${request.type} ${node.name}`] = this.#sim.clock.monotonicMs();
+    if (request.type === "inspect") return { ...status, data: contents[request.sha256]?.architecture };
+    if (request.type === "stage") {
+      const content = request.archive && contents[request.archive.sha256];
+      if (content !== undefined && content.architecture !== (status.architecture ?? "amd64"))
+        throw new StatusError(422, "", "wrong architecture");
+      status.staged = content?.version ?? status.previous;
+    }
+    if (request.type === "confirm") this.#restart(node, { attempt: { id: request.id, phase: "installed" } });
+    if (request.type === "try") {
+      const { id, version } = request;
+      this.restarts.push(node.name);
+      if (node.fault === "crashes") this.#restart(node, { attempt: { id, phase: "failed", error: "it exited" } });
+      else if (node.fault === "shares its executable")
+        this.#restart(node, { version, attempt: { id, phase: "installed", isUntried: true } });
+      else this.#restart(node, { version, previous: status.version, crashes: 0, attempt: { id, phase: "trying" } });
+      if (node.fault === "crashes after 15 s")
+        this.#sim.clock.schedule(17_000, () => {
+          if (node.status.attempt?.phase === "trying")
+            this.#restart(node, { version: old, attempt: { id, phase: "failed", error: "it was killed" } });
+        });
+    }
+    return status;
+  }
+
+  #restart(node: FakeNode, change: Partial<NodeStatus>): void {
+    node.isDown = true;
+    this.maxDown = Math.max(this.maxDown, this.nodes.filter(({ isDown }) => isDown).length);
+    if (node.fault === "vanishes") return;
+    void sleep(this.#sim.clock, 2000).then(() => {
+      node.status = { ...node.status, ...change };
+      node.isDown = false;
+    });
+  }
+}
+
+const scenario = (name: string, names: string[], body: (cluster: FakeCluster, sim: Simulation) => Promise<void>) =>
+  test(
+    name,
+    async () =>
+      void (await simulate(1, (sim) => sim.clock.complete(body(new FakeCluster(sim, names), sim), 3_600_000))),
+  );
+const failureOf = (work: Promise<unknown>) => work.then(() => "no failure", String);
+
+scenario("nodes restart one at a time, and the leader last", ["a1", "s1", "s2", "w1"], async (cluster) => {
+  expect((await cluster.run({ archive })).phase).toBe("succeeded");
+  expect([cluster.restarts, cluster.maxDown, cluster.backups]).toEqual([["s2", "w1", "a1", "s1"], 1, 1]);
+  expect(cluster.versions()).toEqual([next, next, next, next]);
+});
+
+scenario("a single server upgrades itself", ["s1"], async (cluster) => {
+  expect((await cluster.run({ archive })).phase).toBe("succeeded");
+  expect(cluster.versions()).toEqual([next]);
+});
+
+scenario("each new leader continues, and no node restarts twice", ["s1", "s2", "s3"], async (cluster, sim) => {
+  for (let at = 1; at <= 8; at++) sim.clock.schedule(at * 3100, () => cluster.elect(`s${(at % 3) + 1}`));
+  expect((await cluster.run({ archive })).phase).toBe("succeeded");
+  expect([cluster.restarts.sort(), cluster.maxDown]).toEqual([["s1", "s2", "s3"], 1]);
+});
+
+scenario("a failed upgrade stops, and can be continued", ["s1", "s2", "s3"], async (cluster) => {
+  cluster.node("s3").fault = "crashes";
+  expect((await cluster.run({ archive })).error).toBe('node "s3": rolled back to 0.2.0: it exited');
+  expect(cluster.versions()).toEqual([old, next, old]);
+  cluster.node("s3").fault = undefined;
+  expect((await cluster.run({ archive })).phase).toBe("succeeded");
+  expect(cluster.restarts).toEqual(["s2", "s3", "s3", "s1"]);
+});
+
+scenario("a rollback restarts only the nodes that were upgraded", ["s1", "s2", "s3"], async (cluster) => {
+  cluster.node("s3").fault = "crashes";
+  await cluster.run({ archive });
+  expect((await cluster.run({ rollback: true })).phase).toBe("succeeded");
+  expect([cluster.restarts, cluster.versions()]).toEqual([["s2", "s3", "s2"], Array(3).fill(old)]);
+});
+
+scenario("no other node restarts if one never returns", ["s1", "s2", "s3"], async (cluster) => {
+  cluster.node("s2").fault = "vanishes";
+  expect((await cluster.run({ archive })).error).toContain('node "s2": it did not come back');
+  expect(cluster.restarts).toEqual(["s2"]);
+});
+
+scenario("no node restarts while another member is not ready", ["s1", "s2", "s3"], async (cluster) => {
+  cluster.node("s3").status.isReady = false;
+  expect((await cluster.run({ archive })).error).toContain('member "s3" is not ready');
+  expect(cluster.restarts).toEqual([]);
+});
+
+scenario("no node restarts if one has a full disk", ["s1", "s2", "s3"], async (cluster) => {
+  cluster.node("s3").fault = "full disk";
+  expect((await cluster.run({ archive })).error).toBe('node "s3": no space');
+  expect(cluster.restarts).toEqual([]);
+});
+
+scenario("an upgrade does not start if a node is down or forbids it", ["s1", "s2", "s3"], async (cluster) => {
+  cluster.node("s2").isDown = true;
+  cluster.node("s3").status.blocker = "upgrades are turned off";
+  expect(await failureOf(cluster.run({ archive }))).toMatch(/s2: connection refused.*\n.*s3: upgrades are turned off/);
+  expect(cluster.upgrade).toBeUndefined();
+});
+
+for (const names of [["s1"], ["s1", "s2"], ["a1", "s1"]])
+  scenario(`a release that crashes after 15 s reaches only one of ${names.join(", ")}`, names, async (cluster) => {
+    for (const node of cluster.nodes) node.fault = "crashes after 15 s";
+    expect((await cluster.run({ archive })).error).toContain("rolled back to 0.2.0: it was killed");
+    expect([cluster.restarts.length, cluster.versions()]).toEqual([1, names.map(() => old)]);
+  });
+
+scenario("each node is soaked, except the last if a node like it has passed", ["s1", "s2", "s3"], async (cluster) => {
+  await cluster.run({ archive, soakSeconds: 600, timeoutSeconds: 10 });
+  const soaked = ["s1", "s2", "s3"].map((name) => cluster.secondsBetween(`try ${name}`, `confirm ${name}`) >= 600);
+  expect([cluster.upgrade?.phase, soaked]).toEqual(["succeeded", [false, true, true]]);
+});
+
+scenario("a node whose executable another node installed is soaked too", ["a1", "s1", "w1"], async (cluster) => {
+  cluster.node("a1").fault = "shares its executable";
+  expect((await cluster.run({ archive })).phase).toBe("succeeded");
+  expect(cluster.secondsBetween("try a1", "try s1")).toBeGreaterThan(20);
+});
+
+scenario("the upgrade stops if a node crashes after its soak", ["s1", "s2", "s3"], async (cluster, sim) => {
+  sim.clock.schedule(35_000, () => Object.assign(cluster.node("s2").status, { crashes: 1 }));
+  expect((await cluster.run({ archive })).error).toContain('node "s2": version 0.3.0 crashed after it was installed');
+  expect(cluster.restarts).toEqual(["s2", "s3"]);
+});
+
+scenario("the overview shows a node that has rolled itself back since", ["s1", "s2"], async (cluster) => {
+  const { id } = await cluster.run({ archive });
+  Object.assign(cluster.node("s2").status, { version: old, attempt: { id, phase: "failed", error: "it crashed" } });
+  expect(await cluster.overview()).toMatchObject({
+    phase: "failed",
+    error: 'node "s2": rolled back to 0.2.0: it crashed',
+  });
+});
+
+for (const down of ["a1", "s3", "w1"])
+  scenario(
+    `a rollback names ${down}, which is down, and can be completed later`,
+    ["a1", "s1", "s2", "s3", "w1"],
+    async (cluster) => {
+      await cluster.run({ archive });
+      cluster.node(down).isDown = true;
+      const { phase, nodes } = await cluster.run({ rollback: true });
+      expect([phase, nodes.filter(({ skipped }) => skipped).map(({ name }) => name)]).toEqual(["succeeded", [down]]);
+      expect(cluster.versions()).toEqual(cluster.nodes.map(({ name }) => (name === down ? next : old)));
+      expect(await failureOf(cluster.run({ rollback: true }))).toContain(`${down}: it is unreachable`);
+      cluster.node(down).isDown = false;
+      await cluster.run({ rollback: true });
+      expect(cluster.versions()).toEqual(Array(5).fill(old));
+      expect(await failureOf(cluster.run({ rollback: true }))).toContain("there is nothing to roll back");
+    },
+  );
+
+scenario("a rollback continues without a node that goes down before its staging", ["a1", "s1"], async (cluster) => {
+  await cluster.run({ archive });
+  cluster.onBackup = () => Object.assign(cluster.node("a1"), { isDown: true });
+  const { nodes } = await cluster.run({ rollback: true });
+  expect([nodes[0]?.skipped, cluster.versions()]).toEqual([expect.stringContaining("cannot stage"), [next, old]]);
+});
+
+scenario("a rollback leaves a node that was upgraded manually", ["s1", "s2"], async (cluster) => {
+  await cluster.run({ archive });
+  cluster.node("s2").status.version = "0.4.0";
+  await cluster.run({ archive: laterArchive });
+  await cluster.run({ rollback: true });
+  expect(cluster.versions()).toEqual([next, "0.4.0"]);
+});
+
+scenario("a rollback includes the nodes of every run of the upgrade", ["s1", "s2", "s3"], async (cluster) => {
+  cluster.node("s3").fault = "crashes";
+  await cluster.run({ archive });
+  cluster.node("s3").fault = undefined;
+  for (const _ of ["continued", "repeated"]) await cluster.run({ archive });
+  await cluster.run({ rollback: true });
+  expect(cluster.versions()).toEqual([old, old, old]);
+});
+
+for (const arm of ["s1", "s2", "a1"])
+  scenario(
+    `each node gets the archive for its architecture, if ${arm} is arm64`,
+    ["a1", "s1", "s2"],
+    async (cluster) => {
+      // A node of an earlier release reports no architecture.
+      for (const { name, status } of cluster.nodes)
+        status.architecture = name === arm ? "arm64" : name === "s1" ? "amd64" : undefined;
+      expect(await failureOf(cluster.run({ archive }))).toContain(
+        `${arm}: it needs an archive for arm64, but got only amd64`,
+      );
+      expect(await failureOf(cluster.run({ archive: armArchive }))).toContain("it needs an archive for amd64");
+      expect(await failureOf(cluster.run({ archive, otherArchives: [laterArchive] }))).toContain("two of the archives");
+      expect([cluster.upgrade, cluster.backups]).toEqual([undefined, 0]);
+      expect((await cluster.run({ archive: laterArchive, otherArchives: [armArchive] })).error).toContain(
+        "of one release",
+      );
+      expect(cluster.restarts).toEqual([]);
+      await cluster.run({ archive, otherArchives: [armArchive] });
+      expect(cluster.versions()).toEqual([next, next, next]);
+    },
+  );

@@ -1,0 +1,249 @@
+/** Performs an upgrade on the leader. Each step follows from the stored state, so any new leader can continue. */
+import { pinFormats, unpinFormats } from "../../client/stored_formats.ts";
+import { rfc3339, sleep } from "../../env/clock.ts";
+import { describeError, type Log } from "../../env/log.ts";
+import { StatusError } from "../../kinds/meta/status_error.ts";
+import { isOlderRelease } from "../../lib/version.ts";
+import type { UpgradeCluster } from "./cluster.ts";
+import type { NodeStatus } from "./node_protocol.ts";
+import { chunkBytes, isRunning, type NodeProgress, soakWithinMs, type Upgrade } from "./status.ts";
+
+const pollMs = 500;
+/** The soak of a version that is known to work. */
+const settleMs = 2000;
+/** The time for a node to shut down twice. It is added to the timeout of each of the node's two starts. */
+const shutdownMs = 60_000;
+
+/** Ends the upgrade. Other errors are retried until the step's deadline. */
+class UpgradeFailed extends Error {}
+
+/** A step's deadline has passed. */
+class TimedOut extends UpgradeFailed {}
+
+/** Resolves when no upgrade is running, or when `signal` is aborted. Rejects if the store is unavailable. */
+export async function runUpgrade(cluster: UpgradeCluster, log: Log, signal: AbortSignal): Promise<void> {
+  while (!signal.aborted) {
+    const { upgrade, revision } = await cluster.load();
+    // A cluster that was restored from a backup may contain a pin without an upgrade.
+    if (upgrade === undefined || !isRunning(upgrade)) return unpinFormats(cluster.client);
+    const next = await new Step(cluster, upgrade, signal).run();
+    if (signal.aborted) return;
+    if (isRunning(next)) {
+      await cluster.save(next, revision);
+      continue;
+    }
+    await unpinFormats(cluster.client);
+    await Promise.allSettled(next.nodes.map((node) => cluster.call(node, { type: "discard" })));
+    if (!(await cluster.save({ ...next, finishedAt: rfc3339(cluster.clock.now()) }, revision))) continue;
+    if (next.error === undefined) log.info("the upgrade has finished", { id: next.id });
+    else log.error("the upgrade has stopped", { id: next.id, error: next.error });
+  }
+}
+
+/** Followers first, then witnesses, agents and the leader. */
+function nextToRestart({ nodes }: Upgrade, leader: string): NodeProgress | undefined {
+  const rank = ({ name, role }: NodeProgress) => (name === leader ? 3 : ["server", "witness", "agent"].indexOf(role));
+  return nodes.filter(({ state }) => state === "staged").sort((a, b) => rank(a) - rank(b))[0];
+}
+
+/** The last node has no next node to protect, so it is not soaked if a node like it has passed. */
+function soakMsOf(node: NodeProgress, { archive, nodes, soakSeconds, timeoutSeconds }: Upgrade): number {
+  if (archive === undefined) return settleMs;
+  const isLast = nodes.every(({ state }) => state !== "staged");
+  const isProven = nodes.some(
+    ({ state, role, architecture }) => state === "done" && role === node.role && architecture === node.architecture,
+  );
+  const soakMs = soakSeconds === undefined ? soakWithinMs(timeoutSeconds * 1000) : soakSeconds * 1000;
+  return isLast && isProven ? Math.min(soakMs, settleMs) : soakMs;
+}
+
+function rejectIfFailed(id: string, { attempt, version, crashes = 0 }: NodeStatus): void {
+  if (attempt?.id === id && attempt.phase === "failed")
+    throw new UpgradeFailed(`rolled back to ${version}: ${attempt.error}`);
+  if (crashes > 0) throw new UpgradeFailed(`version ${version} crashed after it was installed; see the node's log`);
+}
+
+class Step {
+  readonly #cluster: UpgradeCluster;
+  readonly #upgrade: Upgrade;
+  readonly #signal: AbortSignal;
+  readonly #timeoutMs: number;
+  /** The node that is marked as failed if the step fails. */
+  #node: NodeProgress | undefined;
+
+  constructor(cluster: UpgradeCluster, upgrade: Upgrade, signal: AbortSignal) {
+    this.#cluster = cluster;
+    this.#upgrade = upgrade;
+    this.#signal = signal;
+    this.#timeoutMs = upgrade.timeoutSeconds * 1000;
+  }
+
+  /** Resolves to the next state. */
+  async run(): Promise<Upgrade> {
+    try {
+      return await this.#advance();
+    } catch (error) {
+      const node = this.#node;
+      if (node === undefined) return { ...this.#upgrade, phase: "failed", error: describeError(error) };
+      return { ...this.#with(node, "failed"), phase: "failed", error: `node "${node.name}": ${describeError(error)}` };
+    }
+  }
+
+  async #advance(): Promise<Upgrade> {
+    const upgrade = this.#upgrade;
+    const find = (wanted: NodeProgress["state"]) => upgrade.nodes.find(({ state }) => state === wanted);
+    if (upgrade.nodes.every(({ state }) => state === "done" || state === "unchanged")) {
+      await this.#checkUpgradedNodes();
+      return { ...upgrade, phase: "succeeded" };
+    }
+    if (upgrade.phase === "backup") {
+      const backup = await this.#cluster.backUp?.().catch((error: unknown) => {
+        throw new UpgradeFailed(`cannot take the backup on node "${this.#cluster.nodeName}": ${describeError(error)}`);
+      });
+      return { ...upgrade, ...(backup === undefined ? {} : { backup }), phase: "staging" };
+    }
+    const [pending, restarting] = [find("pending"), find("restarting")];
+    if (pending !== undefined) return this.#stage(pending).catch((error: unknown) => this.#skip(pending, error));
+    if (restarting !== undefined) return this.#restart(restarting);
+    if (upgrade.phase === "staging") return this.#pinFormats();
+    const next = nextToRestart(upgrade, this.#cluster.nodeName);
+    if (next === undefined) return { ...upgrade, phase: "succeeded" };
+    await this.#checkUpgradedNodes();
+    await this.#waitForMembers(next);
+    if (next.name === this.#cluster.nodeName) await this.#handOver();
+    return this.#with(next, "restarting");
+  }
+
+  async #stage(node: NodeProgress): Promise<Upgrade> {
+    this.#node = node;
+    const cluster = this.#cluster;
+    const source = this.#upgrade.archive;
+    const archive = source && { ...source, ...node.archive };
+    const retry = <T>(action: () => Promise<T>) => this.#until("cannot stage the executable", this.#timeoutMs, action);
+    if (archive !== undefined && archive.node !== node.name) {
+      const { sha256, size } = archive;
+      for (let offset = 0; offset < size; offset += chunkBytes)
+        await retry(async () => {
+          const holder = { name: archive.node, role: "server" } as const;
+          const { data = "" } = await cluster.call(holder, { type: "read", sha256, offset });
+          await cluster.call(node, { type: "write", sha256, size, offset, data });
+        });
+    }
+    const { staged } = await retry(() => cluster.call(node, { type: "stage", archive }));
+    if (staged === node.to) return this.#with(node, "staged");
+    const advice = node.archive === undefined ? "" : "; use archives of one release for all architectures";
+    throw new UpgradeFailed(`it staged version ${staged} instead of ${node.to}${advice}`);
+  }
+
+  /** A rollback continues without a node that has gone down since it began. */
+  #skip(node: NodeProgress, error: unknown): Upgrade {
+    if (this.#upgrade.archive !== undefined || !(error instanceof TimedOut)) throw error;
+    return this.#with(node, "unchanged", { skipped: error.message });
+  }
+
+  /** A release that fails after its soak must not reach more nodes. */
+  async #checkUpgradedNodes(): Promise<void> {
+    const { id, archive, nodes } = this.#upgrade;
+    if (archive === undefined) return;
+    for (const node of nodes.filter(({ state }) => state === "done")) {
+      this.#node = node;
+      await this.#until("it stopped responding after its upgrade", this.#timeoutMs, async () => {
+        const status = await this.#cluster.call(node, { type: "status" });
+        rejectIfFailed(id, status);
+        if (status.version !== node.to) throw new UpgradeFailed(`it has gone back to ${status.version}; see its log`);
+        if (!status.isReady) throw new Error("it is not ready");
+      });
+    }
+    this.#node = undefined;
+  }
+
+  async #pinFormats(): Promise<Upgrade> {
+    const { nodes } = this.#upgrade;
+    const versions = nodes.flatMap(({ state, from, to }) => (state === "staged" ? [from, to] : []));
+    const oldest = versions.reduce((a, b) => (isOlderRelease(b, a) ? b : a));
+    await this.#until("cannot check the stored formats", this.#timeoutMs, () =>
+      pinFormats(this.#cluster.client, oldest),
+    );
+    return { ...this.#upgrade, phase: "restarting" };
+  }
+
+  /**
+   * A restart must not cost the quorum, so every member has to be ready first. A rollback waits only for the members
+   * that it has restarted, because the release may keep the others down.
+   */
+  async #waitForMembers(next: NodeProgress): Promise<void> {
+    const cluster = this.#cluster;
+    const { archive, nodes } = this.#upgrade;
+    await this.#until(`node "${next.name}" was not restarted`, this.#timeoutMs, async () => {
+      for (const node of archive ? await cluster.nodes() : nodes.filter(({ state }) => state === "done")) {
+        if (node.role === "agent") continue;
+        if (!cluster.isConnected(node) || !(await cluster.call(node, { type: "status" })).isReady)
+          throw new Error(`member "${node.name}" is not ready`);
+      }
+    });
+  }
+
+  /** If the transfer fails, this server restarts as the leader, which costs one election. */
+  async #handOver(): Promise<void> {
+    const { moveLeader, clock } = this.#cluster;
+    const successor = this.#upgrade.nodes.find(
+      (node) => node.role === "server" && node.state !== "staged" && this.#cluster.isConnected(node),
+    );
+    if (successor === undefined || moveLeader === undefined) return;
+    await moveLeader(successor.name).catch(() => undefined);
+    await sleep(clock, 2000, this.#signal);
+  }
+
+  async #restart(node: NodeProgress): Promise<Upgrade> {
+    this.#node = node;
+    const cluster = this.#cluster;
+    const { id, backup } = this.#upgrade;
+    const soakMs = soakMsOf(node, this.#upgrade);
+    const limitMs = 2 * this.#timeoutMs + soakMs + shutdownMs;
+    let readySinceMs: number | undefined;
+    await this.#until("it did not come back; check that host", limitMs, async () => {
+      const sinceMs = readySinceMs ?? cluster.clock.monotonicMs();
+      readySinceMs = undefined;
+      const status = await cluster.call(node, { type: "status" });
+      const { attempt, version, isReady } = status;
+      if (attempt?.id !== id) {
+        await cluster.call(node, { type: "try", id, version: node.to, timeoutMs: this.#timeoutMs + soakMs });
+        throw new Error("it is restarting");
+      }
+      // Until the node runs the new version, any crashes belong to the old one.
+      rejectIfFailed(id, version === node.to ? status : { ...status, crashes: 0 });
+      if (version !== node.to || !isReady || !cluster.isConnected(node)) throw new Error("it is not ready");
+      readySinceMs = sinceMs;
+      const isSoaked = cluster.clock.monotonicMs() - sinceMs >= soakMs;
+      if (attempt.phase === "installed" && (isSoaked || attempt.isUntried !== true)) return;
+      if (isSoaked) await cluster.call(node, { type: "confirm", id, isSoaked, backup });
+      throw new Error("the new executable is not installed yet");
+    });
+    return this.#with(node, "done");
+  }
+
+  /** Repeats `action` until it succeeds. */
+  async #until<T>(failure: string, limitMs: number, action: () => Promise<T>): Promise<T> {
+    const { clock } = this.#cluster;
+    const deadlineMs = clock.monotonicMs() + limitMs;
+    for (;;) {
+      this.#signal.throwIfAborted();
+      try {
+        return await action();
+      } catch (error) {
+        const isFinal = error instanceof StatusError && (error.code === 422 || error.reason === "VersionTooOld");
+        if (isFinal || error instanceof UpgradeFailed) throw error;
+        if (clock.monotonicMs() >= deadlineMs)
+          throw new TimedOut(`${failure} (after ${limitMs / 1000} s: ${describeError(error)})`);
+      }
+      await sleep(clock, pollMs, this.#signal);
+    }
+  }
+
+  #with(node: NodeProgress, state: NodeProgress["state"], more: Partial<NodeProgress> = {}): Upgrade {
+    return {
+      ...this.#upgrade,
+      nodes: this.#upgrade.nodes.map((one) => (one === node ? { ...one, ...more, state } : one)),
+    };
+  }
+}

@@ -1,0 +1,129 @@
+/** Checks every node and every archive, and decides what an upgrade or a rollback does to each node. */
+import { checkVersion } from "../../client/stored_formats.ts";
+import { describeError } from "../../env/log.ts";
+import { StatusError } from "../../kinds/meta/status_error.ts";
+import type { UpgradeCluster, UpgradeNode } from "./cluster.ts";
+import type { NodeStatus } from "./node_protocol.ts";
+import type { ArchiveInfo, NodeProgress, Upgrade } from "./status.ts";
+
+export const rejected = (message: string) => new StatusError(409, "Conflict", message);
+
+type Plan = Pick<Upgrade, "version" | "nodes" | "archive">;
+
+/** A node's status, or else the error. */
+interface Report {
+  readonly node: UpgradeNode;
+  readonly status?: NodeStatus;
+  readonly error?: unknown;
+}
+
+async function survey(cluster: UpgradeCluster): Promise<Report[]> {
+  const report = (node: UpgradeNode): Promise<Report> =>
+    cluster.call(node, { type: "status" }).then(
+      (status) => ({ node, status }),
+      (error: unknown) => ({ node, error }),
+    );
+  return Promise.all((await cluster.nodes()).map(report));
+}
+
+const architectureOf = (status: NodeStatus) => status.architecture ?? "amd64";
+
+/** `holder` is the server that has the uploaded archives. */
+export async function planUpgrade(
+  cluster: UpgradeCluster,
+  holder: string,
+  uploaded: readonly ArchiveInfo[],
+  last: Upgrade | undefined,
+): Promise<Plan> {
+  const source = { name: holder, role: "server" } as const;
+  const sourceStatus = await cluster.call(source, { type: "status" });
+  const archives = new Map<string, ArchiveInfo>();
+  for (const { sha256, size } of uploaded) {
+    const found = sourceStatus.architecture && (await cluster.call(source, { type: "inspect", sha256 })).data;
+    // Staging rejects a file of no known architecture, unless it runs on the node.
+    const architecture = found ?? architectureOf(sourceStatus);
+    if (archives.has(architecture))
+      throw rejected(`nothing was changed, because two of the archives are for ${architecture}; specify one of them`);
+    archives.set(architecture, { sha256, size });
+  }
+  const noArchive = (architecture: string) =>
+    `it needs an archive for ${architecture}, but got only ${[...archives.keys()].join(" and ")}; specify wherry-VERSION-linux-${architecture}.tar.xz`;
+  const reports = await survey(cluster);
+  const archive = archives.get(architectureOf(sourceStatus));
+  // Only an executable that runs on the holder can report the version.
+  const version = archive && (await cluster.call(source, { type: "stage", archive })).staged;
+
+  const problems: string[] = [];
+  const nodes: NodeProgress[] = [];
+  for (const { node, status, error } of reports) {
+    if (status === undefined) {
+      problems.push(`${node.name}: ${whyNoStatus(error)}`);
+      continue;
+    }
+    const [from, architecture] = [status.version, architectureOf(status)];
+    if (from === version) {
+      // An earlier run of this upgrade may have changed the node.
+      const origin = last?.version === version ? originOf(last, node.name, status) : null;
+      nodes.push({ ...node, from, to: from, state: "unchanged", architecture, origin });
+      continue;
+    }
+    const own = archives.get(architecture);
+    const problem = own === undefined ? noArchive(architecture) : version && blockerOf(status, version);
+    if (problem !== undefined) problems.push(`${node.name}: ${problem}`);
+    const progress = { ...node, from, to: version ?? from, state: "pending", architecture, origin: from } as const;
+    nodes.push(own === archive ? progress : { ...progress, archive: own });
+  }
+  if (problems.length > 0 || archive === undefined || version === undefined) throw unfit("upgraded", problems);
+  if (nodes.some(({ state }) => state === "pending")) await checkVersion(cluster.client, version);
+  return { version, nodes, archive: { ...archive, node: holder } };
+}
+
+export async function planRollback(cluster: UpgradeCluster, last: Upgrade | undefined): Promise<Plan> {
+  if (last === undefined) throw rejected("there is nothing to roll back: wherry upgrade has not run in this cluster");
+  const { version } = last;
+  const problems: string[] = [];
+  const nodes = (await survey(cluster)).flatMap(({ node, status, error }): NodeProgress[] => {
+    const origin = originOf(last, node.name, status);
+    const from = status?.version ?? version;
+    const unchanged = { ...node, from, to: from, state: "unchanged", origin } as const;
+    if (origin === null || from !== version) return status === undefined ? [] : [{ ...unchanged, origin: null }];
+    if (status === undefined) return [{ ...unchanged, skipped: `it is unreachable (${describeError(error)})` }];
+    if (status.previous !== origin && status.replacement === origin)
+      return [{ ...unchanged, skipped: `${origin} is already installed there; restart Wherry to use it` }];
+    if (status.previous !== origin)
+      return [{ ...unchanged, skipped: `it does not have the executable of ${origin}; install that version manually` }];
+    const blocker = blockerOf(status, origin);
+    if (blocker !== undefined) problems.push(`${node.name}: ${blocker}`);
+    return [{ ...unchanged, to: origin, state: "pending" }];
+  });
+  if (problems.length > 0) throw unfit("rolled back", problems);
+  const targets = new Set(nodes.filter(({ state }) => state === "pending").map(({ to }) => to));
+  if (targets.size === 0) {
+    const skipped = nodes.flatMap(({ name, skipped }) => (skipped === undefined ? [] : `${name}: ${skipped}`));
+    if (skipped.length > 0) throw unfit("rolled back", skipped);
+    throw rejected(`there is nothing to roll back: no node runs ${version} as a result of the last upgrade`);
+  }
+  for (const target of targets) await checkVersion(cluster.client, target);
+  return { version, nodes };
+}
+
+/** The version that the node ran before it was upgraded to `last.version`. Null if no such upgrade changed it. */
+function originOf(last: Upgrade, name: string, status: NodeStatus | undefined): string | null {
+  const node = last.nodes.find((one) => one.name === name);
+  if (node === undefined) return null;
+  // Earlier releases record no origin, so only the node knows whether an earlier run changed it.
+  if (node.state === "unchanged") return node.origin === undefined ? (status?.previous ?? null) : node.origin;
+  if (last.archive === undefined) return node.state === "done" ? null : node.to;
+  return node.state === "pending" || node.state === "staged" ? null : node.from;
+}
+
+const blockerOf = ({ blocker, replacement }: NodeStatus, to: string) => (replacement === to ? undefined : blocker);
+
+const unfit = (verb: string, problems: string[]) =>
+  rejected(`nothing was changed, because these nodes cannot be ${verb}:\n  ${problems.sort().join("\n  ")}`);
+
+function whyNoStatus(error: unknown): string {
+  if (error instanceof StatusError && error.code === 501)
+    return "its release does not support wherry upgrade; upgrade it manually once, as the upgrade guide describes";
+  return `${describeError(error)}; start the node, or remove it from the cluster`;
+}

@@ -1,0 +1,165 @@
+/** Unpacks, inspects, copies and replaces one executable. */
+
+import { execFile, spawn } from "node:child_process";
+import { once } from "node:events";
+import { constants, createReadStream, createWriteStream } from "node:fs";
+import { access, chmod, chown, link, open, readFile, rename, rm, stat } from "node:fs/promises";
+import { basename, dirname, join } from "node:path";
+import { pipeline } from "node:stream/promises";
+import { promisify } from "node:util";
+import { z } from "zod";
+import { elfHeaderBytes, executableArchitecture, processArchitecture } from "../../../env/architecture.ts";
+import { describeError } from "../../../env/log.ts";
+import { realDisk } from "../../../env/real/fs/disk.ts";
+import { syncPath } from "../../../env/real/fs/sync_path.ts";
+import { loadLibc } from "../../../env/real/net/libc.ts";
+import { isOlderRelease, releaseOf } from "../../../lib/version.ts";
+import { firstUpgradableRelease } from "../node_protocol.ts";
+
+const VersionOutput = z.object({ clientVersion: z.object({ version: z.string() }) });
+const programTimeoutMs = 100_000;
+
+async function architectureOfFile(path: string): Promise<string | undefined> {
+  const file = await realDisk.open(path, { readOnly: true });
+  return executableArchitecture(await file.read(0, elfHeaderBytes).finally(() => file.close()));
+}
+
+/** Extracting to standard output means that the archive cannot choose a path, an owner or a mode. */
+function extract(archive: string, output: number | "pipe") {
+  const args = ["-xOf", archive, "--wildcards", "--no-wildcards-match-slash", "wherry-*/wherry"];
+  // Decompression takes most of the staging time, and xz before 5.6 uses one thread by default.
+  const env = { XZ_DEFAULTS: "--threads=2", ...process.env };
+  const tar = spawn("tar", args, { env, stdio: ["ignore", output, "pipe"], timeout: programTimeoutMs });
+  let errors = "";
+  tar.stderr?.on("data", (chunk: Buffer) => {
+    errors = (errors + chunk.toString()).slice(0, 500);
+  });
+  const finished = once(tar, "close").then(([code]) => {
+    if (code === 0) return;
+    throw new Error(
+      `cannot unpack the executable (${errors.trim().split("\n")[0] || "tar was stopped"}); check that the file is wherry-VERSION-linux-ARCH.tar.xz, and that xz is installed`,
+    );
+  });
+  return { tar, finished };
+}
+
+/** The architecture of an executable, or of the one in an archive. Undefined if it is not known. */
+export async function architectureIn(archive: string): Promise<string | undefined> {
+  const own = await architectureOfFile(archive);
+  if (own !== undefined) return own;
+  const { tar, finished } = extract(archive, "pipe");
+  let header = Buffer.alloc(0);
+  tar.stdout?.on("data", (chunk: Buffer) => {
+    if (header.length < elfHeaderBytes) header = Buffer.concat([header, chunk]);
+    else tar.kill();
+  });
+  await finished.catch((error: unknown) => {
+    if (header.length < elfHeaderBytes) throw error;
+  });
+  return executableArchitecture(header);
+}
+
+/** Writes the archive's executable to `path`. The archive may be the executable itself. */
+export async function unpack(archive: string, path: string): Promise<void> {
+  if ((await architectureOfFile(archive)) !== undefined) await copy(archive, path);
+  else {
+    const output = await open(path, "wx", 0o755);
+    await extract(archive, output.fd).finished.finally(() => output.close());
+  }
+  await chmod(path, 0o755);
+  await syncPath(path);
+  const [found, needed] = [await architectureOfFile(path), processArchitecture()];
+  if (found !== undefined && found !== needed)
+    throw new Error(
+      `the archive is for ${found}, but this node is ${needed}; specify wherry-VERSION-linux-${needed}.tar.xz`,
+    );
+}
+
+export async function versionOf(executable: string): Promise<string> {
+  let version: string;
+  try {
+    const args = ["version", "--client", "-o", "json"];
+    const { stdout } = await promisify(execFile)(executable, args, { timeout: programTimeoutMs, cwd: "/" });
+    version = VersionOutput.parse(JSON.parse(stdout)).clientVersion.version;
+  } catch (error) {
+    throw new Error(
+      `the new executable is not Wherry, or does not run on this host (${describeError(error).split("\n")[0]}); check that it was built for this CPU, and that the data directory is not mounted noexec`,
+    );
+  }
+  if (releaseOf(version) === undefined || isOlderRelease(version, firstUpgradableRelease))
+    throw new Error(`version ${version} does not support wherry upgrade; use ${firstUpgradableRelease} or later`);
+  return version;
+}
+
+/** Why the executable cannot be replaced. Undefined if it can. */
+export async function whyIrreplaceable(
+  executable: string,
+  packageFiles = "/var/lib/dpkg/info/wherry.list",
+): Promise<string | undefined> {
+  if ((await readFile(packageFiles, "utf8").catch(() => "")).split("\n").includes(executable))
+    return `${executable} belongs to the Debian package; install the package of the other version there, and restart Wherry`;
+  return access(dirname(executable), constants.W_OK).then(
+    () => undefined,
+    () => `${dirname(executable)} is not writable; replace the executable there manually`,
+  );
+}
+
+export async function isSameFile(...paths: [string, string]): Promise<boolean> {
+  const [a, b] = await Promise.all(paths.map((path) => stat(path, { bigint: true }).catch(() => undefined)));
+  return a !== undefined && a.ino === b?.ino && a.dev === b.dev;
+}
+
+/** Creates `to` durably, as a hard link if that is possible. `from` may be /proc/self/exe. */
+export async function keepCopy(from: string, to: string): Promise<void> {
+  await link(from, to).catch(() => copy(from, to));
+  await syncPath(to);
+  await realDisk.syncDirectory(dirname(to));
+}
+
+/**
+ * Replaces `executable` atomically and durably with a copy of `source`. It must be a copy, because a hard link would
+ * have the SELinux label of the data directory, which systemd may not execute. `beforeRename` runs once the copy
+ * exists.
+ */
+export async function replace(executable: string, source: string, beforeRename = async () => {}): Promise<void> {
+  // Nodes that share an executable must not share the temporary file.
+  const owner = (await stat(dirname(dirname(source)))).ino;
+  const temporary = join(dirname(executable), `.${basename(executable)}.${owner}.new`);
+  try {
+    await rm(temporary, { force: true });
+    await copy(source, temporary);
+    await copyAttributes(executable, temporary);
+    await syncPath(temporary);
+    await beforeRename();
+    await rename(temporary, executable);
+    await realDisk.syncDirectory(dirname(executable));
+  } finally {
+    await rm(temporary, { force: true });
+  }
+}
+
+const copiedAttributes = ["security.selinux", "security.capability", "system.posix_acl_access"];
+
+/** Gives `to` the owner, mode, SELinux label, capabilities and ACL of `from`. */
+export async function copyAttributes(from: string, to: string): Promise<void> {
+  const [wanted, present] = [await stat(from), await stat(to)];
+  // A change of the owner clears the set-ID bits and the capabilities, so it comes first.
+  if (wanted.uid !== present.uid || wanted.gid !== present.gid) await chown(to, wanted.uid, wanted.gid);
+  await chmod(to, wanted.mode & 0o7777);
+  const libc = await loadLibc();
+  const text = (value: string) => Buffer.from(`${value}\0`);
+  const read = (path: string, name: string) => {
+    const value = Buffer.alloc(65_536);
+    const length = libc.getxattr(text(path), text(name), value, value.length);
+    return length > 0 ? value.subarray(0, length) : undefined;
+  };
+  for (const name of copiedAttributes) {
+    const value = read(from, name);
+    if (value === undefined || read(to, name)?.equals(value) === true) continue;
+    if (libc.setxattr(text(to), text(name), value, value.length, 0) < 0)
+      throw new Error(`cannot copy the extended attribute ${name} from ${from}; replace the executable manually`);
+  }
+}
+
+const copy = (from: string, to: string) =>
+  pipeline(createReadStream(from, { highWaterMark: 1 << 20 }), createWriteStream(to, { flags: "wx", mode: 0o700 }));

@@ -1,0 +1,210 @@
+/**
+ * The files of an upgrade in `DATA-DIR/upgrade`: the archives, the staged and previous executables, and the attempt.
+ */
+import { createHash } from "node:crypto";
+import { createReadStream, existsSync } from "node:fs";
+import { mkdir, readdir, readFile, rename, rm, statfs } from "node:fs/promises";
+import { dirname, join } from "node:path";
+import { z } from "zod";
+import { realDisk } from "../../../env/real/fs/disk.ts";
+import { syncPath } from "../../../env/real/fs/sync_path.ts";
+import { formatBytes } from "../../../lib/byte_size.ts";
+import { type EarlierVersion, readRecord, updateRecord } from "../../installation/record.ts";
+import { NodeStatus } from "../node_protocol.ts";
+import { type ArchiveChunk, type ArchiveInfo, chunkBytes, UpgradeBackup } from "../status.ts";
+import { architectureIn, copyAttributes, isSameFile, keepCopy, replace, unpack, versionOf } from "./executable.ts";
+
+const Attempt = NodeStatus.shape.attempt
+  .unwrap()
+  .extend({ version: z.string(), timeoutMs: z.number(), backup: UpgradeBackup.optional() });
+export type Attempt = z.infer<typeof Attempt>;
+
+/** `source` is the archive's checksum, or "previous". */
+const Executable = z.object({ version: z.string(), source: z.string().optional() });
+type Executable = z.infer<typeof Executable>;
+
+/** For the new and the previous executable, and so that an upgrade does not take the store's last free space. */
+const reserveBytes = 512 * 1024 * 1024;
+const retainedVersions = 10;
+
+export class UpgradeFiles {
+  readonly directory: string;
+  /** The staged executable. It is named "wherry", because that name appears in process lists. */
+  readonly next: string;
+  readonly #previous: string;
+  /** The running executable, which another node on this host may replace before this node's trial. */
+  readonly #outgoing: string;
+  readonly #archives: string;
+  readonly #dataDir: string;
+
+  constructor(dataDir: string) {
+    this.directory = join(dataDir, "upgrade");
+    this.next = join(this.directory, "next", "wherry");
+    this.#previous = join(this.directory, "previous", "wherry");
+    this.#outgoing = join(this.directory, "outgoing", "wherry");
+    this.#dataDir = dataDir;
+    this.#archives = join(this.directory, "archive");
+  }
+
+  attempt = () => readJson(join(this.directory, "attempt.json"), Attempt);
+  saveAttempt = (attempt: Attempt) => writeJson(join(this.directory, "attempt.json"), attempt);
+  staged = () => readJson(`${this.next}.json`, Executable);
+
+  async writeChunk({ sha256, size, offset, data, keep }: ArchiveChunk): Promise<void> {
+    const bytes = Buffer.from(data, "base64");
+    if (offset + bytes.length > size) throw new Error(`the chunk at ${offset} ends after the archive's ${size} bytes`);
+    if (offset === 0) {
+      await this.discard(keep);
+      await mkdir(this.#archives, { recursive: true, mode: 0o700 });
+      const { bavail, bsize } = await statfs(this.#archives);
+      const [free, needed] = [bavail * bsize, size + reserveBytes];
+      if (free < needed)
+        throw new Error(
+          `the disk of ${this.directory} has ${formatBytes(free)} free, but an upgrade needs ${formatBytes(needed)}; free some space`,
+        );
+    }
+    const file = await realDisk.open(join(this.#archives, sha256), { create: true });
+    await file.write(offset, bytes).finally(() => file.close());
+  }
+
+  async readChunk(sha256: string, offset: number): Promise<string> {
+    const file = await realDisk.open(join(this.#archives, sha256));
+    return Buffer.from(await file.read(offset, chunkBytes).finally(() => file.close())).toString("base64");
+  }
+
+  architectureOf = (sha256: string) => architectureIn(join(this.#archives, sha256));
+
+  /** The record is written last, so an executable that has one is complete and has run on this host. */
+  async stage(archive: ArchiveInfo | undefined): Promise<Executable> {
+    const source = archive?.sha256 ?? "previous";
+    const staged = await this.staged();
+    if (staged?.source === source) return staged;
+    await rm(dirname(this.next), { recursive: true, force: true });
+    await mkdir(dirname(this.next), { recursive: true, mode: 0o700 });
+    if (archive === undefined) await keepCopy(this.#previous, this.next);
+    else await this.#unpack(archive);
+    const executable = { version: await versionOf(this.next), source };
+    await writeJson(`${this.next}.json`, executable);
+    await realDisk.syncDirectory(this.directory);
+    return executable;
+  }
+
+  async #unpack({ sha256 }: ArchiveInfo): Promise<void> {
+    const archive = join(this.#archives, sha256);
+    const hash = createHash("sha256");
+    for await (const chunk of createReadStream(archive)) hash.update(chunk);
+    const actual = hash.digest("hex");
+    if (actual !== sha256)
+      throw new Error(`the archive is damaged: its SHA-256 checksum is ${actual}, not ${sha256}; upload it again`);
+    // Other nodes are sent this file, also after a power cut.
+    await syncPath(archive);
+    await realDisk.syncDirectory(this.#archives);
+    await unpack(archive, this.next);
+  }
+
+  /** Saves the running executable, so that a rollback is possible even if `install` never runs on this node. */
+  async keepOutgoing(running: string, version: string): Promise<void> {
+    if ((await readJson(`${this.#outgoing}.json`, Executable))?.version !== version)
+      await this.#keep(running, version, this.#outgoing);
+  }
+
+  async #keep(executable: string, version: string, path: string): Promise<void> {
+    await rm(dirname(path), { recursive: true, force: true });
+    await mkdir(dirname(path), { mode: 0o700 });
+    await keepCopy(executable, path);
+    await writeJson(`${path}.json`, { version });
+    await realDisk.syncDirectory(this.directory);
+  }
+
+  /** Replaces `executable` atomically with the staged one. It can be repeated until the rename has happened. */
+  async install(executable: string, version: string): Promise<void> {
+    if ((await this.staged())?.source === "previous") {
+      await replace(executable, this.next);
+      // The rollback has happened, and the next start discards the file too.
+      return this.discardPrevious().catch(() => undefined);
+    }
+    await replace(executable, this.next, () => this.#keep(executable, version, this.#previous));
+  }
+
+  /** Run by the new version at its first start. */
+  async completeInstallation(executable: string, version: string, isUntried: boolean): Promise<void> {
+    // Earlier releases install a hard link, which has the data directory's SELinux label.
+    if ((await isSameFile(executable, this.next)) && (await this.staged())?.source !== "previous")
+      await copyAttributes(this.#previous, executable);
+    const outgoing = await readJson(`${this.#outgoing}.json`, Executable);
+    if (!isUntried || outgoing === undefined || outgoing.version === version) return;
+    await rm(dirname(this.#previous), { recursive: true, force: true });
+    await rename(dirname(this.#outgoing), dirname(this.#previous));
+    await realDisk.syncDirectory(this.directory);
+  }
+
+  /**
+   * The version that `version` replaced, if its executable is still here. After a manual installation there is none,
+   * because the executable that is here belongs to an earlier upgrade.
+   */
+  async previous(version: string): Promise<EarlierVersion | undefined> {
+    const latest = (await this.#unrecorded()) ?? (await readRecord(realDisk, this.#dataDir))?.earlierVersions?.[0];
+    return latest?.replacedBy === version && latest.executable !== undefined && existsSync(this.#previous)
+      ? latest
+      : undefined;
+  }
+
+  /** Every release leaves a note beside the executable that it has replaced. Earlier releases have no other record. */
+  async #unrecorded(): Promise<EarlierVersion | undefined> {
+    const note = await readJson(`${this.#previous}.json`, Executable);
+    if (note === undefined) return undefined;
+    const attempt = await this.attempt();
+    const installed = attempt?.phase === "failed" ? undefined : attempt;
+    const { version } = note;
+    return { version, executable: this.#previous, replacedBy: installed?.version, backup: installed?.backup };
+  }
+
+  /** Moves the note into the installation record, and deletes a previous executable that is the running version. */
+  async recordPrevious(executable: string, version: string): Promise<void> {
+    const added = await this.#unrecorded();
+    if (added !== undefined && added.version !== version) {
+      await updateRecord(realDisk, this.#dataDir, (record) => {
+        const others = (record.earlierVersions ?? []).filter((earlier) => earlier.version !== added.version);
+        const earlierVersions = [added, ...others.map(withoutExecutable)].slice(0, retainedVersions);
+        return { ...record, executable, version, earlierVersions };
+      });
+      await rm(`${this.#previous}.json`);
+      await realDisk.syncDirectory(dirname(this.#previous));
+    }
+    const latest = added ?? (await readRecord(realDisk, this.#dataDir))?.earlierVersions?.[0];
+    if (latest?.version === version && latest.executable !== undefined) await this.discardPrevious();
+  }
+
+  async discardPrevious(): Promise<void> {
+    await rm(dirname(this.#previous), { recursive: true, force: true });
+    await updateRecord(realDisk, this.#dataDir, (record) => ({
+      ...record,
+      earlierVersions: record.earlierVersions?.map(withoutExecutable),
+    }));
+  }
+
+  /** Deletes what was staged, and every archive whose checksum is not in `keep`. */
+  async discard(keep: readonly string[] = []): Promise<void> {
+    for (const path of [this.next, this.#outgoing]) {
+      await rm(`${path}.json`, { force: true });
+      await rm(dirname(path), { recursive: true, force: true });
+    }
+    if (keep.length === 0) return rm(this.#archives, { recursive: true, force: true });
+    for (const name of await readdir(this.#archives).catch(() => []))
+      if (!keep.includes(name)) await rm(join(this.#archives, name));
+  }
+}
+
+const withoutExecutable = ({ executable: _, ...rest }: EarlierVersion): EarlierVersion => rest;
+
+/** A missing or damaged record must never keep a node from starting. */
+export async function readJson<T>(path: string, schema: z.ZodType<T>): Promise<T | undefined> {
+  try {
+    return schema.parse(JSON.parse(await readFile(path, "utf8")));
+  } catch {
+    return undefined;
+  }
+}
+
+export const writeJson = (path: string, value: unknown) =>
+  realDisk.writeFileAtomic(path, new TextEncoder().encode(`${JSON.stringify(value)}\n`));

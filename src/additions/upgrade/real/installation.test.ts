@@ -1,0 +1,408 @@
+/** Real files, tar and child processes. Shell scripts stand in for the executables. */
+import { afterEach, beforeEach, describe, expect, test } from "bun:test";
+import { execFileSync } from "node:child_process";
+import { createHash } from "node:crypto";
+import {
+  chmodSync,
+  chownSync,
+  existsSync,
+  linkSync,
+  mkdirSync,
+  mkdtempSync,
+  readFileSync,
+  realpathSync,
+  renameSync,
+  rmSync,
+  statSync,
+  writeFileSync,
+} from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { architectureNames, processArchitecture } from "../../../env/architecture.ts";
+import type { Clock } from "../../../env/clock.ts";
+import { realClock } from "../../../env/real/clock.ts";
+import { realDisk } from "../../../env/real/fs/disk.ts";
+import { loadLibc } from "../../../env/real/net/libc.ts";
+import { readRecord, updateRecord } from "../../installation/record.ts";
+import { agentStateFile } from "../../wherry_api/cluster/agent_state.ts";
+import { requireVersion } from "../data_version.ts";
+import { whyIrreplaceable } from "./executable.ts";
+import { type InstallationOptions, NodeInstallation } from "./installation.ts";
+import { probationMs } from "./probation.ts";
+import { rollBackLocally } from "./rollback.ts";
+
+let directory: string;
+let executable: string;
+let executed: string[];
+let printed: string[];
+const dataDir = () => join(directory, "data");
+const attemptFile = () => join(dataDir(), "upgrade", "attempt.json");
+
+const script = (version: string, body = "") =>
+  `#!/bin/sh\n[ "$1" != version ] || exec echo '{"clientVersion":{"version":"${version}"}}'\n${body}\n`;
+const confirms = () => `sed -i s/trying/confirmed/ ${attemptFile()}`;
+const oldScript = () => script("0.2.0", confirms());
+
+beforeEach(() => {
+  directory = realpathSync(mkdtempSync(join(tmpdir(), "wherry-installation-")));
+  executable = join(directory, "wherry");
+  [executed, printed] = [[], []];
+  mkdirSync(dataDir());
+  writeFileSync(executable, oldScript(), { mode: 0o755 });
+});
+afterEach(() => rmSync(directory, { recursive: true, force: true }));
+
+/** A process that has started. */
+async function boot(version: string, options: Partial<InstallationOptions> = {}) {
+  const node = new NodeInstallation({
+    dataDir: dataDir(),
+    version,
+    executable,
+    args: ["up"],
+    running: executable,
+    bootId: async () => "first boot",
+    uptimeMs: () => 0,
+    clock: realClock,
+    blocker: async () => undefined,
+    print: (line) => printed.push(line),
+    lock: async () => async () => {},
+    execute: (path) => executed.push(path),
+    ...options,
+  });
+  return { node, exitCode: await node.beforeStart(), attempt: (await node.handle({ type: "status" })).attempt };
+}
+
+function archiveOf(content: string | Buffer, name = "wherry"): Buffer {
+  const tree = mkdtempSync(join(directory, "wherry-"));
+  writeFileSync(join(tree, name), content);
+  return execFileSync("tar", ["-C", directory, "-cJf", "-", tree.slice(directory.length + 1)]);
+}
+
+async function stage(node: NodeInstallation, bytes: Buffer, sent = bytes) {
+  const archive = { sha256: createHash("sha256").update(bytes).digest("hex"), size: bytes.length };
+  await node.handle({ type: "write", ...archive, offset: 0, data: sent.toString("base64") });
+  return node.handle({ type: "stage", archive });
+}
+
+async function requestTrial(body: string, timeoutMs = 60_000): Promise<void> {
+  const { node } = await boot("0.2.0");
+  await stage(node, archiveOf(script("0.3.0", body)));
+  await node.handle({ type: "try", id: "1", version: "0.3.0", timeoutMs });
+}
+
+/** The state that a power cut leaves in this phase. */
+const cutPowerIn = (phase: string) =>
+  writeFileSync(attemptFile(), readFileSync(attemptFile(), "utf8").replace("requested", phase));
+
+test("a confirmed executable is installed, and the previous one can be restored once", async () => {
+  await requestTrial(confirms());
+  await boot("0.2.0");
+  expect([executed, readFileSync(executable, "utf8")]).toEqual([[executable], script("0.3.0", confirms())]);
+  const { node, attempt } = await boot("0.3.0");
+  expect(attempt?.phase).toBe("installed");
+
+  expect((await node.handle({ type: "stage" })).staged).toBe("0.2.0");
+  await node.handle({ type: "try", id: "2", version: "0.2.0", timeoutMs: 60_000 });
+  await boot("0.3.0");
+  expect(readFileSync(executable, "utf8")).toBe(oldScript());
+  expect((await (await boot("0.2.0")).node.handle({ type: "status" })).previous).toBeUndefined();
+});
+
+test.each([
+  ["crashes", "exit 3", 60_000, "exited with code 3"],
+  ["hangs", "exec sleep 60", 200, "was not healthy within 0.2 s"],
+])("the old version starts if the new one %s", async (_, body, timeoutMs, error) => {
+  await requestTrial(body, timeoutMs);
+  const { exitCode, attempt } = await boot("0.2.0");
+  expect(attempt).toMatchObject({ phase: "failed", error: expect.stringContaining(error) });
+  expect([exitCode, executed, readFileSync(executable, "utf8")]).toEqual([undefined, [], oldScript()]);
+});
+
+test("after a power cut during the trial, the new executable is not run again", async () => {
+  await requestTrial(`touch ${directory}/ran`);
+  cutPowerIn("trying");
+  expect((await boot("0.2.0")).attempt?.error).toContain("restarted while it was trying 0.3.0");
+  expect([existsSync(`${directory}/ran`), readFileSync(executable, "utf8")]).toEqual([false, oldScript()]);
+});
+
+test("after a power cut that follows the confirmation, the installation is finished", async () => {
+  await requestTrial("exit 1");
+  cutPowerIn("confirmed");
+  await boot("0.2.0");
+  expect([executed, readFileSync(executable, "utf8")]).toEqual([[executable], script("0.3.0", "exit 1")]);
+});
+
+test("damaged, foreign and outdated archives are rejected, and leave no files", async () => {
+  const { node } = await boot("0.2.0");
+  const good = archiveOf(script("0.3.0"));
+  await expect(stage(node, good, good.subarray(0, 50))).rejects.toThrow("the archive is damaged");
+  await expect(stage(node, good.subarray(0, 50))).rejects.toThrow("cannot unpack");
+  await expect(stage(node, archiveOf("text", "README"))).rejects.toThrow("cannot unpack");
+  await expect(stage(node, archiveOf("#!/bin/sh\necho hello"))).rejects.toThrow("is not Wherry");
+  await expect(stage(node, archiveOf(script("0.1.0")))).rejects.toThrow("does not support wherry upgrade");
+  expect(await realDisk.list(join(dataDir(), "upgrade"))).toEqual([]);
+});
+
+test("a node that forbids upgrades accepts no archive", async () => {
+  const { node } = await boot("0.2.0", { blocker: async () => "turned off" });
+  await expect(stage(node, archiveOf(script("0.3.0")))).rejects.toThrow("turned off");
+});
+
+test("an executable that is too old for the data directory does not start", async () => {
+  await requireVersion(realDisk, dataDir(), { release: "0.3.0", format: "new-things" });
+  await requireVersion(realDisk, dataDir(), { release: "0.2.0", format: "older-things" });
+  expect((await boot("0.2.0")).exitCode).toBe(2);
+  expect(printed.join()).toContain("the data uses new-things, which requires 0.3.0 or later");
+  expect((await boot("0.3.0")).exitCode).toBeUndefined();
+});
+
+test("an executable of the Debian package is left alone", async () => {
+  const packageFiles = join(directory, "wherry.list");
+  expect(await whyIrreplaceable(executable, packageFiles)).toBeUndefined();
+  writeFileSync(packageFiles, `/usr\n${executable}\n`);
+  expect(await whyIrreplaceable(executable, packageFiles)).toContain("Debian package");
+});
+
+test.skipIf(process.getuid?.() !== 0)("a full disk rejects an archive, and a trial (needs root)", async () => {
+  execFileSync("mount", ["-t", "tmpfs", "-o", "size=600m", "tmpfs", dataDir()]);
+  try {
+    await requestTrial(confirms());
+    execFileSync("mount", ["-o", "remount,size=64k", dataDir()]);
+    expect(() => writeFileSync(join(dataDir(), "filler"), Buffer.alloc(65_536))).toThrow("ENOSPC");
+    const { node, exitCode, attempt } = await boot("0.2.0");
+    expect([exitCode, attempt?.error]).toEqual([undefined, expect.stringContaining("ENOSPC")]);
+    expect(readFileSync(executable, "utf8")).toBe(oldScript());
+    await expect(stage(node, archiveOf(script("0.3.0")))).rejects.toThrow("but an upgrade needs");
+  } finally {
+    execFileSync("umount", [dataDir()]);
+  }
+});
+
+const installedText = () => readFileSync(executable, "utf8");
+const statusOf = (node: NodeInstallation) => node.handle({ type: "status" });
+const noLock = async () => async () => {};
+
+/** Replaces the executable as install.sh does. */
+function installManually(content: string): void {
+  writeFileSync(`${executable}.new`, content, { mode: 0o755 });
+  renameSync(`${executable}.new`, executable);
+}
+
+/** Installs 0.3.0, which has not started yet. The old version runs `oldBody` if it is started again. */
+async function upgrade(oldBody = "echo ready now; exec sleep 60"): Promise<void> {
+  writeFileSync(executable, script("0.2.0", oldBody));
+  await requestTrial(confirms());
+  await boot("0.2.0");
+  await updateRecord(realDisk, dataDir(), (record) => ({ ...record, executable, version: "0.3.0" }));
+  executed = [];
+}
+
+describe("a version on probation", () => {
+  /** Shortens the margin of the previous version's trial, and does not wait for the probation's end. */
+  const clock: Clock = {
+    ...realClock,
+    schedule: (ms, action) =>
+      ms === probationMs ? { cancel() {} } : realClock.schedule(ms < 10_000 ? 200 : ms, action),
+  };
+  /** Each process is abandoned without a clean stop, unless `stop` performs one. */
+  async function run(times: number, options: Partial<InstallationOptions> = {}, stop = (_: NodeInstallation) => {}) {
+    for (let count = 0; count < times && executed.length === 0; count++) {
+      const { node, exitCode } = await boot("0.3.0", { clock, ...options });
+      if (exitCode === undefined) await node.markReady();
+      stop(node);
+    }
+  }
+  const expectNewVersion = () => expect([executed, installedText()]).toEqual([[], script("0.3.0", confirms())]);
+
+  test("is rolled back after three crashes, and the cluster can read why", async () => {
+    await upgrade();
+    await run(3, {}, (node) => node.beforeExit(1));
+    expectNewVersion();
+    await run(1);
+    expect([executed, installedText()]).toEqual([[executable], expect.stringContaining("0.2.0")]);
+    const { node, attempt } = await boot("0.2.0");
+    expect(attempt).toMatchObject({ id: "1", phase: "failed", error: expect.stringContaining("crashed 3 times") });
+    expect((await statusOf(node)).previous).toBeUndefined();
+  });
+
+  let boots = 0;
+  const inUse = async (path: string) => (path === dataDir() ? Promise.reject(new Error("in use")) : async () => {});
+  test.each<[string, Partial<InstallationOptions>, (node: NodeInstallation) => void]>([
+    ["power cuts", { bootId: async () => `boot ${boots++}` }, () => {}],
+    ["stops by SIGTERM, even if it is then killed", {}, (node) => node.cancelRestart()],
+    ["exits for invalid settings", {}, (node) => node.beforeExit(2)],
+    ["starts of a second process", { lock: inUse }, () => {}],
+    ["crashes once upgrades are turned off", { blocker: async () => "turned off" }, () => {}],
+  ])("stays after %s", async (_, options, stop) => {
+    await upgrade();
+    await run(8, options, stop);
+    expectNewVersion();
+  });
+
+  test("has passed once it has stayed up", async () => {
+    await upgrade();
+    const passed: (() => void)[] = [];
+    const schedule: Clock["schedule"] = (_, action) => ({ cancel: () => {}, count: passed.push(action) });
+    await run(1, { clock: { ...realClock, schedule } });
+    for (const action of passed) action();
+    while (existsSync(join(dataDir(), "upgrade", "probation.json"))) await Bun.sleep(5);
+    await run(8);
+    expectNewVersion();
+  });
+
+  test.each(["exit 1", "echo ready now; exit 1"])("stays if the previous version fails too: %s", async (body) => {
+    await upgrade(body);
+    await run(4);
+    expectNewVersion();
+    expect(printed.join()).toContain("0.2.0 exited with code 1 too");
+  });
+
+  test.each([
+    ["stays if it starts again after the previous version has", true],
+    ["is rolled back if it cannot start although the previous version can", false],
+  ])("%s", async (_, recovers) => {
+    await upgrade();
+    for (let count = 0; count < 3; count++) await boot("0.3.0", { clock });
+    const { node } = await boot("0.3.0", { clock });
+    expectNewVersion();
+    if (recovers) await node.markReady();
+    await boot("0.3.0", { clock });
+    expect(installedText()).toContain(recovers ? "0.3.0" : "0.2.0");
+  });
+
+  test("does not roll back over a version that a user installs during the previous version's trial", async () => {
+    writeFileSync(join(directory, "fix"), script("0.3.1"), { mode: 0o755 });
+    await upgrade(`mv ${directory}/fix ${executable}; echo ready now; exec sleep 60`);
+    await run(4);
+    expect([executed, installedText()]).toEqual([[executable], script("0.3.1")]);
+  });
+
+  test("stays, and the previous version never runs, if the data needs the new one", async () => {
+    await upgrade(`touch ${directory}/ran`);
+    await requireVersion(realDisk, dataDir(), { release: "0.3.0", format: "new-things" });
+    await run(4);
+    expectNewVersion();
+    expect([existsSync(`${directory}/ran`), printed.join()]).toEqual([false, expect.stringContaining("new-things")]);
+    await expect(rollBackLocally(dataDir(), noLock)).rejects.toThrow("0.2.0 is too old");
+  });
+});
+
+test("one host is rolled back without the API, once, even if its executable is broken", async () => {
+  await upgrade();
+  await boot("0.3.0");
+  writeFileSync(executable, "#!/bin/sh\nexit 1\n");
+  expect(await rollBackLocally(dataDir(), noLock)).toEqual({ executable, from: "0.3.0", to: "0.2.0" });
+  expect(installedText()).toContain("0.2.0");
+  await expect(rollBackLocally(dataDir(), noLock)).rejects.toThrow("there is nothing to roll back");
+});
+
+/** The files that a release without the installation record leaves after it has installed 0.3.0. */
+function upgradeByEarlierRelease(from: string): void {
+  const files = join(dataDir(), "upgrade");
+  for (const name of ["previous", "next"]) mkdirSync(join(files, name), { recursive: true });
+  renameSync(executable, join(files, "previous/wherry"));
+  writeFileSync(join(files, "previous/wherry.json"), JSON.stringify({ version: from }));
+  writeFileSync(join(files, "next/wherry"), script("0.3.0"), { mode: 0o755 });
+  linkSync(join(files, "next/wherry"), executable);
+  writeFileSync(attemptFile(), JSON.stringify({ id: "1", phase: "confirmed", version: "0.3.0", timeoutMs: 1 }));
+}
+
+test("an agent is not rolled back alone to a release that lacks a stored format", async () => {
+  upgradeByEarlierRelease("0.1.5");
+  await updateRecord(realDisk, dataDir(), (record) => ({ ...record, executable }));
+  await realDisk.makeDirectory(join(dataDir(), agentStateFile, ".."));
+  writeFileSync(join(dataDir(), agentStateFile), "{}");
+  await expect(rollBackLocally(dataDir(), noLock)).rejects.toThrow("an agent cannot tell whether the cluster uses it");
+});
+
+test("what an earlier release left is recorded, and is not offered after a manual installation", async () => {
+  chmodSync(executable, 0o750);
+  upgradeByEarlierRelease("0.2.0");
+  expect((await statusOf((await boot("0.3.0")).node)).previous).toBe("0.2.0");
+  expect(statSync(executable).mode & 0o777).toBe(0o750);
+  expect((await readRecord(realDisk, dataDir()))?.earlierVersions).toEqual([
+    { version: "0.2.0", replacedBy: "0.3.0", executable: join(dataDir(), "upgrade/previous/wherry") },
+  ]);
+  installManually(script("0.4.0"));
+  expect((await statusOf((await boot("0.4.0")).node)).previous).toBeUndefined();
+});
+
+test("a trial soaks itself for a leader of an earlier release, and the record names the backup", async () => {
+  await requestTrial("");
+  cutPowerIn("trying");
+  const clock = { ...realClock, schedule: () => ({ cancel() {} }) };
+  const { node } = await boot("0.3.0", { clock, executable: join(dataDir(), "upgrade/next/wherry") });
+  await node.markReady();
+  expect((await node.handle({ type: "confirm", id: "1" })).attempt?.phase).toBe("trying");
+  const backup = { node: "s1", path: "/backup", passphraseFile: "/passphrase" };
+  await node.handle({ type: "confirm", id: "1", isSoaked: true, backup });
+  await boot("0.2.0");
+  await boot("0.3.0");
+  expect((await readRecord(realDisk, dataDir()))?.earlierVersions).toMatchObject([{ version: "0.2.0", backup }]);
+});
+
+test.each([
+  ["is still running", false],
+  ["has restarted", true],
+])("a node that shares its executable is upgraded if it %s, and can go back", async (_, hasRestarted) => {
+  const running = join(directory, "running");
+  linkSync(executable, running);
+  let { node } = await boot("0.2.0", { running });
+  await stage(node, archiveOf(script("0.3.0")));
+  installManually(oldScript());
+  expect((await statusOf(node)).blocker).toBeUndefined();
+  installManually(script("0.4.0"));
+  const request = { type: "try", id: "1", version: "0.3.0", timeoutMs: 60_000 } as const;
+  await expect(node.handle(request)).rejects.toThrow("was replaced after Wherry started");
+  installManually(script("0.3.0"));
+  if (hasRestarted) ({ node } = await boot("0.3.0"));
+  await node.handle(request);
+  const upgraded = await boot("0.3.0");
+  expect(upgraded.attempt).toMatchObject({ phase: "installed", isUntried: true });
+  expect((await upgraded.node.handle({ type: "stage" })).staged).toBe("0.2.0");
+});
+
+test("an archive or executable for another architecture is recognized and rejected", async () => {
+  const other = processArchitecture() === "amd64" ? "arm64" : "amd64";
+  const elf = Buffer.alloc(1 << 20);
+  elf.set([0x7f, 0x45, 0x4c, 0x46, 2, 1]);
+  elf.writeUInt16LE(architectureNames[other].elfMachine, 18);
+  const { node } = await boot("0.2.0");
+  const uploads = [elf, archiveOf(elf)].map((bytes) => ({
+    bytes,
+    sha256: createHash("sha256").update(bytes).digest("hex"),
+  }));
+  const keep = uploads.map(({ sha256 }) => sha256);
+  for (const { bytes, sha256 } of uploads)
+    await node.handle({ type: "write", sha256, size: bytes.length, offset: 0, keep, data: bytes.toString("base64") });
+  for (const sha256 of keep) expect((await node.handle({ type: "inspect", sha256 })).data).toBe(other);
+  for (const { bytes } of uploads) await expect(stage(node, bytes)).rejects.toThrow(`the archive is for ${other}`);
+  expect(installedText()).toBe(oldScript());
+});
+
+test.skipIf(process.getuid?.() !== 0)(
+  "an upgrade and a rollback keep the owner, mode and SELinux label (needs root)",
+  async () => {
+    const libc = await loadLibc();
+    const [path, name] = [Buffer.from(`${executable}\0`), Buffer.from("security.selinux\0")];
+    const label = Buffer.from("system_u:object_r:bin_t:s0\0");
+    chownSync(executable, 12, 34);
+    chmodSync(executable, 0o750);
+    expect(libc.setxattr(path, name, label, label.length, 0)).toBe(0);
+    const expectAttributes = (version: string) => {
+      const [value, { uid, gid, mode }] = [Buffer.alloc(label.length), statSync(executable)];
+      libc.getxattr(path, name, value, value.length);
+      expect([installedText(), value, uid, gid, mode & 0o777]).toEqual([
+        expect.stringContaining(version),
+        label,
+        12,
+        34,
+        0o750,
+      ]);
+    };
+    await upgrade();
+    expectAttributes("0.3.0");
+    await rollBackLocally(dataDir(), noLock);
+    expectAttributes("0.2.0");
+  },
+);

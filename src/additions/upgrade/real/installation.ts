@@ -1,0 +1,274 @@
+/** A node's side of an upgrade: stages, tries and installs an executable. DESIGN.md lists the phases. */
+import { realpath, stat } from "node:fs/promises";
+import { processArchitecture } from "../../../env/architecture.ts";
+import type { Clock } from "../../../env/clock.ts";
+import { describeError } from "../../../env/log.ts";
+import { realDisk } from "../../../env/real/fs/disk.ts";
+import { StatusError } from "../../../kinds/meta/status_error.ts";
+import { whyTooOld } from "../data_version.ts";
+import type { Installation, NodeRequest, NodeStatus } from "../node_protocol.ts";
+import { soakWithinMs } from "../status.ts";
+import { isSameFile, versionOf } from "./executable.ts";
+import { type Attempt, UpgradeFiles } from "./files.ts";
+import { type Next, Probation } from "./probation.ts";
+import { runTrial } from "./trial.ts";
+
+export interface InstallationOptions {
+  readonly dataDir: string;
+  readonly version: string;
+  /** The file that this process was started from, and its arguments. */
+  readonly executable: string;
+  readonly args: readonly string[];
+  /** A path that leads to the running executable, even after `executable` has been replaced. */
+  readonly running: string;
+  /** Changes when the host restarts. */
+  readonly bootId: () => Promise<string>;
+  /** Milliseconds since the host started. */
+  readonly uptimeMs: () => number;
+  /** Resolves to the reason why the executable must not be replaced, if there is one. */
+  readonly blocker: () => Promise<string | undefined>;
+  readonly clock: Clock;
+  readonly print: (line: string) => void;
+  /** Locks a directory against other processes, and resolves to the function that unlocks it. */
+  readonly lock: (directory: string) => Promise<() => Promise<void>>;
+  /** Replaces this process, keeping its ID. */
+  readonly execute: (executable: string, args: readonly string[]) => void;
+}
+
+/** Lets the response reach the leader before the node shuts down. */
+const responseMs = 200;
+
+export class NodeInstallation implements Installation {
+  readonly #options: InstallationOptions;
+  readonly #files: UpgradeFiles;
+  readonly #probation: Probation;
+  readonly #stopping = Promise.withResolvers<number>();
+  #attempt: Attempt | undefined;
+  #isTrial = false;
+  #readySinceMs: number | undefined;
+  #replacement: { readonly file: string; readonly version: Promise<string> } | undefined;
+  #isRestarting = false;
+  #queue: Promise<unknown> = Promise.resolve();
+
+  constructor(options: InstallationOptions) {
+    this.#options = options;
+    this.#files = new UpgradeFiles(options.dataDir);
+    this.#probation = new Probation(this.#files, options);
+  }
+
+  /** Resolves to the exit code when the node has to shut down. Call `afterShutdown` then. */
+  get stopping(): Promise<number> {
+    return this.#stopping.promise;
+  }
+
+  /** Never rejects. */
+  markReady(): Promise<void> {
+    this.#readySinceMs ??= this.#options.clock.monotonicMs();
+    return this.#probation.markReady();
+  }
+
+  /**
+   * Call this before the node starts. It continues an upgrade, which may replace the process. Resolves to an exit code
+   * if the node must not start.
+   */
+  async beforeStart(): Promise<number | undefined> {
+    const { dataDir, version, executable, print } = this.#options;
+    const tooOld = await whyTooOld(realDisk, dataDir, version);
+    if (tooOld !== undefined) {
+      print(`error: ${tooOld}`);
+      return 2;
+    }
+    const attempt = await this.#files.attempt();
+    this.#attempt = attempt;
+    this.#isTrial = executable === (await realpath(this.#files.next).catch(() => undefined));
+    if (this.#isTrial) {
+      this.#stopWithParent(process.ppid);
+      return undefined;
+    }
+    let next: Next = "start";
+    if (attempt !== undefined && isOpen(attempt)) next = await this.#locked(() => this.#continue(attempt));
+    if (next === "start") {
+      await this.#files.recordPrevious(executable, version).catch(() => undefined);
+      if (await this.#probation.load()) next = await this.#locked(() => this.#probation.beforeStart());
+    }
+    if (next === "execute") this.#options.execute(executable, this.#options.args);
+    return next === "start" ? undefined : 0;
+  }
+
+  /** A second "wherry up" must not mistake a running trial for an interrupted one. */
+  async #locked(action: () => Promise<Next>): Promise<Next> {
+    const unlock = await this.#options.lock(this.#files.directory).catch((error: unknown) => {
+      if (error instanceof Error && "code" in error && error.code === "ENOSPC") return async () => {};
+      throw error;
+    });
+    return action().finally(unlock);
+  }
+
+  /** Call this when the node has shut down and released its locks. */
+  afterShutdown(): void {
+    if (!this.#isRestarting) return;
+    this.#probation.markStopped();
+    this.#options.execute(this.#options.executable, this.#options.args);
+  }
+
+  /** Call this when the process exits. Code 2 means invalid settings or a removed node, which is not a crash. */
+  beforeExit(code: number): void {
+    if (code === 0 || code === 2) this.#probation.markStopped();
+  }
+
+  /** Call this on SIGTERM, so that the process exits. A requested trial then begins at the next start. */
+  cancelRestart(): void {
+    this.#isRestarting = false;
+    this.#probation.markStopped();
+  }
+
+  async #continue(attempt: Attempt): Promise<Next> {
+    const { version, executable, args, clock, print } = this.#options;
+    const files = this.#files;
+    if (attempt.version === version) {
+      const isUntried = attempt.phase === "requested";
+      await files
+        .completeInstallation(executable, version, isUntried)
+        .catch((error: unknown) => print(`warning: cannot complete the installation: ${describeError(error)}`));
+      await this.#probation.begin();
+      await this.#finish({ ...attempt, phase: "installed", isUntried });
+      return "start";
+    }
+    let isInterrupted = false;
+    try {
+      if (attempt.phase === "trying") throw new Error(`the node was restarted while it was trying ${attempt.version}`);
+      if ((await files.staged())?.version !== attempt.version) throw new Error("the staged executable is missing");
+      if (attempt.phase === "requested") {
+        await files.saveAttempt({ ...attempt, phase: "trying" });
+        print(`trying Wherry ${attempt.version}; if it does not become healthy, ${version} starts again`);
+        const result = await runTrial(files.next, args, attempt.timeoutMs, clock);
+        isInterrupted = result.isInterrupted;
+        if ((await files.attempt())?.phase !== "confirmed")
+          throw new Error(`version ${attempt.version} ${result.outcome}; see the node's log`);
+      }
+      await files.install(executable, version).catch((error: unknown) => {
+        throw new Error(`cannot replace ${executable}: ${describeError(error)}`);
+      });
+      print(`installed Wherry ${attempt.version} as ${executable}`);
+      return isInterrupted ? "exit" : "execute";
+    } catch (error) {
+      print(`the upgrade failed, so this node stays on Wherry ${version}: ${describeError(error)}`);
+      await this.#finish({ ...attempt, phase: "failed", error: describeError(error) });
+      return isInterrupted ? "exit" : "start";
+    }
+  }
+
+  /** On a full disk the result is not saved, and the next start reaches the same result again. */
+  async #finish(attempt: Attempt): Promise<void> {
+    this.#attempt = attempt;
+    await this.#files.discard().catch(() => undefined);
+    await this.#files.saveAttempt(attempt).catch(() => undefined);
+  }
+
+  /** Without its supervisor, a trial would keep the data directory locked against the installed executable. */
+  #stopWithParent(parent: number): void {
+    this.#options.clock.schedule(500, () => {
+      if (process.ppid === parent) this.#stopWithParent(parent);
+      else this.#stopping.resolve(1);
+    });
+  }
+
+  async handle(request: NodeRequest): Promise<NodeStatus> {
+    try {
+      if (request.type === "status") return await this.#status();
+      const done = this.#queue.then(() => this.#perform(request));
+      this.#queue = done.catch(() => undefined);
+      const data = await done;
+      return { ...(await this.#status()), ...(data === undefined ? {} : { data }) };
+    } catch (error) {
+      throw new StatusError(422, "UpgradeRejected", describeError(error));
+    }
+  }
+
+  async #perform(request: Exclude<NodeRequest, { type: "status" }>): Promise<string | undefined> {
+    const files = this.#files;
+    const attempt = this.#attempt;
+    const isBusy = attempt !== undefined && isOpen(attempt);
+    if (request.type === "read") return files.readChunk(request.sha256, request.offset);
+    if (request.type === "inspect") return files.architectureOf(request.sha256);
+    if (request.type === "discard") return void (isBusy || (await files.discard()));
+    if (request.type === "confirm") {
+      if (!this.#isTrial || attempt?.id !== request.id) throw new Error("this node is not trying that upgrade");
+      const nowMs = this.#options.clock.monotonicMs();
+      if (request.isSoaked === true || nowMs - (this.#readySinceMs ?? nowMs) >= soakWithinMs(attempt.timeoutMs))
+        await this.#stopAfter({ ...attempt, phase: "confirmed", backup: request.backup });
+      return undefined;
+    }
+    if (request.type === "try" && attempt?.id === request.id) return undefined;
+    const blocker =
+      isBusy || this.#isTrial ? "this node is still trying another version" : await this.#options.blocker();
+    if (blocker !== undefined) throw new Error(blocker);
+    if (request.type === "try") {
+      const { id, version, timeoutMs } = request;
+      if ((await files.staged())?.version !== version) throw new Error(`version ${version} is not staged`);
+      const replacement = await this.#replacementVersion();
+      if (replacement !== undefined && replacement !== version) throw new Error(this.#wasReplaced());
+      await this.#stopAfter({ id, version, timeoutMs, phase: "requested" });
+      this.#isRestarting = true;
+      return undefined;
+    }
+    try {
+      if (request.type === "write") await files.writeChunk(request);
+      else await this.#stage(request);
+    } catch (error) {
+      await files.discard();
+      throw error;
+    }
+    return undefined;
+  }
+
+  async #stage({ archive }: Extract<NodeRequest, { type: "stage" }>): Promise<void> {
+    const { version } = await this.#files.stage(archive);
+    const tooOld = await whyTooOld(realDisk, this.#options.dataDir, version);
+    if (tooOld !== undefined) throw new Error(tooOld);
+    const { executable, running, version: own } = this.#options;
+    if (archive === undefined || version === own) return;
+    await this.#files.keepOutgoing((await isSameFile(executable, running)) ? executable : running, own);
+  }
+
+  /** The installed file's version, if it is not the running one. A user or another node on this host replaced it. */
+  async #replacementVersion(): Promise<string | undefined> {
+    const { executable, running, version } = this.#options;
+    if (await isSameFile(executable, running)) return undefined;
+    const found = await stat(executable).catch(() => undefined);
+    const file = `${found?.ino} ${found?.ctimeMs}`;
+    if (this.#replacement?.file !== file)
+      this.#replacement = { file, version: versionOf(executable).catch(() => "unknown") };
+    const installed = await this.#replacement.version;
+    return installed === version ? undefined : installed;
+  }
+
+  #wasReplaced(): string {
+    return `${this.#options.executable} was replaced after Wherry started; restart Wherry there first`;
+  }
+
+  async #stopAfter(attempt: Attempt): Promise<void> {
+    await this.#files.saveAttempt(attempt);
+    this.#attempt = attempt;
+    this.#options.clock.schedule(responseMs, () => this.#stopping.resolve(0));
+  }
+
+  async #status(): Promise<NodeStatus> {
+    const { version } = this.#options;
+    const blocker = this.#isTrial ? "it is still trying another version; wait a moment" : await this.#options.blocker();
+    const replacement = blocker === undefined ? await this.#replacementVersion() : undefined;
+    return {
+      version,
+      isReady: this.#readySinceMs !== undefined,
+      architecture: processArchitecture(),
+      blocker: replacement === undefined ? blocker : this.#wasReplaced(),
+      replacement,
+      staged: (await this.#files.staged())?.version,
+      previous: (await this.#files.previous(version))?.version,
+      crashes: this.#probation.crashes,
+      attempt: this.#attempt,
+    };
+  }
+}
+
+const isOpen = ({ phase }: Attempt) => phase !== "installed" && phase !== "failed";

@@ -1,0 +1,183 @@
+/** Returns a node to its previous version if a new one keeps crashing. DESIGN.md describes the rules. */
+import { rmSync } from "node:fs";
+import { rm } from "node:fs/promises";
+import { join } from "node:path";
+import { z } from "zod";
+import type { Clock } from "../../../env/clock.ts";
+import { describeError } from "../../../env/log.ts";
+import { realDisk } from "../../../env/real/fs/disk.ts";
+import { versionOf } from "./executable.ts";
+import { readJson, type UpgradeFiles, writeJson } from "./files.ts";
+import { installPrevious, stagePrevious } from "./rollback.ts";
+import { runTrial } from "./trial.ts";
+
+/** A version that stays up for this long after it is ready has passed. */
+export const probationMs = 600_000;
+const crashLimit = 3;
+/** The previous version must outlive the new one by this much. */
+const marginMs = 5000;
+const readyTimeoutMs = 180_000;
+
+/** The process's next action: start the node, execute the installed file, or exit. */
+export type Next = "start" | "execute" | "exit";
+
+const State = z.object({
+  version: z.string(),
+  /** `afterMs` is the time from one start to the next, so it is an upper bound. */
+  crashes: z.array(z.object({ afterMs: z.number(), wasReady: z.boolean() })),
+  /** The previous version has started where this one could not. */
+  previousStarts: z.boolean().optional(),
+});
+type State = z.infer<typeof State>;
+
+/** Exists while the node runs. A clean stop deletes it, which also works on a full disk. */
+const Run = z.object({ bootId: z.string(), startedMs: z.number(), wasReady: z.boolean() });
+type Run = z.infer<typeof Run>;
+
+export interface ProbationOptions {
+  readonly dataDir: string;
+  readonly version: string;
+  readonly executable: string;
+  readonly args: readonly string[];
+  readonly bootId: () => Promise<string>;
+  readonly uptimeMs: () => number;
+  readonly blocker: () => Promise<string | undefined>;
+  readonly lock: (directory: string) => Promise<() => Promise<void>>;
+  readonly clock: Clock;
+  readonly print: (line: string) => void;
+}
+
+/** No method rejects, because a node must also start on a full disk. */
+export class Probation {
+  readonly #files: UpgradeFiles;
+  readonly #options: ProbationOptions;
+  readonly #statePath: string;
+  readonly #runPath: string;
+  #state: State | undefined;
+  #run: Run | undefined;
+
+  constructor(files: UpgradeFiles, options: ProbationOptions) {
+    this.#files = files;
+    this.#options = options;
+    this.#statePath = join(files.directory, "probation.json");
+    this.#runPath = join(files.directory, "running.json");
+  }
+
+  get crashes(): number | undefined {
+    return this.#state?.crashes.length;
+  }
+
+  /** Call this when an upgrade has installed this version. */
+  async begin(): Promise<void> {
+    await this.#end();
+    if ((await this.#files.previous(this.#options.version)) !== undefined)
+      await this.#save({ version: this.#options.version, crashes: [] });
+  }
+
+  /** Resolves to true if this version is on probation. */
+  async load(): Promise<boolean> {
+    const state = await readJson(this.#statePath, State);
+    this.#state = state?.version === this.#options.version ? state : undefined;
+    return this.#state !== undefined;
+  }
+
+  /** Counts a crash of the last run, and rolls back after too many. */
+  async beforeStart(): Promise<Next> {
+    const { dataDir, lock, uptimeMs } = this.#options;
+    const unlock = await lock(dataDir).catch(() => undefined);
+    // The last run has not ended, so this process is about to fail for that reason.
+    if (unlock === undefined || this.#state === undefined) return "start";
+    await unlock();
+    const [last, bootId] = [await readJson(this.#runPath, Run), await this.#options.bootId()];
+    await rm(this.#runPath, { force: true }).catch(() => undefined);
+    if (last?.bootId === bootId) {
+      const crash = { afterMs: Math.min(uptimeMs() - last.startedMs, probationMs), wasReady: last.wasReady };
+      await this.#save({ ...this.#state, crashes: [...this.#state.crashes, crash] });
+    }
+    const next = this.#state.crashes.length < crashLimit ? "start" : await this.#rollBack(this.#state);
+    if (next === "start") await this.#saveRun({ bootId, startedMs: uptimeMs(), wasReady: false });
+    return next;
+  }
+
+  async markReady(): Promise<void> {
+    const [state, run] = [this.#state, this.#run];
+    if (state === undefined || run === undefined || run.wasReady) return;
+    this.#options.clock.schedule(probationMs, () => void this.#end());
+    // This start succeeded, so the cause of the failed ones was not the executable.
+    const crashes = state.crashes.filter(({ wasReady }) => wasReady);
+    await Promise.all([this.#save({ version: state.version, crashes }), this.#saveRun({ ...run, wasReady: true })]);
+  }
+
+  /** Synchronous, because the process may be exiting. */
+  markStopped(): void {
+    if (this.#run === undefined) return;
+    this.#run = undefined;
+    this.#removeRun();
+  }
+
+  async #rollBack(state: State): Promise<Next> {
+    const { dataDir, version, executable, args, clock, print } = this.#options;
+    const { crashes } = state;
+    const reason = `version ${version} crashed ${crashes.length} times soon after it started`;
+    try {
+      const blocker = await this.#options.blocker();
+      if (blocker !== undefined) throw new Error(blocker);
+      const previous = await stagePrevious(this.#files, dataDir, version);
+      print(`${reason}; trying the previous version, ${previous}`);
+      const provingMs = Math.max(...crashes.map(({ afterMs }) => afterMs)) + marginMs;
+      const result = await runTrial(this.#files.next, args, readyTimeoutMs, clock, provingMs);
+      if (result.isInterrupted) return "exit";
+      if (!result.isProven) throw new Error(`${previous} ${result.outcome} too, so the cause is not the new version`);
+      if (crashes.at(-1)?.wasReady === false && state.previousStarts !== true) {
+        // A port or a disk may have become available just before the trial.
+        print(`Wherry ${previous} starts; trying ${version} once more`);
+        await this.#files.discard();
+        await this.#save({ version, crashes: crashes.slice(1 - crashLimit), previousStarts: true });
+        return "start";
+      }
+      // The trial can take ten minutes, in which a user may have installed a fix.
+      const installed = await versionOf(executable).catch(() => version);
+      if (installed !== version && installed !== previous) {
+        print(`${reason}, but ${installed} was installed meanwhile; starting it`);
+        await this.#files.discard();
+        await this.#end();
+        return "execute";
+      }
+      await installPrevious(this.#files, { dataDir, version, executable, reason });
+      print(`rolled back to Wherry ${previous}, because ${reason}`);
+      await this.#end();
+      return "execute";
+    } catch (error) {
+      print(`${reason}, but it is not rolled back: ${describeError(error)}`);
+      await this.#files.discard().catch(() => undefined);
+      await this.#save({ version, crashes: [] });
+      return "start";
+    }
+  }
+
+  async #save(state: State): Promise<void> {
+    this.#state = state;
+    await writeJson(this.#statePath, state).catch(() => undefined);
+  }
+
+  async #saveRun(run: Run): Promise<void> {
+    this.#run = run;
+    await writeJson(this.#runPath, run).catch(() => undefined);
+    // The node was stopped during the write.
+    if (this.#run === undefined) this.#removeRun();
+  }
+
+  #removeRun(): void {
+    try {
+      rmSync(this.#runPath, { force: true });
+    } catch {
+      // The stop then counts as a crash, but the previous version cannot be staged on such a disk either.
+    }
+  }
+
+  async #end(): Promise<void> {
+    [this.#state, this.#run] = [undefined, undefined];
+    this.#removeRun();
+    await realDisk.remove(this.#statePath).catch(() => undefined);
+  }
+}

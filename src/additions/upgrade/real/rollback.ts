@@ -1,0 +1,92 @@
+/** Returns one node to its previous executable without the cluster. */
+import { storedFormats } from "../../../client/stored_formats.ts";
+import { realDisk } from "../../../env/real/fs/disk.ts";
+import { isOlderRelease } from "../../../lib/version.ts";
+import { readRecord } from "../../installation/record.ts";
+import { agentStateFile } from "../../wherry_api/cluster/agent_state.ts";
+import { whyTooOld } from "../data_version.ts";
+import { versionOf, whyIrreplaceable } from "./executable.ts";
+import { UpgradeFiles } from "./files.ts";
+
+/** Stages the version that `version` replaced, and resolves to it. Rejects if it is gone, or too old for the data. */
+export async function stagePrevious(files: UpgradeFiles, dataDir: string, version: string): Promise<string> {
+  const previous = (await files.previous(version))?.version;
+  if (previous === undefined)
+    throw new Error(
+      `there is nothing to roll back: ${dataDir} has no executable that wherry upgrade replaced with ${version}`,
+    );
+  await rejectIfTooOld(files, dataDir, version);
+  await files.discard();
+  const staged = (await files.stage(undefined)).version;
+  if (staged !== previous) throw new Error(`the saved executable is ${staged}, not ${previous}; install it manually`);
+  return previous;
+}
+
+async function rejectIfTooOld(files: UpgradeFiles, dataDir: string, version: string): Promise<void> {
+  const { version: previous = version, backup } = (await files.previous(version)) ?? {};
+  const tooOld = await whyTooOld(realDisk, dataDir, previous);
+  const where = backup === undefined ? "" : `. The backup from before the upgrade is ${backup.path} on ${backup.node}`;
+  if (tooOld !== undefined) throw new Error(tooOld + where);
+  // Only servers record which formats the cluster has used.
+  const [unknown] = Object.entries(storedFormats).find(([, release]) => isOlderRelease(previous, release)) ?? [];
+  if (unknown !== undefined && (await realDisk.exists(`${dataDir}/${agentStateFile}`)))
+    throw new Error(
+      `Wherry ${previous} does not understand ${unknown}, and an agent cannot tell whether the cluster uses it; roll back the cluster with "wherry upgrade --rollback"`,
+    );
+}
+
+interface Rollback {
+  readonly dataDir: string;
+  readonly version: string;
+  readonly executable: string;
+  /** Reported to the cluster as the result of the upgrade on this node. */
+  readonly reason: string;
+}
+
+/** Installs what `stagePrevious` staged. */
+export async function installPrevious(files: UpgradeFiles, { dataDir, version, executable, reason }: Rollback) {
+  // A server that has run since the staging may have learnt of a newer format.
+  await rejectIfTooOld(files, dataDir, version);
+  // An earlier release deletes the staged file on a leader's request, even if it runs from that file.
+  await files.stage(undefined);
+  await files.install(executable, version);
+  // The rollback has happened, so a full disk must not make it look failed.
+  await files.discard().catch(() => undefined);
+  const attempt = await files.attempt();
+  if (attempt !== undefined)
+    await files.saveAttempt({ ...attempt, phase: "failed", error: reason }).catch(() => undefined);
+}
+
+export interface LocalRollback {
+  readonly executable: string;
+  readonly from: string;
+  readonly to: string;
+}
+
+/** `wherry upgrade --rollback --local`. A running node continues with its version until it is restarted. */
+export async function rollBackLocally(
+  dataDir: string,
+  lock: (directory: string) => Promise<() => Promise<void>>,
+): Promise<LocalRollback> {
+  const files = new UpgradeFiles(dataDir);
+  const executable = (await readRecord(realDisk, dataDir))?.executable;
+  if (executable === undefined)
+    throw new Error(`cannot read a node's installation record in ${dataDir}; run this as root, or set --data-dir`);
+  if (!(await realDisk.exists(files.directory)))
+    throw new Error(`there is nothing to roll back: wherry upgrade has not changed the node in ${dataDir}`);
+  const blocker = await whyIrreplaceable(executable);
+  if (blocker !== undefined) throw new Error(blocker);
+  const unlock = await lock(files.directory).catch((cause: unknown) => {
+    throw new Error("cannot lock the node, which may be trying another version; wait for that, or stop it", { cause });
+  });
+  try {
+    // The installed executable may be too broken to report its version.
+    const from = await versionOf(executable).catch(async () => (await readRecord(realDisk, dataDir))?.version ?? "");
+    const to = await stagePrevious(files, dataDir, from);
+    const reason = 'a user ran "wherry upgrade --rollback --local"';
+    await installPrevious(files, { dataDir, version: from, executable, reason });
+    return { executable, from, to };
+  } finally {
+    await unlock();
+  }
+}

@@ -1,0 +1,36 @@
+/** Connects a `NodeInstallation` to the running process. */
+import { readFile } from "node:fs/promises";
+import { uptime } from "node:os";
+import { realClock } from "../../../env/real/clock.ts";
+import { whyIrreplaceable } from "./executable.ts";
+import { type InstallationOptions, NodeInstallation } from "./installation.ts";
+
+interface ProcessOptions extends Pick<InstallationOptions, "dataDir" | "version" | "print" | "lock"> {
+  /** Why the settings forbid an upgrade, if they do. */
+  readonly forbidden: (isCompiled: boolean) => string | undefined;
+}
+
+export function installationOfProcess({ forbidden, ...options }: ProcessOptions): NodeInstallation {
+  const executable = process.execPath;
+  const installation = new NodeInstallation({
+    ...options,
+    executable,
+    args: process.argv.slice(2),
+    running: "/proc/self/exe",
+    bootId,
+    uptimeMs: () => uptime() * 1000,
+    clock: realClock,
+    blocker: async () => forbidden(import.meta.url.includes("$bunfs")) ?? whyIrreplaceable(executable),
+    execute: (path, args) => process.execve?.(path, [path, ...args], process.env),
+  });
+  process.on("exit", (code) => installation.beforeExit(code));
+  return installation;
+}
+
+/** A system container shares the kernel's boot ID with its host, so the start time of process 1 is part of it. */
+async function bootId(): Promise<string> {
+  const read = (path: string) => readFile(path, "utf8").catch(() => "");
+  const init = await read("/proc/1/stat");
+  const startTime = init.slice(init.lastIndexOf(")") + 2).split(" ")[19] ?? "";
+  return `${(await read("/proc/sys/kernel/random/boot_id")).trim()} ${startTime}`;
+}

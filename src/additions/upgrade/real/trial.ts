@@ -1,0 +1,67 @@
+/** Runs another version as a child of the installed one, until it exits or its time is up. */
+import { spawn } from "node:child_process";
+import { createInterface } from "node:readline";
+import type { Clock } from "../../../env/clock.ts";
+import { describeError } from "../../../env/log.ts";
+
+/** The time that the child has to shut down before it is killed. */
+const killAfterMs = 20_000;
+
+export interface TrialResult {
+  /** How the child ended, to follow "the new version". */
+  readonly outcome: string;
+  /** True if this process was told to stop. */
+  readonly isInterrupted: boolean;
+  /** True if the child became ready, and ran for `provingMs`. */
+  readonly isProven: boolean;
+}
+
+export async function runTrial(
+  executable: string,
+  args: readonly string[],
+  timeoutMs: number,
+  clock: Clock,
+  /** Given if no leader confirms the trial: the time from its start for which the child must run to pass. */
+  provingMs?: number,
+): Promise<TrialResult> {
+  const ended = Promise.withResolvers<string>();
+  let [isInterrupted, isLate, isProven] = [false, false, false];
+  const startedMs = clock.monotonicMs();
+  const child = spawn(executable, args, { stdio: ["ignore", provingMs === undefined ? "inherit" : "pipe", "inherit"] });
+  child.on("error", (error) => ended.resolve(`could not be started (${describeError(error)})`));
+  child.on("exit", (code, signal) => ended.resolve(signal ? `was killed by ${signal}` : `exited with code ${code}`));
+  const stop = () => {
+    child.kill("SIGTERM");
+    timers.push(clock.schedule(killAfterMs, () => child.kill("SIGKILL")));
+  };
+  const timers = [
+    clock.schedule(timeoutMs, () => {
+      isLate = true;
+      stop();
+    }),
+  ];
+  // Every release prints this line, so it also works for one that knows nothing of this trial.
+  if (provingMs !== undefined && child.stdout !== null)
+    createInterface({ input: child.stdout }).on("line", (line) => {
+      console.log(line);
+      if (!line.startsWith("ready ") || isLate) return;
+      timers[0]?.cancel();
+      const pass = () => {
+        isProven = true;
+        stop();
+      };
+      timers.push(clock.schedule(Math.max(0, startedMs + provingMs - clock.monotonicMs()), pass));
+    });
+  const interrupt = () => {
+    isInterrupted = true;
+    stop();
+  };
+  const ignore = () => {};
+  process.on("SIGTERM", interrupt).on("SIGINT", interrupt).on("SIGHUP", ignore);
+  const outcome = await ended.promise;
+  process.off("SIGTERM", interrupt).off("SIGINT", interrupt).off("SIGHUP", ignore);
+  child.stdout?.destroy();
+  for (const timer of timers) timer.cancel();
+  if (isInterrupted) return { outcome: "was stopped before it was confirmed", isInterrupted, isProven: false };
+  return { outcome: isLate ? `was not healthy within ${timeoutMs / 1000} s` : outcome, isInterrupted, isProven };
+}

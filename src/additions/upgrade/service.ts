@@ -1,0 +1,77 @@
+/** Accepts an archive, checks every node and records the upgrade, which the leader then performs. */
+import { rfc3339, sleep } from "../../env/clock.ts";
+import { type Random, uuid } from "../../env/random.ts";
+import type { UpgradeCluster } from "./cluster.ts";
+import { planRollback, planUpgrade, rejected } from "./plan.ts";
+import { defaultSoakSeconds, isRunning, type NodeProgress, type Upgrade, type UpgradeService } from "./status.ts";
+
+/** Keeps a node that is down from delaying the overview. */
+const statusTimeoutMs = 1500;
+
+export function upgradeService(cluster: UpgradeCluster, random: Random): UpgradeService {
+  const loadIdle = async () => {
+    const stored = await cluster.load();
+    if (stored.upgrade === undefined || !isRunning(stored.upgrade)) return stored;
+    throw rejected('another upgrade is in progress: follow it with "wherry upgrade --wait"');
+  };
+  return {
+    async overview() {
+      const { upgrade } = await cluster.load();
+      return upgrade === undefined ? {} : { upgrade: await withLaterRollbacks(cluster, upgrade) };
+    },
+
+    async upload({ node = cluster.nodeName, ...chunk }) {
+      await loadIdle();
+      await cluster.call({ name: node, role: "server" }, { type: "write", ...chunk });
+      return { node };
+    },
+
+    async start(request, user) {
+      const { upgrade: last, revision } = await loadIdle();
+      const { archive, otherArchives, timeoutSeconds, soakSeconds = defaultSoakSeconds, skipBackup } = request;
+      try {
+        if (!skipBackup && cluster.backUp === undefined)
+          throw rejected("Wherry cannot back up an external etcd: run etcdctl snapshot save, then pass --skip-backup");
+        const upgrade: Upgrade = {
+          id: uuid(random),
+          clusterId: cluster.clusterId(),
+          ...(archive === undefined
+            ? await planRollback(cluster, last)
+            : { ...(await planUpgrade(cluster, archive.node, [archive, ...otherArchives], last)), soakSeconds }),
+          phase: skipBackup ? "staging" : "backup",
+          timeoutSeconds,
+          startedBy: user,
+          startedAt: rfc3339(cluster.clock.now()),
+        };
+        if (await cluster.save(upgrade, revision)) return upgrade;
+      } catch (error) {
+        // Another client's upgrade may have started meanwhile, and may need the archive.
+        if (archive !== undefined)
+          await loadIdle()
+            .then(() => cluster.call({ name: archive.node, role: "server" }, { type: "discard" }))
+            .catch(() => undefined);
+        throw error;
+      }
+      throw rejected('another upgrade has just started: follow it with "wherry upgrade --wait"');
+    },
+  };
+}
+
+/** A node can roll itself back after the upgrade has ended, which the stored state does not show. */
+async function withLaterRollbacks(cluster: UpgradeCluster, upgrade: Upgrade): Promise<Upgrade> {
+  if (isRunning(upgrade) || upgrade.archive === undefined) return upgrade;
+  const finished = new AbortController();
+  const late = sleep(cluster.clock, statusTimeoutMs, finished.signal).then(() => undefined);
+  const errors: string[] = [];
+  const check = async (node: NodeProgress): Promise<NodeProgress> => {
+    if (node.state !== "done") return node;
+    const status = await Promise.race([cluster.call(node, { type: "status" }), late]).catch(() => undefined);
+    if (status?.attempt?.id !== upgrade.id || status.attempt.phase !== "failed") return node;
+    errors.push(`node "${node.name}": rolled back to ${node.from}: ${status.attempt.error}`);
+    return { ...node, state: "failed" };
+  };
+  const nodes = await Promise.all(upgrade.nodes.map(check));
+  finished.abort();
+  if (errors.length === 0) return upgrade;
+  return { ...upgrade, nodes, phase: "failed", error: [upgrade.error ?? [], errors.sort()].flat().join("; ") };
+}

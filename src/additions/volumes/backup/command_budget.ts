@@ -1,0 +1,77 @@
+/** The time that the backup commands of one namespace may take on a node. The commands run one after another. */
+import type { Clock, Timer } from "../../../env/clock.ts";
+import { type PodSettings, podAnnotations } from "./pod_settings.ts";
+
+export const defaultCommandLimitMs = 8 * 3_600_000;
+
+interface RunningCommand {
+  /** The command's own timeout expires when the namespace has used this much. */
+  readonly untilUsedMs: number;
+  expire(): void;
+}
+
+export class CommandBudget {
+  readonly #clock: Clock;
+  readonly #limitMs: number;
+  #usedMs = 0;
+  #command: RunningCommand | undefined;
+  #counting: { readonly sinceMs: number; readonly timer: Timer } | undefined;
+
+  constructor(clock: Clock, limitMs = defaultCommandLimitMs) {
+    this.#clock = clock;
+    this.#limitMs = limitMs;
+  }
+
+  /** Why no command can start, or undefined if one can. */
+  whySpent(): string | undefined {
+    return this.#usedMs < this.#limitMs ? undefined : `was not run, because ${this.#describeLimit()}`;
+  }
+
+  /**
+   * Counts the time until the returned function is called. `onTimeout` receives the end of a sentence about the
+   * command.
+   */
+  start({ timeoutMs }: PodSettings, onTimeout: (reason: string) => void): () => void {
+    const isOwnTimeout = this.#usedMs + timeoutMs < this.#limitMs;
+    const reason = isOwnTimeout
+      ? `did not finish within ${timeoutMs / 1000}s: raise ${podAnnotations.timeout}`
+      : `was stopped, because ${this.#describeLimit()}`;
+    const untilUsedMs = Math.min(this.#usedMs + timeoutMs, this.#limitMs);
+    const command = { untilUsedMs, expire: () => onTimeout(reason) };
+    this.#command = command;
+    this.#resume();
+    return () => {
+      if (this.#command !== command) return;
+      this.#pause();
+      this.#command = undefined;
+    };
+  }
+
+  /** The time for which a command waits for Wherry does not count. */
+  async excluding(waiting: Promise<void>): Promise<void> {
+    this.#pause();
+    try {
+      await waiting;
+    } finally {
+      this.#resume();
+    }
+  }
+
+  #resume(): void {
+    if (this.#command === undefined) return;
+    const timer = this.#clock.schedule(Math.max(0, this.#command.untilUsedMs - this.#usedMs), this.#command.expire);
+    this.#counting = { sinceMs: this.#clock.monotonicMs(), timer };
+  }
+
+  #pause(): void {
+    if (this.#counting === undefined) return;
+    this.#counting.timer.cancel();
+    this.#usedMs += this.#clock.monotonicMs() - this.#counting.sinceMs;
+    this.#counting = undefined;
+  }
+
+  #describeLimit(): string {
+    const advice = "make them faster, or have an administrator raise --command-limit";
+    return `the backup commands of its namespace have run for ${this.#limitMs / 1000}s: ${advice}`;
+  }
+}

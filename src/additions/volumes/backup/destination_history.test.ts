@@ -1,0 +1,65 @@
+import { describe, expect, test } from "bun:test";
+import { Client } from "../../../client/client.ts";
+import { configMapKind } from "../../../kinds/core/config_map.ts";
+import { namespaceKind } from "../../../kinds/core/namespace.ts";
+import { persistentVolumeKind } from "../../../kinds/core/persistent_volume.ts";
+import { VirtualClock } from "../../../sim/clock.ts";
+import { SimulatedDisk } from "../../../sim/devices/disk.ts";
+import { FakeApi } from "../../../sim/fake_api.ts";
+import { SeededRandom } from "../../../sim/random.ts";
+import { TestBucket, testAccess } from "../../backup/bucket.test_support.ts";
+import { backupName, ownerOf } from "../../backup/names.ts";
+import { destinationAt, scheduleObject } from "../../backup/schedule.ts";
+import { backupStatusAnnotation } from "../../wherry_api/storage/volume_backup.ts";
+import { checkDestination, recordBackup } from "./destination_history.ts";
+import { lastGoodBackups } from "./last_good.ts";
+import { ensurePassword } from "./password.ts";
+import { repositoryName } from "./repository.ts";
+
+const archiveOf = (day: number, cluster = "ours") => backupName(day * 86_400_000, ownerOf(cluster, "1", "nightly"));
+
+describe.each(["/backups", "s3://harbour"])("%s", (to) => {
+  async function setUp() {
+    const random = new SeededRandom(1);
+    const client = new Client(new FakeApi(new VirtualClock(), random));
+    await client.create(namespaceKind, { metadata: { name: "kube-system" } });
+    const repository = repositoryName(await ensurePassword(client, random));
+    const [disk, bucket] = [new SimulatedDisk({ random }), new TestBucket()];
+    await disk.makeDirectory(`/backups/${repository}`);
+    const destination = destinationAt(to, testAccess, { disk, httpClient: bucket.httpClient });
+    const put = async (name: string) =>
+      to === "/backups" ? disk.writeFileAtomic(`${to}/${name}`, new Uint8Array(1)) : bucket.put(name);
+    const check = (acceptMissing = false) => checkDestination(client, destination, { acceptMissing });
+    return { client, destination, put, check, config: `${repository}/config` };
+  }
+
+  test("must have its repository, and its last scheduled archive or a later one of the same cluster", async () => {
+    const { client, destination, put, check, config } = await setUp();
+    await check();
+    for (const name of [archiveOf(1), archiveOf(2), archiveOf(3, "another"), config]) await put(name);
+    await recordBackup(client, destination, archiveOf(2));
+    await recordBackup(client, destination, backupName(9e9));
+    await check();
+    await destination.remove(archiveOf(2));
+    await expect(check()).rejects.toThrow(`Missing: the archive ${archiveOf(2)}.`);
+    await put(archiveOf(4));
+    await check();
+    await destination.remove(config);
+    await expect(check()).rejects.toThrow("Missing: the volume data");
+  });
+
+  test("is checked against the notes of an earlier release, until the loss is accepted", async () => {
+    const { client, check } = await setUp();
+    const [backup, time] = [archiveOf(1), "1970-01-02T00:00:00Z"];
+    await client.create(configMapKind, { metadata: scheduleObject, data: { to, file: backup } });
+    const status = { version: 1, lastGood: { time, to, backup, bytes: 1 }, lastAttempt: { time, result: "good" } };
+    await client.create(persistentVolumeKind, {
+      metadata: { name: "data", annotations: { [backupStatusAnnotation]: JSON.stringify(status) } },
+      spec: { capacity: { storage: "1Gi" }, accessModes: ["ReadWriteOnce"], hostPath: { path: "/data" } },
+    });
+    await expect(check()).rejects.toThrow(/Missing: the archive .* and the volume data/);
+    await check(true);
+    await check();
+    expect(await lastGoodBackups(client, to)).toEqual([]);
+  });
+});

@@ -1,0 +1,187 @@
+/**
+ * The cluster's record of each backup destination. The record outlives the schedule, so that backups which
+ * have vanished are noticed, and so that a schedule which is turned on again continues with its retention policy.
+ */
+import { z } from "zod";
+import type { Client } from "../../../client/client.ts";
+import { configMapKind } from "../../../kinds/core/config_map.ts";
+import { editable } from "../../../kinds/kind.ts";
+import { isAlreadyExists, isConflict, isNotFound } from "../../../kinds/meta/status_error.ts";
+import { BackupError } from "../../backup/backup_error.ts";
+import { vanishedPhrase } from "../../backup/backup_problem.ts";
+import type { Destination } from "../../backup/destination.ts";
+import { parseBackupName } from "../../backup/names.ts";
+import {
+  BackupSchedule,
+  BackupState,
+  isSameDestination,
+  scheduleObject,
+  VolumeSettings,
+} from "../../backup/schedule.ts";
+import { dropLastGood, lastGoodBackups } from "./last_good.ts";
+import { findPassword } from "./password.ts";
+import { repositoryName } from "./repository.ts";
+
+export const historyObject = { namespace: "kube-system", name: "wherry-backup-destinations" };
+const historyKey = "destinations.json";
+/** Scripts may back up to a new directory each day. */
+const maxRecords = 100;
+
+/** Where the read-back check continues, and why it failed. */
+const CheckProgress = BackupState.pick({ checkedPart: true, checkProblem: true });
+type CheckProgress = z.infer<typeof CheckProgress>;
+
+const DestinationRecord = z.object({
+  to: z.string(),
+  /** The last scheduled archive. Null once its loss is accepted. Manual archives may be moved, so they do not count. */
+  archive: z.string().nullish(),
+  /** The name of the restic repository, once it has existed. */
+  repository: z.string().optional(),
+  /** True from `backup schedule --accept-missing` until the next check, because only a server sees a directory. */
+  acceptsMissing: z.boolean().optional(),
+  /** The settings of the last schedule that wrote here. */
+  retention: BackupSchedule.shape.retention,
+  volumes: VolumeSettings.optional(),
+  /** As of the last change to the schedule. */
+  check: CheckProgress.optional(),
+});
+export type DestinationRecord = z.infer<typeof DestinationRecord>;
+
+const findConfigMap = (client: Client, name: typeof historyObject) =>
+  client.get(configMapKind, name).catch((error: unknown) => {
+    if (!isNotFound(error)) throw error;
+    return undefined;
+  });
+
+async function readHistory(client: Client) {
+  const object = await findConfigMap(client, historyObject);
+  try {
+    return { object, records: z.array(DestinationRecord).parse(JSON.parse(object?.data?.[historyKey] ?? "[]")) };
+  } catch {
+    return { object, records: [] };
+  }
+}
+
+export async function findRecord(client: Client, to: string): Promise<DestinationRecord | undefined> {
+  return (await readHistory(client)).records.find((record) => isSameDestination(record.to, to));
+}
+
+/** Replaces the fields that `change` has. */
+export async function updateRecord(client: Client, to: string, change: Omit<DestinationRecord, "to">): Promise<void> {
+  for (let attempt = 1; ; attempt++) {
+    const { object, records } = await readHistory(client);
+    const before = records.find((record) => isSameDestination(record.to, to));
+    const record = { to, ...before, ...change };
+    if (JSON.stringify(record) === JSON.stringify(before ?? { to })) return;
+    const others = records.filter((other) => other !== before);
+    const data = { [historyKey]: JSON.stringify([record, ...others].slice(0, maxRecords)) };
+    try {
+      if (object === undefined) await client.create(configMapKind, { metadata: historyObject, data });
+      else await client.update(configMapKind, { ...editable(object), data });
+      return;
+    } catch (error) {
+      if (attempt === 5 || !(isConflict(error) || isAlreadyExists(error))) throw error;
+    }
+  }
+}
+
+/** Earlier releases note the last scheduled archive only in the schedule's state. */
+export async function lastArchive(client: Client, to: string): Promise<string | undefined> {
+  const archive = (await findRecord(client, to))?.archive;
+  if (archive !== undefined) return archive ?? undefined;
+  const state = (await findConfigMap(client, scheduleObject))?.data;
+  return isSameDestination(state?.to ?? "", to) ? state?.file : undefined;
+}
+
+/** Damage belongs to the destination, so no change to the schedule may clear it. */
+export async function lastCheck(client: Client, to: string): Promise<CheckProgress> {
+  const state = (await findConfigMap(client, scheduleObject))?.data;
+  if (isSameDestination(state?.to ?? "", to)) return CheckProgress.parse(state);
+  return (await findRecord(client, to))?.check ?? {};
+}
+
+export const hasRepository = (destination: Destination, name: string): Promise<boolean> =>
+  destination.contains(`${name}/config`);
+
+/** Call this when the archive named `backup` is stored, and again when its volume data is. */
+export async function recordBackup(client: Client, destination: Destination, backup: string): Promise<void> {
+  const password = await findPassword(client);
+  const repository = password === undefined ? undefined : repositoryName(password);
+  await updateRecord(client, destination.name, {
+    ...(parseBackupName(backup)?.owner === undefined ? {} : { archive: backup }),
+    ...(repository !== undefined && (await hasRepository(destination, repository)) ? { repository } : {}),
+  });
+}
+
+export interface CheckOptions {
+  /** The user has removed the backups on purpose, so the cluster forgets them. */
+  readonly acceptMissing?: boolean | undefined;
+}
+
+/**
+ * Call this before a backup writes anything. Rejects with BackupError if the destination has lost the last scheduled
+ * archive or the repository. An unmounted disk leaves an empty mount point, which would otherwise fill the root disk.
+ */
+export async function checkDestination(
+  client: Client,
+  destination: Destination,
+  { acceptMissing }: CheckOptions = {},
+): Promise<void> {
+  const to = destination.name;
+  const found = await inspect(client, destination);
+  const { names, archive, repository, lacksArchive, lacksRepository } = found;
+  if (acceptMissing === true || found.isAccepted) {
+    await dropLastGood(client, to, (backup) => lacksRepository || !names.includes(backup));
+    return updateRecord(client, to, {
+      archive: lacksArchive ? null : archive,
+      repository: lacksRepository ? undefined : repository,
+      acceptsMissing: undefined,
+    });
+  }
+  const loss = describeLoss(to, found);
+  if (loss !== undefined) throw new BackupError(`${vanishedPhrase} ${to}, so nothing was written there. ${loss}`);
+}
+
+/** Like `checkDestination`, but for a report: it changes nothing, and returns the problem. */
+export async function findLoss(client: Client, destination: Destination): Promise<string | undefined> {
+  const found = await inspect(client, destination);
+  const loss = found.isAccepted ? undefined : describeLoss(destination.name, found);
+  return loss && `${vanishedPhrase} ${destination.name}. ${loss}`;
+}
+
+async function inspect(client: Client, destination: Destination) {
+  const to = destination.name;
+  const record = await findRecord(client, to);
+  const archive = await lastArchive(client, to);
+  const repository = record?.repository ?? (await repositoryOfLastGood(client, to));
+  // Listed last, because a backup may be recorded meanwhile.
+  const names = (await destination.list()).map(({ name }) => name);
+  const lacksArchive = archive !== undefined && !names.some((name) => isSameOrSuccessor(name, archive));
+  const lacksRepository = repository !== undefined && !(await hasRepository(destination, repository));
+  return { names, archive, repository, lacksArchive, lacksRepository, isAccepted: record?.acceptsMissing === true };
+}
+
+function describeLoss(to: string, found: Awaited<ReturnType<typeof inspect>>): string | undefined {
+  const { archive, repository, lacksArchive, lacksRepository } = found;
+  const missing = [
+    ...(lacksArchive ? [`the archive ${archive}`] : []),
+    ...(lacksRepository ? [`the volume data ${repository}`] : []),
+  ];
+  if (missing.length === 0) return undefined;
+  const remedy = to.startsWith("s3://") ? "Check the endpoint and the bucket" : "If its disk is not mounted, mount it";
+  return `Missing: ${missing.join(" and ")}. ${remedy}. If you removed them on purpose, run "wherry backup schedule --accept-missing", or add --accept-missing to "wherry backup now"`;
+}
+
+/** A restored cluster remembers an archive that may have expired since. Retention then left a later one. */
+function isSameOrSuccessor(name: string, archive: string): boolean {
+  const [found, expected] = [parseBackupName(name), parseBackupName(archive)];
+  if (found === undefined || expected === undefined) return name === archive;
+  return found.owner?.cluster === expected.owner?.cluster && found.created >= expected.created;
+}
+
+/** Earlier releases keep no record, but they note each volume's last good backup. */
+async function repositoryOfLastGood(client: Client, to: string): Promise<string | undefined> {
+  const password = await findPassword(client);
+  if (password === undefined || (await lastGoodBackups(client, to)).length === 0) return undefined;
+  return repositoryName(password);
+}

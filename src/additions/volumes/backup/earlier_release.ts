@@ -1,0 +1,128 @@
+/**
+ * The operation "backup" of earlier releases, for a cluster that is being upgraded. Its request names no groups, paths
+ * or dumps: the node groups the volumes itself, and dumps all of its pods.
+ */
+import { z } from "zod";
+import { describeError } from "../../../env/log.ts";
+import type { Pod } from "../../../kinds/core/pod.ts";
+import type { Observed } from "../../../kinds/kind.ts";
+import type { NodeCaller, Operation } from "../../rpc/operation.ts";
+import { listSnapshots } from "../restore/operations.ts";
+import { usesStorage } from "./job_pods.ts";
+import {
+  type JobResult,
+  type Jobs,
+  LocalImage,
+  type SaveRequest,
+  type SaveResult,
+  Transfer,
+  VolumeJob,
+} from "./operations.ts";
+import { hasDumpCommand, podName } from "./pod_settings.ts";
+import { Repository } from "./repository.ts";
+import { Consistency, snapshotsOfBackup } from "./tags.ts";
+
+const EarlierRequest = z.object({
+  repository: Repository,
+  backup: z.string(),
+  volumes: z.array(VolumeJob.omit({ kind: true, item: true, title: true })),
+  images: z.array(LocalImage),
+});
+export type EarlierRequest = z.infer<typeof EarlierRequest>;
+
+const EarlierResult = z.object({
+  /** "command" is a pod's post command. */
+  kind: z.enum(["volume", "dump", "image", "command", "node"]),
+  /** The PersistentVolume's name, the pod's "NAMESPACE/NAME" or the image's tag. */
+  name: z.string(),
+  claim: z.string().optional(),
+  saved: z.object({ bytes: z.number(), addedBytes: z.number(), consistency: Consistency.optional() }).optional(),
+  problem: z.string().optional(),
+  frozenMs: z.number().optional(),
+});
+export type EarlierResult = z.infer<typeof EarlierResult>;
+
+const EarlierProgress = z.union([z.object({ finished: EarlierResult }), Transfer]);
+export type EarlierProgress = z.infer<typeof EarlierProgress>;
+
+export const earlierBackupOperation: Operation<EarlierRequest, EarlierResult[], EarlierProgress> = {
+  name: "backup",
+  allowed: "admins",
+  request: EarlierRequest,
+  result: z.array(EarlierResult),
+  progress: EarlierProgress,
+};
+
+const volumesOf = ({ groups }: Jobs) => groups.flatMap(({ members }) => members.filter((job) => job.kind === "volume"));
+
+/** The name that an earlier release uses for each job, by item. */
+export function earlierNames(jobs: Jobs): Map<string, Pick<EarlierResult, "kind" | "name" | "claim">> {
+  return new Map<string, Pick<EarlierResult, "kind" | "name" | "claim">>([
+    ...volumesOf(jobs).map(({ item, volume, claim }) => [item, { kind: "volume", name: volume, claim }] as const),
+    ...jobs.dumps.map(({ item, pod }) => [item, { kind: "dump", name: pod }] as const),
+    ...jobs.images.map(({ item, image }) => [item, { kind: "image", name: image }] as const),
+  ]);
+}
+
+/** The jobs for the request of an earlier coordinator. Their IDs are not the inventory's. */
+export function jobsOfEarlierRequest({ volumes, images }: EarlierRequest, pods: readonly Observed<Pod>[]): Jobs {
+  let groups = volumes.map((job): VolumeJob[] => [
+    { ...job, kind: "volume", item: `volume/${job.volume}`, title: `volume ${job.claim ?? job.volume}` },
+  ]);
+  for (const pod of pods.filter(({ status }) => status.phase !== "Succeeded" && status.phase !== "Failed")) {
+    const used = groups.filter((group) => group.some((job) => usesStorage(pod, job)));
+    if (used.length > 1) groups = [...groups.filter((group) => !used.includes(group)), used.flat()];
+  }
+  return {
+    groups: groups.map((members) => ({ id: "", namespace: members[0]?.claim?.split("/")[0] ?? "", members })),
+    dumps: pods.filter(hasDumpCommand).map((found) => {
+      const pod = podName(found);
+      const { namespace = "" } = found.metadata;
+      return { item: `dump/${pod}`, title: `dump of pod ${pod}`, namespace, pod, workload: "" };
+    }),
+    images: images.map((job) => ({ ...job, item: `image/${job.image}`, title: `image ${job.image}` })),
+  };
+}
+
+/** Runs the jobs on a node of an earlier release. Every job gets a result. */
+export async function saveOnEarlierNode(
+  caller: NodeCaller,
+  node: string,
+  request: SaveRequest,
+  { signal, onProgress }: { readonly signal: AbortSignal; readonly onProgress: (progress: Transfer) => void },
+): Promise<SaveResult> {
+  const { repository, backup, groups, images } = request;
+  const finished: EarlierResult[] = [];
+  let failure = `node ${node} did not save it: back up again`;
+  const fail = (error: unknown) => {
+    signal.throwIfAborted();
+    failure = describeError(error);
+  };
+  const earlierRequest = { repository, backup, volumes: volumesOf(request), images };
+  const show = (progress: EarlierProgress) =>
+    "finished" in progress ? void finished.push(progress.finished) : onProgress(progress);
+  const reported =
+    (await caller.call(node, earlierBackupOperation, earlierRequest, { signal, onProgress: show }).catch(fail)) ??
+    finished;
+  // Its results do not name their snapshots.
+  const listed = reported.some(({ saved }) => saved !== undefined)
+    ? await caller.call(node, listSnapshots, { repository }, { signal }).catch(fail)
+    : [];
+  const snapshots = snapshotsOfBackup(listed ?? [], backup).filter(({ label }) => label.node === node);
+  const results = [...earlierNames(request)].map(([item, { kind, name }]): JobResult => {
+    const { saved, problem, frozenMs } = reported.find((one) => one.kind === kind && one.name === name) ?? {};
+    const snapshotId = snapshots.find(({ label, tags }) => {
+      return label.kind === kind && tags.includes(`${kind === "dump" ? "pod" : kind}=${name}`);
+    })?.id;
+    if (saved === undefined || snapshotId === undefined) return { item, problem: problem ?? failure };
+    if (kind === "dump" && saved.bytes === 0) return { item, problem: "its dump command printed nothing" };
+    return { item, saved: { ...saved, snapshotId }, problem, frozenMs };
+  });
+  const problem = `node ${node} runs an earlier release, which cannot save bind mounts or host paths: upgrade it`;
+  const paths = groups.flatMap(({ members }) => members.filter(({ kind }) => kind === "path"));
+  return {
+    results: [...results, ...paths.map(({ item }) => ({ item, problem }))],
+    problems: reported.flatMap((result) => (result.kind === "command" ? (result.problem ?? []) : [])),
+    superseded: [],
+  };
+}

@@ -1,0 +1,347 @@
+/** Saves the volumes and paths of one group as they were at one instant. DESIGN.md describes the methods. */
+
+import type { Client } from "../../../client/client.ts";
+import { abortAfter, type Clock } from "../../../env/clock.ts";
+import { describeError } from "../../../env/log.ts";
+import { persistentVolumeKind } from "../../../kinds/core/persistent_volume.ts";
+import type { Pod } from "../../../kinds/core/pod.ts";
+import type { Observed } from "../../../kinds/kind.ts";
+import { replicaRecordOf, whyNotMountable } from "../../../kinds/storage/replicated.ts";
+import { describeHold, holdOf } from "../../../kinds/storage/volume_hold.ts";
+import type { ContainerRuntime } from "../../../node/container/runtime.ts";
+import { BackupError } from "../../backup/backup_error.ts";
+import { skipMountsAnnotation } from "../../inventory/host_path_items.ts";
+import { type Pool, snapshotPrefixes } from "../pool/pool.ts";
+import { pathHoldOf } from "../restore/paths/path_hold.ts";
+import type { Freezer } from "./freezer.ts";
+import { inspectHostPath, type PathEffects, requireData, standardExcludes } from "./host_paths.ts";
+import { usesStorage } from "./job_pods.ts";
+import { discard, type JobRun } from "./node_run.ts";
+import type { GroupJob, JobResult, StorageJob } from "./operations.ts";
+import { runCommand } from "./pod_commands.ts";
+import { defaultFreezeLimitMs, type PodSettings, podAnnotations, podSettings } from "./pod_settings.ts";
+import type { BackupSummary } from "./restic.ts";
+import { type Consistency, type SnapshotLabel, subjectOf } from "./tags.ts";
+
+export interface GroupEffects extends PathEffects {
+  readonly runtime: Pick<ContainerRuntime, "list" | "exec" | "version">;
+  readonly clock: Clock;
+  readonly client: Pick<Client, "get">;
+  readonly freezer: Pick<Freezer, "whileFrozen">;
+  readonly pool: Pick<
+    Pool,
+    "hasData" | "dataPath" | "snapshotPath" | "nestedSubvolumes" | "snapshot" | "deleteSnapshot"
+  >;
+  readonly pods: () => readonly Observed<Pod>[];
+}
+
+/** The name is always the same, because restic recognises unchanged files by their path. */
+const poolSnapshot = `${snapshotPrefixes.backup}data`;
+
+/** A path may be on a network file system that has hung. */
+const inspectTimeoutMs = 60_000;
+
+interface Member {
+  readonly job: StorageJob;
+  readonly directory: string;
+  /** The volume's name, if it can be read from a snapshot of the pool. */
+  readonly poolVolume?: string | undefined;
+  /** The patterns that the node adds to the job's. */
+  readonly excludes?: readonly string[];
+  /** The snapshot that is to be kept. */
+  saved?: BackupSummary & { readonly consistency: Consistency };
+  problem?: string;
+}
+
+export class GroupBackup {
+  readonly #effects: GroupEffects;
+  readonly #run: JobRun;
+  readonly #group: GroupJob;
+  readonly #results: JobResult[] = [];
+  /** Every snapshot that was created, by ID. Those that no member keeps are forgotten. */
+  readonly #created = new Map<string, Consistency>();
+  #members: Member[] = [];
+  #frozenMs: number | undefined;
+
+  constructor(effects: GroupEffects, run: JobRun, group: GroupJob) {
+    this.#effects = effects;
+    this.#run = run;
+    this.#group = group;
+  }
+
+  /** Returns a result for every member. */
+  async save(): Promise<JobResult[]> {
+    const { slot, superseded } = this.#run;
+    await slot.acquire();
+    for (const job of this.#group.members) await this.#admit(job).catch((error: unknown) => this.#fail(job, error));
+    try {
+      if (this.#members.length > 0) await this.#capture();
+    } catch (error) {
+      for (const member of this.#members) member.problem ??= describeError(error);
+    }
+    // A restore or a failover may have replaced the data while it was read.
+    await this.#forEach(this.#members, ({ job }) => this.#checkOwnership(job));
+    const unwanted = [...this.#created.keys()].filter(
+      (id) => !this.#members.some(({ saved }) => saved?.snapshotId === id),
+    );
+    const misleading = unwanted.filter((id) => this.#created.get(id) !== "inconsistent");
+    superseded.push(...unwanted.filter((id) => !misleading.includes(id)));
+    if (misleading.length > 0) await slot.acquire().then(() => discard(this.#run, misleading));
+    for (const { job, saved, problem, excludes = [] } of this.#members)
+      this.#results.push({
+        item: job.item,
+        saved: saved && { ...saved, bytes: saved.totalBytes },
+        problem: saved === undefined || saved.consistency === "inconsistent" ? problem : undefined,
+        excludes: [...excludes],
+        frozenMs: this.#frozenMs,
+      });
+    return this.#results;
+  }
+
+  #fail({ item }: StorageJob, error: unknown): void {
+    this.#results.push({ item, problem: describeError(error) });
+  }
+
+  /** A member for which `work` rejects has failed, and leaves the group. */
+  async #forEach(members: readonly Member[], work: (member: Member) => Promise<void>): Promise<void> {
+    for (const member of members)
+      await work(member).catch((error: unknown) => {
+        this.#members = this.#members.filter((other) => other !== member);
+        this.#fail(member.job, error);
+      });
+  }
+
+  async #admit(job: StorageJob): Promise<void> {
+    const { clock, nodeName } = this.#effects;
+    const overdue = Promise.withResolvers<never>();
+    const problem = `node ${nodeName} could not inspect it within ${inspectTimeoutMs / 1000}s: check its disk or share`;
+    const timer = clock.schedule(inspectTimeoutMs, () => overdue.reject(new BackupError(problem)));
+    const found = await Promise.race([this.#inspect(job), overdue.promise]).finally(() => timer.cancel());
+    if ("skipped" in found) this.#results.push({ item: job.item, skipped: found.skipped });
+    else this.#members.push(found);
+  }
+
+  async #inspect(job: StorageJob): Promise<Member | { readonly skipped: string }> {
+    const { pool, nodeName } = this.#effects;
+    await this.#checkOwnership(job);
+    if (job.kind === "path") {
+      const found = await inspectHostPath(this.#effects, job, this.#run.to);
+      return "skipped" in found ? found : { job, directory: found.path, excludes: found.excludes };
+    }
+    const { volume, path } = job;
+    if (path !== undefined) {
+      await requireData(this.#effects, path, job.mustHaveFiles);
+      return { job, directory: path };
+    }
+    if (!(await pool.hasData(volume))) throw new BackupError(`its data is missing from the pool of node ${nodeName}`);
+    const canSnapshot = (await pool.nestedSubvolumes(volume)).length === 0;
+    return { job, directory: pool.dataPath(volume), poolVolume: canSnapshot ? volume : undefined };
+  }
+
+  async #checkOwnership(job: StorageJob): Promise<void> {
+    const { client, nodeName } = this.#effects;
+    if (job.kind === "path") {
+      if ((await pathHoldOf(client, { nodeName, path: job.path })) === undefined) return;
+      throw new BackupError("it is held by a restore: finish the restore, and back up again");
+    }
+    const volume = await client.get(persistentVolumeKind, { name: job.volume });
+    const hold = holdOf(volume);
+    if (hold !== undefined) throw new BackupError(describeHold(hold));
+    const reason = job.path === undefined ? whyNotMountable(replicaRecordOf(volume), nodeName) : undefined;
+    if (reason !== undefined) throw new BackupError(`${reason}: back it up again afterwards`);
+  }
+
+  async #deletePoolSnapshot({ poolVolume }: Member): Promise<void> {
+    if (poolVolume !== undefined) await this.#effects.pool.deleteSnapshot(poolVolume, poolSnapshot);
+  }
+
+  async #capture(): Promise<void> {
+    const admitted = this.#members;
+    // A crash may have left one behind.
+    await this.#forEach(admitted, (member) => this.#deletePoolSnapshot(member));
+    try {
+      if (await this.#captureUnused()) return;
+      const obstacle = await this.#captureInUse().then(() => undefined, describeError);
+      if (obstacle === undefined) return;
+      for (const member of this.#members) member.problem = obstacle;
+      // An inconsistent copy is better than none.
+      const unsaved = this.#members.filter(({ saved }) => saved === undefined);
+      await this.#forEach(unsaved, (member) => this.#livePass(member));
+    } finally {
+      for (const member of admitted) await this.#deletePoolSnapshot(member).catch(() => undefined);
+    }
+  }
+
+  /** False if a container uses the volumes, or started while they were read. */
+  async #captureUnused(): Promise<boolean> {
+    const before = await this.#containers();
+    if (before.running.length > 0) return false;
+    const summaries = new Map<Member, BackupSummary>();
+    await this.#forEach(this.#members, async (member) => {
+      if (member.poolVolume !== undefined) await this.#effects.pool.snapshot(member.poolVolume, poolSnapshot);
+      else summaries.set(member, await this.#pass(member, "unused"));
+    });
+    if ((await this.#containers()).started.some((id) => !before.started.includes(id))) {
+      for (const member of this.#members) await this.#deletePoolSnapshot(member);
+      return false;
+    }
+    await this.#keep(summaries, "unused");
+    return true;
+  }
+
+  /** Rejects with the reason if the volumes cannot be captured at one instant. */
+  async #captureInUse(): Promise<void> {
+    const pods = (await this.#containers()).runningPods.map(podSettings);
+    const poolVolume = this.#members[0]?.poolVolume;
+    if (this.#members.length === 1 && poolVolume !== undefined) {
+      await this.#betweenCommands(pods, () => this.#effects.pool.snapshot(poolVolume, poolSnapshot));
+      return this.#keep(new Map(), "snapshot");
+    }
+    const unfreezable = pods.find(({ freezeLimitMs }) => freezeLimitMs === 0);
+    if (unfreezable !== undefined) {
+      await this.#betweenCommands(pods, () => this.#forEach(this.#members, (member) => this.#livePass(member)));
+      throw new BackupError(`pod ${unfreezable.name} was not frozen, because its ${podAnnotations.freezeLimit} is 0`);
+    }
+    const plain = this.#members.filter((member) => member.poolVolume === undefined);
+    await this.#forEach(plain, (member) => this.#livePass(member));
+    if (this.#members.length === 0) return;
+    // The live pass can take hours, during which the pods may have been replaced.
+    const current = (await this.#containers()).runningPods.map(podSettings);
+    const limits = current.map(({ freezeLimitMs }) => freezeLimitMs);
+    const limitMs = limits.length === 0 ? defaultFreezeLimitMs : Math.min(...limits);
+    await this.#keep(await this.#betweenCommands(current, () => this.#frozenPass(limitMs)), "frozen");
+  }
+
+  async #frozenPass(limitMs: number): Promise<Map<Member, BackupSummary>> {
+    const { clock, freezer, pool } = this.#effects;
+    // Frozen pods must never wait for another job's restic.
+    await this.#run.slot.acquire();
+    const before = await this.#containers();
+    const summaries = new Map<Member, BackupSummary>();
+    const startedMs = clock.monotonicMs();
+    const deadline = abortAfter(clock, limitMs);
+    const expired = new Promise<never>((_, reject) => {
+      const hasPaths = this.#members.some(({ job }) => job.kind === "path");
+      const alternative = hasPaths ? `leave mounts out with ${skipMountsAnnotation}` : 'use the class "replicated"';
+      const advice = `raise the pod's annotation ${podAnnotations.freezeLimit}, or ${alternative}`;
+      const problem = `the second pass did not finish within ${limitMs / 1000}s: ${advice}`;
+      deadline.signal.addEventListener("abort", () => reject(new BackupError(problem)));
+    });
+    expired.catch(() => undefined);
+    const readAll = async () => {
+      for (const member of this.#members) {
+        deadline.signal.throwIfAborted();
+        if (member.poolVolume !== undefined) await pool.snapshot(member.poolVolume, poolSnapshot);
+        else summaries.set(member, await this.#pass(member, "frozen", deadline.signal));
+      }
+    };
+    let reading = Promise.resolve();
+    try {
+      // The pods are thawed at the deadline, without waiting for restic to exit.
+      await freezer.whileFrozen(before.running, limitMs, () => {
+        reading = readAll();
+        return Promise.race([expired, reading]);
+      });
+    } finally {
+      deadline.cancel();
+      this.#frozenMs = Math.round(clock.monotonicMs() - startedMs);
+      await reading.catch(() => undefined);
+    }
+    if ((await this.#containers()).started.some((id) => !before.started.includes(id)))
+      throw new BackupError("a container started during the second pass: back up again");
+    return summaries;
+  }
+
+  /** Post commands run even if a pre command failed or the backup was cancelled, because they release locks. */
+  async #betweenCommands<T>(pods: readonly PodSettings[], work: () => Promise<T>): Promise<T> {
+    const { slot, budget, postBudget, signal, problems } = this.#run;
+    const begun: PodSettings[] = [];
+    const runPreCommands = async () => {
+      for (const pod of pods) {
+        // A post command must not run if its pre command was never tried.
+        const spent = pod.commands.pre === undefined ? undefined : budget.whySpent();
+        if (spent === undefined) begun.push(pod);
+        if (pod.commands.pre !== undefined) await runCommand(this.#effects, pod, "pre", budget, signal);
+      }
+    };
+    const runPostCommands = async () => {
+      for (const pod of begun.reverse())
+        if (pod.commands.post !== undefined)
+          await runCommand(this.#effects, pod, "post", postBudget).catch((error: unknown) => {
+            problems.push(describeError(error));
+          });
+    };
+    try {
+      await slot.waitForCommand(runPreCommands());
+      return await work();
+    } finally {
+      await slot.waitForCommand(runPostCommands());
+    }
+  }
+
+  /** Accepts the given passes, and saves the pool snapshots that were taken at the same instant. */
+  #keep(summaries: ReadonlyMap<Member, BackupSummary>, consistency: Consistency): Promise<void> {
+    return this.#forEach(this.#members, async (member) => {
+      const summary = summaries.get(member) ?? (await this.#pass(member, "snapshot"));
+      const addedBytes = summary.addedBytes + (member.saved?.addedBytes ?? 0);
+      member.saved = {
+        ...summary,
+        addedBytes,
+        consistency: member.poolVolume === undefined ? consistency : "snapshot",
+      };
+    });
+  }
+
+  async #livePass(member: Member): Promise<void> {
+    member.saved = { ...(await this.#pass(member, "inconsistent")), consistency: "inconsistent" };
+  }
+
+  async #pass(member: Member, consistency: Consistency, signal?: AbortSignal): Promise<BackupSummary> {
+    const { repository, parents, report, slot } = this.#run;
+    const { pool, nodeName: node } = this.#effects;
+    const { job, poolVolume, excludes = [] } = member;
+    const subject = `${job.title}${consistency === "frozen" ? " (pods frozen)" : ""}`;
+    const isFromPool = consistency === "snapshot" && poolVolume !== undefined;
+    const label = this.#labelOf(job, consistency);
+    const backUp = (parentId: string | undefined) =>
+      repository.backUpDirectory(isFromPool ? pool.snapshotPath(poolVolume, poolSnapshot) : member.directory, {
+        tags: this.#run.tagsOf(label),
+        parentId,
+        excludes: [...job.excludes, ...excludes, ...(job.kind === "path" ? standardExcludes : [])],
+        onProgress: (progress) => report({ subject, ...progress }),
+        ...(signal === undefined ? {} : { signal }),
+      });
+    await slot.acquire();
+    const parentId = member.saved?.snapshotId ?? parents.get(subjectOf(label));
+    const summary = await backUp(parentId).catch((error: unknown) => {
+      // Retention may have forgotten the parent since this backup began.
+      if (parentId === undefined || !describeError(error).includes(parentId.slice(0, 8))) throw error;
+      return backUp(undefined);
+    });
+    this.#created.set(summary.snapshotId, consistency);
+    // Files may vanish during a live pass.
+    if (summary.unreadable === undefined || consistency === "inconsistent") return summary;
+    throw new BackupError(`some files cannot be read: check the disk of node ${node} (${summary.unreadable})`);
+  }
+
+  #labelOf(job: StorageJob, consistency: Consistency): SnapshotLabel {
+    const common = { backup: this.#run.backup, node: this.#effects.nodeName, item: job.item, group: this.#group.id };
+    return job.kind === "path"
+      ? { kind: "path", ...common, namespace: job.namespace, path: job.path, consistency }
+      : { kind: "volume", ...common, volume: job.volume, claim: job.claim, consistency };
+  }
+
+  /** The containers of the pods that use the group's volumes and paths. */
+  async #containers() {
+    const all = (await this.#effects.runtime.list()).containers;
+    const pods = this.#effects.pods().filter((pod) => this.#group.members.some((job) => usesStorage(pod, job)));
+    const containers = all.filter(({ pod }) => pods.some(({ metadata }) => metadata.uid === pod.uid));
+    const running = containers.filter(({ state }) => state === "running");
+    return {
+      running: running.map(({ id }) => id),
+      /** Includes those that have exited. */
+      started: containers.filter(({ state }) => state !== "created").map(({ id }) => id),
+      runningPods: pods.filter(({ metadata }) => running.some(({ pod }) => pod.uid === metadata.uid)),
+    };
+  }
+}

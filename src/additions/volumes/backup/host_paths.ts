@@ -1,0 +1,69 @@
+/** Decides what a node may save of a bind mount or host path. Only the node knows where its symbolic links lead. */
+
+import type { ContainerRuntime } from "../../../node/container/runtime.ts";
+import type { PodFiles } from "../../../node/host.ts";
+import { BackupError } from "../../backup/backup_error.ts";
+import { exactPattern, isBelow, isSystemPath, isWithin } from "../../wherry_api/storage/host_paths.ts";
+import type { StorageJob } from "./operations.ts";
+
+export interface PathEffects {
+  readonly nodeName: string;
+  readonly dataDir: string;
+  readonly runtime: Pick<ContainerRuntime, "version">;
+  readonly files: Pick<PodFiles, "resolve" | "kindOf" | "list" | "readFile">;
+}
+
+/** A restore of a path keeps its staged and its replaced data in a directory with this name. */
+const restoreDirectory = ".wherry-restore";
+
+export type InspectedPath =
+  /** `excludes` are the patterns for what must not be saved inside it. */
+  | { readonly path: string; readonly excludes: readonly string[] }
+  /** Completes "It is left out because ...". */
+  | { readonly skipped: string };
+
+/** `to` is the backup's destination. Rejects with BackupError if the data is missing. */
+export async function inspectHostPath(
+  effects: PathEffects,
+  job: Extract<StorageJob, { kind: "path" }>,
+  to: string,
+): Promise<InspectedPath> {
+  const { files, runtime } = effects;
+  const path = await files.resolve(job.path);
+  const subject = path === job.path ? "it is" : `it is a link to ${path}, which is`;
+  if (isSystemPath(path)) return { skipped: `${subject} part of the host's system` };
+  const dataDir = await files.resolve(effects.dataDir);
+  const dockerRoot = await files.resolve((await runtime.version()).dataDir ?? "/var/lib/docker");
+  const destination = to.startsWith("/") ? await files.resolve(to) : to;
+  if (isWithin(path, dataDir)) return { skipped: `${subject} in Wherry's data directory` };
+  if (isWithin(path, dockerRoot)) return { skipped: `${subject} in Docker's root directory` };
+  // A destination such as /srv may also contain a workload's directory.
+  if (path === destination || path.startsWith(`${destination}/wherry-volumes-`))
+    return { skipped: `${subject} the backup's destination` };
+  const kind = await files.kindOf(path);
+  if (kind !== undefined && kind !== "directory" && kind !== "file")
+    return { skipped: `${subject} a socket or a device` };
+  await requireData(effects, path, job.mustHaveFiles);
+  const inside = [dataDir, dockerRoot, destination].filter((directory) => isBelow(directory, path));
+  return { path, excludes: inside.map((directory) => exactPattern(directory.slice(path.length + 1))) };
+}
+
+/** The patterns that every bind mount and host path is saved with. They hide nothing of the workload's. */
+export const standardExcludes = [restoreDirectory];
+
+/** Rejects with BackupError if `path` is missing, or is empty although it `mustHaveFiles`. */
+export async function requireData({ files, nodeName }: PathEffects, path: string, mustHaveFiles: boolean) {
+  const kind = await files.kindOf(path);
+  if (kind === undefined)
+    throw new BackupError(`${path} does not exist on node ${nodeName}: mount its disk, or restore it`);
+  if (!mustHaveFiles) return;
+  const isEmpty =
+    kind === "directory"
+      ? (await files.list(path)).every((name) => name === restoreDirectory)
+      : (await files.readFile(path, 1))?.length === 0;
+  if (!isEmpty) return;
+  const advice = kind === "directory" ? "mount its disk, or create a file in it" : "restore it, or write a line to it";
+  throw new BackupError(
+    `${path} on node ${nodeName} is empty, but had data at the last backup: ${advice} if it is meant to be empty`,
+  );
+}

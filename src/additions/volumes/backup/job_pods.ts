@@ -1,0 +1,25 @@
+/**
+ * Finds the pods that can write to a job's data. A node does this itself, because pods are replaced during a backup.
+ */
+
+import type { Pod } from "../../../kinds/core/pod.ts";
+import type { Observed } from "../../../kinds/kind.ts";
+import { writableMounts } from "../../inventory/host_path_items.ts";
+import { workloadOfPod } from "../../inventory/workloads.ts";
+import { isSystemPath, isWithin } from "../../wherry_api/storage/host_paths.ts";
+import { isSameService } from "../../wherry_api/storage/image_volumes.ts";
+import type { StorageJob } from "./operations.ts";
+
+export function usesStorage(pod: Observed<Pod>, job: StorageJob): boolean {
+  const workload = workloadOfPod(pod);
+  const { namespace, claims, service } = workload;
+  if (job.kind === "volume")
+    return (
+      claims.some((name) => `${namespace}/${name}` === job.claim) ||
+      (job.service !== undefined && isSameService(service, job.service))
+    );
+  const overlaps = (path: string) => isWithin(path, job.path) || isWithin(job.path, path);
+  return (
+    namespace === job.namespace && writableMounts(workload).some(({ path }) => !isSystemPath(path) && overlaps(path))
+  );
+}

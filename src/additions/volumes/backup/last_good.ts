@@ -1,0 +1,53 @@
+/** The cluster's notes of each item's last good backup. Reports show them, so they must name backups that exist. */
+
+import type { Client } from "../../../client/client.ts";
+import { configMapKind } from "../../../kinds/core/config_map.ts";
+import { persistentVolumeKind } from "../../../kinds/core/persistent_volume.ts";
+import { editable } from "../../../kinds/kind.ts";
+import { isNotFound } from "../../../kinds/meta/status_error.ts";
+import { isSameDestination } from "../../backup/schedule.ts";
+import { itemStatusKey, itemStatusObject, parseItemStatuses } from "../../inventory/backup_status.ts";
+import {
+  backupStatusAnnotation,
+  backupStatusOf,
+  type VolumeBackupStatus,
+} from "../../wherry_api/storage/volume_backup.ts";
+
+function absent(error: unknown): undefined {
+  if (!isNotFound(error)) throw error;
+  return undefined;
+}
+
+const backupIn = (to: string, status: VolumeBackupStatus | undefined): string | undefined =>
+  status?.lastGood !== undefined && isSameDestination(status.lastGood.to, to) ? status.lastGood.backup : undefined;
+
+/** The archives in `to` that are noted as the last good backup of an item. */
+export async function lastGoodBackups(client: Client, to: string): Promise<string[]> {
+  const { items: volumes } = await client.listAll(persistentVolumeKind);
+  const others = parseItemStatuses((await client.get(configMapKind, itemStatusObject).catch(absent))?.data);
+  return [...volumes.map(backupStatusOf), ...Object.values(others)].flatMap((status) => backupIn(to, status) ?? []);
+}
+
+/** Removes the notes that name a backup in `to` which is gone. */
+export async function dropLastGood(client: Client, to: string, isGone: (backup: string) => boolean): Promise<void> {
+  const isStale = (status: VolumeBackupStatus | undefined) => {
+    const backup = backupIn(to, status);
+    return backup !== undefined && isGone(backup);
+  };
+  for (const volume of (await client.listAll(persistentVolumeKind)).items) {
+    const status = backupStatusOf(volume);
+    if (!isStale(status)) continue;
+    const annotations = { [backupStatusAnnotation]: JSON.stringify({ ...status, lastGood: undefined }) };
+    const { name } = volume.metadata;
+    await client
+      .patch(persistentVolumeKind, { name }, "application/merge-patch+json", { metadata: { annotations } })
+      .catch(absent);
+  }
+  const object = await client.get(configMapKind, itemStatusObject).catch(absent);
+  const statuses = parseItemStatuses(object?.data);
+  const stale = Object.values(statuses).filter(isStale);
+  if (object === undefined || stale.length === 0) return;
+  for (const status of stale) delete status.lastGood;
+  const data = { ...object.data, [itemStatusKey]: JSON.stringify(statuses) };
+  await client.update(configMapKind, { ...editable(object), data });
+}

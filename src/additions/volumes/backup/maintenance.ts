@@ -1,0 +1,203 @@
+/** Runs after each scheduled backup: reads part of the repository back, then deletes the expired backups. */
+
+import { abortAfter, rfc3339 } from "../../../env/clock.ts";
+import { describeError } from "../../../env/log.ts";
+import { nodeKind } from "../../../kinds/core/node.ts";
+import type { Destination } from "../../backup/destination.ts";
+import { manifestFileName } from "../../backup/names.ts";
+import { isManaged, type PruneResult, prune, type Retention } from "../../backup/prune.ts";
+import type { BackupState, KeptBackup } from "../../backup/schedule.ts";
+import { workloadsOf } from "../../inventory/workloads.ts";
+import type { VolumeCluster } from "../cluster.ts";
+import { readInventoryInput } from "../groups/read_inventory.ts";
+import { listSnapshots } from "../restore/operations.ts";
+import { fromLabel } from "./backup_contents.ts";
+import { hasRepository } from "./destination_history.ts";
+import { dropLastGood } from "./last_good.ts";
+import { type DataManifest, readManifest } from "./manifest.ts";
+import { maintenanceOperation, surveyOperation } from "./operations.ts";
+import { findPassword } from "./password.ts";
+import { type Repository, repositoryName } from "./repository.ts";
+import type { Snapshot } from "./restic.ts";
+import { expiredSnapshots, keptBeyondPolicy } from "./retention.ts";
+import { labelSnapshots } from "./tags.ts";
+
+/** One part is read each day, so a daily schedule reads all data once a week. */
+const checkParts = 7;
+/** Less than a day, so that a daily backup that finishes early does not skip its check. */
+const checkIntervalMs = 20 * 3_600_000;
+const surveyTimeoutMs = 60_000;
+
+export type CheckState = Pick<BackupState, "checked" | "checkedPart" | "checkProblem">;
+
+export interface Maintenance {
+  readonly destination: Destination;
+  readonly target: Omit<Repository, "password">;
+  readonly retention: Omit<Retention, "needed">;
+  /** The state after the previous backup. Absent if the schedule saves no volumes and no check has failed. */
+  readonly before: CheckState | undefined;
+}
+
+export interface MaintenanceResult {
+  readonly check: CheckState;
+  readonly pruned: PruneResult;
+  readonly kept: readonly KeptBackup[];
+}
+
+/** The repository, on a node that can open it. */
+interface Opened {
+  readonly node: string;
+  readonly repository: Repository;
+  readonly snapshots: readonly Snapshot[];
+}
+
+/** A failure is reported in the result, because failing the backup would write a new one every ten minutes. */
+export async function maintainDestination(
+  cluster: VolumeCluster,
+  maintenance: Maintenance,
+  signal: AbortSignal,
+): Promise<MaintenanceResult> {
+  const { destination, target, retention, before } = maintenance;
+  const problems: string[] = [];
+  const note = (error: unknown) => void problems.push(describeError(error));
+  let check: CheckState = { ...before };
+  let [unadopted, kept] = [0, [] as KeptBackup[]];
+  try {
+    const password = await findPassword(cluster.client);
+    const isPresent = password !== undefined && (await hasRepository(destination, repositoryName(password)));
+    // The damaged repository was removed, and its loss was accepted.
+    if (!isPresent) check = {};
+    const opened = isPresent
+      ? await open(cluster, { ...target, password }, retention.latest, signal).catch(note)
+      : undefined;
+    const isDue = opened !== undefined && before !== undefined && isCheckDue(before, cluster.clock.now());
+    if (isDue) check = await readBack(cluster, opened, before, signal);
+    // Nothing is deleted from a repository that has failed its check.
+    const intact = check.checkProblem === undefined ? opened : undefined;
+    const listed = await withFixedListing(destination);
+    const contents = await readContents(cluster, listed, password, retention);
+    kept = keptBeyondPolicy({ ...contents, snapshots: isPresent ? intact?.snapshots : [] }, retention);
+    const pruned = await prune(listed, { ...retention, needed: kept.map(({ backup }) => backup) }, signal);
+    unadopted = pruned.unadopted;
+    if (pruned.problem !== undefined) problems.push(pruned.problem);
+    const left = new Set((await destination.list()).map(({ name }) => name));
+    // A listing without the new archive is wrong, and must not expire anything.
+    if (left.has(retention.latest)) {
+      await dropLastGood(cluster.client, target.to, (backup) => !left.has(backup));
+      const isExpired = (backup: string) => !left.has(backup) && isManaged(backup, retention);
+      // Pruning the repository rewrites data, so it follows only the daily check, unless there is no such check.
+      const compacts = isDue ? "always" : before === undefined ? "if-changed" : "never";
+      const { released = [] } = retention.schedule;
+      if (intact !== undefined)
+        kept.push(...(await forget(cluster, intact, { isExpired, released, compacts }, signal)));
+    }
+  } catch (error) {
+    note(error);
+  }
+  const [problem] = problems;
+  return { check, kept, pruned: problem === undefined ? { unadopted } : { unadopted, problem } };
+}
+
+/** Tries each node, because the repository also holds the backups of nodes that are down. */
+async function open(
+  { client, caller, clock }: VolumeCluster,
+  repository: Repository,
+  latest: string,
+  signal: AbortSignal,
+): Promise<Opened> {
+  const { to } = repository;
+  const isReady = (conditions: readonly { type?: string; status?: string }[] = []) =>
+    Number(conditions.some(({ type, status }) => type === "Ready" && status === "True"));
+  const nodes = (await client.listAll(nodeKind)).items.toSorted(
+    (a, b) => isReady(b.status.conditions) - isReady(a.status.conditions),
+  );
+  const problems: string[] = [];
+  for (const { name: node } of nodes.map(({ metadata }) => metadata)) {
+    const timeout = abortAfter(clock, surveyTimeoutMs);
+    try {
+      // Another directory with the same path may have an older repository with the same name.
+      const file = to.startsWith("/") ? `${to}/${latest}` : undefined;
+      const limits = { signal: AbortSignal.any([signal, timeout.signal]) };
+      const { hasFile } = await caller.call(node, surveyOperation, { images: [], file }, limits);
+      if (file !== undefined && !hasFile) throw new Error(`it does not see ${file}`);
+      return { node, repository, snapshots: await caller.call(node, listSnapshots, { repository }, { signal }) };
+    } catch (error) {
+      signal.throwIfAborted();
+      problems.push(`on node ${node}, ${describeError(error)}`);
+    } finally {
+      timeout.cancel();
+    }
+  }
+  throw new Error(`the volume data cannot be listed: ${problems[0] ?? "the cluster has no node"}`);
+}
+
+const isCheckDue = ({ checked = "", checkProblem }: CheckState, nowMs: number): boolean =>
+  !(nowMs - Date.parse(checked) < checkIntervalMs) || checkProblem !== undefined;
+
+async function readBack(
+  { caller, clock }: VolumeCluster,
+  { node, repository }: Opened,
+  { checked, checkedPart }: CheckState,
+  signal: AbortSignal,
+): Promise<CheckState> {
+  const check = { part: ((Number(checkedPart) || 0) % checkParts) + 1, parts: checkParts };
+  try {
+    await caller.call(node, maintenanceOperation, { repository, check, forget: [], prune: false }, { signal });
+    return { checked: rfc3339(clock.now()), checkedPart: String(check.part) };
+  } catch (error) {
+    return { checked, checkedPart, checkProblem: describeError(error) };
+  }
+}
+
+/** Pruning must see exactly the files that the plan saw. */
+async function withFixedListing(destination: Destination): Promise<Destination> {
+  const files = await destination.list();
+  return { ...destination, list: async () => files };
+}
+
+async function readContents(
+  { client }: VolumeCluster,
+  destination: Destination,
+  password: string | undefined,
+  retention: Retention,
+) {
+  const files = (await destination.list()).map(({ name }) => name);
+  const manifests = new Map<string, DataManifest>();
+  if (password === undefined) return { files, manifests, imagesInUse: [] };
+  for (const name of files.filter((file) => isManaged(file, retention) && files.includes(manifestFileName(file)))) {
+    const manifest = await readManifest(destination, name, password).catch(() => undefined);
+    if (manifest !== undefined) manifests.set(name, manifest);
+  }
+  const imagesInUse = workloadsOf(await readInventoryInput(client))
+    .flatMap(({ spec }) => [...spec.containers, ...(spec.initContainers ?? [])])
+    .flatMap(({ image }) => image ?? []);
+  return { files, manifests, imagesInUse };
+}
+
+interface Forgetting {
+  /** Whether the schedule owns the archive with this name, and the archive is gone. */
+  isExpired(backup: string): boolean;
+  readonly released: readonly string[];
+  readonly compacts: "always" | "if-changed" | "never";
+}
+
+/** Returns the backups that still have a snapshot although their archive is gone. */
+async function forget(
+  { caller }: VolumeCluster,
+  { node, repository, snapshots }: Opened,
+  { isExpired, released, compacts }: Forgetting,
+  signal: AbortSignal,
+): Promise<KeptBackup[]> {
+  const orphans = labelSnapshots(snapshots).filter(({ label }) => isExpired(label.backup));
+  const expired = [...new Set(orphans.map(({ label }) => label.backup))];
+  const ids = new Set(expiredSnapshots(snapshots, expired, released));
+  if (ids.size > 0 || compacts === "always") {
+    const request = { repository, forget: expired, released: [...released], prune: compacts !== "never" };
+    await caller.call(node, maintenanceOperation, request, { signal });
+  }
+  const spared = orphans.filter(({ id }) => !ids.has(id)).map(({ label }) => label);
+  return [...Map.groupBy(spared, ({ backup }) => backup)].reverse().map(([backup, labels]) => {
+    const titles = labels.map((label) => `the ${fromLabel(label).title}`).join(" and ");
+    return { backup, reason: `it is the last backup of ${titles}. Its archive is gone, so only restic can restore it` };
+  });
+}

@@ -1,0 +1,238 @@
+/** A node's side of a backup: saves its groups, images and dumps, and maintains the repository on request. */
+
+import type { Disk } from "../../../env/disk.ts";
+import { describeError } from "../../../env/log.ts";
+import type { ContainerRuntime } from "../../../node/container/runtime.ts";
+import { normalizedTag } from "../../../node/images/exchange.ts";
+import type { ImageOrigins } from "../../../node/images/origins.ts";
+import { imageNameProblem } from "../../../node/images/reference.ts";
+import { BackupError } from "../../backup/backup_error.ts";
+import type { OperationContext } from "../../rpc/operation.ts";
+import { CommandBudget } from "./command_budget.ts";
+import {
+  type EarlierProgress,
+  type EarlierRequest,
+  type EarlierResult,
+  earlierNames,
+  jobsOfEarlierRequest,
+} from "./earlier_release.ts";
+import { GroupBackup, type GroupEffects } from "./group_backup.ts";
+import type { JobRun, NodeRun } from "./node_run.ts";
+import type {
+  ForgetRequest,
+  JobResult,
+  LocalImage,
+  MaintenanceRequest,
+  SaveProgress,
+  SaveRequest,
+  SaveResult,
+  Survey,
+} from "./operations.ts";
+import type { Repository } from "./repository.ts";
+import { type Restic, ResticError, type ResticRepository } from "./restic.ts";
+import { Mutex, ResticSlot } from "./restic_queue.ts";
+import { expiredSnapshots } from "./retention.ts";
+import { saveDump, saveImage } from "./stream_backup.ts";
+import { describeUnshared } from "./survey.ts";
+import { formatTag, isConsistent, labelSnapshots, subjectOf, tagsOf } from "./tags.ts";
+
+export interface NodeBackupEffects extends GroupEffects {
+  readonly runtime: Pick<ContainerRuntime, "list" | "exec" | "version" | "imageStatus" | "saveImage">;
+  readonly imageOrigins: Pick<ImageOrigins, "policy" | "fullPolicy">;
+  readonly disk: Pick<Disk, "exists">;
+  readonly restic: Restic | undefined;
+}
+
+export class NodeBackup {
+  readonly #effects: NodeBackupEffects;
+  /** Each lock admits one restic, which bounds their memory on the node. */
+  readonly #resticLock = new Mutex();
+  readonly #slowDumpLock = new Mutex();
+  /** Two backups must not capture a namespace's groups, and run its commands, at the same time. */
+  readonly #namespaceLocks = new Map<string, Mutex>();
+
+  constructor(effects: NodeBackupEffects) {
+    this.#effects = effects;
+  }
+
+  async survey(images: readonly string[], file: string | undefined): Promise<Survey> {
+    const { disk } = this.#effects;
+    const localImages: LocalImage[] = [];
+    const imageProblems: Survey["imageProblems"] = [];
+    for (const name of images)
+      try {
+        const image = await this.#imageToSave(name);
+        if (image !== undefined) localImages.push(image);
+      } catch (error) {
+        const problem = describeError(error);
+        const isInvalidName = name.length > 255 || /invalid reference|repository name/i.test(problem);
+        imageProblems.push({ image: name, problem, isInvalidName });
+      }
+    const resticProblem = await (async () => this.#restic().version())().then(() => undefined, describeError);
+    return { resticProblem, localImages, imageProblems, hasFile: file !== undefined && (await disk.exists(file)) };
+  }
+
+  /** Undefined if this node does not have the image, or if it can be pulled again under this name. */
+  async #imageToSave(name: string): Promise<LocalImage | undefined> {
+    const { runtime, imageOrigins } = this.#effects;
+    const found = imageNameProblem(name) === undefined ? await runtime.imageStatus(name) : undefined;
+    if (found === undefined || (await imageOrigins.policy(found, name)).isPullable) return undefined;
+    const image = found.tags.find((tag) => normalizedTag(tag) === normalizedTag(name));
+    if (image !== undefined) return { image, imageId: found.id };
+    if ((await imageOrigins.fullPolicy(found, name)).isPullable) return undefined;
+    throw new Error(
+      "no registry is known to have it, and only tags can be saved. Tag it, and use the tag in the workload",
+    );
+  }
+
+  async save(
+    request: SaveRequest,
+    { signal, report }: OperationContext<SaveProgress>,
+    tagsFor = tagsOf,
+  ): Promise<SaveResult> {
+    const { backup, repository: access } = request;
+    const repository = this.#restic().open(access, signal);
+    const parents = await this.#resticLock.run(signal, () => this.#findParents(repository, request));
+    report({ finished: [] });
+    const run: NodeRun = {
+      ...{ repository, to: access.to, backup, signal, parents, report },
+      ...{ superseded: [], problems: [], tagsOf: tagsFor },
+    };
+    const results: JobResult[] = [];
+    await this.#saveAll(request, run, (finished) => {
+      signal.throwIfAborted();
+      results.push(...finished);
+      report({ finished });
+    });
+    return { results, problems: run.problems, superseded: run.superseded };
+  }
+
+  /** Serves a CLI or a leader of an earlier release. */
+  async saveForEarlierRelease(request: EarlierRequest, { signal, report }: OperationContext<EarlierProgress>) {
+    const { repository, backup } = request;
+    const jobs = jobsOfEarlierRequest(request, this.#effects.pods());
+    const names = earlierNames(jobs);
+    const convert = ({ item, ...result }: JobResult): EarlierResult[] => {
+      const name = names.get(item);
+      return name === undefined ? [] : [{ ...name, ...result }];
+    };
+    const forward = (progress: SaveProgress) => {
+      if (!("finished" in progress)) return report(progress);
+      for (const finished of progress.finished.flatMap(convert)) report({ finished });
+    };
+    const { results, problems, superseded } = await this.save(
+      { ...jobs, repository, backup },
+      { signal, report: forward },
+      (label) => tagsOf(label).filter((tag) => !/^(item|group)=/.test(tag)),
+    );
+    await this.forget({ repository, snapshots: superseded }, signal).catch(() => {
+      // Readers prefer the consistent snapshot, and retention removes the other one.
+    });
+    return [
+      ...results.flatMap(convert),
+      ...problems.map((problem) => ({ kind: "command", name: "", problem }) as const),
+    ];
+  }
+
+  async forget({ repository: access, snapshots }: ForgetRequest, signal: AbortSignal): Promise<null> {
+    await this.#withRepository(access, signal, (repository) => repository.forget(snapshots));
+    return null;
+  }
+
+  backupNames(access: Repository, signal: AbortSignal): Promise<string[]> {
+    return this.#withRepository(access, signal, async (repository) => [
+      ...new Set(labelSnapshots(await repository.snapshots([formatTag])).map(({ label }) => label.backup)),
+    ]);
+  }
+
+  maintain({ repository: access, check, forget, released, prune }: MaintenanceRequest, signal: AbortSignal) {
+    return this.#withRepository(access, signal, async (repository) => {
+      if (check !== undefined) await repository.check(check);
+      const expired =
+        forget.length === 0 ? [] : expiredSnapshots(await repository.snapshots([formatTag]), forget, released);
+      await repository.forget(expired);
+      if (prune) await repository.prune();
+      return { forgotten: expired.length };
+    });
+  }
+
+  /** Creates the repository if there is none. */
+  async #findParents(repository: ResticRepository, { backup, repository: { to } }: SaveRequest) {
+    const { disk, nodeName } = this.#effects;
+    // The disk may have been unmounted since the survey.
+    if (to.startsWith("/") && !(await disk.exists(`${to}/${backup}`)))
+      throw new BackupError(describeUnshared(nodeName, to));
+    // Each restic command takes half a second to derive its key, so this one also finds a missing repository.
+    const found = await repository.snapshots([formatTag]).catch(async (error: unknown) => {
+      if (!(error instanceof ResticError && error.code === "NoRepository")) throw error;
+      await repository.init();
+      return [];
+    });
+    // The newest consistent snapshot wins, because another backup may be about to forget an inconsistent one.
+    const earlier = labelSnapshots(found).sort((a, b) => Number(isConsistent(a)) - Number(isConsistent(b)));
+    return new Map(earlier.map(({ id, label }) => [subjectOf(label), id]));
+  }
+
+  /**
+   * Each namespace runs its own jobs, and the namespaces share restic through a queue. Streams come last: a dump
+   * occupies restic for as long as its command runs, and a stream that came first would need an extra run of `restic
+   * unlock`. Streams do not wait for the groups of another namespace whose commands are slow.
+   */
+  async #saveAll(request: SaveRequest, run: NodeRun, finish: (results: JobResult[]) => void): Promise<void> {
+    const effects = this.#effects;
+    const { clock } = effects;
+    const { groups, images, dumps, commandLimitMs, dumpLimitBytes: limitBytes } = request;
+    const newBudget = () => new CommandBudget(clock, commandLimitMs);
+    const locks = { main: this.#resticLock, slowDump: this.#slowDumpLock };
+    const lanes = [...new Set([...groups, ...dumps].map(({ namespace }) => namespace))].map((namespace) => {
+      const budgets = { budget: newBudget(), postBudget: newBudget() };
+      const slow = Promise.withResolvers<void>();
+      const runJob = async (job: (jobRun: JobRun) => Promise<JobResult[]>) => {
+        const slot = new ResticSlot(locks, clock, run.signal, slow.resolve);
+        finish(await job({ ...run, ...budgets, slot }).finally(() => slot.release()));
+      };
+      const lock = this.#namespaceLocks.get(namespace) ?? new Mutex();
+      this.#namespaceLocks.set(namespace, lock);
+      const saveGroups = async () => {
+        for (const group of groups.filter((one) => one.namespace === namespace))
+          await runJob(async (jobRun) => {
+            // A command of another backup may hold the lock.
+            const unlock = await jobRun.slot.waitForCommand(lock.acquire(run.signal));
+            return new GroupBackup(effects, jobRun, group).save().finally(unlock);
+          });
+      };
+      const savingGroups = saveGroups();
+      return { namespace, runJob, savingGroups, doneOrSlow: Promise.race([savingGroups, slow.promise]) };
+    });
+    const streamsMayStart = allFinished(lanes.map(({ doneOrSlow }) => doneOrSlow));
+    const saveImages = async () => {
+      await streamsMayStart;
+      for (const image of images)
+        finish([await this.#resticLock.run(run.signal, () => saveImage(effects, run, image))]);
+    };
+    const options = { limitBytes, taken: new Set(dumps.map(({ pod }) => pod)) };
+    await allFinished([
+      saveImages(),
+      ...lanes.map(async ({ namespace, runJob, savingGroups }) => {
+        await allFinished([savingGroups, streamsMayStart]);
+        for (const dump of dumps.filter((one) => one.namespace === namespace))
+          await runJob(async (jobRun) => [await saveDump(effects, jobRun, dump, options)]);
+      }),
+    ]);
+  }
+
+  #withRepository<T>(access: Repository, signal: AbortSignal, work: (opened: ResticRepository) => Promise<T>) {
+    return this.#resticLock.run(signal, () => work(this.#restic().open(access, signal)));
+  }
+
+  #restic(): Restic {
+    if (this.#effects.restic === undefined) throw new BackupError("restic cannot run on this node");
+    return this.#effects.restic;
+  }
+}
+
+/** Like Promise.all, but waits for every promise before it rejects, so that all post commands have run. */
+async function allFinished(work: readonly Promise<void>[]): Promise<void> {
+  await Promise.allSettled(work);
+  await Promise.all(work);
+}

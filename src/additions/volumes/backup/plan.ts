@@ -1,0 +1,68 @@
+/** Turns the inventory into the jobs of each node, and the gaps that are known beforehand. */
+
+import { volumeAnnotations } from "../../../kinds/storage/volume_annotations.ts";
+import { backupStatusOfItem, type ItemStatuses } from "../../inventory/backup_status.ts";
+import type { Item } from "../../inventory/item.ts";
+import { imageVolumeOf } from "../../wherry_api/storage/image_volumes.ts";
+import type { Jobs, StorageJob } from "./operations.ts";
+import type { Gap } from "./outcome.ts";
+
+/** The administrator's options, from `backup now` or from the schedule. */
+export interface BackupSettings {
+  /** Absent in a schedule of an earlier release, which saves none. */
+  readonly bindMounts?: boolean | undefined;
+  readonly commandLimitMs?: number | undefined;
+  readonly dumpLimitBytes?: number | undefined;
+}
+
+/** Why the backup will not contain the item, or undefined if a node is to save it. */
+export function plannedGap({ kind, coverage }: Item, { bindMounts }: BackupSettings): Gap | undefined {
+  if (coverage.action !== "save" && coverage.action !== "invalid")
+    return { cause: coverage.action, reason: coverage.reason };
+  if (kind === "bind-mount" && bindMounts === false) return { cause: "excluded", reason: "--no-bind-mounts is set" };
+  if (kind === "bind-mount" && bindMounts === undefined)
+    return {
+      cause: "on-request",
+      reason: 'the schedule is from an earlier release: run "wherry backup schedule --bind-mounts"',
+    };
+  return coverage.action === "invalid" ? { cause: "failed", reason: coverage.reason } : undefined;
+}
+
+/** The jobs for `items`, which are all on one node. */
+export function jobsOf(items: readonly Item[], statuses: ItemStatuses): Jobs {
+  const storage = items.filter(({ kind }) => kind !== "dump" && kind !== "image");
+  return {
+    groups: [...Map.groupBy(storage, ({ group }) => group)].map(([id, members]) => ({
+      id,
+      namespace: members[0]?.namespace ?? "",
+      members: members.map((item) => storageJob(item, statuses)),
+    })),
+    dumps: items.flatMap(({ kind, id, title, namespace = "", workloads: [workload] }) =>
+      kind === "dump" && workload?.pod !== undefined
+        ? [{ item: id, title, namespace, workload: workload.name, pod: `${namespace}/${workload.pod.metadata.name}` }]
+        : [],
+    ),
+    images: items.flatMap(({ id, title, image }) =>
+      image === undefined ? [] : [{ item: id, title, image: image.name, imageId: image.id }],
+    ),
+  };
+}
+
+function storageJob(item: Item, statuses: ItemStatuses): StorageJob {
+  const { id, title, volume, path, namespace = "" } = item;
+  const common = { item: id, title, excludes: [...item.excludes] };
+  const hadData = (backupStatusOfItem(item, statuses)?.lastGood?.bytes ?? 0) > 0;
+  if (volume === undefined) return { ...common, kind: "path", namespace, path: path ?? "", mustHaveFiles: hadData };
+  const { metadata, spec } = volume;
+  const image = imageVolumeOf(volume);
+  return {
+    ...common,
+    kind: "volume",
+    volume: metadata.name,
+    claim: spec.claimRef?.name ? `${spec.claimRef.namespace}/${spec.claimRef.name}` : undefined,
+    path,
+    service: image && { namespace: image.namespace, project: image.project, service: image.service },
+    // Wherry's own directories are not mount points.
+    mustHaveFiles: hadData && metadata.annotations?.[volumeAnnotations.provisionedBy] === undefined,
+  };
+}

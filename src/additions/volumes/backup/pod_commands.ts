@@ -1,0 +1,65 @@
+/** Runs a pod's pre, post or dump command in its container. */
+
+import type { ContainerRuntime } from "../../../node/container/runtime.ts";
+import { BackupError } from "../../backup/backup_error.ts";
+import type { CommandBudget } from "./command_budget.ts";
+import type { CommandName, PodSettings } from "./pod_settings.ts";
+
+export interface CommandEffects {
+  readonly runtime: Pick<ContainerRuntime, "list" | "exec">;
+}
+
+const stderrChars = 300;
+
+/** Yields the command's standard output, and throws at the end unless the command succeeded in time. */
+export async function* commandOutput(
+  { runtime }: CommandEffects,
+  pod: PodSettings,
+  name: CommandName,
+  budget: CommandBudget,
+  signal?: AbortSignal,
+): AsyncGenerator<Uint8Array> {
+  const failure = (reason: string) => new BackupError(`the ${name} command of pod ${pod.name} ${reason}`);
+  const spent = budget.whySpent();
+  if (spent !== undefined) throw failure(spent);
+  const container = (await runtime.list()).containers.find(
+    (each) => each.pod.uid === pod.uid && each.name === pod.container && each.state === "running",
+  );
+  if (container === undefined) throw failure(`cannot run, because the container ${pod.container} is not running`);
+  signal?.throwIfAborted();
+  const stream = await runtime.exec(container.id, { command: pod.commands[name] ?? [], stdin: false, tty: false });
+  const stopped = Promise.withResolvers<never>();
+  stopped.promise.catch(() => undefined);
+  stream.exitCode.catch(() => undefined);
+  const stop = (reason: string) => {
+    stopped.reject(failure(reason));
+    stream.close();
+  };
+  const stopCounting = budget.start(pod, stop);
+  const cancel = () => {
+    stopCounting();
+    stop("was cancelled");
+  };
+  signal?.addEventListener("abort", cancel);
+  try {
+    let stderr = "";
+    try {
+      for await (const { stream: from, bytes } of stream.output)
+        if (from === "stdout") yield bytes;
+        else stderr = (stderr + Buffer.from(bytes).toString()).slice(-stderrChars);
+    } catch (error) {
+      // If closing the stream caused the error, the reason for closing it is reported instead.
+      await Promise.race([stopped.promise, Promise.reject(error)]);
+    }
+    const code = await Promise.race([stopped.promise, stream.exitCode]);
+    if (code !== 0) throw failure(`failed with exit code ${code ?? "unknown"}${stderr ? `: ${stderr.trim()}` : ""}`);
+  } finally {
+    stopCounting();
+    signal?.removeEventListener("abort", cancel);
+    stream.close();
+  }
+}
+
+export async function runCommand(...args: Parameters<typeof commandOutput>): Promise<void> {
+  for await (const _ of commandOutput(...args));
+}

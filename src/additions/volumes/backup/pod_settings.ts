@@ -1,0 +1,80 @@
+/** The annotations with which a pod takes part in its backup. */
+import { z } from "zod";
+import type { Pod } from "../../../kinds/core/pod.ts";
+import type { Observed } from "../../../kinds/kind.ts";
+import { durationMs } from "../../../kinds/meta/timestamp.ts";
+import { BackupError } from "../../backup/backup_error.ts";
+import { dumpAnnotation } from "../../inventory/item.ts";
+
+export const podAnnotations = {
+  pre: "wherry.io/backup-pre-command",
+  post: "wherry.io/backup-post-command",
+  dump: dumpAnnotation,
+  container: "wherry.io/backup-container",
+  timeout: "wherry.io/backup-command-timeout",
+  freezeLimit: "wherry.io/backup-freeze-limit",
+} as const;
+
+export const defaultFreezeLimitMs = 20_000;
+const defaultTimeoutMs = 30 * 60_000;
+
+export type CommandName = "pre" | "post" | "dump";
+
+export interface PodSettings {
+  readonly uid: string;
+  /** "NAMESPACE/NAME". */
+  readonly name: string;
+  readonly container: string;
+  readonly commands: Readonly<Record<CommandName, readonly string[] | undefined>>;
+  readonly timeoutMs: number;
+  /** 0 means that the pod is never frozen. */
+  readonly freezeLimitMs: number;
+}
+
+export const podName = ({ metadata }: Observed<Pod>): string => `${metadata.namespace}/${metadata.name}`;
+
+/** Throws BackupError if an annotation is invalid. */
+export function podSettings(pod: Observed<Pod>): PodSettings {
+  const { uid, annotations = {} } = pod.metadata;
+  const invalid = (key: string, advice: string) =>
+    new BackupError(`the annotation ${key} of pod ${podName(pod)} is invalid: ${advice}`);
+  const duration = (key: string, defaultMs: number, minMs: number) => {
+    const text = annotations[key];
+    const value = text === undefined ? defaultMs : text === "0" ? 0 : durationMs(text);
+    if (value !== undefined && value >= minMs && value <= 24 * 3_600_000) return value;
+    throw invalid(key, `use a duration of up to 24h, such as "30s", not ${JSON.stringify(text)}`);
+  };
+  // The value is not repeated in an error, because a command may contain a password.
+  const command = (key: string) => {
+    const text = annotations[key]?.trim();
+    if (text === undefined) return undefined;
+    if (text !== "" && !/^\[\s*["\]]/.test(text)) return ["/bin/sh", "-c", text];
+    try {
+      return z.array(z.string()).min(1).parse(JSON.parse(text));
+    } catch {
+      throw invalid(key, 'use a shell command, or a JSON array such as ["pg_dumpall", "-U", "postgres"]');
+    }
+  };
+  const names = [...pod.spec.containers, ...(pod.spec.initContainers ?? [])].map(({ name }) => name);
+  const container = annotations[podAnnotations.container] ?? names[0] ?? "";
+  if (!names.includes(container))
+    throw invalid(podAnnotations.container, `use one of ${names.join(", ")}, not ${JSON.stringify(container)}`);
+  return {
+    uid,
+    name: podName(pod),
+    container,
+    commands: {
+      pre: command(podAnnotations.pre),
+      post: command(podAnnotations.post),
+      dump: command(podAnnotations.dump),
+    },
+    timeoutMs: duration(podAnnotations.timeout, defaultTimeoutMs, 1),
+    freezeLimitMs: duration(podAnnotations.freezeLimit, defaultFreezeLimitMs, 0),
+  };
+}
+
+/** A pod that has finished, or is being deleted, is not dumped. */
+export function hasDumpCommand({ metadata, status }: Observed<Pod>): boolean {
+  if (status.phase !== "Running" || metadata.deletionTimestamp !== undefined) return false;
+  return metadata.annotations?.[podAnnotations.dump] !== undefined;
+}

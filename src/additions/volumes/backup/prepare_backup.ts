@@ -1,0 +1,127 @@
+/**
+ * Finds out what a backup should contain, and which nodes can save it. The CLI, the console and the schedule use it.
+ */
+
+import { nodeKind } from "../../../kinds/core/node.ts";
+import { normalizedTag } from "../../../node/images/exchange.ts";
+import type { Encryption } from "../../backup/encryption.ts";
+import type { ItemStatuses } from "../../inventory/backup_status.ts";
+import { mountAnnotationProblems } from "../../inventory/host_path_items.ts";
+import { type InventoryInput, type LocalImageOnNode, takeInventory } from "../../inventory/inventory.ts";
+import type { Item } from "../../inventory/item.ts";
+import { workloadsOf } from "../../inventory/workloads.ts";
+import { readInventoryInput } from "../groups/read_inventory.ts";
+import { hasRepository, lastCheck } from "./destination_history.ts";
+import { ensurePassword, findPassword } from "./password.ts";
+import { type BackupSettings, plannedGap } from "./plan.ts";
+import { readItemStatuses } from "./record_status.ts";
+import type { VolumeBackupReport } from "./report.ts";
+import { type Repository, repositoryName } from "./repository.ts";
+import { checkSharedDirectory, type SurveyedNode, type SurveyOptions, surveyNode } from "./survey.ts";
+import { type BackupPlan, type BackupProgress, VolumeBackup } from "./volume_backup.ts";
+
+export interface VolumeBackupOptions extends SurveyOptions {
+  readonly target: Omit<Repository, "password">;
+  readonly encryption: Encryption;
+  readonly settings: BackupSettings;
+  readonly onProgress?: (progress: BackupProgress) => void;
+}
+
+export interface PreparedBackup {
+  /** For the archive. If true, `save` writes a key file and a manifest beside it. */
+  readonly hasVolumeData: boolean;
+  /** Call this with the archive's name when it is stored. A failure of a node or an item is reported, not thrown. */
+  save(backup: string): Promise<VolumeBackupReport>;
+}
+
+/** Call this before the archive is taken, so that the archive contains the repository's password. */
+export async function prepareVolumeBackup(options: VolumeBackupOptions): Promise<PreparedBackup> {
+  const { client, random, destination, settings } = options;
+  const input = await readInventoryInput(client);
+  const statuses = await readItemStatuses(client);
+  const toSave = (items: readonly Item[]) => items.filter((item) => plannedGap(item, settings) === undefined);
+  const images = imagesInUse(input);
+  const nodes = await surveyNodes(options, toSave(takeInventory(input)), images);
+  const items = takeInventory({ ...input, localImages: localImagesOf(nodes, images, statuses) });
+  const obstacles = new Map(nodes.flatMap(({ name, obstacle }) => (obstacle ? [[name, obstacle]] : [])));
+  const canSave = toSave(items).some(({ node = "" }) => !obstacles.has(node));
+  const password = canSave ? await ensurePassword(client, random) : await findPassword(client);
+  // A backup that saves nothing still gets a manifest if the destination has earlier data, so that its gaps are known.
+  const hasVolumeData =
+    password !== undefined && (canSave || (await hasRepository(destination, repositoryName(password))));
+  const isSetUp = nodes.length === 0 || nodes.some(({ obstacle }) => obstacle?.needsSetup !== true);
+  const imageFaults = nodes.flatMap(({ name, found }) => (found?.imageProblems ?? []).map((one) => ({ ...one, name })));
+  const hasAllImages = nodes.every(({ found, imageProblem }) => found && !imageProblem) && imageFaults.length === 0;
+  const existing = new Set(items.map(({ id }) => id));
+  const { checkProblem } = await lastCheck(client, options.target.to);
+  const plan: BackupPlan = {
+    ...{ items, statuses, obstacles, isSetUp },
+    password: hasVolumeData ? password : undefined,
+    clusterUid: input.namespaces?.find(({ metadata }) => metadata.name === "kube-system")?.metadata.uid ?? "",
+    goneItems: Object.keys(statuses).filter((id) => !existing.has(id) && (hasAllImages || !id.startsWith("image/"))),
+    problems: [
+      ...new Set(workloadsOf(input).flatMap(mountAnnotationProblems)),
+      ...imageFaults.flatMap(({ name, image, problem, isInvalidName }) =>
+        isInvalidName ? [] : [`image ${image} on node ${name}: NOT SAVED: ${problem}`],
+      ),
+    ],
+    warnings: [
+      ...(checkProblem === undefined
+        ? []
+        : [`this backup shares its data with earlier ones, which cannot be read back: ${checkProblem}`]),
+      ...new Set(
+        imageFaults.flatMap(({ image, isInvalidName }) =>
+          isInvalidName ? [`image ${image.slice(0, 80)} is not saved, because Docker rejects its name`] : [],
+        ),
+      ),
+      ...nodes.flatMap(({ name, imageProblem }) =>
+        imageProblem && images.length > 0 ? [`images on node ${name}: NOT SAVED: ${imageProblem}`] : [],
+      ),
+    ],
+  };
+  return { hasVolumeData, save: (backup) => new VolumeBackup(options, plan, backup).run() };
+}
+
+/** Includes the images of workloads that have no pod at the moment, and of templates that are being rolled out. */
+function imagesInUse({
+  pods = [],
+  deployments = [],
+  statefulSets = [],
+  daemonSets = [],
+  cronJobs = [],
+}: InventoryInput) {
+  const specs = [
+    ...pods.map(({ spec }) => spec),
+    ...[...deployments, ...statefulSets, ...daemonSets].map(({ spec }) => spec.template?.spec),
+    ...cronJobs.map(({ spec }) => spec.jobTemplate?.spec?.template?.spec),
+  ];
+  const containers = specs.flatMap((spec) => [...(spec?.containers ?? []), ...(spec?.initContainers ?? [])]);
+  return [...new Set(containers.flatMap(({ image }) => image ?? []))];
+}
+
+async function surveyNodes(options: VolumeBackupOptions, items: readonly Item[], images: string[]) {
+  const all = images.length === 0 ? [] : (await options.client.listAll(nodeKind)).items;
+  const withItems = new Set(items.flatMap(({ node }) => node ?? []));
+  const names = new Set([...all.map(({ metadata }) => metadata.name), ...withItems]);
+  const nodes = await Promise.all([...names].map((name) => surveyNode(options, name, images)));
+  const writers = nodes
+    .filter(({ name, found, obstacle }) => !obstacle && (withItems.has(name) || found?.localImages.length))
+    .map(({ name }) => name);
+  const unshared = await checkSharedDirectory(options, writers, options.target.to);
+  return nodes.map((node): SurveyedNode => ({ ...node, obstacle: node.obstacle ?? unshared.get(node.name) }));
+}
+
+function localImagesOf(nodes: readonly SurveyedNode[], inUse: readonly string[], statuses: ItemStatuses) {
+  // Nodes that can run restic come first, so that they get the images that several nodes have.
+  const found: LocalImageOnNode[] = nodes
+    .toSorted((a, b) => Number(a.obstacle !== undefined) - Number(b.obstacle !== undefined))
+    .flatMap(({ name: node, found }) => (found?.localImages ?? []).map((image) => ({ ...image, node })));
+  const down = nodes.find(({ found, obstacle }) => found === undefined && obstacle?.needsSetup === false);
+  if (down === undefined) return found;
+  // An image that was local before, and that no other node has, fails with the node that is down.
+  const missing = new Set(inUse.flatMap((image) => normalizedTag(image) ?? []));
+  for (const { image } of found) missing.delete(normalizedTag(image) ?? "");
+  const known = Object.keys(statuses).flatMap((id) => /^image\/([^#]+)$/.exec(id)?.[1] ?? []);
+  const lost = known.filter((image) => missing.has(normalizedTag(image) ?? ""));
+  return [...found, ...lost.map((image) => ({ node: down.name, image, imageId: "" }))];
+}

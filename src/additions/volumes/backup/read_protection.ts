@@ -1,0 +1,25 @@
+/** Reads the objects that only the backup findings need. */
+import type { Client } from "../../../client/client.ts";
+import { daemonSetKind } from "../../../kinds/apps/daemon_set.ts";
+import { deploymentKind } from "../../../kinds/apps/deployment.ts";
+import { statefulSetKind } from "../../../kinds/apps/stateful_set.ts";
+import { cronJobKind } from "../../../kinds/batch/cron_job.ts";
+import { configMapKind } from "../../../kinds/core/config_map.ts";
+import { namespaceKind } from "../../../kinds/core/namespace.ts";
+import type { Kind, KubeObject } from "../../../kinds/kind.ts";
+import { type BackupObjects, itemStatusObject, parseItemStatuses } from "../../inventory/backup_status.ts";
+
+/** Lists only the kinds that `known` lacks. Omits what the user may not read. */
+export async function readBackupObjects(client: Client, known: BackupObjects = {}): Promise<BackupObjects> {
+  const omit = () => undefined;
+  const list = <T extends KubeObject>(kind: Kind<T>) => client.list(kind).then(({ items }) => items, omit);
+  const [deployments, statefulSets, daemonSets, cronJobs, namespaces, itemStatuses] = await Promise.all([
+    known.deployments ?? list(deploymentKind),
+    known.statefulSets ?? list(statefulSetKind),
+    known.daemonSets ?? list(daemonSetKind),
+    known.cronJobs ?? list(cronJobKind),
+    known.namespaces ?? list(namespaceKind),
+    client.get(configMapKind, itemStatusObject).then(({ data }) => parseItemStatuses(data), omit),
+  ]);
+  return { deployments, statefulSets, daemonSets, cronJobs, namespaces, itemStatuses };
+}

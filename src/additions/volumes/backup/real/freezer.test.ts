@@ -1,0 +1,75 @@
+import { afterAll, beforeAll, describe, expect, test } from "bun:test";
+import { mkdtemp, rm, writeFile } from "node:fs/promises";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import Docker from "dockerode";
+import { realClock } from "../../../../env/real/clock.ts";
+import { dockerFreezer } from "./freezer.ts";
+
+const docker = new Docker();
+const hasDocker = await docker.ping().then(Boolean, () => false);
+
+describe.skipIf(!hasDocker)("freezing a container (needs Docker)", () => {
+  let directory = "";
+  let container: Docker.Container;
+  const isPaused = async () => (await container.inspect()).State.Paused;
+  const options = () => ({
+    dockerHost: process.env.DOCKER_HOST ?? "unix:///var/run/docker.sock",
+    statePath: join(directory, "frozen.json"),
+    thawCommand: {
+      executable: process.execPath,
+      args: [join(import.meta.dir, "../../../../main.ts"), "thaw-containers"],
+    },
+  });
+  const freezer = () => dockerFreezer({ ...options(), clock: realClock });
+
+  beforeAll(async () => {
+    directory = await mkdtemp(join(tmpdir(), "wherry-freezer-"));
+    container = await docker.createContainer({ Image: "busybox:latest", Cmd: ["sleep", "600"], NetworkDisabled: true });
+    await container.start();
+  }, 60_000);
+  afterAll(async () => {
+    await container.remove({ force: true });
+    await rm(directory, { recursive: true });
+  }, 60_000);
+
+  test("it is thawed when the work fails", async () => {
+    const work = async () => Promise.reject(new Error(`paused: ${await isPaused()}`));
+    await expect(freezer().whileFrozen([container.id], 60_000, work)).rejects.toThrow("paused: true");
+    expect(await isPaused()).toBe(false);
+  }, 60_000);
+
+  test("the work does not count if the container was thawed meanwhile", async () => {
+    const frozen = freezer().whileFrozen([container.id], 60_000, () => container.unpause());
+    await expect(frozen).rejects.toThrow("was thawed or stopped");
+  }, 60_000);
+
+  test("two callers that freeze it at once both find it frozen", async () => {
+    const shared = freezer();
+    const freeze = () => shared.whileFrozen([container.id], 60_000, isPaused);
+    expect(await Promise.all([freeze(), freeze()])).toEqual([true, true]);
+    expect(await isPaused()).toBe(false);
+  }, 60_000);
+
+  test("the guard thaws it when Wherry is killed", async () => {
+    const script = `
+      import { dockerFreezer } from "./freezer.ts";
+      import { realClock } from "../../../../env/real/clock.ts";
+      const freezer = dockerFreezer({ ...${JSON.stringify(options())}, clock: realClock });
+      await freezer.whileFrozen(["${container.id}"], 600_000, async () => process.kill(process.pid, "SIGKILL"));`;
+    const killed = Bun.spawn([process.execPath, "-e", script], { cwd: import.meta.dir });
+    await killed.exited;
+    expect(killed.signalCode).toBe("SIGKILL");
+    while (await isPaused()) await Bun.sleep(100);
+  }, 60_000);
+
+  test("the next start thaws it if the guard was killed too, but a user's pause is left alone", async () => {
+    await container.pause();
+    await freezer().whileFrozen([container.id], 60_000, async () => {});
+    await freezer().recover();
+    expect(await isPaused()).toBe(true);
+    await writeFile(options().statePath, JSON.stringify([container.id, "0".repeat(64)]));
+    await freezer().recover();
+    expect(await isPaused()).toBe(false);
+  }, 60_000);
+});

@@ -1,0 +1,152 @@
+/** Freezes containers with `docker pause`, under a guard process that thaws them if Wherry cannot. */
+import { spawn } from "node:child_process";
+import { once } from "node:events";
+import { readFile, rename, rm, writeFile } from "node:fs/promises";
+import { z } from "zod";
+import { type Clock, sleep } from "../../../../env/clock.ts";
+import { describeError } from "../../../../env/log.ts";
+import { DockerConnection } from "../../../../node/docker/real/connection.ts";
+import { BackupError } from "../../../backup/backup_error.ts";
+import type { Freezer } from "../freezer.ts";
+
+export interface FreezerOptions {
+  readonly dockerHost: string;
+  readonly clock: Clock;
+  /** Lists the containers while they are frozen. */
+  readonly statePath: string;
+  /** Runs `thawContainers` in a new process. The Docker host and the container IDs are appended. */
+  readonly thawCommand: { readonly executable: string; readonly args: readonly string[] };
+}
+
+const guardMarginSeconds = 10;
+const thawAttempts = 3;
+/** Longer than any probe takes. */
+const rememberMs = 3_600_000;
+/**
+ * `cat` exits when Wherry does, because its input is then closed. SIGTERM is ignored, because systemd sends it to the
+ * remaining processes of a service that has crashed. The pause lets a request that Wherry had sent reach Docker first.
+ */
+const guardScript = `trap '' TERM HUP INT; timeout --foreground -s KILL "$0" cat >/dev/null; sleep 1; exec "$@"`;
+
+const Inspected = z.object({ State: z.object({ Paused: z.boolean() }) });
+
+async function isPaused(docker: DockerConnection, id: string): Promise<boolean> {
+  try {
+    return Inspected.parse(await docker.request("GET", `/containers/${id}/json`)).State.Paused;
+  } catch (error) {
+    if (error instanceof Error && "statusCode" in error && error.statusCode === 404) return false;
+    throw error;
+  }
+}
+
+/** Resolves to the number of containers that were paused. */
+export async function thawContainers(dockerHost: string, ids: readonly string[], clock: Clock): Promise<number> {
+  const docker = new DockerConnection(dockerHost, clock);
+  const thaw = async (id: string) => {
+    for (let attempt = 1; ; attempt++)
+      try {
+        if (!(await isPaused(docker, id))) return false;
+        await docker.request("POST", `/containers/${id}/unpause`);
+        return true;
+      } catch (error) {
+        if (attempt === thawAttempts) throw error;
+        await sleep(clock, 1000);
+      }
+  };
+  return (await allFinished(ids.map(thaw))).filter(Boolean).length;
+}
+
+/** Like Promise.all, but waits for every promise before it rejects. */
+async function allFinished<T>(work: readonly Promise<T>[]): Promise<T[]> {
+  await Promise.allSettled(work);
+  return Promise.all(work);
+}
+
+export function dockerFreezer({ dockerHost, clock, statePath, thawCommand }: FreezerOptions): Freezer {
+  /** For each container in a freeze, the end of that freeze. */
+  const reserved = new Map<string, Promise<void>>();
+  /** The containers that this process has paused, and has not thawed. */
+  const paused = new Set<string>();
+  const thawedAtMs = new Map<string, number>();
+  let lastSave = Promise.resolve();
+
+  function saveState(): Promise<void> {
+    const save = async () => {
+      if (paused.size === 0) return rm(statePath, { force: true });
+      await writeFile(`${statePath}.new`, JSON.stringify([...paused]));
+      await rename(`${statePath}.new`, statePath);
+    };
+    lastSave = lastSave.then(save, save);
+    return lastSave;
+  }
+
+  async function startGuard(ids: readonly string[], limitMs: number) {
+    const seconds = String(Math.ceil(limitMs / 1000) + guardMarginSeconds);
+    const args = ["-c", guardScript, seconds, thawCommand.executable, ...thawCommand.args, dockerHost, ...ids];
+    const guard = spawn("sh", args, { detached: true, stdio: ["pipe", "ignore", "ignore"] });
+    await once(guard, "spawn");
+    return guard;
+  }
+
+  async function freeze<T>(containerIds: readonly string[], limitMs: number, work: () => Promise<T>): Promise<T> {
+    const docker = new DockerConnection(dockerHost, clock);
+    // A container that a user has paused stays paused.
+    const wasPaused = await Promise.all(containerIds.map((id) => isPaused(docker, id)));
+    const ids = containerIds.filter((id, at) => !wasPaused[at] || paused.has(id));
+    const guard = await startGuard(ids, limitMs);
+    const thaw = async () => {
+      try {
+        const count = await thawContainers(dockerHost, ids, clock);
+        guard.kill("SIGKILL");
+        for (const id of ids) paused.delete(id);
+        await saveState();
+        return count;
+      } catch (error) {
+        throw new BackupError(`cannot thaw the pods: run "docker unpause ${ids.join(" ")}" (${describeError(error)})`);
+      } finally {
+        // If the guard still runs, this makes it try as well.
+        guard.stdin.destroy();
+      }
+    };
+    for (const id of ids) paused.add(id);
+    const result = await saveState()
+      .then(() => allFinished(ids.map((id) => docker.request("POST", `/containers/${id}/pause`))))
+      .then(work)
+      .catch(async (error: unknown) => {
+        await thaw();
+        throw error;
+      });
+    if ((await thaw()) < ids.length) throw new BackupError("a container was thawed or stopped while it was frozen");
+    return result;
+  }
+
+  return {
+    untilThawed: (id) => reserved.get(id),
+    wasPausedSince: (id, sinceMs) => reserved.has(id) || (thawedAtMs.get(id) ?? Number.NEGATIVE_INFINITY) >= sinceMs,
+
+    async whileFrozen(ids, limitMs, work) {
+      while (ids.some((id) => reserved.has(id))) await Promise.all(ids.map((id) => reserved.get(id)));
+      const { promise, resolve } = Promise.withResolvers<void>();
+      for (const id of ids) reserved.set(id, promise);
+      try {
+        return await freeze(ids, limitMs, work);
+      } finally {
+        const nowMs = clock.monotonicMs();
+        for (const [id, atMs] of thawedAtMs) if (nowMs - atMs > rememberMs) thawedAtMs.delete(id);
+        for (const id of ids) {
+          reserved.delete(id);
+          thawedAtMs.set(id, nowMs);
+        }
+        resolve();
+      }
+    },
+
+    async recover() {
+      const text = await readFile(statePath, "utf8").catch(() => undefined);
+      if (text === undefined) return;
+      // The file is not synced, because no container survives a power cut. It can therefore be empty.
+      await thawContainers(dockerHost, text.match(/[0-9a-f]{64}/g) ?? [], clock);
+      await rm(statePath, { force: true });
+    },
+  };
+}

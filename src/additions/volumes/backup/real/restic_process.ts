@@ -1,0 +1,204 @@
+/** Runs one restic command under a memory limit, and stops it if it stalls or if Wherry exits. */
+import { type ChildProcess, spawn } from "node:child_process";
+import { mkdtemp, readFile, rm, writeFile } from "node:fs/promises";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { wholeMebibytes } from "../../../../lib/byte_size.ts";
+import { bucketUrl } from "../../../backup/s3_client.ts";
+import { defaultMemoryLimitBytes, type Repository, repositoryLocation } from "../repository.ts";
+import { ResticError } from "../restic.ts";
+import { resticFailure } from "../restic_errors.ts";
+
+export interface ResticCommand {
+  readonly program: string;
+  readonly repository: Repository;
+  readonly cacheDirectory: string | undefined;
+  readonly args: readonly string[];
+  readonly cwd?: string;
+  readonly input?: AsyncIterable<Uint8Array>;
+  readonly signal: AbortSignal;
+  /** Accepts exit code 3, with which `restic backup` reports files that it could not read. */
+  readonly onIncomplete?: (stderr: string) => void;
+}
+
+const stderrBytes = 16 * 1024;
+const monitorMs = 500;
+const stallMs = 15 * 60_000;
+/** After SIGINT, restic removes its lock. A process on a hung file system may not even exit after SIGKILL. */
+const killAfterMs = 5000;
+const inheritedVariables = /^(PATH|TMPDIR|SSL_CERT_(FILE|DIR)|(HTTPS?|NO)_PROXY|(https?|no)_proxy)$/;
+
+/** Yields standard output, and throws at its end if restic failed. Leaving the iteration early stops restic. */
+export async function* runRestic(command: ResticCommand): AsyncGenerator<Buffer> {
+  const { repository, signal, args } = command;
+  const aborted = () => new ResticError("Aborted", `restic ${args[0]} was cancelled`);
+  const caPem = repository.s3?.caPem;
+  const caDirectory = caPem === undefined ? undefined : await mkdtemp(join(tmpdir(), "wherry-restic-"));
+  try {
+    const caFlags = caDirectory === undefined ? [] : [`--cacert=${caDirectory}/ca.pem`];
+    if (caDirectory !== undefined) await writeFile(`${caDirectory}/ca.pem`, caPem ?? "");
+    if (signal.aborted) throw aborted();
+    const running = new ResticProcess(command, caFlags);
+    const abort = () => running.stop(aborted());
+    signal.addEventListener("abort", abort);
+    try {
+      yield* running.output();
+    } finally {
+      signal.removeEventListener("abort", abort);
+      abort();
+    }
+  } finally {
+    if (caDirectory !== undefined) await rm(caDirectory, { recursive: true, force: true });
+  }
+}
+
+class ResticProcess {
+  readonly #command: ResticCommand;
+  readonly #child: ChildProcess;
+  /** The exit code, or null after a signal. */
+  readonly #exit = Promise.withResolvers<number | null>();
+  #hasExited = false;
+  #stderr = "";
+  #failure: { readonly error: unknown } | undefined;
+
+  constructor(command: ResticCommand, caFlags: readonly string[]) {
+    const { program, repository, cacheDirectory, args, cwd = "/", input } = command;
+    const limitBytes = repository.memoryLimitBytes ?? defaultMemoryLimitBytes;
+    const backend = backendOf(repository);
+    const cache = cacheDirectory === undefined ? ["--no-cache"] : [`--cache-dir=${cacheDirectory}`, "--cleanup-cache"];
+    const env = {
+      ...Object.fromEntries(Object.entries(process.env).filter(([name]) => inheritedVariables.test(name))),
+      ...backend.variables,
+      RESTIC_PASSWORD: repository.password,
+      RESTIC_PROGRESS_FPS: "1",
+      GOMEMLIMIT: String(Math.floor(limitBytes * 0.7)),
+    };
+    // If restic outlived Wherry, it could finish a snapshot that is tagged as frozen after the pods were thawed.
+    const argv = ["--pdeathsig", "KILL", "--", program, ...cache, ...backend.flags, ...caFlags, ...args];
+    const child = spawn("setpriv", argv, { cwd, env, stdio: [input ? "pipe" : "ignore", "pipe", "pipe"] });
+    this.#command = command;
+    this.#child = child;
+    child.stderr?.on("data", (piece: Buffer) => {
+      const text = this.#stderr + piece.toString();
+      const half = stderrBytes / 2;
+      this.#stderr = text.length > stderrBytes ? `${text.slice(0, half)}\n${text.slice(-half)}` : text;
+    });
+    child.on("error", (error) => {
+      this.#failure ??= { error: new ResticError("Failed", `cannot start restic with setpriv: ${error.message}`) };
+      this.#exit.resolve(null);
+    });
+    child.on("close", (code) => this.#exit.resolve(code));
+    const monitor = this.#monitor(limitBytes);
+    void this.#exit.promise.then(() => {
+      this.#hasExited = true;
+      clearInterval(monitor);
+    });
+    // If the host runs out of memory, the kernel kills restic rather than a pod.
+    void writeFile(`/proc/${child.pid}/oom_score_adj`, "1000").catch(() => undefined);
+    if (input !== undefined) void this.#feed(input);
+  }
+
+  async *output(): AsyncGenerator<Buffer> {
+    const { args, repository, onIncomplete } = this.#command;
+    try {
+      if (this.#child.stdout !== null) yield* this.#child.stdout;
+    } catch (error) {
+      this.stop(error);
+    }
+    const code = await this.#exit.promise;
+    if (this.#failure !== undefined) throw this.#failure.error;
+    if (code === 3 && onIncomplete !== undefined) onIncomplete(this.#stderr);
+    else if (code === null)
+      throw new ResticError("Failed", `restic ${args[0]} was killed: check the kernel log for a lack of memory`);
+    else if (code !== 0) throw resticFailure(args[0] ?? "", repositoryLocation(repository), this.#stderr);
+  }
+
+  stop(error: unknown): void {
+    if (this.#hasExited || this.#failure !== undefined) return;
+    this.#failure = { error };
+    this.#child.kill("SIGINT");
+    const timer = setTimeout(() => {
+      this.#child.kill("SIGKILL");
+      this.#child.stdout?.destroy();
+      this.#exit.resolve(null);
+    }, killAfterMs);
+    void this.#exit.promise.then(() => clearTimeout(timer));
+  }
+
+  /** Standard input is closed only after complete content, because restic saves whatever it has read by then. */
+  async #feed(input: AsyncIterable<Uint8Array>): Promise<void> {
+    const { stdin } = this.#child;
+    if (stdin === null) return;
+    // If the pipe breaks, restic has failed, and its own message is the better one.
+    stdin.on("error", () => undefined);
+    let resume = () => {};
+    void this.#exit.promise.then(() => resume());
+    try {
+      for await (const piece of input) {
+        if (this.#hasExited || this.#failure !== undefined) return;
+        await new Promise<void>((resolve) => {
+          resume = resolve;
+          stdin.write(piece, () => resolve());
+        });
+      }
+      if (this.#failure === undefined) stdin.end();
+    } catch (error) {
+      this.stop(error);
+    }
+  }
+
+  /** GOMEMLIMIT is only a goal, and restic waits for ever on a destination that does not respond. */
+  #monitor(limitBytes: number): ReturnType<typeof setInterval> {
+    const { args, repository } = this.#command;
+    let active = { atMs: performance.now(), readBytes: 0, cpuTicks: 0 };
+    const check = async () => {
+      const { memoryBytes, readBytes, cpuTicks } = await usageOf(this.#child.pid);
+      if (memoryBytes > limitBytes) {
+        const message = `restic ${args[0]} exceeded its memory limit of ${wholeMebibytes(limitBytes)}Mi: raise --memory-limit`;
+        this.stop(new ResticError("OutOfMemory", message));
+      }
+      // Progress reports and lock renewals alone stay below these amounts.
+      if (readBytes > active.readBytes + 1e6 || cpuTicks > active.cpuTicks + 500)
+        active = { atMs: performance.now(), readBytes, cpuTicks };
+      else if (performance.now() - active.atMs > stallMs) {
+        const message = `restic ${args[0]} made no progress for ${stallMs / 60_000} minutes: check that ${repository.to} responds`;
+        this.stop(new ResticError("Failed", message));
+      }
+    };
+    // The files disappear when the process exits.
+    return setInterval(() => void check().catch(() => undefined), monitorMs);
+  }
+}
+
+async function usageOf(pid: number | undefined) {
+  const read = (name: string) => readFile(`/proc/${pid}/${name}`, "utf8");
+  const [status, stat, io] = await Promise.all([read("status"), read("stat"), read("io").catch(() => "")]);
+  const fields = stat.slice(stat.lastIndexOf(")") + 2).split(" ");
+  return {
+    memoryBytes: Number(/^RssAnon:\s*(\d+)/m.exec(status)?.[1] ?? 0) * 1024,
+    readBytes: Number(/^rchar: (\d+)/m.exec(io)?.[1] ?? 0),
+    cpuTicks: Number(fields[11]) + Number(fields[12]),
+  };
+}
+
+function backendOf(repository: Repository): { flags: string[]; variables: Record<string, string> } {
+  const location = repositoryLocation(repository);
+  const { s3 } = repository;
+  if (!location.startsWith("s3://")) return { flags: [], variables: { RESTIC_REPOSITORY: `local:${location}` } };
+  if (s3 === undefined) throw new ResticError("Failed", `${repository.to} needs an S3 endpoint and credentials`);
+  const [bucket = "", ...prefix] = location.slice("s3://".length).split("/");
+  const isPathStyle = new URL(bucketUrl(s3, bucket)).host === new URL(s3.endpoint).host;
+  const endpoint = new URL(s3.endpoint);
+  if (/[^/]/.test(endpoint.pathname))
+    throw new ResticError("Failed", `restic cannot use the S3 endpoint ${s3.endpoint}: use an endpoint without a path`);
+  return {
+    flags: [`--option=s3.bucket-lookup=${isPathStyle ? "path" : "dns"}`],
+    variables: {
+      RESTIC_REPOSITORY: `s3:${endpoint.origin}/${[bucket, ...prefix].map(encodeURIComponent).join("/")}`,
+      AWS_ACCESS_KEY_ID: s3.accessKeyId,
+      AWS_SECRET_ACCESS_KEY: s3.secretAccessKey,
+      AWS_DEFAULT_REGION: s3.region,
+      ...(s3.sessionToken === undefined ? {} : { AWS_SESSION_TOKEN: s3.sessionToken }),
+    },
+  };
+}

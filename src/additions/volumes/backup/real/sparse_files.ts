@@ -1,0 +1,147 @@
+/**
+ * Keeps the holes of sparse files through a restore. restic does not record holes, but it cuts a run of zeros into
+ * identical blobs, so the references to that blob show which files have holes, and how large they are.
+ */
+import { createHash } from "node:crypto";
+import { chmod, chown, link, lstat, mkdir, open } from "node:fs/promises";
+import { basename, dirname } from "node:path";
+import { z } from "zod";
+import { runCommand } from "../../../../env/real/fs/mounts.ts";
+import { ResticError } from "../restic.ts";
+
+const zeroBlobBytes = 512 * 1024;
+const blockBytes = 4096;
+const zeroBlock = Buffer.alloc(blockBytes);
+
+export const zeroBlobId = (): string => createHash("sha256").update(Buffer.alloc(zeroBlobBytes)).digest("hex");
+
+export interface SparseFile {
+  /** In the snapshot, starting with "/". */
+  readonly path: string;
+  /** The ID of its directory's tree. */
+  readonly tree: string;
+  readonly holeBytes: number;
+}
+
+const Match = z.object({ path: z.string(), parent_tree: z.string() });
+
+/**
+ * Reads the output of `restic find --json --blob`: one line, with an object for each reference, that can be very long.
+ */
+export async function readSparseFiles(output: AsyncIterable<Uint8Array>): Promise<SparseFile[]> {
+  const counts = new Map<string, number>();
+  const decoder = new TextDecoder();
+  let rest = "";
+  for await (const piece of output) {
+    rest += decoder.decode(piece, { stream: true });
+    let end = 0;
+    for (const found of rest.matchAll(/"path":"(?:[^"\\]|\\.)*","parent_tree":"[0-9a-f]+"/g)) {
+      counts.set(found[0], (counts.get(found[0]) ?? 0) + 1);
+      end = found.index + found[0].length;
+    }
+    rest = rest.slice(end);
+  }
+  return [...counts].map(([fields, count]) => {
+    const { path, parent_tree: tree } = Match.parse(JSON.parse(`{${fields}}`));
+    return { path, tree, holeBytes: count * zeroBlobBytes };
+  });
+}
+
+const TreeNode = z.object({
+  name: z.string(),
+  /** Go's FileMode. */
+  mode: z.number().default(0),
+  mtime: z.string(),
+  uid: z.number(),
+  gid: z.number(),
+  size: z.number().default(0),
+  inode: z.number().default(0),
+  device_id: z.number().default(0),
+  links: z.number().default(1),
+  extended_attributes: z.array(z.unknown()).nullish(),
+});
+
+/** A file that is written from `restic dump`, with the paths of all its hard links. */
+export interface StreamedFile {
+  readonly paths: readonly string[];
+  readonly node: z.infer<typeof TreeNode>;
+  readonly holeBytes: number;
+}
+
+/** Each such file costs a run of restic. A PostgreSQL log segment, of which there can be hundreds, stays below this. */
+const streamedHoleBytes = 16 * 1024 ** 2;
+
+/**
+ * restic 0.14 allocates every file in full, which may exceed the disk or the volume's quota. Files with large holes
+ * therefore bypass it, unless they have extended attributes, which only restic can write.
+ */
+export async function chooseStreamedFiles(
+  files: readonly SparseFile[],
+  readTree: (id: string) => Promise<unknown>,
+): Promise<StreamedFile[]> {
+  const found: (SparseFile & Pick<StreamedFile, "node">)[] = [];
+  const large = files.filter(({ holeBytes }) => holeBytes >= streamedHoleBytes);
+  for (const [tree, siblings] of Map.groupBy(large, (file) => file.tree)) {
+    const { nodes } = z.object({ nodes: z.array(z.looseObject({ name: z.string() })) }).parse(await readTree(tree));
+    for (const file of siblings) {
+      const { data: node } = TreeNode.safeParse(nodes.find(({ name }) => name === basename(file.path)));
+      if (node !== undefined && !node.extended_attributes?.length) found.push({ ...file, node });
+    }
+  }
+  const byInode = Map.groupBy(found, ({ node, path }) => (node.links > 1 ? `${node.device_id}:${node.inode}` : path));
+  return [...byInode.values()].flatMap(([first, ...others]) =>
+    first === undefined ? [] : [{ ...first, paths: [first, ...others].map(({ path }) => path) }],
+  );
+}
+
+/** Creates the file at its paths below `target`, and skips every block of zeros. */
+export async function writeStreamedFile(
+  target: string,
+  { paths, node }: StreamedFile,
+  content: AsyncIterable<Uint8Array>,
+): Promise<void> {
+  const [path = "", ...links] = paths.map((each) => target + each);
+  for (const each of [path, ...links]) await mkdir(dirname(each), { recursive: true, mode: 0o700 });
+  const file = await open(path, "wx", 0o600);
+  try {
+    let position = 0;
+    for await (const piece of content) {
+      for (const [start, end] of dataRanges(piece, position))
+        for (let at = start; at < end; ) at += (await file.write(piece, at, end - at, position + at)).bytesWritten;
+      position += piece.length;
+    }
+    if (position !== node.size)
+      throw new ResticError("Damaged", `the repository has ${position} of the ${node.size} bytes of ${paths[0]}`);
+    await file.truncate(position);
+  } finally {
+    await file.close();
+  }
+  const special = (bit: number, mode: number) => ((node.mode >>> bit) & 1) * mode;
+  await chown(path, node.uid, node.gid);
+  await chmod(path, (node.mode & 0o777) | special(23, 0o4000) | special(22, 0o2000) | special(20, 0o1000));
+  await runCommand("touch", [`--date=${node.mtime}`, "--", path]);
+  for (const other of links) await link(path, other);
+}
+
+/** The parts of `piece` that are not zero, in whole blocks of the file. `position` is its offset in the file. */
+function dataRanges(piece: Uint8Array, position: number): [start: number, end: number][] {
+  const ranges: [number, number][] = [];
+  for (let start = 0, end = 0; start < piece.length; start = end) {
+    end = Math.min(piece.length, start + blockBytes - ((position + start) % blockBytes));
+    if (zeroBlock.compare(piece, start, end, 0, end - start) === 0) continue;
+    const last = ranges.at(-1);
+    if (last?.[1] === start) last[1] = end;
+    else ranges.push([start, end]);
+  }
+  return ranges;
+}
+
+/** Frees the blocks of zeros that restic has written. A file system without holes leaves the file as it is. */
+export async function digHoles(path: string): Promise<void> {
+  // restic reports a name that is not valid UTF-8 under another name.
+  const before = await lstat(path, { bigint: true }).catch(() => undefined);
+  if (before === undefined || !before.isFile()) return;
+  await runCommand("fallocate", ["--dig-holes", "--", path]).catch(() => undefined);
+  const time = `@${before.mtimeNs / 1_000_000_000n}.${String(before.mtimeNs % 1_000_000_000n).padStart(9, "0")}`;
+  if (before.mtimeNs >= 0n) await runCommand("touch", ["-m", `--date=${time}`, "--", path]);
+}

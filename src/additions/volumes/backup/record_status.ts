@@ -1,0 +1,105 @@
+/** Records each item's result in the cluster, where `status`, `doctor`, alerts and the console read it. */
+import type { Client } from "../../../client/client.ts";
+import { configMapKind } from "../../../kinds/core/config_map.ts";
+import { persistentVolumeKind } from "../../../kinds/core/persistent_volume.ts";
+import { editable } from "../../../kinds/kind.ts";
+import { isAlreadyExists, isConflict, isNotFound } from "../../../kinds/meta/status_error.ts";
+import {
+  type ItemStatuses,
+  itemStatusKey,
+  itemStatusObject,
+  parseItemStatuses,
+} from "../../inventory/backup_status.ts";
+import {
+  backupStatusAnnotation,
+  backupStatusOf,
+  type VolumeBackupStatus,
+} from "../../wherry_api/storage/volume_backup.ts";
+import type { Outcome } from "./outcome.ts";
+
+/** The backup that the results belong to. */
+export type Attempt = Omit<NonNullable<VolumeBackupStatus["lastGood"]>, "bytes">;
+
+/** The results of all items share one object, whose size is limited. */
+const problemChars = 600;
+
+function absent(error: unknown): undefined {
+  if (!isNotFound(error)) throw error;
+  return undefined;
+}
+
+export async function readItemStatuses(client: Client): Promise<ItemStatuses> {
+  return parseItemStatuses((await client.get(configMapKind, itemStatusObject).catch(absent))?.data);
+}
+
+/** Undefined if the backup has no result for the item, for example because of --no-bind-mounts. */
+function resultOf({ item, saved, gap }: Outcome): VolumeBackupStatus["lastAttempt"]["result"] | undefined {
+  if (gap === undefined) return "good";
+  if (gap.cause === "failed") return saved === undefined ? "failed" : "inconsistent";
+  const isSkippedByNode = gap.cause === "system" && item.coverage.action === "save";
+  return isSkippedByNode || item.coverage.action === "excluded" ? "excluded" : undefined;
+}
+
+/** Undefined if the status stays as it is. */
+function nextStatus(before: VolumeBackupStatus | undefined, outcome: Outcome, attempt: Attempt) {
+  const { saved, gap } = outcome;
+  const result = resultOf(outcome);
+  const problem = gap?.cause === "excluded" ? undefined : gap?.reason.slice(0, problemChars);
+  const isSame = before?.lastAttempt.result === result && before?.lastAttempt.problem === problem;
+  if (result === undefined || (result === "excluded" && isSame)) return undefined;
+  return {
+    version: 1,
+    lastGood: result === "good" ? { ...attempt, bytes: saved?.bytes ?? 0 } : before?.lastGood,
+    lastAttempt: { time: attempt.time, result, problem },
+  } satisfies VolumeBackupStatus;
+}
+
+export async function recordOutcomes(client: Client, outcomes: readonly Outcome[], attempt: Attempt): Promise<void> {
+  const recorded = outcomes.filter((outcome) => resultOf(outcome) !== undefined);
+  for (const outcome of recorded) await recordOnVolume(client, outcome, attempt).catch(absent);
+  const others = recorded.filter(({ item }) => item.volume === undefined);
+  if (others.length === 0) return;
+  await updateItemStatuses(client, (statuses) => {
+    const changed = others.flatMap((outcome) => {
+      const { id, title } = outcome.item;
+      const status = nextStatus(statuses[id], outcome, attempt);
+      return status === undefined ? [] : [[id, { ...status, title }] as const];
+    });
+    return { ...statuses, ...Object.fromEntries(changed) };
+  });
+}
+
+/** Removes the results of these items, which no longer exist. */
+export async function dropItemStatuses(client: Client, ids: readonly string[]): Promise<void> {
+  if (ids.length === 0) return;
+  await updateItemStatuses(client, (statuses) =>
+    Object.fromEntries(Object.entries(statuses).filter(([id]) => !ids.includes(id))),
+  );
+}
+
+async function recordOnVolume(client: Client, outcome: Outcome, attempt: Attempt): Promise<void> {
+  if (outcome.item.volume === undefined) return;
+  const { name, uid } = outcome.item.volume.metadata;
+  const current = await client.get(persistentVolumeKind, { name });
+  const status = nextStatus(backupStatusOf(current), outcome, attempt);
+  if (current.metadata.uid !== uid || status === undefined) return;
+  const patch = { metadata: { annotations: { [backupStatusAnnotation]: JSON.stringify(status) } } };
+  await client.patch(persistentVolumeKind, { name }, "application/merge-patch+json", patch);
+}
+
+export async function updateItemStatuses(
+  client: Client,
+  change: (statuses: ItemStatuses) => ItemStatuses,
+): Promise<void> {
+  for (let attempt = 1; ; attempt++) {
+    const object = await client.get(configMapKind, itemStatusObject).catch(absent);
+    const data = { [itemStatusKey]: JSON.stringify(change(parseItemStatuses(object?.data))) };
+    try {
+      if (object === undefined) await client.create(configMapKind, { metadata: itemStatusObject, data });
+      else await client.update(configMapKind, { ...editable(object), data });
+      return;
+    } catch (error) {
+      if (attempt === 5 || !(isConflict(error) || isAlreadyExists(error))) throw error;
+    }
+  }
+}

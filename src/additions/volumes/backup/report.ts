@@ -1,0 +1,96 @@
+/** The result of a volume backup, and the text that describes it in the CLI, the console and the schedule's state. */
+
+import { formatBytes } from "../../../lib/byte_size.ts";
+import { humanDuration } from "../../../lib/duration.ts";
+import { isSystemPath } from "../../wherry_api/storage/host_paths.ts";
+import type { ManifestItem } from "./manifest.ts";
+import type { Transfer } from "./operations.ts";
+import { hasFailed, manifestItemOf, type Outcome } from "./outcome.ts";
+
+export interface VolumeBackupReport {
+  /** One for each item of the inventory. */
+  readonly items: readonly Outcome[];
+  /** Failures that belong to no item, such as a post command's. */
+  readonly problems: readonly string[];
+  /** Possible problems that do not fail the backup. */
+  readonly warnings: readonly string[];
+}
+
+/** "unavailable": nothing failed, except on nodes that lack restic or do not see the destination. */
+export type Verdict = "saved" | "unavailable" | "failed";
+
+export function verdictOf({ items, problems }: VolumeBackupReport): Verdict {
+  const failed = items.filter(hasFailed);
+  if (problems.length > 0 || failed.some(({ needsSetup }) => needsSetup !== true)) return "failed";
+  return failed.length > 0 ? "unavailable" : "saved";
+}
+
+/** "volume shop/data: 120 MB of 1.2 GB, 40 MB/s, 27s left". */
+export function describeProgress(progress: Transfer): string {
+  const { subject, doneBytes, totalBytes, elapsedSeconds } = progress;
+  const parts = [`${formatBytes(doneBytes)}${totalBytes ? ` of ${formatBytes(totalBytes)}` : ""}`];
+  const rate = elapsedSeconds > 0 ? doneBytes / elapsedSeconds : 0;
+  if (rate > 0) parts.push(`${formatBytes(rate)}/s`);
+  if (rate > 0 && totalBytes) parts.push(`${humanDuration((Math.max(0, totalBytes - doneBytes) / rate) * 1000)} left`);
+  return `${subject}: ${parts.join(", ")}`;
+}
+
+/** One line about an item that was saved, or should have been. */
+export function describeOutcome({ item, saved, gap, excludes, frozenMs = 0 }: Outcome): string {
+  if (saved === undefined) return `${item.title}: NOT SAVED: ${gap?.reason}`;
+  const size = `${item.title}: ${formatBytes(saved.bytes)} (${formatBytes(saved.addedBytes)} new)`;
+  if (gap !== undefined) return `${size}, INCONSISTENT: ${gap.reason}`;
+  const method = {
+    snapshot: ", from a snapshot",
+    frozen: `, pods frozen for ${(frozenMs / 1000).toFixed(1)}s`,
+    unused: ", not in use",
+    inconsistent: "",
+  };
+  return `${size}${saved.consistency === undefined ? "" : method[saved.consistency]}${describeExcludes(excludes)}`;
+}
+
+export const describeExcludes = (excludes: readonly string[]): string =>
+  excludes.length === 0 ? "" : `, without ${excludes.join(", ")}`;
+
+export interface ReportLine {
+  readonly severity: "note" | "warning" | "error";
+  readonly text: string;
+}
+
+/** The lines about the items that were left out without a failure. It is a warning if the user did not choose so. */
+export function describeLeftOut(items: readonly ManifestItem[]): ReportLine[] {
+  // Many pods mount the same system paths, so those share one line.
+  const isPlainSystem = ({ gap, path = "" }: ManifestItem) =>
+    gap?.cause === "system" && (isSystemPath(path) || path.endsWith(".sock"));
+  const lines = items.flatMap((item): ReportLine[] => {
+    const { title, gap } = item;
+    if (gap === undefined || gap.cause === "failed" || isPlainSystem(item)) return [];
+    const severity = gap.cause === "excluded" || gap.cause === "deleted" ? "note" : "warning";
+    return [{ severity, text: `${title} is left out, because ${gap.reason}` }];
+  });
+  const paths = [...new Set(items.filter(isPlainSystem).map(({ path }) => path))].join(", ");
+  return paths === ""
+    ? lines
+    : [...lines, { severity: "note", text: `system paths and sockets are left out: ${paths}` }];
+}
+
+/** Everything that the backup lacks. The failures come last. */
+export function describeGaps(report: VolumeBackupReport): ReportLine[] {
+  return [
+    ...describeLeftOut(report.items.map(manifestItemOf)),
+    ...report.warnings.map((text) => ({ severity: "warning", text }) as const),
+    ...failuresOf(report).map((text) => ({ severity: "error", text }) as const),
+  ];
+}
+
+/** The first failure and the number of others, or undefined if there is none. */
+export function summariseProblems(report: VolumeBackupReport): string | undefined {
+  const [first, ...others] = failuresOf(report);
+  return first && `${first}${others.length === 0 ? "" : ` (and ${others.length} more)`}`;
+}
+
+/** An item that was not saved comes before the rest of its group, because it has the cause. */
+function failuresOf({ items, problems }: VolumeBackupReport): string[] {
+  const failed = items.filter(hasFailed).sort((a, b) => Number(a.saved !== undefined) - Number(b.saved !== undefined));
+  return [...failed.map(describeOutcome), ...problems];
+}

@@ -1,0 +1,233 @@
+import { expect, setDefaultTimeout, test } from "bun:test";
+import { simulationTimeoutMs } from "../../../sim/limits.test_support.ts";
+import { SeededRandom } from "../../../sim/random.ts";
+import { backupName, backupOfSidecar, keyFileName, manifestFileName, ownerOf } from "../../backup/names.ts";
+import { planPrune } from "../../backup/prune.ts";
+import { type RetentionPolicy, retainedBackups, retentionFields } from "../../backup/retention.ts";
+import type { DataManifest, ManifestItem } from "./manifest.ts";
+import type { Snapshot } from "./restic.ts";
+import { expiredSnapshots, keptBeyondPolicy } from "./retention.ts";
+import { type SnapshotLabel, tagsOf } from "./tags.ts";
+
+setDefaultTimeout(simulationTimeoutMs);
+
+const owner = ownerOf("uid", "1", "schedule");
+const items = ["claim/shop/data", "claim/shop/wal", "bind-mount/shop/p/srv", "dump/shop/deployment/db", "image/app:1"];
+const [data = "", wal = "", , dump = "", image = ""] = items;
+const only = (last: number): RetentionPolicy => ({ last, daily: 0, weekly: 0, monthly: 0 });
+
+type Outcome = "good" | "inconsistent" | "failed" | "excluded" | "absent";
+
+interface Night {
+  readonly outcomes?: Readonly<Record<string, Outcome>>;
+  /** "earlier": by a release without manifests and `item` tags. */
+  readonly format?: "complete" | "earlier" | "interrupted" | "objects-only";
+  readonly isUnlisted?: boolean;
+}
+
+/** A destination that is pruned after each backup. */
+class History {
+  files: string[] = [];
+  snapshots: Snapshot[] = [];
+  readonly manifests = new Map<string, DataManifest>();
+  /** Counts the re-creations of the claims. */
+  generation = 0;
+  imagesInUse = ["app:1"];
+  released: string[] = [];
+  nowMs = Date.parse("2026-01-01T03:00Z");
+  kept: ReturnType<typeof keptBeyondPolicy> = [];
+  readonly policy: RetentionPolicy;
+
+  constructor(policy: RetentionPolicy) {
+    this.policy = policy;
+  }
+
+  get archives(): string[] {
+    return this.files.filter((name) => name.endsWith(".age"));
+  }
+
+  backUp({ outcomes = {}, format = "complete", isUnlisted }: Night = {}, afterMs = 86_400_000): string {
+    this.nowMs += afterMs;
+    const latest = backupName(this.nowMs, owner);
+    this.files.push(latest);
+    if (format !== "objects-only") this.#saveItems(latest, outcomes, format);
+    const schedule = { ...retentionFields(this.policy), released: this.released };
+    const retention = { schedule, owner, incarnation: "1", latest };
+    const { files, manifests, imagesInUse } = this;
+    const snapshots = isUnlisted ? undefined : this.snapshots;
+    this.kept = keptBeyondPolicy({ files, manifests, imagesInUse, snapshots }, retention);
+    const { remove } = planPrune(files, { ...retention, needed: this.kept.map(({ backup }) => backup) });
+    this.files = files.filter((name) => !remove.includes(backupOfSidecar(name) ?? name));
+    for (const name of remove) manifests.delete(name);
+    const backups = [...new Set(this.snapshots.map(({ id }) => id.slice(0, id.indexOf("/"))))];
+    const expired = backups.filter((name) => !this.files.includes(name));
+    const forgotten = expiredSnapshots(this.snapshots, expired, this.released);
+    this.snapshots = this.snapshots.filter(({ id }) => !forgotten.includes(id));
+    return latest;
+  }
+
+  /** Whether the archive, its key file and the item's snapshot all exist. */
+  canRestore(backup: string, item: string): boolean {
+    const hasFiles = this.files.includes(backup) && this.files.includes(keyFileName(backup));
+    return hasFiles && this.snapshots.some(({ id }) => id === `${backup}/${item}`);
+  }
+
+  #saveItems(backup: string, outcomes: NonNullable<Night["outcomes"]>, format: Night["format"]): void {
+    const records = items.flatMap((id): ManifestItem[] => {
+      const outcome = outcomes[id] ?? "good";
+      if (outcome === "absent") return [];
+      const [kind, , name = ""] = id.split("/");
+      const group = id === wal ? data : id;
+      const volume = `pv-${name}-${this.generation}`;
+      const owned = kind === "claim" ? { volume, claim: { name, uid: `uid-${volume}` } } : {};
+      const record = { id, kind: "claim" as const, title: id, group, excludes: [], ...owned };
+      if (outcome === "excluded" || outcome === "failed") return [{ ...record, gap: { cause: outcome, reason: "" } }];
+      const consistency = outcome === "good" ? "frozen" : "inconsistent";
+      const common = { backup, node: "n1", ...(format === "earlier" ? {} : { item: id, group }) };
+      const labels: Record<string, SnapshotLabel> = {
+        claim: { ...common, kind: "volume", volume, claim: `shop/${name}`, consistency },
+        "bind-mount": { ...common, kind: "path", item: id, group, namespace: "shop", path: "/srv", consistency },
+        dump: { ...common, kind: "dump", pod: `shop/db-7f9c${this.generation}-x2k4p` },
+      };
+      const label = labels[kind ?? ""] ?? { ...common, kind: "image", image: "app:1", imageId: "1" };
+      this.snapshots.push({ id: `${backup}/${id}`, time: "", root: "", tags: tagsOf(label) });
+      const gap = outcome === "good" ? undefined : { cause: "failed" as const, reason: "" };
+      return [{ ...record, snapshot: { id: `${backup}/${id}`, bytes: 1 }, gap }];
+    });
+    this.files.push(keyFileName(backup));
+    if (format !== "complete") return;
+    this.files.push(manifestFileName(backup));
+    this.manifests.set(backup, { version: 1, backup, clusterUid: "uid", created: "", items: records });
+  }
+}
+
+test.each(Array.from({ length: 16 }, (_, seed) => seed))("no promised backup is lost, with seed %d", (seed) => {
+  const random = new SeededRandom(seed);
+  const below = (count: number) => (random.bytes(1)[0] ?? 0) % count;
+  const policy = { last: 1 + below(3), daily: below(3), weekly: below(3), monthly: below(3) };
+  const history = new History(policy);
+  const subjects = [...items.map((item) => [item]), [data, wal]];
+  const good = new Map(subjects.map((subject) => [subject, [] as { backup: string; generation: number }[]]));
+  /** Subjects that a manifest has not expected at some time. Their older backups expire at the usual pace. */
+  const retired = new Set<readonly string[]>();
+  const outcomes: Record<string, Outcome> = {};
+  const earlierNights = below(10);
+  for (let night = 0; night < 40; night++) {
+    // An outcome lasts for some nights, as an outage does. Only directories can be inconsistent.
+    const item = items[below(12)];
+    const choices = ["good", "good", "failed", "failed", "inconsistent", "excluded", "absent"] as const;
+    const choice = choices[below(seed % 2 === 0 ? 5 : 7)] ?? "good";
+    if (item !== undefined)
+      outcomes[item] = choice === "inconsistent" && [dump, image].includes(item) ? "failed" : choice;
+    if (below(25) === 0) history.generation++;
+    const unusual = (["interrupted", "objects-only"] as const)[below(12)];
+    const format = night < earlierNights ? "earlier" : (unusual ?? "complete");
+    const isUnlisted = below(10) === 0;
+    const backup = history.backUp({ outcomes, format, isUnlisted }, (1 + below(100)) * 3_600_000);
+    for (const [subject, backups] of good) {
+      const states = subject.map((member) => outcomes[member] ?? "good");
+      if (format !== "objects-only" && states.every((state) => state === "good"))
+        backups.unshift({ backup, generation: history.generation });
+      if (states.some((state) => state === "excluded" || state === "absent")) retired.add(subject);
+      // Earlier releases do not record groups.
+      if (subject.length > 1 && history.manifests.size === 0 && earlierNights > 0) {
+        backups.length = 0;
+        continue;
+      }
+      const names = backups.map((one) => one.backup);
+      const ofOwners = [...Map.groupBy(backups, ({ generation }) => generation).values()].map(([last]) => last?.backup);
+      const promised = [
+        ...(retired.has(subject) ? names.slice(0, 1) : retainedBackups(names, policy)),
+        ...(subject[0]?.startsWith("claim/") ? ofOwners : []),
+      ];
+      const lost = promised.filter((name = "") => !subject.every((member) => history.canRestore(name, member)));
+      expect({ night, subject, lost }).toEqual({ night, subject, lost: [] });
+    }
+    const perSeries = policy.last + policy.daily + policy.weekly + policy.monthly;
+    const bound = (subjects.length + 1) * perSeries + 4 * (history.generation + 1);
+    if (!isUnlisted) expect(history.archives.length).toBeLessThanOrEqual(bound);
+  }
+});
+
+test.each(items)("archives do not pile up while %s fails", (item) => {
+  const history = new History(only(2));
+  const good = [history.backUp(), history.backUp()];
+  for (let night = 0; night < 30; night++) history.backUp({ outcomes: { [item]: "failed" } });
+  expect(history.archives).toHaveLength(4);
+  expect(history.kept.map(({ backup }) => backup)).toEqual(good.reverse());
+  history.backUp();
+  history.backUp();
+  expect([history.archives.length, history.snapshots.length]).toEqual([2, 2 * items.length]);
+});
+
+test("of a deleted claim only the last good backup stays, until it is released", () => {
+  const history = new History(only(3));
+  const [, , last = ""] = [history.backUp(), history.backUp(), history.backUp()];
+  const night = { outcomes: { [data]: "absent" } } as const;
+  for (let count = 0; count < 5; count++) history.backUp(night);
+  expect(history.kept).toMatchObject([{ backup: last, reason: `it is the last good backup of the ${data}` }]);
+  history.released = [last];
+  history.backUp(night);
+  expect(history.archives).toHaveLength(3);
+  expect(history.snapshots.filter(({ id }) => id.startsWith(last))).toEqual([]);
+});
+
+test("a kept backup names every item whose last good copy it is", () => {
+  const history = new History(only(1));
+  history.backUp();
+  history.generation++;
+  history.backUp({ outcomes: { [data]: "absent", [dump]: "failed" } });
+  expect(history.kept.map(({ reason }) => reason.split("; "))).toEqual([
+    [
+      `it is the last good backup of the ${dump}`,
+      `it is the last good backup of the ${data}`,
+      `it is the last good backup of the ${wal} from before it was re-created`,
+    ],
+  ]);
+});
+
+test("an image that no workload names holds no backup back", () => {
+  const history = new History(only(1));
+  history.backUp();
+  history.imagesInUse = [];
+  history.backUp({ outcomes: { [image]: "absent" } });
+  expect(history.kept).toEqual([]);
+});
+
+test("the ephemeral volumes of replaced pods hold no backup back", () => {
+  const history = new History(only(1));
+  for (const item of history.manifests.get(history.backUp())?.items ?? []) item.isEphemeral = item.claim !== undefined;
+  history.generation++;
+  history.backUp();
+  expect(history.kept).toEqual([]);
+});
+
+test("the backups of an earlier release expire once their items have newer ones", () => {
+  const history = new History(only(1));
+  history.backUp({ format: "earlier" });
+  history.backUp();
+  expect([history.archives.length, history.snapshots.length]).toEqual([1, items.length]);
+});
+
+test("a backup that lacks its key file replaces none, and one whose manifest is damaged stays", () => {
+  const history = new History(only(2));
+  const [first, second] = [history.backUp(), history.backUp()];
+  history.files = history.files.filter((name) => name !== keyFileName(second));
+  history.backUp({ outcomes: { [data]: "failed" } });
+  history.backUp({ outcomes: { [data]: "failed" } });
+  expect(history.canRestore(first, data)).toBe(true);
+  history.manifests.delete(first);
+  for (let count = 0; count < 3; count++) history.backUp();
+  expect(history.kept).toMatchObject([{ backup: first, reason: "its manifest cannot be read" }]);
+});
+
+test("if an earlier release deletes a needed archive, each item but an image keeps its last good snapshot", () => {
+  const history = new History(only(2));
+  const backups = [history.backUp(), history.backUp()];
+  history.snapshots.push({ id: "foreign", time: "", tags: [], root: "" });
+  const forgotten = expiredSnapshots(history.snapshots, backups);
+  expect(history.snapshots.map(({ id }) => id).filter((id) => !forgotten.includes(id))).toEqual([
+    ...items.filter((item) => item !== image).map((item) => `${backups[1]}/${item}`),
+    "foreign",
+  ]);
+});

@@ -1,0 +1,249 @@
+/** Decides which backups a schedule keeps, from what its destination contains. DESIGN.md states the rules. */
+
+import { normalizedTag } from "../../../node/images/exchange.ts";
+import { keyFileName, manifestFileName } from "../../backup/names.ts";
+import { isManaged, type Retention } from "../../backup/prune.ts";
+import { policyOf, type RetentionPolicy, retainedBackups } from "../../backup/retention.ts";
+import type { KeptBackup } from "../../backup/schedule.ts";
+import { type DataCopy, whyKeep } from "../../inventory/gate.ts";
+import { type BackupEntry, entriesOf, identifier } from "./backup_contents.ts";
+import type { DataManifest } from "./manifest.ts";
+import type { Snapshot } from "./restic.ts";
+import { isConsistent, type LabelledSnapshot, labelSnapshots } from "./tags.ts";
+
+export interface DestinationContents {
+  readonly files: readonly string[];
+  /** Undefined if the repository cannot be listed, or is damaged. */
+  readonly snapshots: readonly Snapshot[] | undefined;
+  /** By archive. A manifest that is among `files` but not here could not be read. */
+  readonly manifests: ReadonlyMap<string, DataManifest>;
+  /** The images that workloads name. */
+  readonly imagesInUse: readonly string[];
+}
+
+interface Backup {
+  readonly name: string;
+  /** Higher for a newer backup. */
+  readonly rank: number;
+  readonly hasKeyFile: boolean;
+  readonly hasManifest: boolean;
+  readonly entries: readonly BackupEntry[];
+  /** By each of their keys. */
+  readonly byKey: ReadonlyMap<string, BackupEntry>;
+}
+
+/** One item, or the items of one group, across all backups. */
+interface Series {
+  readonly keys: readonly string[];
+  /** The inventory's IDs. */
+  readonly items: readonly string[];
+  /** True if it follows one claim or PersistentVolume, and not the ID that a re-created claim inherits. */
+  readonly isOwner: boolean;
+  readonly title: string;
+  readonly namespace: string | undefined;
+}
+
+const keyFunctions: readonly ((entry: BackupEntry) => string)[] = [
+  ({ item }) => item,
+  ({ item, volume }) => (volume === undefined ? item : `${item} on ${volume}`),
+  ({ item, claimUid }) => (claimUid === undefined ? item : `${item} of ${claimUid}`),
+];
+
+/** The managed backups that must stay although they are not among the policy's archives, newest first. */
+export function keptBeyondPolicy(contents: DestinationContents, retention: Omit<Retention, "needed">): KeptBackup[] {
+  const { schedule, latest } = retention;
+  const policy = policyOf(schedule);
+  const others = contents.files.filter((name) => name !== latest && isManaged(name, retention));
+  const names = [latest, ...others.sort().reverse()];
+  const backups = readBackups(names, contents);
+  const staying = retainedBackups(names, policy);
+  const released = new Set(schedule.released);
+  const kept = new Map<string, KeptBackup>();
+  const keep = (backup: string, reason: string, namespace?: string) => {
+    if (staying.has(backup) || released.has(backup)) return;
+    staying.add(backup);
+    kept.set(backup, { backup, reason, namespace });
+  };
+  // Without a listing, the last good backups are unknown.
+  const series = contents.snapshots === undefined ? [] : seriesOf(backups);
+  for (const one of series)
+    for (const name of one.isOwner ? [] : retainedOf(one, backups, policy))
+      keep(name, `it is a good backup of ${one.title}, and failed backups do not count`, one.namespace);
+  for (const one of series)
+    for (const name of lastCopiesOf(one, backups, staying, released)) keep(name, lastOf(one, backups), one.namespace);
+  for (const backup of backups) {
+    const doubt = whyUnknown(backup, contents);
+    if (doubt !== undefined) keep(backup.name, doubt);
+  }
+  return backups.flatMap((backup) => {
+    const found = kept.get(backup.name);
+    if (found === undefined) return [];
+    // A release deletes the whole backup, so the reason must name everything that would be lost.
+    const others = new Set([...staying].filter((name) => name !== backup.name));
+    const lost = distinct(series.filter((one) => isLastCopy(backup, one, backups, others)));
+    const reasons = new Set([found.reason, ...lost.map((one) => lastOf(one, backups))]);
+    const isOfOneNamespace = lost.every(({ namespace }) => namespace === undefined || namespace === found.namespace);
+    return [{ ...found, reason: [...reasons].join("; "), namespace: isOfOneNamespace ? found.namespace : undefined }];
+  });
+}
+
+/** Leaves out each series that has an item of an earlier one. */
+function distinct(series: readonly Series[]): Series[] {
+  const named = new Set<string>();
+  return series.filter(({ items }) => {
+    if (items.some((item) => named.has(item))) return false;
+    for (const item of items) named.add(item);
+    return true;
+  });
+}
+
+function readBackups(names: readonly string[], contents: DestinationContents): Backup[] {
+  const files = new Set(contents.files);
+  const snapshots = labelSnapshots(contents.snapshots ?? []);
+  const identify = identifier(snapshots, [...contents.manifests.values()]);
+  const byBackup = Map.groupBy(snapshots, ({ label }) => label.backup);
+  const images = new Set(contents.imagesInUse.map((image) => normalizedTag(image) ?? image));
+  const newest = names.map((name) => contents.manifests.get(name)).find((manifest) => manifest !== undefined);
+  const claims = new Set(newest?.items.map(({ claim }) => claim?.uid));
+  // Each rollout replaces images and ephemeral volumes, so protecting the old ones would keep every backup.
+  const isProtected = ({ item, isEphemeral, claimUid }: BackupEntry) => {
+    if (isEphemeral === true) return claims.has(claimUid);
+    const image = /^image\/([^#]+)/.exec(item)?.[1];
+    return image === undefined || images.has(normalizedTag(image) ?? image);
+  };
+  return names.map((name, index) => {
+    const manifest = contents.manifests.get(name);
+    const entries = entriesOf(byBackup.get(name) ?? [], manifest, identify).filter(isProtected);
+    // An interrupted backup can have both passes over a volume. The good one comes last, and wins.
+    const byKey = new Map(
+      entries
+        .toSorted((a, b) => Number(a.state === "good") - Number(b.state === "good"))
+        .flatMap((entry) => keyFunctions.map((keyOf) => [keyOf(entry), entry] as const)),
+    );
+    const hasKeyFile = files.has(keyFileName(name));
+    return { name, rank: -index, hasKeyFile, hasManifest: manifest !== undefined, entries, byKey };
+  });
+}
+
+/** Items come before groups, and IDs before owners, so that a kept backup gets the simplest reason. */
+function seriesOf(backups: readonly Backup[]): Series[] {
+  const series = new Map<string, Series>();
+  const items = backups.flatMap(({ entries }) => entries.map((entry) => [entry]));
+  const groups = backups.flatMap(({ entries }) => [...Map.groupBy(entries, ({ group }) => group ?? {}).values()]);
+  for (const [level, keyOf] of keyFunctions.entries())
+    for (const members of [...items, ...groups]) {
+      const keys = [...new Set(members.map(keyOf))].sort();
+      if (series.has(keys.join("\n"))) continue;
+      const titles = [...new Set(members.map(({ title }) => `the ${title}`))].sort();
+      const title = titles.length === 1 ? titles.join("") : `${titles.join(" and ")} together`;
+      const ids = members.map(({ item }) => item);
+      series.set(keys.join("\n"), { keys, items: ids, isOwner: level > 0, title, namespace: members[0]?.namespace });
+    }
+  return [...series.values()];
+}
+
+/** Undefined if the backup was not meant to contain all of the series. */
+function stateIn({ byKey }: Backup, { keys }: Series): BackupEntry["state"] | undefined {
+  const states = keys.map((key) => byKey.get(key)?.state);
+  if (states.includes(undefined)) return undefined;
+  return (["failed", "flawed", "good"] as const).find((state) => states.includes(state));
+}
+
+/**
+ * The good backups that the policy retains. Once the manifests no longer expect the series, each new backup counts as
+ * well, so that the history of a deleted claim expires at the usual pace.
+ */
+function retainedOf(series: Series, backups: readonly Backup[], policy: RetentionPolicy): string[] {
+  const lastAttempt = backups.findIndex((backup) => stateIn(backup, series) !== undefined);
+  const since = backups.slice(0, lastAttempt).filter(({ hasManifest }) => hasManifest);
+  const good = backups.filter((backup) => backup.hasKeyFile && stateIn(backup, series) === "good");
+  const retained = retainedBackups(
+    [...since, ...good].map(({ name }) => name),
+    policy,
+  );
+  // The newest is left to the gate, which has a more precise reason.
+  return good.slice(1).flatMap(({ name }) => (retained.has(name) ? [name] : []));
+}
+
+/** The backups that the gate (inventory/gate.ts) does not allow to be deleted. */
+function lastCopiesOf(
+  series: Series,
+  backups: readonly Backup[],
+  staying: ReadonlySet<string>,
+  released: ReadonlySet<string>,
+): string[] {
+  const copies = copiesOf(series, backups);
+  const remaining = copies.filter(({ backup }) => staying.has(backup.name));
+  return copies.flatMap((target) => {
+    const { name } = target.backup;
+    if (staying.has(name) || !isNeeded(target, remaining, released.has(name))) return [];
+    remaining.push(target);
+    return [name];
+  });
+}
+
+/** Whether the gate would hold `backup` back if only the backups named in `others` remained. */
+function isLastCopy(backup: Backup, series: Series, backups: readonly Backup[], others: ReadonlySet<string>): boolean {
+  const [target] = copiesOf(series, [backup]);
+  if (target === undefined) return false;
+  const remaining = backups.filter(({ name }) => others.has(name));
+  return isNeeded(target, copiesOf(series, remaining), false);
+}
+
+type Copy = DataCopy & { readonly backup: Backup };
+
+function copiesOf(series: Series, backups: readonly Backup[]): Copy[] {
+  return backups.flatMap((backup) => {
+    const state = stateIn(backup, series);
+    return state === "good" || state === "flawed" ? [{ backup, timeMs: backup.rank, isGood: state === "good" }] : [];
+  });
+}
+
+/** A backup that lacks its key file cannot replace one that has it. */
+function isNeeded(target: Copy, remaining: readonly Copy[], isReleased: boolean): boolean {
+  const usable = remaining.filter(({ backup }) => backup.hasKeyFile || !target.backup.hasKeyFile);
+  return whyKeep({ target, remaining: usable, isReleased }) !== undefined;
+}
+
+function lastOf(series: Series, backups: readonly Backup[]): string {
+  const isGood = backups.some((backup) => stateIn(backup, series) === "good");
+  const reason = `it is the last ${isGood ? "good " : ""}backup of ${series.title}`;
+  return series.isOwner ? `${reason} from before it was re-created` : reason;
+}
+
+/** Why it is unknown whether the backup is needed. */
+function whyUnknown({ name, hasKeyFile }: Backup, { files, manifests, snapshots }: DestinationContents) {
+  const manifest = manifests.get(name);
+  if (manifest === undefined && files.includes(manifestFileName(name))) return "its manifest cannot be read";
+  const mayHaveData = manifest === undefined ? hasKeyFile : manifest.items.some(({ snapshot }) => snapshot);
+  return snapshots === undefined && mayHaveData ? "the volume data cannot be read, so it may be needed" : undefined;
+}
+
+/**
+ * The IDs of the snapshots that may be forgotten, of those whose archives are named in `expired`. A leader of an
+ * earlier release, or a user, may have deleted an archive that was needed, so the gate applies again. `snapshots` is
+ * sorted oldest first.
+ */
+export function expiredSnapshots(
+  snapshots: readonly Snapshot[],
+  expired: readonly string[],
+  released: readonly string[] = [],
+): string[] {
+  const labelled = labelSnapshots(snapshots);
+  const identify = identifier(labelled);
+  const subjectOf = ({ label }: LabelledSnapshot) => (label.kind === "volume" ? label.volume : identify(label));
+  return [...Map.groupBy(labelled, subjectOf).values()].flatMap((series) => {
+    const copies = series.map((snapshot, rank) => ({ snapshot, timeMs: rank, isGood: isConsistent(snapshot) }));
+    const isExpired = ({ snapshot }: { snapshot: LabelledSnapshot }) => expired.includes(snapshot.label.backup);
+    const remaining: DataCopy[] = copies.filter((copy) => !isExpired(copy));
+    // Good snapshots are judged first, because each one makes every flawed one redundant.
+    const targets = copies.filter(isExpired).sort((a, b) => Number(b.isGood) - Number(a.isGood) || b.timeMs - a.timeMs);
+    return targets.flatMap((target) => {
+      const { id, label } = target.snapshot;
+      const isReleased = label.kind === "image" || released.includes(label.backup);
+      if (whyKeep({ target, remaining, isReleased }) === undefined) return [id];
+      remaining.push(target);
+      return [];
+    });
+  });
+}

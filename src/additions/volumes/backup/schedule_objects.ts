@@ -1,0 +1,126 @@
+/** Reads and writes the backup schedule and its results, for the CLI, the console and the leader. */
+
+import type { Client } from "../../../client/client.ts";
+import { type Clock, rfc3339 } from "../../../env/clock.ts";
+import { type Random, uuid } from "../../../env/random.ts";
+import { configMapKind } from "../../../kinds/core/config_map.ts";
+import { secretKind } from "../../../kinds/core/secret.ts";
+import type { Kind, KubeObject } from "../../../kinds/kind.ts";
+import { isNotFound } from "../../../kinds/meta/status_error.ts";
+import { BackupError } from "../../backup/backup_error.ts";
+import { policyOf } from "../../backup/retention.ts";
+import {
+  type BackupSchedule,
+  BackupState,
+  isSameDestination,
+  readSchedule,
+  scheduleIdOf,
+  scheduleKey,
+  scheduleObject,
+  stateOfSchedule,
+} from "../../backup/schedule.ts";
+import { applyChange, type ScheduleChange, type ScheduleSettings } from "../../backup/schedule_change.ts";
+import { findRecord, lastArchive, lastCheck, updateRecord } from "./destination_history.ts";
+
+function absent(error: unknown): undefined {
+  if (!isNotFound(error)) throw error;
+  return undefined;
+}
+
+/** Returns undefined if no backups are scheduled. Rejects with BackupError if the schedule cannot be read. */
+export async function findSchedule(client: Client): Promise<BackupSchedule | undefined> {
+  const secret = await client.get(secretKind, scheduleObject).catch(absent);
+  return secret && readSchedule(secret.data);
+}
+
+/** The schedule that a new one replaces. An unreadable schedule counts as none. */
+export function findReplacedSchedule(client: Client): Promise<BackupSchedule | undefined> {
+  return findSchedule(client).catch((error: unknown) => {
+    if (!(error instanceof BackupError)) throw error;
+    return undefined;
+  });
+}
+
+/** The results of scheduled backups. Undefined if there is no schedule. */
+export async function findBackupState(client: Client): Promise<BackupState | undefined> {
+  const found = await client.get(configMapKind, scheduleObject).catch(absent);
+  return found && BackupState.safeParse(found.data).data;
+}
+
+export function writeSchedule(client: Client, schedule: BackupSchedule): Promise<void> {
+  return put(client, secretKind, { metadata: scheduleObject, stringData: { [scheduleKey]: JSON.stringify(schedule) } });
+}
+
+/** The settings that `change` leads to. Changes nothing. */
+export async function plannedSettings(
+  client: Client,
+  before: BackupSchedule | undefined,
+  change: ScheduleChange,
+): Promise<ScheduleSettings> {
+  return applyChange(before, change, change.to === undefined ? undefined : await findRecord(client, change.to));
+}
+
+export interface ScheduleActions {
+  /** Backups that retention may delete although they are needed. */
+  readonly release?: readonly string[] | undefined;
+  /** The backups that have vanished from the destination were removed on purpose. */
+  readonly acceptMissing?: boolean | undefined;
+}
+
+/** A released backup is deleted by the next run, so only the latest releases matter. */
+const maxReleased = 1000;
+
+/** Replaces `before`, whose backups the new schedule goes on pruning. The leader then starts a backup at once. */
+export async function setSchedule(
+  { client, clock, random }: { readonly client: Client; readonly clock: Clock; readonly random: Random },
+  before: BackupSchedule | undefined,
+  settings: ScheduleSettings,
+  { release = [], acceptMissing }: ScheduleActions = {},
+): Promise<BackupSchedule> {
+  const set = rfc3339(clock.now());
+  const continued = before !== undefined && isSameDestination(before.to, settings.to) ? before : undefined;
+  const released = [...new Set([...(continued?.released ?? []), ...release])].slice(-maxReleased);
+  const schedule: BackupSchedule = {
+    ...settings,
+    version: 1,
+    id: before === undefined ? uuid(random) : scheduleIdOf(before),
+    adopted: continued?.adopted,
+    released: released.length === 0 ? undefined : released,
+    set,
+  };
+  if (before !== undefined) await remember(client, before);
+  if (acceptMissing === true) await updateRecord(client, settings.to, { acceptsMissing: true });
+  const kept = continued && (await findBackupState(client))?.kept;
+  const fields = { ...stateOfSchedule(schedule), ...(await lastCheck(client, settings.to)), kept, due: set };
+  const data: Record<string, string> = {};
+  for (const [name, value] of Object.entries(fields)) if (value !== undefined) data[name] = value;
+  await put(client, configMapKind, { metadata: scheduleObject, data });
+  await writeSchedule(client, schedule);
+  return schedule;
+}
+
+/** Existing backups are not deleted. */
+export async function removeSchedule(client: Client): Promise<void> {
+  const before = await findReplacedSchedule(client);
+  if (before !== undefined) await remember(client, before);
+  await client.delete(secretKind, scheduleObject).catch(absent);
+  await client.delete(configMapKind, scheduleObject).catch(absent);
+}
+
+/** Saves what must outlive the schedule and its state. */
+async function remember(client: Client, schedule: BackupSchedule): Promise<void> {
+  const { to, volumes, pausedVolumes } = schedule;
+  const archive = await lastArchive(client, to);
+  const settings = {
+    retention: policyOf(schedule),
+    volumes: volumes || pausedVolumes,
+    check: await lastCheck(client, to),
+  };
+  await updateRecord(client, to, archive === undefined ? settings : { ...settings, archive });
+}
+
+/** Replaces the object in one write, so that an interruption cannot leave the cluster without a schedule. */
+async function put<T extends KubeObject>(client: Client, kind: Kind<T>, object: NoInfer<T>): Promise<void> {
+  if ((await client.get(kind, scheduleObject).catch(absent)) !== undefined) await client.update(kind, object);
+  else await client.create(kind, object);
+}

@@ -1,0 +1,119 @@
+/** Saves the items that are streams: dumps and images. */
+
+import { describeError } from "../../../env/log.ts";
+import type { Pod } from "../../../kinds/core/pod.ts";
+import type { Observed } from "../../../kinds/kind.ts";
+import { abortedWith } from "../../../lib/abort.ts";
+import { formatBytes } from "../../../lib/byte_size.ts";
+import type { ContainerRuntime } from "../../../node/container/runtime.ts";
+import { BackupError } from "../../backup/backup_error.ts";
+import { workloadOfPod } from "../../inventory/workloads.ts";
+import { discard, type JobRun, type NodeRun } from "./node_run.ts";
+import type { DumpJob, ImageJob, JobResult } from "./operations.ts";
+import { type CommandEffects, commandOutput } from "./pod_commands.ts";
+import { hasDumpCommand, podName, podSettings } from "./pod_settings.ts";
+import type { SnapshotLabel } from "./tags.ts";
+
+export interface StreamEffects extends CommandEffects {
+  readonly nodeName: string;
+  readonly runtime: Pick<ContainerRuntime, "list" | "exec" | "saveImage">;
+  readonly pods: () => readonly Observed<Pod>[];
+}
+
+export const defaultDumpLimitBytes = 1024 ** 4;
+/** restic starts when a dump has finished or has printed this much, so a command that hangs does not occupy it. */
+const headBytes = 1024 * 1024;
+
+export async function saveImage({ nodeName: node, runtime }: StreamEffects, run: NodeRun, job: ImageJob) {
+  const { item, image, imageId } = job;
+  const label = { kind: "image", backup: run.backup, node, item, image, imageId } as const;
+  try {
+    return await saveStream(run, job, label, await runtime.saveImage(image, run.signal));
+  } catch (error) {
+    return { item, problem: describeError(error) };
+  }
+}
+
+export interface DumpOptions {
+  readonly limitBytes: number | undefined;
+  /** The pods that the backup's dump jobs name. `saveDump` adds a replacement that it has chosen. */
+  readonly taken: Set<string>;
+}
+
+export async function saveDump(effects: StreamEffects, run: JobRun, job: DumpJob, options: DumpOptions) {
+  const { slot, budget, backup } = run;
+  const { item } = job;
+  const stop = abortedWith(run.signal);
+  try {
+    await slot.acquire();
+    const pod = podSettings(findPod(effects.pods(), job, options.taken));
+    const printed = commandOutput(effects, pod, "dump", budget, stop.signal);
+    const output = limited(printed, pod.name, options.limitBytes ?? defaultDumpLimitBytes);
+    const head = await slot.waitForCommand(readHead(output));
+    if (head.length === 0)
+      throw new BackupError(
+        `the dump command of pod ${pod.name} printed nothing: make it write the dump to standard output, and check every command of a pipeline`,
+      );
+    await budget.excluding(slot.acquire());
+    const content = (async function* () {
+      yield head;
+      yield* output;
+    })();
+    const label = { kind: "dump", backup, node: effects.nodeName, item, pod: pod.name } as const;
+    return await slot.waitForStream(saveStream(run, job, label, content));
+  } catch (error) {
+    return { item, problem: describeError(error) };
+  } finally {
+    stop.abort();
+  }
+}
+
+/** The volumes can take hours, during which the pod may have been replaced. */
+function findPod(pods: readonly Observed<Pod>[], job: DumpJob, taken: Set<string>): Observed<Pod> {
+  const running = pods.filter((pod) => pod.metadata.namespace === job.namespace && hasDumpCommand(pod));
+  const found =
+    running.find((pod) => podName(pod) === job.pod) ??
+    running.find((pod) => workloadOfPod(pod).name === job.workload && !taken.has(podName(pod)));
+  if (found === undefined) throw new BackupError("its pod is no longer running: back up again when it is");
+  taken.add(podName(found));
+  return found;
+}
+
+async function* limited(output: AsyncIterable<Uint8Array>, pod: string, limitBytes: number) {
+  let bytes = 0;
+  for await (const piece of output) {
+    bytes += piece.length;
+    if (bytes > limitBytes)
+      throw new BackupError(
+        `the dump command of pod ${pod} printed more than ${formatBytes(limitBytes)}: have an administrator raise --dump-limit`,
+      );
+    yield piece;
+  }
+}
+
+async function readHead(output: AsyncIterator<Uint8Array>): Promise<Uint8Array> {
+  const pieces: Uint8Array[] = [];
+  for (let bytes = 0; bytes < headBytes; ) {
+    const { done, value } = await output.next();
+    if (done === true) break;
+    pieces.push(value.slice());
+    bytes += value.length;
+  }
+  return Buffer.concat(pieces);
+}
+
+async function saveStream(
+  run: NodeRun,
+  { item, title: subject }: DumpJob | ImageJob,
+  label: Extract<SnapshotLabel, { kind: "dump" | "image" }>,
+  content: AsyncIterable<Uint8Array>,
+): Promise<JobResult> {
+  const summary = await run.repository.backUpStream(label.kind === "dump" ? "dump" : "image.tar", content, {
+    tags: run.tagsOf(label),
+    onProgress: ({ doneBytes, elapsedSeconds }) => run.report({ subject, doneBytes, elapsedSeconds }),
+  });
+  const { snapshotId, totalBytes: bytes, addedBytes, unreadable } = summary;
+  if (unreadable === undefined) return { item, saved: { snapshotId, bytes, addedBytes } };
+  await discard(run, [snapshotId]);
+  throw new BackupError(`restic could not read all of it: back up again (${unreadable})`);
+}

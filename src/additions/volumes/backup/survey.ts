@@ -1,0 +1,97 @@
+/** Asks the nodes whether they can take part in a backup, and which images only they can provide. */
+
+import { abortAfter, sleep } from "../../../env/clock.ts";
+import { describeError } from "../../../env/log.ts";
+import type { Random } from "../../../env/random.ts";
+import { StatusError } from "../../../kinds/meta/status_error.ts";
+import type { Destination } from "../../backup/destination.ts";
+import type { VolumeCluster } from "../cluster.ts";
+import { type Survey, surveyOperation } from "./operations.ts";
+import { writeSmallFile } from "./repository.ts";
+
+export interface SurveyOptions extends VolumeCluster {
+  readonly random: Random;
+  readonly destination: Destination;
+  readonly signal: AbortSignal;
+  /** How long to wait for a node that is unreachable or still starting (default: 0). */
+  readonly nodeWaitMs?: number;
+}
+
+/** Why a node can save nothing. */
+export interface Obstacle {
+  readonly problem: string;
+  /** It lacks restic, or does not see the destination. */
+  readonly needsSetup: boolean;
+}
+
+export interface SurveyedNode {
+  readonly name: string;
+  readonly found?: Survey | undefined;
+  readonly obstacle?: Obstacle | undefined;
+  /** Why the node's images are unknown. */
+  readonly imageProblem?: string | undefined;
+}
+
+/** A directory on a hung file system would otherwise block the backup of the objects too. */
+const surveyTimeoutMs = 60_000;
+
+export async function surveyNode(options: SurveyOptions, name: string, images: string[]): Promise<SurveyedNode> {
+  const { clock, signal, nodeWaitMs = 0 } = options;
+  for (const deadlineMs = clock.monotonicMs() + nodeWaitMs; ; await sleep(clock, 5000, signal)) {
+    const full = await survey(options, name, images);
+    if (full.obstacle?.needsSetup !== false) return full;
+    // On a node of an earlier release, one image can fail the request. The volumes must not depend on it.
+    const plain = images.length === 0 ? full : await survey(options, name, []);
+    if (plain.obstacle?.needsSetup === false && clock.monotonicMs() < deadlineMs) continue;
+    const again = plain.found === undefined ? full : await survey(options, name, images);
+    return again.found === undefined ? { ...plain, imageProblem: full.obstacle.problem } : again;
+  }
+}
+
+/**
+ * The obstacles of the nodes for which the path `to` is another directory than the destination, by name. A file is
+ * created there for the moment, because the archive must already say whether volume data will follow.
+ */
+export async function checkSharedDirectory(options: SurveyOptions, nodes: readonly string[], to: string) {
+  const { destination, random } = options;
+  const obstacles = new Map<string, Obstacle>();
+  if (!to.startsWith("/") || nodes.length === 0) return obstacles;
+  const probe = `.wherry-probe-${Buffer.from(random.bytes(8)).toString("hex")}`;
+  await writeSmallFile(destination, probe, Buffer.alloc(0));
+  try {
+    const surveys = await Promise.all(nodes.map((node) => survey(options, node, [], `${to}/${probe}`)));
+    for (const { name, found, obstacle } of surveys) {
+      if (found?.hasFile === false) obstacles.set(name, { problem: describeUnshared(name, to), needsSetup: true });
+      else if (obstacle !== undefined) obstacles.set(name, obstacle);
+    }
+    return obstacles;
+  } finally {
+    await destination.remove(probe);
+  }
+}
+
+export function describeUnshared(node: string, to: string): string {
+  const advice = "mount the same share at that path on every node, or back up to an S3 bucket";
+  return `node ${node} does not see the directory ${to} that has the archive: ${advice}`;
+}
+
+async function survey(options: SurveyOptions, name: string, images: string[], file?: string): Promise<SurveyedNode> {
+  const { caller, clock, signal } = options;
+  const timeout = abortAfter(clock, surveyTimeoutMs);
+  try {
+    const limits = { signal: AbortSignal.any([signal, timeout.signal]) };
+    const found = await caller.call(name, surveyOperation, { images, file }, limits);
+    if (found.resticProblem === undefined) return { name, found };
+    return { name, found, obstacle: { problem: `on node ${name}, ${found.resticProblem}`, needsSetup: true } };
+  } catch (error) {
+    signal.throwIfAborted();
+    const problem = timeout.signal.aborted
+      ? `node ${name} did not respond within ${surveyTimeoutMs / 1000}s`
+      : describeError(error);
+    // A server of an earlier release has no route for operations.
+    const needsSetup = error instanceof StatusError && (error.code === 501 || error.code === 404);
+    return { name, obstacle: { problem, needsSetup } };
+  } finally {
+    timeout.cancel();
+  }
+}

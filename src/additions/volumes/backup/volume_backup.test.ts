@@ -1,0 +1,571 @@
+/** The coordinator and the nodes together, over the real operations layer, with restic and Docker replaced. */
+import { expect, test } from "bun:test";
+import { Client } from "../../../client/client.ts";
+import type { Clock } from "../../../env/clock.ts";
+import { namespaceKind } from "../../../kinds/core/namespace.ts";
+import { persistentVolumeKind } from "../../../kinds/core/persistent_volume.ts";
+import { persistentVolumeClaimKind } from "../../../kinds/core/persistent_volume_claim.ts";
+import { type Pod, podKind } from "../../../kinds/core/pod.ts";
+import type { Observed } from "../../../kinds/kind.ts";
+import { firstReplicaRecord, replicaAnnotation, replicatedDriver } from "../../../kinds/storage/replicated.ts";
+import type { ObservedContainer } from "../../../node/container/runtime.ts";
+import { SimulatedDisk } from "../../../sim/devices/disk.ts";
+import { SimPodFiles } from "../../../sim/devices/host.ts";
+import { FakeApi } from "../../../sim/fake_api.ts";
+import { SeededRandom } from "../../../sim/random.ts";
+import { directoryDestination } from "../../backup/directory.ts";
+import { backupName } from "../../backup/names.ts";
+import { FakeNodes } from "../../rpc/nodes.test_support.ts";
+import { composeProjectLabel, composeServiceLabel } from "../../wherry_api/storage/image_volumes.ts";
+import { backupStatusOf } from "../../wherry_api/storage/volume_backup.ts";
+import { listSnapshots } from "../restore/operations.ts";
+import { earlierBackupOperation } from "./earlier_release.ts";
+import { readManifest } from "./manifest.ts";
+import { NodeBackup, type NodeBackupEffects } from "./node_backup.ts";
+import {
+  backupNamesOperation,
+  forgetOperation,
+  maintenanceOperation,
+  saveOperation,
+  surveyOperation,
+} from "./operations.ts";
+import { findPassword } from "./password.ts";
+import type { BackupSettings } from "./plan.ts";
+import { prepareVolumeBackup } from "./prepare_backup.ts";
+import { readItemStatuses } from "./record_status.ts";
+import { describeGaps, describeProgress, verdictOf } from "./report.ts";
+import { type BackupOptions, ResticError, type ResticRepository, type Snapshot } from "./restic.ts";
+import { labelSnapshots } from "./tags.ts";
+
+const { signal } = new AbortController();
+const unused = () => {
+  throw new Error("not used by a backup");
+};
+
+/** The simulator cannot be used, because encrypting the key file waits for real threads. */
+class ManualClock implements Clock {
+  readonly #timers = new Set<{ readonly atMs: number; readonly callback: () => void }>();
+  #nowMs = Date.parse("2026-11-23T12:00:00Z");
+  now = () => this.#nowMs;
+  monotonicMs = () => this.#nowMs;
+
+  schedule(delayMs: number, callback: () => void) {
+    const timer = { atMs: this.#nowMs + delayMs, callback };
+    this.#timers.add(timer);
+    return { cancel: () => void this.#timers.delete(timer) };
+  }
+
+  advance(ms: number): void {
+    this.#nowMs += ms;
+    for (const timer of [...this.#timers])
+      if (timer.atMs <= this.#nowMs && this.#timers.delete(timer)) timer.callback();
+  }
+}
+
+interface PodOptions {
+  readonly namespace?: string;
+  readonly node?: string;
+  readonly isCompose?: boolean;
+  readonly image?: string;
+  readonly phase?: "Running" | "Pending";
+}
+
+class Site {
+  readonly random = new SeededRandom(1);
+  readonly disk = new SimulatedDisk({ random: this.random });
+  readonly files = new SimPodFiles();
+  readonly links = new Map<string, string>();
+  readonly clock = new ManualClock();
+  readonly client = new Client(new FakeApi(this.clock, this.random));
+  readonly nodes = new FakeNodes(this.clock);
+  /** Commands, freezes and restic's passes, in order. */
+  readonly steps: string[] = [];
+  readonly containers: ObservedContainer[] = [];
+  readonly pods: Observed<Pod>[] = [];
+  snapshots: Snapshot[] = [];
+  hasRestic = true;
+  isDamaged = false;
+  nested: string[] = [];
+  duringPass = async (_consistency: string) => {};
+  /** The maximum number of restic commands that have run at once. */
+  maxRestics = 0;
+  #restics = 0;
+  #nextId = 0;
+
+  /** A node of the earlier release has only its own operation. */
+  startNode(nodeName: string, disk: NodeBackupEffects["disk"] = this.disk, { isEarlier = false } = {}): void {
+    const { client, clock, steps, files } = this;
+    const node = new NodeBackup({
+      ...{ nodeName, client, clock, disk, dataDir: "/srv/wherry" },
+      pods: () => this.pods.filter(({ spec }) => spec.nodeName === nodeName),
+      files: {
+        resolve: async (path) => this.links.get(path) ?? path,
+        kindOf: async (path) => (path.endsWith("socket") ? "socket" : files.kindOf(path)),
+        list: (path) => files.list(path),
+        readFile: (path, limit) => files.readFile(path, limit),
+      },
+      restic: {
+        version: async () => (this.hasRestic ? "0.14.0" : Promise.reject(new Error("restic is not installed"))),
+        open: () => this.#repository,
+      },
+      imageOrigins: { policy: unused, fullPolicy: unused },
+      runtime: {
+        list: async () => ({ sandboxes: [], containers: [...this.containers] }),
+        version: async () => ({ dataDir: "/srv/docker" }) as never,
+        imageStatus: async (name) =>
+          name.length > 255 ? Promise.reject(new Error("invalid reference format")) : undefined,
+        saveImage: unused,
+        exec: async (_, { command }) => {
+          steps.push(`run ${command.at(-1)}`);
+          const closed = Promise.withResolvers<void>();
+          const output = (async function* () {
+            const bytes = new Uint8Array(command.at(-1)?.startsWith("large") ? 2 ** 21 : 3);
+            if (command.at(-1) !== "silent") yield { stream: "stdout", bytes } as const;
+            if (command.at(-1)?.endsWith("hang")) await closed.promise;
+          })();
+          const exitCode = Promise.resolve(command.at(-1) === "false" ? 1 : 0);
+          return { output, exitCode, close: closed.resolve, endStdin: unused, writeStdin: unused, resize: unused };
+        },
+      },
+      freezer: {
+        whileFrozen(_ids, _limitMs, work) {
+          steps.push("freeze");
+          return work().finally(() => steps.push("thaw"));
+        },
+      },
+      pool: {
+        hasData: async () => true,
+        dataPath: (volume) => `/pool/${volume}`,
+        snapshotPath: (volume) => `/pool/${volume}@`,
+        nestedSubvolumes: async () => this.nested,
+        snapshot: async (volume, name) => ({ name, id: "", createdAtMs: steps.push(`snapshot ${volume}`) }),
+        deleteSnapshot: async () => {},
+      },
+    });
+    const handlers = this.nodes.node(nodeName);
+    handlers.handle(surveyOperation, ({ images, file }) => node.survey(images, file));
+    handlers.handle(earlierBackupOperation, (request, context) => node.saveForEarlierRelease(request, context));
+    handlers.handle(listSnapshots, async () => this.snapshots);
+    if (!isEarlier) handlers.handle(saveOperation, (request, context) => node.save(request, context));
+    if (!isEarlier) handlers.handle(forgetOperation, (request) => node.forget(request, signal));
+    handlers.handle(backupNamesOperation, ({ repository }) => node.backupNames(repository, signal));
+    handlers.handle(maintenanceOperation, (request) => node.maintain(request, signal));
+  }
+
+  readonly #repository: ResticRepository = {
+    ...{ restore: unused, ls: unused, dump: unused, sizeBytes: unused, init: unused },
+    unlock: async () => {},
+    prune: async () => void this.steps.push("prune"),
+    snapshots: async () => this.snapshots,
+    forget: async (ids) => {
+      this.snapshots = this.snapshots.filter(({ id }) => !ids.includes(id));
+    },
+    check: async ({ part }) => {
+      this.steps.push(`check ${part}`);
+      if (this.isDamaged) throw new ResticError("Damaged", "the repository is damaged");
+    },
+    backUpDirectory: async (directory, options) => {
+      const consistency = options.tags.find((tag) => tag.startsWith("consistency="))?.split("=")[1] ?? "";
+      this.steps.push(`${consistency} ${directory}`);
+      await this.#asRestic(() => this.duringPass(consistency));
+      options.signal?.throwIfAborted();
+      return this.#store(options);
+    },
+    backUpStream: async (_, content, options) => {
+      await this.#asRestic(() => Array.fromAsync(content));
+      return this.#store(options);
+    },
+  };
+
+  async #asRestic(work: () => Promise<unknown>): Promise<void> {
+    this.maxRestics = Math.max(this.maxRestics, ++this.#restics);
+    await work().finally(() => this.#restics--);
+  }
+
+  #store({ tags }: BackupOptions) {
+    const id = String(this.#nextId++);
+    this.snapshots.push({ id, time: "", tags, root: "root" });
+    return { snapshotId: id, totalBytes: 10, addedBytes: 1 };
+  }
+
+  async addVolume(
+    name: string,
+    { node = "n1", annotations = {}, isReplicated = false, namespace = "shop" } = {},
+  ): Promise<void> {
+    await this.files.makeDirectory(`/data/${name}/files`, 0o755);
+    const claim = await this.client.create(persistentVolumeClaimKind, { metadata: { namespace, name }, spec: {} });
+    const onNode = { key: "kubernetes.io/hostname", operator: "In", values: [node] };
+    const record = isReplicated ? { [replicaAnnotation]: JSON.stringify(firstReplicaRecord(node, 0)) } : {};
+    await this.client.create(persistentVolumeKind, {
+      metadata: { name, annotations: { ...annotations, ...record } },
+      spec: {
+        accessModes: ["ReadWriteOnce"],
+        capacity: { storage: "1Gi" },
+        claimRef: { namespace, name, uid: claim.metadata.uid },
+        nodeAffinity: { required: { nodeSelectorTerms: [{ matchExpressions: [onNode] }] } },
+        ...(isReplicated
+          ? { csi: { driver: replicatedDriver, volumeHandle: name } }
+          : { local: { path: `/data/${name}` } }),
+      },
+    });
+  }
+
+  /** A source that starts with "/" is a host path, and any other is a claim. Each is mounted at /mnt/INDEX. */
+  async addPod(sources: readonly string[], settings: Record<string, string> = {}, options: PodOptions = {}) {
+    const { namespace = "shop", node = "n1", isCompose = false, image = "db", phase = "Running" } = options;
+    const annotations = Object.fromEntries(
+      Object.entries(settings).map(([key, text]) => [`wherry.io/backup-${key}`, text]),
+    );
+    const volumes = sources.map((source, index) => ({
+      name: `v${index}`,
+      ...(source.startsWith("/") ? { hostPath: { path: source } } : { persistentVolumeClaim: { claimName: source } }),
+    }));
+    const volumeMounts = volumes.map(({ name }, index) => ({ name, mountPath: `/mnt/${index}` }));
+    const id = `db-${this.pods.length}`;
+    const labels = { [composeProjectLabel]: "shop", [composeServiceLabel]: id };
+    const pod = await this.client.create(podKind, {
+      metadata: { namespace, name: id, annotations, labels: isCompose ? labels : {} },
+      spec: { nodeName: node, containers: [{ name: "db", image, volumeMounts }], volumes },
+      status: { phase },
+    });
+    this.pods.push(pod);
+    const owner = { namespace, name: id, uid: pod.metadata.uid };
+    const rest = { sandboxId: "", attempt: 0, image: "db", imageId: "", createdAtMs: 0, labels: {} };
+    this.containers.push({ id, pod: owner, name: "db", state: "running", ...rest });
+  }
+
+  async backUp(settings: BackupSettings = { bindMounts: true }, nodeWaitMs = 0) {
+    const { client, clock, random, disk } = this;
+    clock.advance(1000);
+    const { save } = await prepareVolumeBackup({
+      ...{ client, clock, random, signal, nodeWaitMs, settings, caller: this.nodes.adminCaller },
+      target: { to: "/backups" },
+      destination: directoryDestination(disk, "/backups"),
+      encryption: { recipients: ["age1ql3z7hjy54pw3hyww5ayyfg7zqgvc7w3j2elw8zmrj2kg5sfn9aqmcac8p"] },
+    });
+    const backup = backupName(clock.now());
+    await disk.writeFileAtomic(`/backups/${backup}`, new Uint8Array());
+    return { backup, ...(await save(backup)) };
+  }
+
+  async manifest(backup: string) {
+    const password = (await findPassword(this.client)) ?? "";
+    return (await readManifest(directoryDestination(this.disk, "/backups"), backup, password))?.items ?? unused();
+  }
+
+  /** Advances the clock by one second at a time until `condition` holds. */
+  async until(condition: () => boolean | Promise<boolean>): Promise<void> {
+    for (; !(await condition()); await Bun.sleep(1)) if (this.steps.length > 0) this.clock.advance(1000);
+  }
+
+  async status(name: string) {
+    return backupStatusOf(await this.client.get(persistentVolumeKind, { name }));
+  }
+
+  kept(): string[] {
+    return labelSnapshots(this.snapshots).map(({ label }) =>
+      label.kind === "volume" ? `${label.volume} ${label.consistency}` : label.kind,
+    );
+  }
+}
+
+const scenario = (name: string, run: (site: Site) => Promise<void>) =>
+  test(name, async () => {
+    const site = new Site();
+    for (const name of ["kube-system", "shop", "tenant"])
+      await site.client.create(namespaceKind, { metadata: { name } });
+    await site.disk.makeDirectory("/backups");
+    site.startNode("n1");
+    await run(site);
+  });
+
+scenario("the volumes of one pod are captured in one freeze, between its commands", async (site) => {
+  await site.addVolume("data");
+  await site.addVolume("wal", { isReplicated: true });
+  await site.addPod(["data", "wal"], { "pre-command": "pre", "post-command": '["post"]', "dump-command": "dump" });
+  const { backup } = await site.backUp();
+  expect(site.steps.join(", ")).toBe(
+    "inconsistent /data/data, run pre, freeze, frozen /data/data, snapshot wal, thaw, run post, snapshot /pool/wal@, run dump",
+  );
+  expect(site.kept()).toEqual(["data frozen", "wal snapshot", "dump"]);
+  const group = "claim/shop/data";
+  expect(await site.manifest(backup)).toMatchObject([
+    { id: group, group, volume: "data", claim: { name: "data" }, snapshot: { id: "1", consistency: "frozen" } },
+    { id: "claim/shop/wal", group, snapshot: { id: "2" } },
+    { id: "dump/shop/pod/db-0", snapshot: { id: "3" } },
+  ]);
+  expect(labelSnapshots(site.snapshots)[1]?.label).toMatchObject({ item: "claim/shop/wal", group });
+  expect((await site.status("data"))?.lastGood).toMatchObject({ backup, to: "/backups", bytes: 10 });
+});
+
+scenario("a replicated volume is not frozen, unless a snapshot would miss a nested subvolume", async (site) => {
+  await site.addVolume("data", { isReplicated: true });
+  await site.addPod(["data"]);
+  await site.backUp();
+  expect(site.steps.splice(0)).toEqual(["snapshot data", "snapshot /pool/data@"]);
+  site.nested = ["inner"];
+  await site.backUp();
+  expect(site.steps).toEqual(["inconsistent /pool/data", "freeze", "frozen /pool/data", "thaw"]);
+});
+
+scenario("at the time limit the pods are thawed, and the last good backup stays the earlier one", async (site) => {
+  await site.addVolume("data");
+  await site.addPod(["data"], { "freeze-limit": "5s" });
+  const good = await site.backUp();
+  site.duringPass = async (consistency) => (consistency === "frozen" ? site.clock.advance(5000) : undefined);
+  const { items } = await site.backUp();
+  expect(items).toMatchObject([{ frozenMs: 5000, gap: { reason: expect.stringContaining("within 5s") } }]);
+  expect(site.kept()).toEqual(["data frozen", "data inconsistent"]);
+  expect(await site.status("data")).toMatchObject({
+    lastGood: { backup: good.backup },
+    lastAttempt: { result: "inconsistent" },
+  });
+});
+
+scenario("a pass during which a container starts is discarded", async (site) => {
+  await site.addVolume("data");
+  site.duringPass = async (consistency) => (consistency === "inconsistent" ? undefined : site.addPod(["data"]));
+  const { items } = await site.backUp();
+  expect(site.steps).toEqual(["unused /data/data", "inconsistent /data/data", "freeze", "frozen /data/data", "thaw"]);
+  expect(site.kept()).toEqual(["data inconsistent"]);
+  expect(items[0]?.gap?.reason).toContain("a container started");
+});
+
+scenario(
+  "a failed dump saves nothing, and a failed pre command is still followed by the post command",
+  async (site) => {
+    await site.addVolume("data");
+    await site.addPod(["data"], { "dump-command": "false", "pre-command": "false", "post-command": "post" });
+    const { items } = await site.backUp();
+    expect(site.steps).toEqual(["inconsistent /data/data", "run false", "run post", "run false"]);
+    expect(site.kept()).toEqual(["data inconsistent"]);
+    expect(items.map(({ gap }) => gap?.reason)).toEqual([
+      "the pre command of pod shop/db-0 failed with exit code 1",
+      "the dump command of pod shop/db-0 failed with exit code 1",
+    ]);
+  },
+);
+
+scenario("each volume that cannot be saved fails with its reason, and the others are saved", async (site) => {
+  site.startNode("elsewhere", { exists: async () => false });
+  await site.addVolume("good");
+  await site.addVolume("excluded", { annotations: { "wherry.io/backup": "false" } });
+  await site.addVolume("held", { annotations: { "wherry.io/hold": "yes" } });
+  await site.addVolume("pattern", { annotations: { "wherry.io/backup-exclude": "/*" } });
+  await site.addVolume("down", { node: "n2" });
+  await site.addVolume("unshared", { node: "elsewhere" });
+  await site.addVolume("missing");
+  await site.files.moveDirectory("/data/missing", "/data/moved");
+  await site.backUp();
+  expect(site.kept()).toEqual(["good unused"]);
+  expect((await site.status("excluded"))?.lastAttempt.result).toBe("excluded");
+  const reasons = {
+    held: "is held",
+    pattern: "matches everything",
+    down: "unreachable",
+    unshared: "does not see the directory /backups",
+    missing: "does not exist on node n1",
+  };
+  for (const [name, reason] of Object.entries(reasons))
+    expect((await site.status(name))?.lastAttempt).toMatchObject({
+      result: "failed",
+      problem: expect.stringContaining(reason),
+    });
+  await site.files.moveDirectory("/data/good/files", "/data/unmounted");
+  await site.backUp();
+  expect((await site.status("good"))?.lastAttempt.problem).toContain("is empty, but had data");
+});
+
+scenario("without restic, nothing but the archive is written", async (site) => {
+  await site.addVolume("data");
+  site.hasRestic = false;
+  const { backup, items } = await site.backUp();
+  expect(items).toMatchObject([{ needsSetup: true, gap: { reason: "on node n1, restic is not installed" } }]);
+  expect(await site.disk.list("/backups")).toEqual([backup]);
+});
+
+scenario("a schedule waits for a node that is still starting", async (site) => {
+  await site.addVolume("data", { node: "n2" });
+  const finished = site.backUp({}, 120_000);
+  while (site.nodes.calls.length === 0) await Bun.sleep(1);
+  site.startNode("n2");
+  for (; site.nodes.calls.length === 1; await Bun.sleep(1)) site.clock.advance(1000);
+  await finished;
+  expect(site.kept()).toEqual(["data unused"]);
+});
+
+scenario("a node that does not see the destination leaves nothing but the archive there", async (site) => {
+  site.startNode("elsewhere", { exists: async () => false });
+  await site.addVolume("data", { node: "elsewhere" });
+  const report = await site.backUp();
+  expect(verdictOf(report)).toBe("unavailable");
+  expect(await site.disk.list("/backups")).toEqual([report.backup]);
+});
+
+scenario("no member of a group is good if another has failed, and a deleted claim is not a failure", async (site) => {
+  await site.addVolume("data");
+  await site.addVolume("wal");
+  await site.addPod(["data", "wal"]);
+  const good = await site.backUp();
+  await site.files.moveDirectory("/data/wal", "/data/moved");
+  const broken = await site.backUp();
+  expect(verdictOf(broken)).toBe("failed");
+  expect(await site.manifest(broken.backup)).toMatchObject([
+    { snapshot: {}, gap: { cause: "failed", reason: expect.stringContaining("volume shop/wal") } },
+    { gap: { cause: "failed" } },
+  ]);
+  expect((await site.status("data"))?.lastGood?.backup).toBe(good.backup);
+
+  site.duringPass = async (consistency) => {
+    if (consistency === "frozen") await site.client.delete(persistentVolumeKind, { name: "wal" });
+  };
+  const afterwards = await site.backUp();
+  expect(verdictOf(afterwards)).toBe("saved");
+  expect(afterwards.items.map(({ gap }) => gap?.cause)).toEqual([undefined, "deleted"]);
+});
+
+scenario("bind mounts are captured with their group, nested ones too, and the rest is named", async (site) => {
+  await site.addVolume("data");
+  for (const path of ["/srv/app/db/x", "/srv/app/media/x", "/srv/logs/x"])
+    await site.files.writeFile(path, new Uint8Array(1), 0o644);
+  await site.files.writeFile("/srv/app.db", new Uint8Array(1), 0o644);
+  const sources = ["data", "/srv/app", "/srv/app/media", "/srv/app.db", "/var/run/docker.sock"];
+  await site.addPod(sources, { "skip-mounts": "/mnt/2" }, { isCompose: true });
+  await site.addPod(["/srv/app/db"], {}, { isCompose: true });
+  await site.addPod(["/srv/logs"]);
+  const report = await site.backUp();
+  expect(site.steps.slice(site.steps.indexOf("freeze")).sort()).toEqual([
+    "freeze",
+    "frozen /data/data",
+    "frozen /srv/app",
+    "frozen /srv/app.db",
+    "frozen /srv/app/db",
+    "thaw",
+  ]);
+  expect(verdictOf(report)).toBe("saved");
+  expect((await site.manifest(report.backup)).find(({ path }) => path === "/srv/app")?.excludes).toEqual(["/media"]);
+  expect(describeGaps(report).map(({ text }) => text.split(",")[0])).toEqual([
+    "bind mount /srv/app/media of shop is left out",
+    "host path /srv/logs of shop is left out",
+    "system paths and sockets are left out: /var/run/docker.sock",
+  ]);
+
+  for (const [settings, cause] of [
+    [{}, "on-request"],
+    [{ bindMounts: false }, "excluded"],
+  ] as const) {
+    const { items } = await site.backUp(settings);
+    expect(items.find(({ item }) => item.path === "/srv/app")?.gap?.cause).toBe(cause);
+  }
+  const resultsOf = async () => Object.values(await readItemStatuses(site.client)).map((one) => one.lastAttempt.result);
+  expect((await resultsOf()).sort()).toEqual(["excluded", "good", "good", "good"]);
+  await site.files.writeFile("/srv/app.db", new Uint8Array(), 0o644);
+  await site.client.delete(podKind, { namespace: "shop", name: "db-1" }, { gracePeriodSeconds: 0 });
+  expect(describeGaps(await site.backUp()).map(({ text }) => text)).toContainEqual(
+    expect.stringContaining("is empty, but had data"),
+  );
+  expect((await resultsOf()).sort()).toEqual(["excluded", "failed", "inconsistent"]);
+});
+
+scenario("the node saves nothing of its system, its own data, Docker's or the destination", async (site) => {
+  const links = {
+    "/a": "/etc",
+    "/b": "/srv/wherry/pki",
+    "/c": "/srv/docker/volumes",
+    "/d": "/backups",
+    "/e": "/e-socket",
+  };
+  for (const [path, target] of Object.entries(links)) site.links.set(path, target);
+  await site.files.makeDirectory("/srv/shop", 0o755);
+  site.links.set("/backups", "/srv/shop/[old]").set("/d", "/srv/shop/[old]");
+  await site.addPod([...Object.keys(links), "/srv"], {}, { isCompose: true });
+  const items = await site.manifest((await site.backUp()).backup);
+  expect(items.map(({ gap }) => gap?.cause)).toEqual(["system", "system", "system", "system", "system", undefined]);
+  expect(items.at(-1)?.excludes).toEqual(["/wherry", "/docker", "/shop/\\[old\\]"]);
+  expect(site.kept()).toEqual(["path"]);
+});
+
+for (const [fault, settings, options, message] of [
+  ["an empty dump", { "dump-command": "silent" }, {}, "printed nothing"],
+  ["a dump above the limit", { "dump-command": "large" }, {}, "raise --dump-limit"],
+  ["a dump whose pod is not running", { "dump-command": "dump" }, { phase: "Pending" }, "not running"],
+  ["a failed pre command", { "pre-command": "false" }, {}, "INCONSISTENT"],
+  ["a failed post command", { "post-command": "false" }, {}, "the post command"],
+  ["an entry that names no mount", { mounts: "/typo" }, {}, 'names "/typo"'],
+  ["an entry that tries to skip a claim", { "skip-mounts": "v0" }, {}, 'names "v0"'],
+] as const)
+  scenario(`${fault} fails the backup`, async (site) => {
+    await site.addVolume("data");
+    await site.addPod(["data"], settings, options);
+    const report = await site.backUp({ dumpLimitBytes: 1024 });
+    expect([verdictOf(report), describeGaps(report).at(-1)?.text]).toEqual([
+      "failed",
+      expect.stringContaining(message),
+    ]);
+    expect(site.kept()).not.toContain("dump");
+  });
+
+scenario("an image name that Docker rejects is reported, and fails nothing", async (site) => {
+  await site.addVolume("data");
+  await site.addPod([], {}, { namespace: "tenant", image: `${"a".repeat(300)}:1` });
+  const report = await site.backUp();
+  expect([verdictOf(report), report.warnings.length, site.kept()]).toEqual(["saved", 1, ["data unused"]]);
+});
+
+for (const node of ["n1", "n2"])
+  for (const [command, text] of [
+    ["pre", "hang"],
+    ["post", "hang"],
+    ["dump", "hang"],
+    ["dump", "large hang"],
+  ] as const)
+    scenario(`"${text}" as a ${command} command on ${node} delays no other namespace, and is stopped`, async (site) => {
+      site.startNode("n2");
+      // This namespace comes first in the inventory.
+      await site.client.create(namespaceKind, { metadata: { name: "early" } });
+      for (const name of ["one", "two"]) {
+        await site.addVolume(name, { namespace: "early", node });
+        await site.addPod(
+          [name],
+          { [`${command}-command`]: text, "command-timeout": "24h" },
+          { namespace: "early", node },
+        );
+      }
+      await site.addVolume("data");
+      await site.addPod(["data"], { "pre-command": "pre", "dump-command": "dump" });
+      const startedMs = site.clock.now();
+      let verdict: string | undefined;
+      const finished = site.backUp({ commandLimitMs: 120_000 }).then((report) => {
+        verdict = verdictOf(report);
+        return report;
+      });
+      await site.until(async () => (await site.status("data"))?.lastGood !== undefined);
+      await site.until(() => site.kept().includes("dump"));
+      expect(site.clock.now() - startedMs).toBeLessThan(100_000);
+      await site.until(() => verdict !== undefined);
+      expect([verdict, describeGaps(await finished).at(-1)?.text]).toEqual([
+        "failed",
+        expect.stringContaining("--command-limit"),
+      ]);
+      expect(site.steps.filter((step) => step === `run ${text}`)).toHaveLength(1);
+      if (node === "n1") expect(site.maxRestics).toBe(text === "large hang" ? 2 : 1);
+    });
+
+scenario("a node of an earlier release saves volumes and dumps, and fails its paths", async (site) => {
+  site.startNode("old", site.disk, { isEarlier: true });
+  await site.addVolume("data", { node: "old" });
+  await site.addPod(["data"], { "dump-command": "dump" }, { node: "old" });
+  await site.addPod(["/srv/app"], {}, { node: "old", isCompose: true });
+  const { backup } = await site.backUp();
+  expect(await site.manifest(backup)).toMatchObject([
+    { kind: "bind-mount", gap: { cause: "failed", reason: expect.stringContaining("upgrade it") } },
+    { kind: "claim", snapshot: { id: "1", consistency: "frozen" } },
+    { kind: "dump", snapshot: { id: "2" } },
+  ]);
+  expect(labelSnapshots(site.snapshots).map(({ label }) => label.item)).toEqual([undefined, undefined]);
+});
+
+test("progress has the rate and the time left", () => {
+  const progress = { subject: "volume shop/data", doneBytes: 120e6, totalBytes: 1200e6, elapsedSeconds: 3 };
+  expect(describeProgress(progress)).toBe("volume shop/data: 120 MB of 1.2 GB, 40 MB/s, 27s left");
+});

@@ -1,0 +1,242 @@
+/** Coordinates the nodes of one backup, records each group's result, and writes the manifest. */
+
+import { rfc3339 } from "../../../env/clock.ts";
+import { describeError } from "../../../env/log.ts";
+import { StatusError } from "../../../kinds/meta/status_error.ts";
+import type { Destination } from "../../backup/destination.ts";
+import type { Encryption } from "../../backup/encryption.ts";
+import type { ItemStatuses } from "../../inventory/backup_status.ts";
+import { takeInventory } from "../../inventory/inventory.ts";
+import type { Item } from "../../inventory/item.ts";
+import type { VolumeCluster } from "../cluster.ts";
+import { readInventoryInput } from "../groups/read_inventory.ts";
+import { saveOnEarlierNode } from "./earlier_release.ts";
+import { writeManifest } from "./manifest.ts";
+import {
+  forgetOperation,
+  type JobResult,
+  type SaveRequest,
+  type SaveResult,
+  saveOperation,
+  type Transfer,
+} from "./operations.ts";
+import { hasFailed, judgeGroup, leftOut, manifestItemOf, type Outcome, outcomeOf } from "./outcome.ts";
+import { type BackupSettings, jobsOf, plannedGap } from "./plan.ts";
+import { type Attempt, dropItemStatuses, recordOutcomes } from "./record_status.ts";
+import type { VolumeBackupReport } from "./report.ts";
+import { type Repository, writeKeyFile } from "./repository.ts";
+import type { Obstacle } from "./survey.ts";
+
+/** `finished` is reported when the results of the item's whole group are known. */
+export type BackupProgress = Transfer | { readonly finished: Outcome };
+
+export interface BackupPlan {
+  readonly items: readonly Item[];
+  readonly statuses: ItemStatuses;
+  /** The IDs in `statuses` whose items no longer exist. */
+  readonly goneItems: readonly string[];
+  /** By node. */
+  readonly obstacles: ReadonlyMap<string, Obstacle>;
+  /** False if every node lacks restic or does not see the destination. */
+  readonly isSetUp: boolean;
+  /** Absent if nothing is to be written beside the archive. */
+  readonly password: string | undefined;
+  readonly clusterUid: string;
+  readonly problems: readonly string[];
+  readonly warnings: readonly string[];
+}
+
+interface Options extends VolumeCluster {
+  readonly target: Omit<Repository, "password">;
+  readonly destination: Destination;
+  readonly encryption: Encryption;
+  readonly settings: BackupSettings;
+  readonly signal: AbortSignal;
+  readonly onProgress?: (progress: BackupProgress) => void;
+}
+
+export class VolumeBackup {
+  readonly #options: Options;
+  readonly #plan: BackupPlan;
+  readonly #attempt: Attempt;
+  readonly #groups: ReadonlyMap<string, readonly Item[]>;
+  /** By item, before the rule for groups is applied. */
+  readonly #reported = new Map<string, Outcome>();
+  readonly #outcomes: Outcome[] = [];
+  readonly #problems: string[];
+  readonly #warnings: string[];
+  readonly #superseded: string[] = [];
+  /** Groups are concluded one after another, because their results share an object. */
+  #concluding = Promise.resolve();
+  /** A node that has reported superseded snapshots, and can therefore forget them. */
+  #forgetOn: string | undefined;
+
+  constructor(options: Options, plan: BackupPlan, backup: string) {
+    this.#options = options;
+    this.#plan = plan;
+    this.#attempt = { time: rfc3339(options.clock.now()), to: options.target.to, backup };
+    this.#groups = Map.groupBy(plan.items, ({ group }) => group);
+    this.#problems = [...plan.problems];
+    this.#warnings = [...plan.warnings];
+  }
+
+  async run(): Promise<VolumeBackupReport> {
+    const { client, target, destination, signal } = this.#options;
+    const { password, clusterUid, goneItems } = this.#plan;
+    const { backup, time: created } = this.#attempt;
+    const work = Map.groupBy(
+      this.#plan.items.filter((item) => !this.#settleBeforehand(item)),
+      ({ node = "" }) => node,
+    );
+    const access = password === undefined ? undefined : { ...target, password };
+    if (access !== undefined) await this.#saveOnNodes(access, work);
+    await this.#concluding;
+    signal.throwIfAborted();
+    const items = this.#outcomes.toSorted((a, b) => (a.item.id < b.item.id ? -1 : 1));
+    if (access !== undefined) {
+      const manifest = { version: 1 as const, backup, clusterUid, created, items: items.map(manifestItemOf) };
+      await writeManifest(destination, manifest, access.password).catch(this.#noteFailure("write the manifest"));
+      await this.#forgetSuperseded(access);
+    }
+    await dropItemStatuses(client, goneItems).catch(this.#noteFailure("record the results"));
+    return { items, problems: this.#problems, warnings: this.#warnings };
+  }
+
+  /** Returns false if a node is to save the item. */
+  #settleBeforehand(item: Item): boolean {
+    const { obstacles, isSetUp } = this.#plan;
+    const gap = plannedGap(item, this.#options.settings);
+    const obstacle = obstacles.get(item.node ?? "");
+    if (gap !== undefined) this.#settle({ ...leftOut(item, gap), needsSetup: !isSetUp && item.volume === undefined });
+    else if (obstacle !== undefined)
+      this.#settle({
+        ...leftOut(item, { cause: "failed", reason: obstacle.problem }),
+        needsSetup: obstacle.needsSetup,
+      });
+    return gap !== undefined || obstacle !== undefined;
+  }
+
+  async #saveOnNodes(repository: Repository, work: ReadonlyMap<string, readonly Item[]>): Promise<void> {
+    const { destination, encryption, settings } = this.#options;
+    const { backup } = this.#attempt;
+    try {
+      // The key file comes first, so that no snapshot exists that the backup's key cannot open.
+      await writeKeyFile(destination, backup, repository.password, encryption);
+    } catch (error) {
+      this.#noteFailure("write the key file")(error);
+      return this.#failRemaining([...work.values()].flat(), describeError(error));
+    }
+    const { commandLimitMs, dumpLimitBytes } = settings;
+    const running: Promise<boolean>[] = [];
+    const requests = [...work].map(([node, items]) => {
+      const jobs = jobsOf(items, this.#plan.statuses);
+      return { node, items, request: { repository, backup, commandLimitMs, dumpLimitBytes, ...jobs } };
+    });
+    for (const { node, items, request } of requests) {
+      // Two nodes must not both create the repository.
+      const opened = Promise.withResolvers<void>();
+      running.push(this.#saveOnNode(node, items, request, opened.resolve).finally(opened.resolve));
+      await opened.promise;
+    }
+    const isDone = await Promise.all(running);
+    // A node of an earlier release locks the repository now and then, so it runs alone.
+    for (const { node, items, request } of requests.filter((_, index) => !isDone[index]))
+      await this.#saveOnEarlierNode(node, items, request);
+  }
+
+  /** Never rejects. Resolves to false if the node does not have the operation. */
+  async #saveOnNode(node: string, items: readonly Item[], request: SaveRequest, onOpened: () => void) {
+    const { caller, signal, onProgress } = this.#options;
+    try {
+      const result = await caller.call(node, saveOperation, request, {
+        signal,
+        onProgress: (progress) => {
+          onOpened();
+          if ("finished" in progress) this.#accept(items, progress.finished);
+          else onProgress?.(progress);
+        },
+      });
+      this.#finishNode(node, items, result);
+    } catch (error) {
+      if (error instanceof StatusError && error.code === 501) return false;
+      if (!signal.aborted) this.#failRemaining(items, describeError(error));
+    }
+    return true;
+  }
+
+  async #saveOnEarlierNode(node: string, items: readonly Item[], request: SaveRequest): Promise<void> {
+    const { caller, signal, onProgress = () => {} } = this.#options;
+    if (request.commandLimitMs !== undefined || request.dumpLimitBytes !== undefined)
+      this.#warnings.push(`node ${node} runs an earlier release, which ignores --command-limit and --dump-limit`);
+    this.#finishNode(node, items, await saveOnEarlierNode(caller, node, request, { signal, onProgress }));
+  }
+
+  #finishNode(node: string, items: readonly Item[], { results, problems, superseded }: SaveResult): void {
+    this.#accept(items, results);
+    this.#failRemaining(items, `node ${node} did not report it: back up again`);
+    this.#problems.push(...problems);
+    this.#superseded.push(...superseded);
+    if (superseded.length > 0) this.#forgetOn = node;
+  }
+
+  #accept(items: readonly Item[], results: readonly JobResult[]): void {
+    for (const result of results) {
+      const item = items.find(({ id }) => id === result.item);
+      if (item !== undefined) this.#settle(outcomeOf(item, result));
+    }
+  }
+
+  #failRemaining(items: readonly Item[], reason: string): void {
+    for (const item of items) this.#settle(leftOut(item, { cause: "failed", reason }));
+  }
+
+  /** The first outcome of an item counts. The last one of a group concludes it. */
+  #settle(outcome: Outcome): void {
+    const { id, group } = outcome.item;
+    if (this.#reported.has(id)) return;
+    this.#reported.set(id, outcome);
+    const members = (this.#groups.get(group) ?? []).map((item) => this.#reported.get(item.id));
+    if (members.every((member) => member !== undefined))
+      this.#concluding = this.#concluding.then(() => this.#conclude(members));
+  }
+
+  /** Never rejects. */
+  async #conclude(reported: readonly Outcome[]): Promise<void> {
+    const { client, signal, onProgress } = this.#options;
+    if (signal.aborted) return;
+    const members = judgeGroup(await this.#skipDeleted(reported).catch(() => reported));
+    this.#outcomes.push(...members);
+    await recordOutcomes(client, members, this.#attempt).catch(this.#noteFailure("record the results"));
+    for (const finished of members) onProgress?.({ finished });
+  }
+
+  /** An item that failed because it no longer exists does not count as a failure. */
+  async #skipDeleted(members: readonly Outcome[]): Promise<readonly Outcome[]> {
+    const mayBeDeleted = (member: Outcome) =>
+      hasFailed(member) && member.item.kind !== "image" && member.needsSetup === undefined;
+    const suspect = members.find(mayBeDeleted);
+    if (suspect === undefined) return members;
+    const current = takeInventory(await readInventoryInput(this.#options.client, suspect.item.namespace));
+    const exists = ({ id, volume }: Item) =>
+      current.some((item) =>
+        volume === undefined ? item.id === id : item.volume?.metadata.uid === volume.metadata.uid,
+      );
+    const gap = { cause: "deleted", reason: "it was deleted during the backup" } as const;
+    return members.map((member) => (mayBeDeleted(member) && !exists(member.item) ? leftOut(member.item, gap) : member));
+  }
+
+  /** Forgetting locks the whole repository, so it waits until all nodes have finished. */
+  async #forgetSuperseded(repository: Repository): Promise<void> {
+    const { caller, signal } = this.#options;
+    if (this.#forgetOn === undefined) return;
+    await caller
+      .call(this.#forgetOn, forgetOperation, { repository, snapshots: this.#superseded }, { signal })
+      .catch(() => {
+        // The manifest does not name them, and they expire with their backup.
+      });
+  }
+
+  #noteFailure(action: string): (error: unknown) => void {
+    return (error) => void this.#problems.push(`cannot ${action}: ${describeError(error)}`);
+  }
+}

@@ -1,0 +1,24 @@
+import { Client } from "../../client/client.ts";
+import type { RestClient } from "../../client/rest/api_connection.ts";
+import { connectionTransport } from "../../client/rest/connection_transport.ts";
+import type { Clock } from "../../env/clock.ts";
+import { nodeCaller } from "../rpc/caller.ts";
+import type { NodeCaller } from "../rpc/operation.ts";
+import { nodeOperationPath } from "../wherry_api/storage/node_operations.ts";
+
+/** The dependencies for coordinating work on volumes. The CLI, a server and the console can each provide them. */
+export interface VolumeCluster {
+  readonly client: Client;
+  readonly caller: NodeCaller;
+  readonly clock: Clock;
+}
+
+/** A view of the cluster with the permissions of `api`. */
+export function connectedCluster(api: RestClient, clock: Clock): VolumeCluster {
+  const caller = nodeCaller(
+    ({ nodeName, operation, body, signal }) =>
+      api.stream({ method: "POST", path: nodeOperationPath(nodeName, operation), body }, signal),
+    clock,
+  );
+  return { client: new Client(connectionTransport(api)), caller, clock };
+}

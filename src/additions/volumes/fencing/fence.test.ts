@@ -1,0 +1,293 @@
+/** Tests the fence of one node, with the simulated guard and runtime, against a record that the tests change. */
+import { expect, test } from "bun:test";
+import { Client } from "../../../client/client.ts";
+import { Informer } from "../../../client/informer.ts";
+import type { ApiCall, Transport } from "../../../client/transport.ts";
+import { sleep } from "../../../env/clock.ts";
+import { persistentVolumeKind } from "../../../kinds/core/persistent_volume.ts";
+import { persistentVolumeClaimKind } from "../../../kinds/core/persistent_volume_claim.ts";
+import { podKind } from "../../../kinds/core/pod.ts";
+import {
+  type ReplicaRecord,
+  replicaRecordOf,
+  replicaRecordPatch,
+  replicatedVolume,
+} from "../../../kinds/storage/replicated.ts";
+import { SimDocker } from "../../../sim/devices/docker.ts";
+import { SimGuard } from "../../../sim/devices/guard.ts";
+import { FakeApi } from "../../../sim/fake_api.ts";
+import { ProcessLifetime } from "../../../sim/process_lifetime.ts";
+import { type Simulation, simulate } from "../../../sim/simulation.ts";
+import { Fence } from "./fence.ts";
+import { FencedPods } from "./fenced_pods.ts";
+import { fencedRuntime } from "./fenced_runtime.ts";
+import { containerOf, sandboxOf } from "./pod.test_support.ts";
+
+const merge = "application/merge-patch+json";
+
+async function holder(sim: Simulation, parameters: Record<string, string> = { failoverAfter: "60s" }) {
+  const { clock, random, log } = sim;
+  const api = new FakeApi(clock, random);
+  const admin = new Client(api);
+  const claimName = { namespace: "shop", name: "data" };
+  const claim = await admin.create(persistentVolumeClaimKind, { metadata: claimName, spec: {} });
+  const created = await admin.create(persistentVolumeKind, replicatedVolume(claim, { parameters }, "n1", 0));
+  const { name } = created.metadata;
+  await admin.patch(persistentVolumeClaimKind, claimName, merge, { spec: { volumeName: name } });
+  const { metadata } = await admin.create(podKind, {
+    metadata: { namespace: "shop", name: "db" },
+    spec: { containers: [], volumes: [{ name: "data", persistentVolumeClaim: { claimName: "data" } }] },
+  });
+  const pod = { namespace: "shop", name: "db", uid: metadata.uid };
+  const volume = () => api.stored(persistentVolumeKind)[0] ?? created;
+  const record = () => {
+    const found = replicaRecordOf(volume());
+    if (found === undefined) throw new Error("the volume has no record");
+    return found;
+  };
+  const change = (fields: Partial<ReplicaRecord>) =>
+    admin.patch(persistentVolumeKind, { name }, merge, replicaRecordPatch(volume(), { ...record(), ...fields }, 0));
+  await change({ standby: "n2", state: "Protected" });
+
+  const docker = new SimDocker({ clock, random, images: ["busybox"] });
+  const connected = (call: ApiCall) => api.send(call);
+  const host = { resets: 0, warnings: [] as string[], send: connected };
+  const guard = new SimGuard(clock, docker, () => {
+    host.resets++;
+    docker.restart();
+  });
+  const start = async () => {
+    const lifetime = new ProcessLifetime();
+    const transport: Transport = { send: (call) => host.send(call), watch: (call, end) => api.watch(call, end) };
+    const effects = { client: new Client(lifetime.bind(transport)), clock: lifetime.clock(clock), log };
+    const [plain, ownGuard] = [lifetime.bind(docker.forCluster("cluster")), lifetime.bind(guard)];
+    const fencedPods = new FencedPods(plain, ownGuard);
+    const fence = new Fence({
+      ...effects,
+      events: { report: (_subject, _type, _reason, message) => void host.warnings.push(message) },
+      guard: ownGuard,
+      pods: fencedPods,
+      runtime: plain,
+      nodeName: "n1",
+    });
+    await fence.recover();
+    fence.observe(volume());
+    void fence.run(sim.signal);
+    const pods = new Informer(podKind, { client: admin, clock, random, log });
+    void pods.run(sim.signal);
+    await pods.synced;
+    const runtime = fencedRuntime(plain, { fence, fencedPods, client: effects.client, pods });
+    return { fence, runtime, kill: () => lifetime.end() };
+  };
+  const done = <T>(work: Promise<T>) => clock.complete(work, 30_000);
+  type Started = Awaited<ReturnType<typeof start>>;
+  const runPod = async ({ runtime }: Started, attempt = 0) => {
+    const sandbox = await runtime.createPodSandbox(sandboxOf(pod, attempt));
+    await runtime.startPodSandbox(sandbox);
+    await runtime.startContainer(await runtime.createContainer(sandbox, containerOf(pod, { attempt })));
+    return sandbox;
+  };
+  return {
+    ...{ api, clock, docker, guard, host, pod, record, change, done },
+    start: () => done(start()),
+    runPod: (node: Started, attempt?: number) => done(runPod(node, attempt)),
+    disconnect: () => Object.assign(host, { send: () => new Promise(() => undefined) }),
+    reconnect: () => Object.assign(host, { send: connected }),
+    state() {
+      if (![...docker.containers.values()].some(({ state }) => state === "running")) return "stopped";
+      return docker.frozenPods.has(pod.uid) ? "frozen" : "running";
+    },
+  };
+}
+
+type Holder = Awaited<ReturnType<typeof holder>>;
+
+/** Starts with a running pod on an armed volume. */
+function armedTest(name: string, body: (world: Holder, node: Awaited<ReturnType<Holder["start"]>>) => Promise<void>) {
+  test(name, async () => {
+    await simulate(1, async (sim) => {
+      const world = await holder(sim);
+      const node = await world.start();
+      await world.runPod(node);
+      expect([world.record().armed, world.state()]).toEqual([true, "running"]);
+      await body(world, node);
+    });
+  });
+}
+
+armedTest("renewals do not write to the store", async ({ clock, record, state }) => {
+  const { sequence } = record();
+  await clock.advance(120_000);
+  expect([record().sequence, state()]).toEqual([sequence, "running"]);
+});
+
+armedTest("a holder that is cut off freezes after 15 s, and thaws when it returns", async (world, { fence }) => {
+  world.disconnect();
+  await world.clock.advance(12_000);
+  expect([world.state(), fence.lastFrozenMs(world.pod.uid)]).toEqual(["running", undefined]);
+  await world.clock.advance(3300);
+  expect([world.state(), fence.lastFrozenMs(world.pod.uid)]).toEqual(["frozen", world.clock.monotonicMs()]);
+  world.reconnect();
+  await world.clock.advance(5000);
+  expect([world.state(), world.host.resets]).toEqual(["running", 0]);
+});
+
+armedTest("a slow response is valid for 15 s from the request", async (world) => {
+  let requestedAtMs: number | undefined;
+  world.host.send = async (call) => {
+    requestedAtMs = world.clock.monotonicMs();
+    world.disconnect();
+    const response = await world.api.send(call);
+    await sleep(world.clock, 3500);
+    return response;
+  };
+  await world.clock.runUntil(() => world.state() === "frozen", 30_000);
+  expect(world.clock.monotonicMs() - (requestedAtMs ?? 0)).toBeCloseTo(15_250);
+});
+
+armedTest("a Fencing record grants no lease, and cannot be disarmed", async (world, { fence }) => {
+  await world.change({ state: "Fencing" });
+  await world.done(fence.disarm());
+  await world.clock.advance(15_000);
+  expect([world.state(), world.record().armed]).toEqual(["frozen", true]);
+});
+
+armedTest("a holder that may not renew its lease freezes", async ({ clock, state }, { fence }) => {
+  fence.renewOnlyIf(() => false);
+  await clock.advance(15_300);
+  expect(state()).toBe("frozen");
+});
+
+for (const moved of [
+  { holder: "n2", epoch: 2 },
+  { holder: "n1", epoch: 3 },
+])
+  armedTest(`a frozen pod is killed and never runs if ${moved.holder} holds a later epoch`, async (world, node) => {
+    node.kill();
+    await world.clock.advance(30_000);
+    expect(world.state()).toBe("frozen");
+    await world.change({ ...moved, armed: false, standby: undefined, state: "Alone" });
+    await world.start();
+    await world.clock.runUntil(() => world.state() !== "frozen", 5000);
+    expect(world.state()).toBe("stopped");
+    await world.clock.runUntil(() => !world.guard.isRunning, 10_000);
+  });
+
+armedTest("a restart after a crash renews the lease even if Docker does not respond", async (world, node) => {
+  node.kill();
+  world.docker.becomeUnavailable();
+  await world.start();
+  await world.clock.advance(60_000);
+  expect([world.state(), world.record().armed]).toEqual(["running", true]);
+});
+
+armedTest("an orderly stop leaves the pod running, and the next start fences it again", async (world, node) => {
+  await world.done(node.fence.disarm());
+  node.kill();
+  await world.clock.advance(60_000);
+  expect([world.state(), world.record().armed, world.guard.isRunning]).toEqual(["running", false, false]);
+  const next = await world.start();
+  await world.clock.runUntil(() => world.record().armed, 5000);
+  next.kill();
+  await world.clock.advance(15_300);
+  expect(world.state()).toBe("frozen");
+});
+
+armedTest("an orderly stop without quorum leaves the guard in place", async (world, node) => {
+  world.disconnect();
+  await world.done(node.fence.disarm());
+  node.kill();
+  await world.clock.advance(15_300);
+  expect(world.state()).toBe("frozen");
+});
+
+armedTest("a dead guard is replaced, and the host is reset only if it is not", async (world, node) => {
+  world.guard.crash();
+  await world.clock.advance(20_000);
+  expect([world.state(), world.host.resets]).toEqual(["running", 0]);
+  node.kill();
+  world.guard.crash();
+  await world.clock.advance(10_100);
+  expect([world.state(), world.host.resets]).toEqual(["stopped", 1]);
+});
+
+armedTest("after a reboot, no container starts without a lease", async (world, node) => {
+  node.kill();
+  world.docker.restart();
+  world.guard.reboot();
+  await world.change({ state: "Fencing" });
+  const next = await world.start();
+  expect(await world.runPod(next, 1).catch(String)).toContain("this node has no lease on volume pvc-");
+  await world.change({ state: "Protected" });
+  await world.runPod(next, 1);
+  next.kill();
+  await world.clock.advance(15_300);
+  expect(world.state()).toBe("frozen");
+});
+
+armedTest("after a reboot without a watchdog, the volume is disarmed before its pod starts", async (world, node) => {
+  node.kill();
+  world.docker.restart();
+  world.guard.reboot();
+  world.guard.hasWatchdog = false;
+  await world.runPod(await world.start(), 1);
+  expect(world.record().armed).toBe(false);
+  const { sequence } = world.record();
+  await world.clock.advance(300_000);
+  expect([world.state(), world.record().sequence]).toEqual(["running", sequence]);
+  expect(world.host.warnings).toEqual(["Automatic failover is off on node n1: the simulated host has no watchdog"]);
+  world.guard.hasWatchdog = true;
+  await world.clock.runUntil(() => world.record().armed, 65_000);
+});
+
+armedTest("a volume that cannot fail over is disarmed, and does not freeze", async (world) => {
+  await world.change({ failoverBlocked: "the cluster has no third vote" });
+  await world.clock.advance(3000);
+  world.disconnect();
+  await world.clock.advance(60_000);
+  expect([world.state(), world.record().armed, world.guard.isRunning]).toEqual(["running", false, false]);
+});
+
+test("an arming write that timed out cannot be committed after the guard is released", async () => {
+  await simulate(1, async (sim) => {
+    const world = await holder(sim);
+    let delayed: ApiCall | undefined;
+    world.host.send = (call) => {
+      if (call.verb !== "patch" || delayed !== undefined) return world.api.send(call);
+      delayed = call;
+      return new Promise(() => undefined);
+    };
+    const { fence } = await world.start();
+    await sim.clock.runUntil(() => delayed !== undefined, 5000);
+    await world.done(fence.disarm());
+    await (delayed && world.api.send(delayed).catch(() => undefined));
+    expect([world.record().armed, world.guard.isRunning]).toEqual([false, false]);
+  });
+});
+
+test("a sandbox that was created before its claim could be read is replaced", async () => {
+  await simulate(1, async (sim) => {
+    const world = await holder(sim);
+    const node = await world.start();
+    world.api.intercept = ({ resource }) => {
+      if (resource.plural !== "persistentvolumeclaims") return;
+      world.api.intercept = undefined;
+      throw new Error("connection reset");
+    };
+    expect(await world.runPod(node).catch(String)).toContain("a sandbox that is not fenced");
+    expect([...world.docker.sandboxes.values()].map(({ state }) => state)).toEqual(["exited"]);
+    await world.runPod(node, 1);
+    expect(world.state()).toBe("running");
+  });
+});
+
+test("a volume without failoverAfter has no guard, no parent cgroup and no polling", async () => {
+  await simulate(1, async (sim) => {
+    const world = await holder(sim, {});
+    const sandbox = await world.runPod(await world.start());
+    const calls = world.api.calls.length;
+    await sim.clock.advance(60_000);
+    const { limits } = world.docker.sandboxes.get(sandbox)?.config ?? {};
+    expect([world.api.calls.length, world.guard.isRunning, limits]).toEqual([calls, false, undefined]);
+  });
+});

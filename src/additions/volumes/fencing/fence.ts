@@ -1,0 +1,345 @@
+/** Renews this node's leases, passes them to the guard, and records in each volume whether it is armed. */
+import type { Client } from "../../../client/client.ts";
+import type { EventRecorder } from "../../../client/events.ts";
+import { type Clock, sleep } from "../../../env/clock.ts";
+import { describeError, type Log } from "../../../env/log.ts";
+import { type PersistentVolume, persistentVolumeKind } from "../../../kinds/core/persistent_volume.ts";
+import type { Observed } from "../../../kinds/kind.ts";
+import { isNotFound } from "../../../kinds/meta/status_error.ts";
+import {
+  type ReplicaRecord,
+  replicaRecordOf,
+  replicaRecordPatch,
+  replicationParameters,
+  withArmed,
+} from "../../../kinds/storage/replicated.ts";
+import { type ContainerRuntime, RuntimeError } from "../../../node/container/runtime.ts";
+import type { FencedPods } from "./fenced_pods.ts";
+import type { Guard, GuardOrder } from "./guard.ts";
+import {
+  canFailOver,
+  type Epochs,
+  isSuperseded,
+  type Lease,
+  leaseAfter,
+  noLease,
+  orderFor,
+  parseEpochs,
+  renewEveryMs,
+} from "./lease.ts";
+
+export interface FenceOptions {
+  /** Its reads must be linearizable, and it must be allowed to patch PersistentVolumes. */
+  readonly client: Client;
+  readonly events: Pick<EventRecorder, "report">;
+  readonly guard: Guard;
+  readonly pods: FencedPods;
+  readonly runtime: Pick<ContainerRuntime, "stopPodSandbox">;
+  readonly nodeName: string;
+  readonly clock: Clock;
+  readonly log: Log;
+}
+
+interface Held {
+  readonly volume: Observed<PersistentVolume>;
+  readonly record: ReplicaRecord;
+}
+
+/** A read, a write and the guard's confirmation must fit into one lease. */
+const requestTimeoutMs = 4000;
+const retryGuardMs = 60_000;
+
+export class Fence {
+  readonly #options: FenceOptions;
+  readonly #leases = new Map<string, Lease>();
+  /** The volumes that this node holds according to its cache. */
+  readonly #wanted = new Set<string>();
+  /** The orders that the guard has confirmed, by pod. Undefined if the guard is released. */
+  #orders: ReadonlyMap<string, GuardOrder> | undefined;
+  #guardFailure: { readonly message: string; readonly retryAtMs: number } | undefined;
+  /** For each pod, the last monotonic time at which it was known to be frozen. */
+  readonly #frozenAtMs = new Map<string, number>();
+  /** The pods that have been logged as frozen. */
+  readonly #frozen = new Set<string>();
+  /** The last reason that was reported for not arming each volume. */
+  readonly #reported = new Map<string, string>();
+  readonly #beingKilled = new Set<string>();
+  #mayRenew: (volumeName: string) => boolean = () => true;
+  #mayArm: (volumeName: string) => boolean = () => true;
+  #isStopping = false;
+  #currentPass: Promise<void> = Promise.resolve();
+  #nextPass: Promise<void> | undefined;
+  #wake = new AbortController();
+
+  constructor(options: FenceOptions) {
+    this.#options = options;
+  }
+
+  /** Takes over the orders that an earlier process left with the guard. Call it first, before the kubelet starts. */
+  async recover(): Promise<void> {
+    const orders = await this.#options.guard.inherited();
+    if (orders === undefined) return;
+    this.#orders = new Map(orders.map((order) => [order.podUid, order]));
+    for (const { podUid, epochs: text, until } of orders) {
+      const epochs = parseEpochs(text);
+      this.#options.pods.inherit(podUid, epochs);
+      const expiresAtMs = until === "kill" ? 0 : until;
+      for (const name of epochs.keys()) this.#leases.set(name, { epoch: undefined, expiresAtMs, mayBeArmed: true });
+    }
+  }
+
+  /** While `mayRenew` returns false for an armed volume, its lease is not renewed. */
+  renewOnlyIf(mayRenew: (volumeName: string) => boolean): void {
+    this.#mayRenew = mayRenew;
+  }
+
+  /** While `mayArm` returns false for a volume, it is not armed. A volume that is armed already stays so. */
+  armOnlyIf(mayArm: (volumeName: string) => boolean): void {
+    this.#mayArm = mayArm;
+  }
+
+  /** Call it with every added, changed or deleted PersistentVolume. The volume may come from a cache. */
+  observe(volume: Observed<PersistentVolume>, isDeleted = false): void {
+    const { name } = volume.metadata;
+    const isFenced = !isDeleted && replicationParameters(volume).failoverAfterMs !== undefined;
+    if (!isFenced || replicaRecordOf(volume)?.holder !== this.#options.nodeName) this.#wanted.delete(name);
+    else if (!this.#wanted.has(name)) {
+      this.#wanted.add(name);
+      this.#wake.abort();
+    }
+  }
+
+  /** Runs until `signal` is aborted. It sets no timers while the node holds no volume with `failoverAfter`. */
+  async run(signal: AbortSignal): Promise<void> {
+    const { clock } = this.#options;
+    signal.addEventListener("abort", () => this.#wake.abort(), { once: true });
+    while (!signal.aborted) {
+      const startedMs = clock.monotonicMs();
+      await this.#pass();
+      if (signal.aborted) return;
+      const wake = new AbortController();
+      this.#wake = wake;
+      if (this.#isIdle()) await new Promise((resolve) => wake.signal.addEventListener("abort", resolve));
+      else await sleep(clock, Math.max(renewEveryMs - (clock.monotonicMs() - startedMs), 100), wake.signal);
+    }
+  }
+
+  /** Disarms all volumes and releases the guard, so that the pods keep running while Wherry is stopped. */
+  async disarm(): Promise<void> {
+    this.#isStopping = true;
+    await this.#pass();
+    // A write may have conflicted with one of the controller.
+    if (this.#orders !== undefined) await this.#pass();
+    if (this.#orders !== undefined)
+      this.#options.log.warn("cannot disarm automatic failover; its pods freeze until this node has a lease again");
+  }
+
+  /** Resolves with the volumes' epochs if this node has a lease on each. Otherwise it rejects with RuntimeError. */
+  async acquire(volumeNames: readonly string[]): Promise<Epochs> {
+    for (const name of volumeNames) if (!this.#leases.has(name)) this.#leases.set(name, noLease);
+    const passed = this.#pass();
+    this.#wake.abort();
+    await passed;
+    return new Map(volumeNames.map((name) => [name, this.#leasedEpoch(name)]));
+  }
+
+  /** Resolves if a container of the pod may start now, because the guard would stop it in time. */
+  async admit(podUid: string): Promise<void> {
+    const { pods } = this.#options;
+    const volumeNames = [...(pods.get(podUid)?.epochs.keys() ?? [])];
+    await pods.checkFreezer(podUid);
+    await this.acquire(volumeNames);
+    const pod = pods.get(podUid);
+    if (pod === undefined || isSuperseded(pod.epochs, this.#leases)) throw notNow("the pod's sandbox was stopped");
+    const isGuarded = pod.canFreeze && this.#guardFailure === undefined && this.#orders?.has(podUid);
+    if (!isGuarded && volumeNames.some((name) => this.#leases.get(name)?.mayBeArmed))
+      throw notNow("its volume is armed for automatic failover, but the guard does not protect the pod");
+  }
+
+  /** The last monotonic time at which the guard may have had the pod frozen, or undefined if it never had. */
+  lastFrozenMs(podUid: string): number | undefined {
+    this.#noteFrozen(podUid);
+    return this.#frozenAtMs.get(podUid);
+  }
+
+  isFrozen(podUid: string): boolean {
+    return this.#noteFrozen(podUid);
+  }
+
+  #noteFrozen(podUid: string): boolean {
+    const { guard, clock } = this.#options;
+    const until = this.#orders?.get(podUid)?.until;
+    const isFrozen = until !== undefined && (until === "kill" || until <= guard.nowMs());
+    if (isFrozen) this.#frozenAtMs.set(podUid, clock.monotonicMs());
+    return isFrozen;
+  }
+
+  #leasedEpoch(name: string): number {
+    const { epoch, expiresAtMs } = this.#leases.get(name) ?? noLease;
+    if (typeof epoch === "number" && expiresAtMs > this.#options.guard.nowMs()) return epoch;
+    const cause = this.#wanted.has(name) ? "there is no quorum, or the volume is failing over" : "it is not the holder";
+    throw notNow(`this node has no lease on volume ${name}: ${cause}`);
+  }
+
+  #isIdle(): boolean {
+    return this.#wanted.size + this.#leases.size === 0 && this.#orders === undefined;
+  }
+
+  /** Resolves after a pass that began after this call. Never rejects. */
+  #pass(): Promise<void> {
+    this.#nextPass ??= this.#currentPass.then(() => {
+      this.#nextPass = undefined;
+      this.#currentPass = this.#runPass().catch((error: unknown) =>
+        this.#options.log.error("cannot renew the volume leases", { error: describeError(error) }),
+      );
+      return this.#currentPass;
+    });
+    return this.#nextPass;
+  }
+
+  async #runPass(): Promise<void> {
+    if (this.#isIdle()) return;
+    const { pods } = this.#options;
+    // Leases are renewed even if Docker does not respond, but no volume is armed until its pods are known.
+    await this.#inTime(pods.survey()).catch(() => undefined);
+    const names = new Set([...this.#wanted, ...this.#leases.keys(), ...pods.volumeNames()]);
+    const held = (await Promise.all([...names].map((name) => this.#read(name)))).filter((one) => one !== undefined);
+    const toArm = held.filter((one) => this.#shouldArm(one)).map(({ volume }) => volume.metadata.name);
+    await this.#instructGuard(toArm);
+    const written = await Promise.all(held.map((one) => this.#recordArmed(one, toArm)));
+    if (written.includes("disarmed")) await this.#instructGuard([]);
+    this.#killSuperseded();
+    const used = pods.volumeNames();
+    for (const name of names) {
+      const { epoch, mayBeArmed } = this.#leases.get(name) ?? noLease;
+      const isOver = epoch === "lost" || (epoch === undefined && !mayBeArmed);
+      if (!isOver || used.has(name)) continue;
+      this.#leases.delete(name);
+      this.#reported.delete(name);
+    }
+  }
+
+  /** Updates the lease. Resolves with the record if it names this node. */
+  async #read(name: string): Promise<Held | undefined> {
+    const { client, guard, nodeName, log } = this.#options;
+    const requestedAtMs = guard.nowMs();
+    try {
+      const volume = await this.#inTime(client.get(persistentVolumeKind, { name })).catch((error: unknown) => {
+        if (isNotFound(error)) return undefined;
+        throw error;
+      });
+      const record = volume && replicaRecordOf(volume);
+      if (volume !== undefined && record === undefined) throw new Error("its record is unreadable");
+      const read = { record, requestedAtMs, mayRenew: this.#mayRenew(name) };
+      this.#leases.set(name, leaseAfter(this.#leases.get(name) ?? noLease, read, nodeName));
+      return volume !== undefined && record?.holder === nodeName ? { volume, record } : undefined;
+    } catch (error) {
+      log.debug("cannot renew a volume's lease", { volume: name, error: describeError(error) });
+      return undefined;
+    }
+  }
+
+  #shouldArm({ volume, record }: Held): boolean {
+    const { pods, clock } = this.#options;
+    if (this.#isStopping || !canFailOver(record)) return false;
+    if (!record.armed && !(pods.isSurveyed && this.#mayArm(volume.metadata.name))) return false;
+    if (clock.monotonicMs() < (this.#guardFailure?.retryAtMs ?? 0)) return false;
+    return pods.unfreezable(volume.metadata.name) === undefined;
+  }
+
+  async #instructGuard(toArm: readonly string[]): Promise<void> {
+    const { guard, pods, clock, log } = this.#options;
+    const armed = [...this.#leases].filter(([, { mayBeArmed }]) => mayBeArmed).map(([name]) => name);
+    const guarded = new Set([...armed, ...toArm]);
+    const orders = pods.list().flatMap(({ uid, epochs }) => orderFor(uid, epochs, this.#leases, guarded) ?? []);
+    try {
+      if (guarded.size > 0) {
+        this.#orders ??= new Map();
+        await guard.enforce(orders);
+        if (toArm.length > 0) this.#guardFailure = undefined;
+      } else if (this.#orders !== undefined) await guard.release();
+    } catch (error) {
+      const message = describeError(error);
+      if (message !== this.#guardFailure?.message) log.error("the fencing guard failed", { error: message });
+      this.#guardFailure = { message, retryAtMs: clock.monotonicMs() + retryGuardMs };
+      return;
+    }
+    for (const uid of this.#orders?.keys() ?? []) {
+      if (!this.#noteFrozen(uid) || this.#frozen.has(uid)) continue;
+      this.#frozen.add(uid);
+      log.warn("the guard has frozen a pod because its volume's lease expired", { podUid: uid });
+    }
+    this.#orders = guarded.size > 0 ? new Map(orders.map((order) => [order.podUid, order])) : undefined;
+    for (const uid of this.#frozen) {
+      if (this.#noteFrozen(uid)) continue;
+      this.#frozen.delete(uid);
+      if (pods.get(uid) !== undefined) log.info("thawed a pod", { podUid: uid });
+    }
+    for (const uid of this.#frozenAtMs.keys()) if (pods.get(uid) === undefined) this.#frozenAtMs.delete(uid);
+  }
+
+  async #recordArmed(held: Held, toArm: readonly string[]): Promise<"disarmed" | undefined> {
+    const { client, nodeName, clock, log } = this.#options;
+    const { volume, record } = held;
+    const { name } = volume.metadata;
+    const armed = toArm.includes(name) && this.#guardFailure === undefined;
+    this.#reportObstacle(held, armed);
+    const lease = this.#leases.get(name) ?? noLease;
+    const next = withArmed(record, nodeName, armed);
+    if (next === undefined || (armed ? record.armed : !lease.mayBeArmed)) return undefined;
+    this.#leases.set(name, { ...lease, mayBeArmed: true });
+    try {
+      const patch = replicaRecordPatch(volume, next, clock.now());
+      await this.#inTime(client.patch(persistentVolumeKind, { name }, "application/merge-patch+json", patch));
+    } catch (error) {
+      log.debug("cannot arm or disarm a volume; retrying", { volume: name, error: describeError(error) });
+      return undefined;
+    }
+    log.info(`${armed ? "armed" : "disarmed"} automatic failover`, { volume: name });
+    this.#leases.set(name, { ...lease, mayBeArmed: armed });
+    return armed ? undefined : "disarmed";
+  }
+
+  #reportObstacle({ volume, record }: Held, isArmed: boolean): void {
+    const { pods, events, nodeName } = this.#options;
+    const { name } = volume.metadata;
+    if (isArmed) this.#reported.delete(name);
+    if (isArmed || !canFailOver(record)) return;
+    const uid = pods.unfreezable(name);
+    const cause = uid === undefined ? this.#guardFailure?.message : `the cgroup of pod ${uid} has no freezer`;
+    if (cause === undefined || cause === this.#reported.get(name)) return;
+    this.#reported.set(name, cause);
+    events.report(volume, "Warning", "FailoverNotArmed", `Automatic failover is off on node ${nodeName}: ${cause}`);
+  }
+
+  /** The guard kills only the pods of armed volumes. This stops the others too, and then forgets the pod. */
+  #killSuperseded(): void {
+    const { pods, runtime, log } = this.#options;
+    for (const { uid, epochs, sandboxIds } of pods.list()) {
+      if (!isSuperseded(epochs, this.#leases)) continue;
+      for (const id of sandboxIds) {
+        if (this.#beingKilled.has(id)) continue;
+        this.#beingKilled.add(id);
+        log.warn("killing a pod because its volume has moved to another node", { podUid: uid });
+        runtime
+          .stopPodSandbox(id)
+          .then(() => pods.removeSandbox(id))
+          .catch((error: unknown) => log.warn("cannot stop a pod; retrying", { error: describeError(error) }))
+          .finally(() => this.#beingKilled.delete(id));
+      }
+    }
+  }
+
+  #inTime<T>(work: Promise<T>): Promise<T> {
+    return new Promise((resolve, reject) => {
+      const late = () => reject(new Error(`no response within ${requestTimeoutMs / 1000} s`));
+      const timer = this.#options.clock.schedule(requestTimeoutMs, late);
+      work.then(resolve, reject).finally(() => timer.cancel());
+    });
+  }
+}
+
+/** The kubelet retries after this error, and does not count it as a crash of the container. */
+function notNow(cause: string): RuntimeError {
+  return new RuntimeError("Unavailable", `Cannot start the pod yet, because ${cause}`);
+}

@@ -1,0 +1,99 @@
+/** The pods on this node that use a volume with `failoverAfter` and may have processes, even if the API has none. */
+import type { ContainerRuntime } from "../../../node/container/runtime.ts";
+import type { Guard } from "./guard.ts";
+import { type Epochs, parseEpochs } from "./lease.ts";
+
+/** On a sandbox: the epochs in which it was created, from `formatEpochs`. */
+export const epochsLabel = "wherry.io/volume-epochs";
+
+export interface FencedPod {
+  readonly uid: string;
+  readonly epochs: Epochs;
+  /** Empty for a pod that is known only from the guard's orders. */
+  readonly sandboxIds: Set<string>;
+  /** False if the pod was found to have no cgroup that the guard can freeze. */
+  canFreeze: boolean;
+}
+
+export class FencedPods {
+  readonly #runtime: Pick<ContainerRuntime, "list">;
+  readonly #guard: Pick<Guard, "canFreeze">;
+  readonly #pods = new Map<string, FencedPod>();
+  #survey: Promise<void> | undefined;
+  #isSurveyed = false;
+
+  constructor(runtime: Pick<ContainerRuntime, "list">, guard: Pick<Guard, "canFreeze">) {
+    this.#runtime = runtime;
+    this.#guard = guard;
+  }
+
+  /** Whether the pods that an earlier process started are known. */
+  get isSurveyed(): boolean {
+    return this.#isSurveyed;
+  }
+
+  /** Finds the pods that an earlier process started. After one success, it does nothing. */
+  survey(): Promise<void> {
+    this.#survey ??= this.#findExisting().catch((error: unknown) => {
+      this.#survey = undefined;
+      throw error;
+    });
+    return this.#survey;
+  }
+
+  async #findExisting(): Promise<void> {
+    const { sandboxes, containers } = await this.#runtime.list();
+    const inUse = new Set(containers.filter(({ state }) => state === "running").map(({ sandboxId }) => sandboxId));
+    for (const { id, pod, state, labels } of sandboxes) {
+      const epochs = labels[epochsLabel];
+      // A sandbox that has not started is created again, which adds it.
+      if (epochs === undefined || (state !== "running" && !inUse.has(id))) continue;
+      this.addSandbox(pod.uid, parseEpochs(epochs), id);
+      await this.checkFreezer(pod.uid);
+    }
+    for (const [uid, { sandboxIds }] of this.#pods) if (sandboxIds.size === 0) this.#pods.delete(uid);
+    this.#isSurveyed = true;
+  }
+
+  inherit(uid: string, epochs: Epochs): FencedPod {
+    return this.#pods.get(uid) ?? this.#add({ uid, epochs, sandboxIds: new Set(), canFreeze: true });
+  }
+
+  #add(pod: FencedPod): FencedPod {
+    this.#pods.set(pod.uid, pod);
+    return pod;
+  }
+
+  /** The sandboxes of a pod share a cgroup, so the pod keeps the epochs of the first until all have stopped. */
+  addSandbox(uid: string, epochs: Epochs, sandboxId: string): void {
+    this.inherit(uid, epochs).sandboxIds.add(sandboxId);
+  }
+
+  /** Call it when the sandbox and its containers have stopped. */
+  removeSandbox(sandboxId: string): void {
+    for (const [uid, { sandboxIds }] of this.#pods)
+      if (sandboxIds.delete(sandboxId) && sandboxIds.size === 0) this.#pods.delete(uid);
+  }
+
+  async checkFreezer(uid: string): Promise<void> {
+    const pod = this.#pods.get(uid);
+    if (pod !== undefined) pod.canFreeze = await this.#guard.canFreeze(uid);
+  }
+
+  get(uid: string): FencedPod | undefined {
+    return this.#pods.get(uid);
+  }
+
+  list(): FencedPod[] {
+    return [...this.#pods.values()];
+  }
+
+  volumeNames(): Set<string> {
+    return new Set(this.list().flatMap(({ epochs }) => [...epochs.keys()]));
+  }
+
+  /** The UID of a pod that uses the volume and cannot be frozen. */
+  unfreezable(volumeName: string): string | undefined {
+    return this.list().find(({ epochs, canFreeze }) => !canFreeze && epochs.has(volumeName))?.uid;
+  }
+}

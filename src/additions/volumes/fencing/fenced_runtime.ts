@@ -1,0 +1,114 @@
+/** Wraps the container runtime, so that no container starts on a volume with `failoverAfter` outside the fence. */
+import type { Client } from "../../../client/client.ts";
+import type { Informer } from "../../../client/informer.ts";
+import { persistentVolumeKind } from "../../../kinds/core/persistent_volume.ts";
+import { persistentVolumeClaimKind } from "../../../kinds/core/persistent_volume_claim.ts";
+import type { Pod } from "../../../kinds/core/pod.ts";
+import { isReplicated, replicationParameters } from "../../../kinds/storage/replicated.ts";
+import { type ContainerRuntime, RuntimeError, type SandboxConfig } from "../../../node/container/runtime.ts";
+import type { PausedContainers } from "../../../node/probes/handlers.ts";
+import type { Fence } from "./fence.ts";
+import { epochsLabel, type FencedPods } from "./fenced_pods.ts";
+import { formatEpochs } from "./lease.ts";
+
+export interface FencedRuntimeOptions {
+  readonly fence: Pick<Fence, "acquire" | "admit">;
+  readonly fencedPods: FencedPods;
+  readonly client: Client;
+  /** This node's pods. */
+  readonly pods: Informer<Pod>;
+  /** The containers that are paused briefly for a snapshot or a backup. Docker rejects an exec in those. */
+  readonly paused?: PausedContainers | undefined;
+}
+
+export function fencedRuntime(runtime: ContainerRuntime, options: FencedRuntimeOptions): ContainerRuntime {
+  const { fence, fencedPods } = options;
+  const fencedVolumesOf = volumeLookup(options);
+  /** The pod of each container on a fenced volume that has been created and not removed. */
+  const podUids = new Map<string, string>();
+  const overrides: Partial<ContainerRuntime> = {
+    async createPodSandbox(config) {
+      // If a claim is not bound yet, `createContainer` finds out later whether the sandbox has to be replaced.
+      const volumeNames = await fencedVolumesOf(config.pod).catch(() => []);
+      if (volumeNames.length === 0) return runtime.createPodSandbox(config);
+      await fencedPods.survey();
+      const epochs = await fence.acquire(volumeNames);
+      const labels = { ...config.labels, [epochsLabel]: formatEpochs(epochs) };
+      // Even empty limits give the pod a parent cgroup.
+      const id = await runtime.createPodSandbox({ ...config, labels, limits: config.limits ?? {} });
+      fencedPods.addSandbox(config.pod.uid, epochs, id);
+      return id;
+    },
+    async createContainer(sandboxId, config) {
+      const isFenced = fencedPods.get(config.pod.uid) !== undefined || (await fencedVolumesOf(config.pod)).length > 0;
+      if (!isFenced) return runtime.createContainer(sandboxId, config);
+      await fencedPods.survey();
+      if (!fencedPods.get(config.pod.uid)?.sandboxIds.has(sandboxId)) {
+        await runtime.stopPodSandbox(sandboxId);
+        throw new RuntimeError("Unavailable", "Cannot use a sandbox that is not fenced; it is created again");
+      }
+      const id = await runtime.createContainer(sandboxId, config);
+      podUids.set(id, config.pod.uid);
+      return id;
+    },
+    async startContainer(id) {
+      const podUid = podUids.get(id);
+      if (podUid !== undefined) await fence.admit(podUid);
+      await runtime.startContainer(id);
+    },
+    async exec(id, how) {
+      await options.paused?.untilThawed(id);
+      return runtime.exec(id, how).catch(async (error: unknown) => {
+        const pause = options.paused?.untilThawed(id);
+        if (pause === undefined) throw error;
+        await pause;
+        return runtime.exec(id, how);
+      });
+    },
+    async removeContainer(id) {
+      await runtime.removeContainer(id);
+      podUids.delete(id);
+    },
+    async stopPodSandbox(id) {
+      await runtime.stopPodSandbox(id);
+      fencedPods.removeSandbox(id);
+    },
+    async removePodSandbox(id) {
+      // Containers can outlive their sandbox, and must not outlive the guard's order.
+      if (fencedPods.list().some(({ sandboxIds }) => sandboxIds.has(id))) await runtime.stopPodSandbox(id);
+      fencedPods.removeSandbox(id);
+      await runtime.removePodSandbox(id);
+    },
+  };
+  return new Proxy(runtime, {
+    get(target, key) {
+      const member: unknown = Reflect.get(key in overrides ? overrides : target, key);
+      return typeof member === "function" ? member.bind(target) : member;
+    },
+  });
+}
+
+/** Finds a pod's volumes with `failoverAfter`. The result is cached, so a container can restart without the API. */
+function volumeLookup({ client, pods }: FencedRuntimeOptions): (pod: SandboxConfig["pod"]) => Promise<string[]> {
+  const cache = new Map<string, string[]>();
+  pods.on({ delete: ({ metadata }) => cache.delete(metadata.uid) });
+  return async ({ namespace, name, uid }) => {
+    const cached = cache.get(uid);
+    if (cached !== undefined) return cached;
+    const pod = pods.get(namespace, name);
+    // A static pod, which cannot have claims, or a deleted pod, whose containers are not started.
+    if (pod?.metadata.uid !== uid) return [];
+    const found = new Set<string>();
+    for (const { persistentVolumeClaim, ephemeral, name: volumeName } of pod.spec.volumes ?? []) {
+      const claimName = persistentVolumeClaim?.claimName ?? (ephemeral && `${name}-${volumeName}`);
+      if (claimName === undefined) continue;
+      const { spec } = await client.get(persistentVolumeClaimKind, { namespace, name: claimName });
+      if (!spec.volumeName) throw new RuntimeError("Unavailable", `The claim ${namespace}/${claimName} is not bound`);
+      const volume = await client.get(persistentVolumeKind, { name: spec.volumeName });
+      if (isReplicated(volume) && replicationParameters(volume).failoverAfterMs !== undefined)
+        found.add(spec.volumeName);
+    }
+    if (pods.get(namespace, name)?.metadata.uid === uid) cache.set(uid, [...found]);
+    return [...found];
+  };
+}

@@ -1,0 +1,66 @@
+/** The rules of a holder's lease on a volume. Pure. */
+import { grantsLease, type ReplicaRecord } from "../../../kinds/storage/replicated.ts";
+import type { GuardOrder } from "./guard.ts";
+
+export const leaseMs = 15_000;
+export const renewEveryMs = 2000;
+
+export interface Lease {
+  /** The epoch that this node holds, "lost" if it holds none, and undefined until the record has been read. */
+  readonly epoch: number | "lost" | undefined;
+  /** By the guard's clock. */
+  readonly expiresAtMs: number;
+  /** The record is armed, or a write that arms it may still be committed. */
+  readonly mayBeArmed: boolean;
+}
+
+export const noLease: Lease = { epoch: undefined, expiresAtMs: 0, mayBeArmed: false };
+
+export interface RecordRead {
+  /** Undefined if the volume was deleted. */
+  readonly record: ReplicaRecord | undefined;
+  /** When the request was sent. */
+  readonly requestedAtMs: number;
+  /** False if the holder must let an armed lease expire. */
+  readonly mayRenew: boolean;
+}
+
+export function leaseAfter(lease: Lease, { record, requestedAtMs, mayRenew }: RecordRead, nodeName: string): Lease {
+  if (record?.holder !== nodeName) return { ...lease, epoch: "lost", expiresAtMs: 0 };
+  const mayBeArmed = lease.mayBeArmed || record.armed;
+  const isRenewed = grantsLease(record, nodeName) && (mayRenew || !mayBeArmed);
+  return { epoch: record.epoch, expiresAtMs: isRenewed ? requestedAtMs + leaseMs : lease.expiresAtMs, mayBeArmed };
+}
+
+/** Whether an automatic failover is possible, so that the lease is worth enforcing. */
+export function canFailOver({ standby, failoverBlocked }: ReplicaRecord): boolean {
+  return standby !== undefined && failoverBlocked === undefined;
+}
+
+/** The epoch of each volume when a pod's sandbox was created, by the name of the PersistentVolume. */
+export type Epochs = ReadonlyMap<string, number>;
+
+export function formatEpochs(epochs: Epochs): string {
+  return [...epochs].map(([name, epoch]) => `${name}=${epoch}`).join(",");
+}
+
+export function parseEpochs(text: string): Epochs {
+  return new Map([...text.matchAll(/([^=,]+)=(\d+)/g)].map(([, name = "", epoch]) => [name, Number(epoch)]));
+}
+
+/** Whether the pod was started in an epoch that is over. */
+export function isSuperseded(epochs: Epochs, leases: ReadonlyMap<string, Lease>): boolean {
+  return [...epochs].some(([name, epoch]) => (leases.get(name)?.epoch ?? epoch) !== epoch);
+}
+
+/** The guard's order for a pod, or undefined if the pod uses none of the `guarded` volumes. */
+export function orderFor(
+  podUid: string,
+  epochs: Epochs,
+  leases: ReadonlyMap<string, Lease>,
+  guarded: ReadonlySet<string>,
+): GuardOrder | undefined {
+  const ends = [...epochs.keys()].filter((name) => guarded.has(name)).map((name) => leases.get(name)?.expiresAtMs ?? 0);
+  if (ends.length === 0) return undefined;
+  return { podUid, epochs: formatEpochs(epochs), until: isSuperseded(epochs, leases) ? "kill" : Math.min(...ends) };
+}

@@ -1,0 +1,184 @@
+/** Tests the real guard on real containers. A file replaces the watchdog; test/vm/fencing.ts has a real one. */
+import { afterEach, beforeEach, describe, expect, setDefaultTimeout, test } from "bun:test";
+import { randomUUID } from "node:crypto";
+import { existsSync, mkdirSync, mkdtempSync, readFileSync, rmSync, statSync, writeFileSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import Docker from "dockerode";
+import { type Clock, sleep } from "../../../../env/clock.ts";
+import type { Log } from "../../../../env/log.ts";
+import { realClock as clock } from "../../../../env/real/clock.ts";
+import { createDockerRuntime } from "../../../../node/docker/real/runtime.ts";
+import { containerOf, sandboxOf } from "../pod.test_support.ts";
+import { GuardProcess } from "./guard_process.ts";
+import { prepareWatchdog } from "./watchdog.ts";
+
+setDefaultTimeout(60_000);
+
+const log: Log = { debug() {}, info() {}, warn() {}, error() {}, with: () => log };
+const dockerHost = process.env.DOCKER_HOST ?? "unix:///var/run/docker.sock";
+const docker = new Docker();
+const hasDocker = process.getuid?.() === 0 && (await docker.ping().catch(() => undefined)) !== undefined;
+
+let scratch = "";
+const cleanUps: (() => Promise<void>)[] = [];
+beforeEach(() => {
+  scratch = mkdtempSync(join(tmpdir(), "wherry-guard-"));
+  writeFileSync(join(scratch, "watchdog"), "");
+});
+afterEach(async () => {
+  await newGuard().release();
+  for (const cleanUp of cleanUps.splice(0)) await cleanUp();
+  rmSync(scratch, { recursive: true });
+});
+
+const newGuard = (watchdog = async () => join(scratch, "watchdog")) =>
+  new GuardProcess({ directory: join(scratch, "guard"), watchdog, systemd: false, clock, log });
+const fed = () => readFileSync(join(scratch, "watchdog"), "utf8");
+const guardPid = () => Number(readFileSync(join(scratch, "guard/pid"), "utf8"));
+
+async function until(condition: () => boolean | Promise<boolean>): Promise<void> {
+  for (let tries = 0; !(await condition()); tries++) {
+    if (tries > 1000) throw new Error(`timed out waiting for ${condition}`);
+    await sleep(clock, 20);
+  }
+}
+
+/** Measures time by the guard's passes, so that a busy host cannot shorten it. */
+async function twoPasses(): Promise<void> {
+  const { length } = fed();
+  await until(() => fed().length >= length + 2);
+}
+
+test("the guard feeds the watchdog until it is released, and then closes it with the magic character", async () => {
+  const guard = newGuard();
+  await guard.enforce([]);
+  const pid = guardPid();
+  await twoPasses();
+  await guard.release();
+  expect(fed()).toMatch(/^\.+V$/);
+  await until(() => !existsSync(`/proc/${pid}`));
+  expect(await newGuard().inherited()).toBeUndefined();
+});
+
+test.each(["SIGKILL", "SIGSTOP"])("a guard that gets %s does not close the watchdog, and is replaced", async (name) => {
+  const guard = newGuard();
+  await guard.enforce([]);
+  const pid = guardPid();
+  process.kill(pid, name);
+  await guard.enforce([]);
+  await until(() => !existsSync(`/proc/${pid}`));
+  await twoPasses();
+  expect(fed()).not.toContain("V");
+});
+
+test("a restarted node takes over the running guard and its orders", async () => {
+  const orders = [
+    { podUid: randomUUID(), epochs: "a=1,b=2", until: 123_450 },
+    { podUid: randomUUID(), epochs: "c=3", until: "kill" as const },
+  ];
+  await newGuard().enforce(orders);
+  const pid = guardPid();
+  const next = newGuard();
+  expect(await next.inherited()).toEqual(orders);
+  await next.enforce([]);
+  expect(guardPid()).toBe(pid);
+});
+
+test("a watchdog that cannot be opened is an error", async () => {
+  await expect(newGuard(async () => scratch).enforce([])).rejects.toThrow(`watchdog ${scratch}: Is a directory`);
+});
+
+test("the cause is reported even if the guard has just emptied its error file for the next attempt", async () => {
+  const emptying: Clock = {
+    now: () => clock.now(),
+    monotonicMs: () => clock.monotonicMs(),
+    // Once the guard has reported, every poll finds no error text.
+    schedule: (delayMs, action) =>
+      clock.schedule(existsSync(join(scratch, "guard/status")) ? 1 : delayMs, () => {
+        if (existsSync(join(scratch, "guard/status"))) rmSync(join(scratch, "guard/error"), { force: true });
+        action();
+      }),
+  };
+  const options = { directory: join(scratch, "guard"), watchdog: async () => scratch, systemd: false, log };
+  await expect(new GuardProcess({ ...options, clock: emptying }).enforce([])).rejects.toThrow("Is a directory");
+});
+
+test("a file that is not a watchdog is rejected, and no guard is started", async () => {
+  const guard = newGuard(() => prepareWatchdog(join(scratch, "watchdog")));
+  await expect(guard.enforce([])).rejects.toThrow("is not a watchdog device");
+  expect([existsSync(join(scratch, "guard")), fed()]).toEqual([false, ""]);
+});
+
+describe.skipIf(!hasDocker)("with containers (needs Docker)", () => {
+  async function startPod() {
+    const runtime = createDockerRuntime({ dockerHost, clusterUid: randomUUID(), clock, log });
+    const pod = { namespace: "fencing", name: "writer", uid: randomUUID() };
+    const data = join(scratch, "data");
+    mkdirSync(data);
+    const sandbox = await runtime.createPodSandbox({ ...sandboxOf(pod), limits: {} });
+    cleanUps.push(async () => {
+      for (const { id } of (await runtime.list()).containers) await runtime.removeContainer(id);
+      await runtime.removePodSandbox(sandbox);
+    });
+    await runtime.startPodSandbox(sandbox);
+    const startWriter = async (name: string) => {
+      const command = ["sh", "-c", "while true; do echo >>/data/log; sleep 0.02; done"];
+      const mounts = [{ hostPath: data, containerPath: "/data", readOnly: false }];
+      const id = await runtime.createContainer(sandbox, containerOf(pod, { name, command, mounts }));
+      await runtime.startContainer(id);
+      return id;
+    };
+    const id = await startWriter("first");
+    const written = () => statSync(join(data, "log"), { throwIfNoEntry: false })?.size ?? 0;
+    const writes = (before = written()) => until(() => written() > before);
+    await writes();
+    const order = (end: number | "kill") => [{ podUid: pod.uid, epochs: "data=1", until: end }];
+    return { runtime, id, uid: pod.uid, startWriter, written, writes, order };
+  }
+
+  test("a pod is frozen when its lease expires, with later containers, and thawed by a new lease", async () => {
+    const { uid, order, startWriter, written, writes } = await startPod();
+    const guard = newGuard();
+    expect([await guard.canFreeze(uid), await guard.canFreeze(randomUUID())]).toEqual([true, false]);
+    const expiresAtMs = guard.nowMs() + 1000;
+    await guard.enforce(order(expiresAtMs));
+    await until(() => guard.nowMs() > expiresAtMs);
+    await twoPasses();
+    const frozenAt = written();
+    const late = startWriter("late").catch(() => undefined);
+    for (let round = 0; round < 3; round++) await twoPasses();
+    expect(written()).toBe(frozenAt);
+    await guard.enforce(order(guard.nowMs() + 60_000));
+    await late;
+    await writes();
+  });
+
+  test("unpausing a container does not thaw it, and a killed pod never writes again", async () => {
+    const { runtime, id, order, written } = await startPod();
+    const guard = newGuard();
+    await docker.getContainer(id).pause();
+    await guard.enforce(order(0));
+    await twoPasses();
+    const frozenAt = written();
+    await docker.getContainer(id).unpause();
+    await twoPasses();
+    await guard.enforce(order("kill"));
+    await until(async () => (await runtime.list()).containers.every(({ state }) => state === "exited"));
+    expect(written()).toBe(frozenAt);
+  });
+
+  test("on SIGTERM the guard freezes its pods before it closes the watchdog, and a release thaws them", async () => {
+    const { order, written, writes } = await startPod();
+    const guard = newGuard();
+    await guard.enforce(order(guard.nowMs() + 60_000));
+    process.kill(guardPid(), "SIGTERM");
+    await until(() => fed().endsWith("V"));
+    const frozenAt = written();
+    await guard.enforce(order(0));
+    await twoPasses();
+    expect(written()).toBe(frozenAt);
+    await guard.release();
+    await writes();
+  });
+});

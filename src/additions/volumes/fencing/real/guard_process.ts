@@ -1,0 +1,233 @@
+/** Starts the guard, and exchanges files with it. guard_script.ts describes the files. */
+import { spawn } from "node:child_process";
+import { createHash } from "node:crypto";
+import { existsSync, mkdirSync, readFileSync, renameSync, rmSync, writeFileSync } from "node:fs";
+import { setPriority } from "node:os";
+import { join, resolve } from "node:path";
+import { type Clock, sleep } from "../../../../env/clock.ts";
+import { describeError, type Log } from "../../../../env/log.ts";
+import { podCgroup } from "../../../../node/docker/real/pod_cgroups.ts";
+import type { Guard, GuardOrder } from "../guard.ts";
+import { guardScript } from "./guard_script.ts";
+
+export interface GuardProcessOptions {
+  /** From `guardDirectory`. */
+  readonly directory: string;
+  /** Resolves with the path of the watchdog device, ready for use. Absent if the owner accepts fencing without one. */
+  readonly watchdog?: (() => Promise<string>) | undefined;
+  /** Starts the guard in a systemd scope, so that it outlives Wherry's unit. */
+  readonly systemd: boolean;
+  readonly clock: Clock;
+  readonly log: Log;
+}
+
+interface GuardStatus {
+  readonly result: string;
+  readonly detail: string;
+}
+
+/** A guard that is silent for this long is replaced, well before the watchdog resets the host. */
+const confirmTimeoutMs = 3000;
+const pollMs = 50;
+
+/** The directory of the guard of one node in this boot. */
+export function guardDirectory(dataDir: string): string {
+  const identity = `${resolve(dataDir)}\n${textOf("/proc/sys/kernel/random/boot_id")}`;
+  return `/run/wherry-fence-${createHash("sha256").update(identity).digest("hex").slice(0, 16)}`;
+}
+
+// File access is synchronous, because the files are in memory and a busy thread pool must not delay a renewal.
+export class GuardProcess implements Guard {
+  readonly #options: GuardProcessOptions;
+  #watchdog: string | undefined;
+  /** The pods that the guard may have frozen. */
+  #known: Set<string>;
+  #sequence: number;
+
+  constructor(options: GuardProcessOptions) {
+    this.#options = options;
+    const [header, ...lines] = this.#readOrders();
+    this.#sequence = Number(header?.[1] ?? 0);
+    this.#known = new Set(lines.map(([, podUid = ""]) => podUid));
+  }
+
+  nowMs(): number {
+    return Math.round(Number.parseFloat(readFileSync("/proc/uptime", "utf8")) * 1000);
+  }
+
+  async inherited(): Promise<GuardOrder[] | undefined> {
+    const [header, ...lines] = this.#readOrders();
+    if (header === undefined) return undefined;
+    return lines
+      .filter(([until]) => until !== "thaw")
+      .map(([until, podUid = "", epochs = ""]) => ({
+        podUid,
+        epochs,
+        until: until === "kill" ? until : Number(until) * 10,
+      }));
+  }
+
+  async canFreeze(podUid: string): Promise<boolean> {
+    return cgroupsOf(podUid).some((path) => existsSync(`${path}/freezer.state`) || existsSync(`${path}/cgroup.freeze`));
+  }
+
+  async enforce(orders: readonly GuardOrder[]): Promise<void> {
+    try {
+      this.#watchdog ??= (await this.#options.watchdog?.()) ?? "none";
+    } catch (error) {
+      // A guard that is already in use still needs the new deadlines.
+      if (existsSync(this.#path("orders"))) await this.#send("run", orders);
+      throw error;
+    }
+    const { result, detail } = await this.#send("run", orders);
+    if (result !== "no-watchdog") return;
+    // A guard that an earlier release started has the cause only in its error file.
+    const cause = (detail || textOf(this.#path("error"))).split(": ").at(-1) || "the guard did not report the cause";
+    throw new Error(
+      `cannot open the watchdog ${this.#watchdog}: ${cause}. If another process, such as systemd, uses it, name ` +
+        'another device with "wherry up --watchdog-device"',
+    );
+  }
+
+  async release(): Promise<void> {
+    // If the guard has died, the watchdog is still running, and a new guard has to close it.
+    this.#watchdog ??= this.#readOrders()[0]?.[3];
+    try {
+      if (existsSync(this.#path("orders"))) await this.#send("exit", []);
+    } finally {
+      this.#watchdog = undefined;
+    }
+    rmSync(this.#options.directory, { recursive: true, force: true });
+  }
+
+  #path(name: string): string {
+    return join(this.#options.directory, name);
+  }
+
+  #readOrders(): string[][] {
+    const text = textOf(this.#path("orders"));
+    return text === "" ? [] : text.split("\n").map((line) => line.split(" "));
+  }
+
+  #replace(name: string, text: string): void {
+    mkdirSync(this.#options.directory, { recursive: true, mode: 0o700 });
+    writeFileSync(this.#path(`${name}.new`), text, { mode: 0o600 });
+    renameSync(this.#path(`${name}.new`), this.#path(name));
+  }
+
+  /** Resolves with the guard's status for these orders. */
+  async #send(action: "run" | "exit", orders: readonly GuardOrder[]): Promise<GuardStatus> {
+    const { systemd, log } = this.#options;
+    const ordered = new Set(orders.map(({ podUid }) => podUid));
+    const lines = [
+      `1 ${++this.#sequence} ${action} ${this.#watchdog ?? "none"}`,
+      ...orders.map(({ podUid, epochs, until }) =>
+        orderLine(until === "kill" ? until : String(Math.floor(until / 10)), podUid, epochs),
+      ),
+      ...[...this.#known].filter((podUid) => !ordered.has(podUid)).map((podUid) => orderLine("thaw", podUid, "-")),
+    ];
+    this.#known = new Set([...this.#known, ...ordered]);
+    this.#replace("orders", `${lines.join("\n")}\n`);
+    let status = await this.#confirmation(action, () => this.#pid() !== undefined);
+    // Outside a scope the guard gets SIGTERM with Wherry's unit, and freezes its pods early. That is safe too.
+    for (const inScope of systemd ? [true, false] : [false]) {
+      if (status !== undefined) break;
+      const silent = this.#pid();
+      if (silent !== undefined) {
+        log.warn("the fencing guard does not respond; replacing it", { pid: silent });
+        process.kill(silent, "SIGKILL");
+      }
+      status = await this.#confirmation(action, this.#start(inScope));
+    }
+    if (status === undefined) throw new Error("the guard process did not start; check that bash is installed");
+    this.#known = ordered;
+    return status;
+  }
+
+  /** Undefined if the guard is not running or does not respond. */
+  async #confirmation(action: "run" | "exit", isRunning: () => boolean): Promise<GuardStatus | undefined> {
+    const { clock } = this.#options;
+    let status: GuardStatus | undefined;
+    // Polls are counted, so that a pause of this process is not blamed on the guard.
+    for (let poll = 0; poll < confirmTimeoutMs / pollMs; poll++) {
+      const wasRunning = isRunning();
+      const [sequence, result = "", ...detail] = textOf(this.#path("status")).split(" ");
+      if (Number(sequence) === this.#sequence && (action === "run" || result === "ok"))
+        status = { result, detail: detail.join(" ") };
+      // The device stays busy for a moment after the previous guard was killed.
+      if (status !== undefined && status.result !== "no-watchdog") return status;
+      if (!wasRunning) return undefined;
+      await sleep(clock, pollMs);
+    }
+    return status;
+  }
+
+  /** The running guard. The command line is compared, because the number may belong to another process by now. */
+  #pid(): number | undefined {
+    const pid = Number(textOf(this.#path("pid")));
+    return pid > 1 && textOf(`/proc/${pid}/cmdline`).split("\0")[1] === this.#path("guard.sh") ? pid : undefined;
+  }
+
+  /** Returns a function that tells whether the new process is still running. */
+  #start(inScope: boolean): () => boolean {
+    const { directory, clock, log } = this.#options;
+    this.#replace("guard.sh", guardScript);
+    const unit = `--unit=wherry-fence-${process.pid}-${Math.round(clock.now())}.scope`;
+    const scope = [
+      "systemd-run",
+      "--scope",
+      "--quiet",
+      "--collect",
+      unit,
+      "--description=Wherry's fencing guard",
+      "--",
+    ];
+    const [program = "", ...args] = [...(inScope ? scope : []), "bash", this.#path("guard.sh"), directory];
+    const env = { PATH: process.env.PATH ?? "/usr/bin:/bin" };
+    const child = spawn(program, args, { detached: true, stdio: "ignore", cwd: "/", env });
+    let isRunning = true;
+    for (const event of ["error", "exit"])
+      child.on(event, () => {
+        isRunning = false;
+      });
+    child.unref();
+    try {
+      if (child.pid !== undefined) {
+        setPriority(child.pid, -20);
+        writeFileSync(`/proc/${child.pid}/oom_score_adj`, "-1000");
+      }
+    } catch (error) {
+      log.debug("cannot raise the fencing guard's priority", { error: describeError(error) });
+    }
+    return () => isRunning;
+  }
+}
+
+/** For uninstalling: kills the pods of a guard that a crashed node left behind, and stops the guard. */
+export async function removeGuard(dataDir: string, clock: Clock, log: Log): Promise<void> {
+  const guard = new GuardProcess({ directory: guardDirectory(dataDir), systemd: false, clock, log });
+  const orders = await guard.inherited();
+  if (orders === undefined) return;
+  await guard.enforce(orders.map((order) => ({ ...order, until: "kill" })));
+  await guard.release();
+}
+
+function orderLine(until: string, podUid: string, epochs: string): string {
+  if (!/^[\w-]+$/.test(podUid) || !/^\S+$/.test(epochs)) throw new Error(`cannot guard a pod with the UID "${podUid}"`);
+  return [until, podUid, epochs, ...cgroupsOf(podUid)].join(" ");
+}
+
+/** The pod's parent cgroup with the cgroupfs driver, and with the systemd driver. */
+function cgroupsOf(podUid: string): string[] {
+  const root = existsSync("/sys/fs/cgroup/freezer/cgroup.procs") ? "/sys/fs/cgroup/freezer" : "/sys/fs/cgroup";
+  return [`${root}${podCgroup("cgroupfs", podUid)}`, `${root}/wherry.slice/${podCgroup("systemd", podUid)}`];
+}
+
+/** Empty if the file cannot be read. */
+function textOf(path: string): string {
+  try {
+    return readFileSync(path, "utf8").trim();
+  } catch {
+    return "";
+  }
+}

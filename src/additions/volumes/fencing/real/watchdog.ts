@@ -1,0 +1,39 @@
+/** Finds and configures the host's watchdog. The guard opens it. */
+import { existsSync } from "node:fs";
+import { readFile, realpath } from "node:fs/promises";
+import { basename } from "node:path";
+import { run } from "../../../../env/real/host/run_tool.ts";
+import { watchdogSeconds } from "../guard.ts";
+
+const toolTimeoutMs = 3000;
+/** WDIOF_MAGICCLOSE. Without it, a guard that dies would stop the watchdog. */
+const magicClose = 0x100;
+
+/** Resolves with the path of a watchdog that resets the host after `watchdogSeconds`. Loads softdog if needed. */
+export async function prepareWatchdog(device: string): Promise<string> {
+  const unusable = (cause: string) =>
+    new Error(
+      `the watchdog ${device} ${cause}. Name another device with "wherry up --watchdog-device", or accept fencing ` +
+        'without a watchdog with "--watchdog-device none"',
+    );
+  // The attributes that are checked below show whether a tool has succeeded.
+  const attempt = (tool: string, ...args: string[]) => run(tool, args, "", toolTimeoutMs).catch(() => undefined);
+  if (!existsSync(device)) await attempt("modprobe", "softdog", `soft_margin=${watchdogSeconds}`, "soft_noboot=0");
+  if (!existsSync(device)) throw unusable("does not exist, and loading the softdog module did not create it");
+  const path = await realpath(device);
+  const sysfs = `/sys/class/watchdog/${path === "/dev/watchdog" ? "watchdog0" : basename(path)}`;
+  if (!/^\/dev\/watchdog\d*$/.test(path) || !existsSync(sysfs)) throw unusable("is not a watchdog device");
+  const attribute = (name: string) => readFile(`${sysfs}/${name}`, "utf8").then(Number, () => undefined);
+  if ((await attribute("nowayout")) === 1) throw unusable("cannot be stopped (nowayout), so an upgrade would reboot");
+  if ((((await attribute("options")) ?? magicClose) & magicClose) === 0) throw unusable("stops if its process dies");
+  // wdctl stops a running watchdog, so it is not run on one that a guard has used.
+  if ((await attribute("timeout")) !== watchdogSeconds)
+    await attempt("wdctl", "--settimeout", String(watchdogSeconds), path);
+  const timeout = await attribute("timeout");
+  if (timeout === undefined) throw unusable(`does not report its timeout in ${sysfs}`);
+  if (timeout !== watchdogSeconds)
+    throw unusable(
+      `has a timeout of ${timeout} s, and wdctl could not set ${watchdogSeconds} s; another process may be using it`,
+    );
+  return path;
+}

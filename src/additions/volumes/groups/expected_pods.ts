@@ -1,0 +1,71 @@
+/** Finds the pods that are not on a node yet, but will follow their replicated volumes to it. Pure. */
+
+import type { Node } from "../../../kinds/core/node.ts";
+import type { PersistentVolume } from "../../../kinds/core/persistent_volume.ts";
+import type { Observed } from "../../../kinds/kind.ts";
+import { type ReplicaRecord, replicaRecordOf } from "../../../kinds/storage/replicated.ts";
+import { type Workload, type WorkloadObjects, workloadsOf } from "../../inventory/workloads.ts";
+import { claimKeyOf } from "../replication/volume_pods.ts";
+
+type Volume = Observed<PersistentVolume>;
+
+export interface ClusterObjects extends WorkloadObjects {
+  readonly nodes: readonly Observed<Node>[];
+  readonly volumes: readonly Volume[];
+}
+
+export interface ExpectedPod extends Workload {
+  /** The claims that move with the pod. */
+  readonly moving: readonly string[];
+}
+
+const stages = { arrived: 0, moving: 1, leaving: 2 };
+
+function stageOf({ holder, standby, state, requested }: ReplicaRecord, nodeName: string): number {
+  if (holder === nodeName) return stages.arrived;
+  const isMoving = (state === "Switching" || state === "Fencing") && (requested?.node ?? standby) === nodeName;
+  return isMoving ? stages.moving : stages.leaving;
+}
+
+/** Whether the standby takes over without a further request, because the holder is drained or lost. */
+function isLeaving({ holder, state, armed, failoverBlocked }: ReplicaRecord, nodes: ClusterObjects["nodes"]): boolean {
+  const node = nodes.find(({ metadata }) => metadata.name === holder);
+  const ready = node?.status.conditions?.find(({ type }) => type === "Ready");
+  if (node !== undefined && ready?.status !== "Unknown") return node.spec.unschedulable === true;
+  return state === "Protected" && armed && failoverBlocked === undefined;
+}
+
+/**
+ * The pods that are placed on the node before the group with the `own` volumes, in order. The order depends only on the
+ * records, so groups that leave a node at the same moment do not all count on the same free capacity.
+ */
+export function expectedPods(objects: ClusterObjects, own: readonly Volume[], nodeName: string): ExpectedPod[] {
+  const { nodes, volumes } = objects;
+  const ranked = (list: readonly Volume[]) =>
+    list
+      .flatMap((volume) => {
+        const record = replicaRecordOf(volume);
+        if (record === undefined) return [];
+        const stage = stageOf(record, nodeName);
+        return { volume, record, stage, rank: `${stage} ${record.group?.[0] ?? volume.metadata.name}` };
+      })
+      .sort((a, b) => (a.rank < b.rank ? -1 : 1));
+  const [first] = ranked(own);
+  const earlier = ranked(volumes).filter(({ volume, record, stage, rank }) => {
+    if (own.some(({ metadata }) => metadata.name === volume.metadata.name)) return false;
+    if (first !== undefined && rank >= first.rank) return false;
+    if (stage !== stages.leaving) return true;
+    return record.holder === first?.record.holder && record.standby === nodeName && isLeaving(record, nodes);
+  });
+  if (earlier.length === 0) return [];
+  const keys = earlier.flatMap(({ volume }) => claimKeyOf(volume) ?? []);
+  // A template stands in for a pod that has been deleted and not yet replaced.
+  return workloadsOf(objects)
+    .flatMap((workload) => {
+      const indexOf = (claim: string) => keys.indexOf(`${workload.namespace}/${claim}`);
+      const moving = workload.claims.filter((claim) => indexOf(claim) >= 0);
+      if (moving.length === 0 || workload.isIdle || workload.pod?.spec.nodeName === nodeName) return [];
+      return { ...workload, moving, order: Math.min(...moving.map(indexOf)) };
+    })
+    .sort((a, b) => a.order - b.order);
+}

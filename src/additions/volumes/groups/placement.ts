@@ -1,0 +1,211 @@
+/**
+ * Runs the scheduler's plugins to check whether a group's workloads could run on a node if their volumes were there.
+ */
+import type { Client } from "../../../client/client.ts";
+import { syncedOrAborted } from "../../../client/controller.ts";
+import type { Informer } from "../../../client/informer.ts";
+import { Informers } from "../../../client/informers.ts";
+import { isPodActive, type ObservedPod } from "../../../control/pod_state.ts";
+import { filterFailureOn } from "../../../control/scheduler/filter.ts";
+import { type NodeView, nodeView, withoutPods, withPod } from "../../../control/scheduler/node_view.ts";
+import type { SchedulerPlugin } from "../../../control/scheduler/plugin.ts";
+import { plugins } from "../../../control/scheduler/plugins.ts";
+import { claimOf } from "../../../control/storage/pod_claims.ts";
+import { abortAfter, type Clock } from "../../../env/clock.ts";
+import type { Log } from "../../../env/log.ts";
+import type { Random } from "../../../env/random.ts";
+import { deploymentKind } from "../../../kinds/apps/deployment.ts";
+import { statefulSetKind } from "../../../kinds/apps/stateful_set.ts";
+import { type Node, nodeKind } from "../../../kinds/core/node.ts";
+import { persistentVolumeKind } from "../../../kinds/core/persistent_volume.ts";
+import { type PersistentVolumeClaim, persistentVolumeClaimKind } from "../../../kinds/core/persistent_volume_claim.ts";
+import { type Pod, podKind } from "../../../kinds/core/pod.ts";
+import type { Observed } from "../../../kinds/kind.ts";
+import { StatusError } from "../../../kinds/meta/status_error.ts";
+import type { Group } from "../../inventory/inventory.ts";
+import type { Workload } from "../../inventory/workloads.ts";
+import { type ClusterObjects, expectedPods } from "./expected_pods.ts";
+
+type Members = Pick<Group, "items" | "workloads">;
+
+export interface PlacementOptions {
+  /** Judges the node as it will be after `wherry uncordon`. */
+  readonly ignoreCordon?: boolean;
+}
+
+/** The plugins' filters use neither randomness nor the log. Informers use randomness only to spread their retries. */
+const noRandom: Random = { bytes: (length) => new Uint8Array(length), fraction: () => 0 };
+
+function warningsTo(warn: Log["warn"]): Log {
+  const log: Log = { debug: () => undefined, info: () => undefined, warn, error: warn, with: () => log };
+  return log;
+}
+
+export class Placement {
+  readonly #nodes: Informer<Node>;
+  readonly #pods: Informer<Pod>;
+  readonly #claims: Informer<PersistentVolumeClaim>;
+  readonly #objects: () => ClusterObjects;
+  readonly #plugins: readonly SchedulerPlugin[];
+
+  /** Call `whyNot` only after the informers have synced. */
+  constructor(context: { readonly client: Client; readonly informers: Informers; readonly clock: Clock }) {
+    const { informers } = context;
+    this.#nodes = informers.of(nodeKind);
+    this.#pods = informers.of(podKind);
+    this.#claims = informers.of(persistentVolumeClaimKind);
+    const volumes = informers.of(persistentVolumeKind);
+    const deployments = informers.of(deploymentKind);
+    const statefulSets = informers.of(statefulSetKind);
+    this.#objects = () => ({
+      nodes: this.#nodes.list(),
+      pods: this.#pods.list(),
+      claims: this.#claims.list(),
+      volumes: volumes.list(),
+      deployments: deployments.list(),
+      statefulSets: statefulSets.list(),
+    });
+    const host = { ...context, random: noRandom, log: warningsTo(() => undefined), retry: () => undefined };
+    this.#plugins = plugins.map((create) => create(host));
+  }
+
+  /** Why one of the workloads could not run on the node, or undefined if all of them could. */
+  whyNot(group: Members, nodeName: string, { ignoreCordon = false }: PlacementOptions = {}): string | undefined {
+    const own = new Set(group.workloads.map(({ pod }) => pod?.metadata.uid));
+    const others = this.#pods.list().filter((pod) => isPodActive(pod) && !own.has(pod.metadata.uid));
+    const byNode = Map.groupBy(others, ({ spec }) => spec.nodeName);
+    const views = this.#nodes.list().map((node) => {
+      const { name } = node.metadata;
+      return nodeView(ignoreCordon && name === nodeName ? uncordoned(node) : node, byNode.get(name) ?? []);
+    });
+    let target = views.find(({ node }) => node.metadata.name === nodeName && !node.metadata.deletionTimestamp);
+    if (target === undefined) return `there is no node ${nodeName}`;
+    const rest = views.filter((view) => view !== target);
+    const volumes = group.items.flatMap(({ volume }) => volume ?? []);
+    const expected = expectedPods(this.#objects(), volumes, nodeName).filter(
+      (other) => !group.workloads.some(({ namespace, name }) => namespace === other.namespace && name === other.name),
+    );
+    const counted: string[] = [];
+    for (const workload of withoutReplaced(expected)) {
+      const pod = this.#podFor(workload, workload.moving);
+      if (whyFiltered(pod, target, rest, this.#plugins) !== undefined) continue;
+      target = withPod(target, pod);
+      counted.push(`${workload.name} in ${workload.namespace}`);
+    }
+    const claims = group.items.flatMap(({ claim }) => claim?.metadata.name ?? []);
+    const hasImageVolumes = group.items.some(({ kind }) => kind === "image-volume");
+    const rules = this.#plugins.filter(({ name }) => !hasImageVolumes || name !== "ComposeImageVolumes");
+    // One workload may have an affinity to another, so those that do not fit are tried again after the others.
+    for (let waiting = withoutReplaced(group.workloads); waiting.length > 0; ) {
+      const failed: { readonly workload: Workload; readonly reason: string }[] = [];
+      for (const workload of waiting) {
+        const pod = this.#podFor(workload, claims);
+        const reason = whyBound(workload, nodeName) ?? whyFiltered(pod, target, rest, rules);
+        if (reason !== undefined) failed.push({ workload, reason });
+        else if (!workload.isIdle) target = withPod(target, pod);
+      }
+      const [first] = failed;
+      const note = counted.length === 0 ? "" : ` (also on the way there: ${counted.join(", ")})`;
+      if (first !== undefined && failed.length === waiting.length)
+        return `${first.workload.name} cannot run on node ${nodeName}: ${first.reason}${note}`;
+      waiting = failed.map(({ workload }) => workload);
+    }
+    return undefined;
+  }
+
+  /** The workload's next pod, without the claims that come along and those that have no volume yet. */
+  #podFor({ namespace, name, labels, annotations, spec, pod }: Workload, moving: readonly string[]): ObservedPod {
+    const podName = pod?.metadata.name ?? name.slice(name.indexOf("/") + 1);
+    const volumes = (spec.volumes ?? []).filter((volume) => {
+      const claim = claimOf(podName, volume);
+      if (claim === undefined) return true;
+      if (volume.ephemeral !== undefined || moving.includes(claim)) return false;
+      return this.#claims.get(namespace, claim)?.status.phase === "Bound";
+    });
+    // The API server gives a pod these defaults, but not a template.
+    const containers = spec.containers.map(({ resources, ...container }) => ({
+      ...container,
+      resources: { ...resources, requests: { ...resources?.limits, ...resources?.requests } },
+    }));
+    const identity = { uid: `${namespace}/${name}`, resourceVersion: "", creationTimestamp: "" };
+    const metadata = { ...identity, ...pod?.metadata, namespace, name: podName, labels, annotations };
+    const { nodeName: _, ...unscheduled } = spec;
+    // Safe cast: the filters read only the metadata and the spec.
+    return {
+      apiVersion: "v1",
+      kind: "Pod",
+      metadata,
+      spec: { ...unscheduled, volumes, containers },
+      status: {},
+    } as ObservedPod;
+  }
+}
+
+/** A terminating pod and its replacement count as one pod. */
+function withoutReplaced<T extends Workload>(workloads: readonly T[]): T[] {
+  const isTerminating = ({ pod }: Workload) => pod?.metadata.deletionTimestamp !== undefined;
+  return workloads.filter(
+    (one) =>
+      !isTerminating(one) ||
+      !workloads.some((other) => other.name === one.name && other.namespace === one.namespace && !isTerminating(other)),
+  );
+}
+
+function whyBound({ boundNode }: Workload, nodeName: string): string | undefined {
+  return boundNode === undefined || boundNode === nodeName ? undefined : `its template has nodeName: ${boundNode}`;
+}
+
+function whyFiltered(
+  pod: ObservedPod,
+  target: NodeView,
+  rest: readonly NodeView[],
+  rules: readonly SchedulerPlugin[],
+): string | undefined {
+  const failure = filterFailureOn(pod, target, [target, ...rest], rules);
+  if (failure === undefined) return undefined;
+  const emptied = withoutPods(target, ({ spec }) => (spec.priority ?? 0) < (pod.spec.priority ?? 0));
+  const mayPreempt = failure.resolvable && pod.spec.preemptionPolicy !== "Never";
+  if (mayPreempt && filterFailureOn(pod, emptied, [emptied, ...rest], rules) === undefined) return undefined;
+  return failure.reasons.map((reason) => reason.replace(/^node\(s\) /, "the node ")).join(", ");
+}
+
+function uncordoned(node: Observed<Node>): Observed<Node> {
+  const taints = (node.spec.taints ?? []).filter(({ key }) => key !== "node.kubernetes.io/unschedulable");
+  return { ...node, spec: { ...node.spec, unschedulable: false, taints } };
+}
+
+const syncTimeoutMs = 30_000;
+
+/** Why the group cannot go to each of the nodes. A node that it can go to is absent from the result. */
+export async function whyNotPlaceable(
+  { client, clock }: { readonly client: Client; readonly clock: Clock },
+  group: Members,
+  nodeNames: readonly string[],
+  options: PlacementOptions = {},
+): Promise<Map<string, string>> {
+  const stop = new AbortController();
+  const limit = abortAfter(clock, syncTimeoutMs);
+  let cause = `no response within ${syncTimeoutMs / 1000}s`;
+  const log = warningsTo((_, fields) => {
+    cause = String(fields?.error);
+    if (/forbidden/i.test(cause)) stop.abort();
+  });
+  const informers = new Informers({ client, clock, random: noRandom, log });
+  const placement = new Placement({ client, informers, clock });
+  const signal = AbortSignal.any([stop.signal, limit.signal]);
+  try {
+    informers.start(signal);
+    await syncedOrAborted([informers.synced()], signal);
+    if (signal.aborted)
+      throw new StatusError(503, "ServiceUnavailable", `cannot check where the pods can run: ${cause}`);
+    return new Map(
+      nodeNames.flatMap((name) => {
+        const reason = placement.whyNot(group, name, options);
+        return reason === undefined ? [] : [[name, reason]];
+      }),
+    );
+  } finally {
+    limit.cancel();
+    stop.abort();
+  }
+}

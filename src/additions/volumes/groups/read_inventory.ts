@@ -1,0 +1,37 @@
+/** Reads the objects of the inventory from a running cluster. */
+import type { Client } from "../../../client/client.ts";
+import { daemonSetKind } from "../../../kinds/apps/daemon_set.ts";
+import { deploymentKind } from "../../../kinds/apps/deployment.ts";
+import { statefulSetKind } from "../../../kinds/apps/stateful_set.ts";
+import { cronJobKind } from "../../../kinds/batch/cron_job.ts";
+import { namespaceKind } from "../../../kinds/core/namespace.ts";
+import { persistentVolumeKind } from "../../../kinds/core/persistent_volume.ts";
+import { persistentVolumeClaimKind } from "../../../kinds/core/persistent_volume_claim.ts";
+import { podKind } from "../../../kinds/core/pod.ts";
+import type { InventoryInput } from "../../inventory/inventory.ts";
+
+/** The input of `takeInventory` for one namespace, or for all. A group never spans namespaces. */
+export async function readInventoryInput(client: Pick<Client, "listAll">, namespace?: string): Promise<InventoryInput> {
+  const scope = namespace === undefined ? {} : { namespace };
+  // Volumes come before claims, so that no volume is seen bound to a claim that the list lacks.
+  const { items: volumes } = await client.listAll(persistentVolumeKind);
+  const [claims, pods, deployments, statefulSets, daemonSets, cronJobs, namespaces] = await Promise.all([
+    client.listAll(persistentVolumeClaimKind, scope),
+    client.listAll(podKind, scope),
+    client.listAll(deploymentKind, scope),
+    client.listAll(statefulSetKind, scope),
+    client.listAll(daemonSetKind, scope),
+    client.listAll(cronJobKind, scope),
+    client.listAll(namespaceKind),
+  ]);
+  return {
+    volumes: volumes.filter(({ spec }) => namespace === undefined || spec.claimRef?.namespace === namespace),
+    claims: claims.items,
+    pods: pods.items,
+    deployments: deployments.items,
+    statefulSets: statefulSets.items,
+    daemonSets: daemonSets.items,
+    cronJobs: cronJobs.items,
+    namespaces: namespaces.items,
+  };
+}

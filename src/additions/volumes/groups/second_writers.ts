@@ -1,0 +1,119 @@
+/** Keeps a workload that comes back from writing to data that another workload has taken over in the meantime. */
+import type { Client } from "../../../client/client.ts";
+import { StatusError } from "../../../kinds/meta/status_error.ts";
+import { repositoryOf } from "../../../node/images/pull_secrets.ts";
+import { hostPathItems, writableMounts } from "../../inventory/host_path_items.ts";
+import type { InventoryInput } from "../../inventory/inventory.ts";
+import { dumpAnnotation } from "../../inventory/item.ts";
+import { type Workload, workloadOfPod, workloadsOf } from "../../inventory/workloads.ts";
+import { isWithin } from "../../wherry_api/storage/host_paths.ts";
+import { readInventoryInput } from "./read_inventory.ts";
+
+export interface ReturningWorkloads {
+  readonly namespace: string;
+  /** The namespace's objects in the backup or in the trash. */
+  readonly saved: InventoryInput;
+  /** Whether a workload of another namespace already wrote to this data when the objects were saved. */
+  wasSharing(other: Writer, live: InventoryInput): boolean;
+}
+
+export interface Writer {
+  readonly workload: Workload;
+  /** "the claim shop/data", or a path on the host. */
+  readonly data: string;
+  /** Set for a path whose node is known. */
+  readonly node?: string | undefined;
+  /** True for a path that backups leave out. */
+  readonly isUnsaved?: boolean | undefined;
+}
+
+/** A CronJob counts between its runs too, so that its next run is not taken for a new workload. */
+function mayWrite({ name, pod, isIdle }: Workload): boolean {
+  return (!isIdle || name.startsWith("cronjob/")) && pod?.metadata.deletionTimestamp === undefined;
+}
+
+function writtenClaims({ spec: { volumes = [], containers } }: Workload): string[] {
+  const mounts = containers.flatMap(({ volumeMounts = [] }) => volumeMounts).filter(({ readOnly }) => !readOnly);
+  return volumes.flatMap(({ name, persistentVolumeClaim: source }) =>
+    source?.claimName && !source.readOnly && mounts.some((mount) => mount.name === name) ? [source.claimName] : [],
+  );
+}
+
+/** System paths and ReadWriteMany claims are meant to be shared. */
+export function writersIn(input: InventoryInput): Writer[] {
+  const active = workloadsOf(input).filter(mayWrite);
+  const shared = (input.claims ?? []).filter(({ spec }) => spec.accessModes?.includes("ReadWriteMany"));
+  const ofClaims = active.flatMap((workload) =>
+    writtenClaims(workload)
+      .filter(
+        (name) => !shared.some(({ metadata }) => metadata.name === name && metadata.namespace === workload.namespace),
+      )
+      .map((name) => ({ workload, data: `the claim ${workload.namespace}/${name}` })),
+  );
+  const ofPaths = hostPathItems(active, input.namespaces ?? [])
+    .filter(({ coverage }) => coverage.action !== "system")
+    .flatMap(({ workloads, path: data = "", node, coverage: { action } }) =>
+      workloads.map((workload) => ({ workload, data, node, isUnsaved: action !== "save" && action !== "invalid" })),
+    );
+  return [...ofClaims, ...ofPaths];
+}
+
+/** The images of the containers that write to the path, without their tags. */
+function imagesOf({ workload, data }: Writer): string[] {
+  const names = writableMounts(workload).flatMap(({ path, names }) => (path === data ? names : []));
+  return workload.spec.containers
+    .filter(({ volumeMounts = [] }) => volumeMounts.some(({ name, readOnly }) => !readOnly && names.includes(name)))
+    .map(({ image = "" }) => repositoryOf(image));
+}
+
+const overlaps = (a: string, b: string): boolean =>
+  a === b || (a.startsWith("/") && b.startsWith("/") && (isWithin(a, b) || isWithin(b, a)));
+
+/**
+ * A path that backups leave out is often a media library that different programs share. It therefore conflicts only if
+ * a writer has a dump command, as a database does, or if both run the same image.
+ */
+function areInConflict(a: Writer, b: Writer): boolean {
+  if (!overlaps(a.data, b.data) || (a.node && b.node && a.node !== b.node)) return false;
+  if (!(a.isUnsaved || b.isUnsaved)) return true;
+  return (
+    [a, b].some(({ workload }) => dumpAnnotation in workload.annotations) ||
+    imagesOf(a).some((image) => imagesOf(b).includes(image))
+  );
+}
+
+export const isSameWriter = (a: Writer, b: Writer): boolean =>
+  a.workload.namespace === b.workload.namespace && a.workload.name === b.workload.name && a.data === b.data;
+
+/** Why the missing workloads must not be created, as a sentence with advice. Undefined if they may be. */
+export async function whySecondWriter(client: Client, returning: ReturningWorkloads): Promise<string | undefined> {
+  const { namespace, saved } = returning;
+  const writers = writersIn(saved);
+  if (writers.length === 0) return undefined;
+  const hasPaths = writers.some(({ data }) => data.startsWith("/"));
+  const live: InventoryInput = await readInventoryInput(client, hasPaths ? undefined : namespace).catch(
+    (error: unknown) => {
+      // A namespace's own users can restore its objects, but cannot read the inventory.
+      if (error instanceof StatusError && error.code === 403) return {};
+      throw error;
+    },
+  );
+  // A Job or a pod that has finished exists too, so it is not created again.
+  const existing = [...workloadsOf(live), ...(live.pods ?? []).map(workloadOfPod)].filter(
+    (workload) => workload.namespace === namespace,
+  );
+  const others = writersIn(live).filter(({ workload }) => !workload.isIdle);
+  const isNewcomer = (other: Writer) =>
+    other.workload.namespace === namespace
+      ? !writers.some((each) => isSameWriter(each, other))
+      : !returning.wasSharing(other, live);
+  for (const writer of writers) {
+    const { workload, data } = writer;
+    if (workload.isIdle || existing.some(({ name }) => name === workload.name)) continue;
+    const other = others.find((each) => areInConflict(writer, each) && isNewcomer(each));
+    if (other === undefined) continue;
+    const through = other.data === data ? "" : ` through ${other.data}`;
+    return `${workload.name} would start and write to ${data}, which ${other.workload.name} of namespace ${other.workload.namespace} now uses${through}. Stop that workload first. If both may write there, add --allow-second-writer`;
+  }
+  return undefined;
+}

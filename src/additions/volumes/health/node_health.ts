@@ -1,0 +1,97 @@
+/** A node's report on its ability to protect volumes. `wherry doctor`, `wherry status` and alerts request it. */
+import { z } from "zod";
+import { abortAfter, type Clock } from "../../../env/clock.ts";
+import { describeError } from "../../../env/log.ts";
+import type { PersistentVolume } from "../../../kinds/core/persistent_volume.ts";
+import type { Observed } from "../../../kinds/kind.ts";
+import { isReplicated } from "../../../kinds/storage/replicated.ts";
+import { nodeOfVolume } from "../../inventory/volume_items.ts";
+import type { NodeCaller, Operation, OperationHandlers } from "../../rpc/operation.ts";
+import type { Restic } from "../backup/restic.ts";
+import { type OtherCopy, readOtherCopies } from "../listing/copy_ages.ts";
+import { type Pool, PoolError, snapshotPrefixes } from "../pool/pool.ts";
+import { isVolumeNearlyFull } from "../pool/quota.ts";
+
+const NodeHealth = z.object({
+  resticProblem: z.string().optional(),
+  /** Both are absent on a node that never had a pool. */
+  poolSpace: z.object({ totalBytes: z.number(), freeBytes: z.number() }).optional(),
+  poolProblem: z.object({ isFull: z.boolean(), message: z.string() }).optional(),
+  /** The damage that the last scrub found. */
+  poolDamage: z
+    .object({ volumes: z.array(z.object({ volume: z.string(), part: z.string(), file: z.string() })).readonly() })
+    .optional(),
+  nearlyFull: z.array(z.object({ name: z.string(), sizeBytes: z.number(), usedBytes: z.number() })).optional(),
+  /** Data that a promotion, a rollback or a restore has set aside. */
+  kept: z.array(z.object({ volume: z.string(), snapshot: z.string() })),
+});
+type NodeHealth = z.infer<typeof NodeHealth>;
+
+const healthOperation: Operation<object, NodeHealth> = {
+  name: "health",
+  allowed: "admins",
+  request: z.object({}),
+  result: NodeHealth,
+};
+
+const timeoutMs = 3000;
+/** Alerts request the report every 30 s, which should not start restic each time. */
+const resticRecheckMs = 10 * 60_000;
+
+interface HealthSources {
+  readonly clock: Clock;
+  readonly pool: Pick<Pool, "isInitialized" | "ensureHeadroom" | "budget" | "damage" | "volumes" | "snapshots">;
+  readonly restic: Pick<Restic, "version"> | undefined;
+}
+
+export function serveNodeHealth(handlers: OperationHandlers, { clock, pool, restic }: HealthSources): void {
+  let resticRanAtMs = Number.NEGATIVE_INFINITY;
+  const resticProblem = async () => {
+    if (restic === undefined || clock.monotonicMs() - resticRanAtMs < resticRecheckMs) return undefined;
+    const problem = await restic.version().then(() => undefined, describeError);
+    if (problem === undefined) resticRanAtMs = clock.monotonicMs();
+    return problem;
+  };
+  handlers.handle(healthOperation, async () => ({ resticProblem: await resticProblem(), ...(await poolHealth(pool)) }));
+}
+
+async function poolHealth(pool: HealthSources["pool"]): Promise<NodeHealth> {
+  const kept: NodeHealth["kept"] = [];
+  if (!(await pool.isInitialized())) return { kept };
+  const report: NodeHealth = { kept };
+  try {
+    for (const volume of await pool.volumes())
+      for (const { name } of await pool.snapshots(volume))
+        if (name.startsWith(snapshotPrefixes.kept)) kept.push({ volume, snapshot: name });
+    report.poolDamage = await pool.damage();
+    report.nearlyFull = (await pool.budget()).volumes.filter(isVolumeNearlyFull);
+    // An image grows on demand, so its free space matters only once it cannot grow.
+    return { ...report, poolSpace: await pool.ensureHeadroom() };
+  } catch (error) {
+    const isFull = error instanceof PoolError && error.code === "NoSpace";
+    return { ...report, poolProblem: { isFull, message: describeError(error) } };
+  }
+}
+
+/**
+ * Queries those of `readyNodes` that may have volume data. Never rejects: a node is left out if it does not respond in
+ * time or runs an earlier release, or if the user may not query it.
+ */
+export async function readNodeHealth(
+  { caller, clock }: { readonly caller: NodeCaller; readonly clock: Clock },
+  readyNodes: readonly string[],
+  volumes: readonly Observed<PersistentVolume>[],
+): Promise<(NodeHealth & { readonly node: string; readonly copies?: OtherCopy[] | undefined })[]> {
+  const holders = new Set(volumes.map(nodeOfVolume));
+  // Any node may be the former holder of a replicated volume.
+  const nodes = volumes.some(isReplicated) ? readyNodes : readyNodes.filter((node) => holders.has(node));
+  const { signal, cancel } = abortAfter(clock, timeoutMs);
+  const results = await Promise.allSettled(
+    nodes.map(async (node) => {
+      const copies = readOtherCopies({ caller, clock }, node, readyNodes, volumes);
+      return { node, ...(await caller.call(node, healthOperation, {}, { signal })), copies: await copies };
+    }),
+  );
+  cancel();
+  return results.flatMap((result) => (result.status === "fulfilled" ? [result.value] : []));
+}

@@ -1,0 +1,169 @@
+/** Takes and releases the hold on a volume, and stops its pods. Every function can be repeated after a crash. */
+import type { Client } from "../../../client/client.ts";
+import { useFormat } from "../../../client/stored_formats.ts";
+import { rfc3339 } from "../../../env/clock.ts";
+import { type PersistentVolume, persistentVolumeKind } from "../../../kinds/core/persistent_volume.ts";
+import type { Pod } from "../../../kinds/core/pod.ts";
+import { editable, type Observed } from "../../../kinds/kind.ts";
+import { isConflict, StatusError } from "../../../kinds/meta/status_error.ts";
+import { describeHold, holdAnnotation, holdOf, type VolumeHold } from "../../../kinds/storage/volume_hold.ts";
+import type { VolumeCluster } from "../cluster.ts";
+import { deletePodsOf, recreateSavedPods, withSavedPods } from "./stop_pods.ts";
+import { podsOfVolume, stopObstacle } from "./volume_pods.ts";
+import { volumeUse } from "./volume_use.ts";
+
+type Volume = Observed<PersistentVolume>;
+type Api = Pick<VolumeCluster, "client" | "clock">;
+
+export type HoldRequest = Pick<VolumeHold, "operation" | "reason" | "finish" | "cancel" | "data">;
+
+export interface StopOptions {
+  /** The node that has the data, which must confirm that the volume is unused. Undefined if that node is gone. */
+  readonly nodeName: string | undefined;
+  /** Also stops running pods of Jobs, and pods with restartPolicy Never. Their work starts again from the beginning. */
+  readonly force?: boolean | undefined;
+  readonly signal?: AbortSignal | undefined;
+  /** Called with a line for the user, such as "stopping pod shop/db-0". */
+  readonly report?: ((line: string) => void) | undefined;
+}
+
+/** One volume of a group. `nodeName` is as in `StopOptions`. */
+export interface GroupMember extends Pick<StopOptions, "nodeName"> {
+  readonly volumeName: string;
+}
+
+export type GroupStopOptions = Omit<StopOptions, "nodeName">;
+
+const maxConflicts = 20;
+
+/** The annotations with which to create a PersistentVolume that is held from the start. */
+export function holdAnnotations(request: HoldRequest, nowMs: number): Record<string, string> {
+  return { [holdAnnotation]: JSON.stringify({ version: 1, ...request, since: rfc3339(nowMs) }) };
+}
+
+/**
+ * Holds the volume, and then stops its pods. When this resolves, no container uses the volume until `releaseHold`. If
+ * a pod must not be stopped, it rejects before it changes anything. After any other failure the volume may be held.
+ */
+export async function holdVolume(
+  cluster: VolumeCluster,
+  volumeName: string,
+  request: HoldRequest,
+  options: StopOptions,
+): Promise<Volume> {
+  await checkStoppable(cluster.client, volumeName, options.force);
+  await takeHold(cluster, volumeName, request);
+  await stopPods(cluster, volumeName, options);
+  return cluster.client.get(persistentVolumeKind, { name: volumeName });
+}
+
+/** Rejects with 409 if `stopPods` would refuse. Use it to fail before a long preparation. */
+export async function checkStoppable(client: Client, volumeName: string, force = false): Promise<void> {
+  const volume = await client.get(persistentVolumeKind, { name: volumeName });
+  rejectIfBlocked(volume, await podsOfVolume(client, volume), force);
+}
+
+/** Resumes a hold with the same operation and data. Rejects with 409 if the volume has any other hold. */
+export async function takeHold({ client, clock }: Api, volumeName: string, request: HoldRequest): Promise<Volume> {
+  await useFormat(client, "volume-holds");
+  return updateHold(client, volumeName, (hold) => {
+    if (hold === undefined) return { version: 1, ...request, since: rfc3339(clock.now()) };
+    if (hold.operation === request.operation && entriesOf(hold.data) === entriesOf(request.data)) return hold;
+    throw heldError(volumeName, hold);
+  });
+}
+
+const entriesOf = (data: VolumeHold["data"]) => JSON.stringify(Object.entries(data ?? {}).sort());
+
+export const heldError = (volumeName: string, hold: VolumeHold): StatusError =>
+  new StatusError(409, "VolumeHeld", `cannot change volume "${volumeName}": ${describeHold(hold)}`);
+
+/** `stopGroupPods` for a single volume. */
+export function stopPods(cluster: VolumeCluster, volumeName: string, options: StopOptions): Promise<void> {
+  return stopGroupPods(cluster, [{ volumeName, nodeName: options.nodeName }], options);
+}
+
+/**
+ * Deletes the pods of held volumes and waits until they are gone. Their replacements wait for the release. A pod
+ * without a controller is first saved in the hold of one of its volumes. Rejects with 504 if the pods do not stop in
+ * time.
+ */
+export async function stopGroupPods(
+  cluster: VolumeCluster,
+  members: readonly GroupMember[],
+  options: GroupStopOptions,
+): Promise<void> {
+  const { client, caller } = cluster;
+  const { signal } = options;
+  const seen = new Set<string>();
+  const users: (GroupMember & { readonly pods: readonly Observed<Pod>[] })[] = [];
+  for (const member of members) {
+    // A pod that is assigned after this list was read finds the hold when its volumes are set up.
+    const volume = await client.get(persistentVolumeKind, { name: member.volumeName });
+    const pods = await podsOfVolume(client, volume);
+    rejectIfBlocked(volume, pods, options.force ?? false);
+    users.push({ ...member, pods: pods.filter(({ metadata }) => !seen.has(metadata.uid)) });
+    for (const { metadata } of pods) seen.add(metadata.uid);
+  }
+  for (const { volumeName, pods } of users) await savePods(client, volumeName, pods);
+  const held = users.map(({ volumeName, nodeName, pods }) => ({
+    subject: `volume "${volumeName}"`,
+    pods,
+    async whyInUse() {
+      if (nodeName === undefined) return undefined;
+      const { isInUse } = await caller.call(nodeName, volumeUse, { volumeName }, signal && { signal });
+      return isInUse ? `a container on node "${nodeName}" still uses it` : undefined;
+    },
+  }));
+  await deletePodsOf(cluster, held, options);
+}
+
+/**
+ * Creates the saved pods again, and then removes the hold. Does nothing if the volume is not held. Rejects with 409 if
+ * another operation holds it.
+ */
+export async function releaseHold({ client, clock }: Api, volumeName: string, operation: string): Promise<void> {
+  const own = (hold: VolumeHold | undefined) => {
+    if (hold !== undefined && hold.operation !== operation) throw heldError(volumeName, hold);
+    return hold;
+  };
+  const hold = own(holdOf(await client.get(persistentVolumeKind, { name: volumeName })));
+  await recreateSavedPods({ client, clock }, `volume "${volumeName}"`, hold);
+  await updateHold(client, volumeName, (current) => void own(current));
+}
+
+function rejectIfBlocked({ metadata, spec }: Volume, pods: readonly Observed<Pod>[], force: boolean): void {
+  const [obstacle] = pods.flatMap((pod) => stopObstacle(pod, spec.claimRef?.name ?? "", force) ?? []);
+  if (obstacle !== undefined)
+    throw new StatusError(409, "VolumeInUse", `cannot stop the pods of volume "${metadata.name}": ${obstacle}`);
+}
+
+async function savePods(client: Client, volumeName: string, pods: readonly Observed<Pod>[]): Promise<void> {
+  await updateHold(client, volumeName, (hold) => {
+    if (hold === undefined)
+      throw new StatusError(409, "VolumeNotHeld", `the hold on volume "${volumeName}" was released by another command`);
+    return withSavedPods(hold, pods);
+  });
+}
+
+/** Changes the hold by compare-and-swap. Nothing is written if `change` returns its argument. */
+export async function updateHold(
+  client: Client,
+  volumeName: string,
+  change: (hold: VolumeHold | undefined, volume: Volume) => VolumeHold | undefined,
+): Promise<Volume> {
+  for (let attempt = 1; ; attempt++) {
+    const volume = await client.get(persistentVolumeKind, { name: volumeName });
+    const before = holdOf(volume);
+    const after = change(before, volume);
+    if (after === before) return volume;
+    const copy = editable(volume);
+    const { [holdAnnotation]: _, ...others } = copy.metadata.annotations ?? {};
+    copy.metadata.annotations = after === undefined ? others : { ...others, [holdAnnotation]: JSON.stringify(after) };
+    try {
+      return await client.update(persistentVolumeKind, copy);
+    } catch (error) {
+      if (!isConflict(error) || attempt === maxConflicts) throw error;
+    }
+  }
+}

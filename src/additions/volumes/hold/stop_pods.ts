@@ -1,0 +1,117 @@
+/** Stops pods and creates them again, for the holds of volumes and of host paths. */
+import type { Client, ObjectName } from "../../../client/client.ts";
+import { sleep } from "../../../env/clock.ts";
+import { nodeKind } from "../../../kinds/core/node.ts";
+import { type Pod, podKind } from "../../../kinds/core/pod.ts";
+import type { Observed } from "../../../kinds/kind.ts";
+import {
+  isAlreadyExists,
+  isConflict,
+  isNamespaceTerminating,
+  isNotFound,
+  StatusError,
+} from "../../../kinds/meta/status_error.ts";
+import type { VolumeHold } from "../../../kinds/storage/volume_hold.ts";
+import type { VolumeCluster } from "../cluster.ts";
+import { manifestOf, needsRecreating } from "./volume_pods.ts";
+
+type Api = Pick<VolumeCluster, "client" | "clock">;
+
+/** A held volume or path, and its pods. */
+export interface HeldStorage {
+  /** For messages, such as `volume "pv-1"`. */
+  readonly subject: string;
+  readonly pods: readonly Observed<Pod>[];
+  /** Called once the pods are gone. Resolves to the reason if the node still has a container on the data. */
+  whyInUse(): Promise<string | undefined>;
+}
+
+const pollMs = 200;
+/** How long pods may take to stop, beyond their grace period. */
+const stopMarginMs = 60_000;
+
+/** Adds the pods that no controller would create again. Returns `hold` itself if there are none to add. */
+export function withSavedPods<Hold extends VolumeHold>(hold: Hold, pods: readonly Observed<Pod>[]): Hold {
+  const added = pods
+    .filter((pod) => needsRecreating(pod) && !hold.pods?.some(({ uid }) => uid === pod.metadata.uid))
+    .map((pod) => ({ uid: pod.metadata.uid, manifest: manifestOf(pod) }));
+  return added.length === 0 ? hold : { ...hold, pods: [...added, ...(hold.pods ?? [])] };
+}
+
+/** Deletes the pods, and waits until nothing uses the storage. Rejects with 504 if that takes too long. */
+export async function deletePodsOf(
+  { client, clock }: Api,
+  held: readonly HeldStorage[],
+  options: { readonly signal?: AbortSignal | undefined; readonly report?: ((line: string) => void) | undefined },
+): Promise<void> {
+  const { signal } = options;
+  const allPods = held.flatMap(({ pods }) => pods);
+  const { items: nodes } = await client.list(nodeKind);
+  for (const { metadata, spec } of allPods) {
+    options.report?.(`stopping pod ${metadata.namespace}/${metadata.name}`);
+    // No kubelet would confirm the deletion on a node that is no longer in the cluster.
+    const isOrphan = !nodes.some((node) => node.metadata.name === spec.nodeName);
+    const how = { preconditions: { uid: metadata.uid }, ...(isOrphan ? { gracePeriodSeconds: 0 } : {}) };
+    await client.delete(podKind, metadata, how).catch((error: unknown) => {
+      if (!isNotFound(error) && !isConflict(error)) throw error;
+    });
+  }
+
+  const graceSeconds = Math.max(0, ...allPods.map(({ spec }) => Number(spec.terminationGracePeriodSeconds ?? 30)));
+  const limitMs = graceSeconds * 1000 + stopMarginMs;
+  const deadlineMs = clock.monotonicMs() + limitMs;
+  for (const { subject, pods, whyInUse } of held) {
+    const obstacle = async () => {
+      for (const { metadata, spec } of pods)
+        if ((await findPod(client, metadata))?.metadata.uid === metadata.uid)
+          return `pod "${metadata.namespace}/${metadata.name}" on node "${spec.nodeName}" has not stopped`;
+      return whyInUse();
+    };
+    for (let problem = await obstacle(); problem !== undefined; problem = await obstacle()) {
+      if (clock.monotonicMs() > deadlineMs) {
+        const message = `${subject} is still in use after ${limitMs / 1000} s: ${problem}`;
+        throw new StatusError(504, "Timeout", `${message}. Check that node with "wherry doctor"`);
+      }
+      await sleep(clock, pollMs, signal);
+      signal?.throwIfAborted();
+    }
+  }
+}
+
+/** Creates the pods that are saved in a hold. It can be repeated. */
+export async function recreateSavedPods(api: Api, subject: string, hold: VolumeHold | undefined): Promise<void> {
+  for (const saved of hold?.pods ?? []) await recreate(api, subject, saved);
+}
+
+async function recreate(
+  { client, clock }: Api,
+  subject: string,
+  { uid, manifest }: NonNullable<VolumeHold["pods"]>[number],
+): Promise<void> {
+  // The API server validates the manifest.
+  const pod = manifest as Pod;
+  const name = { namespace: pod.metadata?.namespace, name: pod.metadata?.name ?? "" };
+  const limitMs = Number(pod.spec?.terminationGracePeriodSeconds ?? 30) * 1000 + stopMarginMs;
+  const deadlineMs = clock.monotonicMs() + limitMs;
+  for (;;) {
+    const found = await findPod(client, name);
+    if (found === undefined) break;
+    // The pod was never deleted, or it has been created again already.
+    if (found.metadata.uid !== uid || found.metadata.deletionTimestamp === undefined) return;
+    if (clock.monotonicMs() > deadlineMs) {
+      const problem = `pod "${name.namespace}/${name.name}" must be created again, but is still terminating`;
+      throw new StatusError(504, "Timeout", `${subject} stays held: ${problem}. Try again when it is gone`);
+    }
+    await sleep(clock, pollMs);
+  }
+  await client.create(podKind, structuredClone(pod), { restored: true }).catch((error: unknown) => {
+    if (!isAlreadyExists(error) && !isNamespaceTerminating(error) && !isNotFound(error)) throw error;
+  });
+}
+
+function findPod(client: Client, name: ObjectName): Promise<Observed<Pod> | undefined> {
+  return client.get(podKind, name).catch((error: unknown) => {
+    if (isNotFound(error)) return undefined;
+    throw error;
+  });
+}

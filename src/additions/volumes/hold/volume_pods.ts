@@ -1,0 +1,61 @@
+/** Finds the pods of a volume, and decides how each can be stopped without being lost. */
+import type { Client } from "../../../client/client.ts";
+import type { PersistentVolume } from "../../../kinds/core/persistent_volume.ts";
+import { type Pod, podKind } from "../../../kinds/core/pod.ts";
+import { editable, type Observed } from "../../../kinds/kind.ts";
+import { lastPodAnnotation } from "../../wherry_api/storage/image_volumes.ts";
+
+/** The pods that are assigned to a node and may still run containers on the volume. */
+export async function podsOfVolume(client: Client, volume: Observed<PersistentVolume>): Promise<Observed<Pod>[]> {
+  const { namespace, name } = volume.spec.claimRef ?? {};
+  // A pod's spec does not mention the volumes of its image.
+  const imageUser = volume.metadata.annotations?.[lastPodAnnotation];
+  if (!namespace || !name) return [];
+  const { items } = await client.listAll(podKind, { namespace });
+  return items.filter(
+    ({ metadata, spec: pod, status }) =>
+      pod.nodeName &&
+      status.phase !== "Succeeded" &&
+      status.phase !== "Failed" &&
+      (metadata.uid === imageUser ||
+        pod.volumes?.some((volume) =>
+          volume.ephemeral === undefined
+            ? volume.persistentVolumeClaim?.claimName === name
+            : `${metadata.name}-${volume.name}` === name,
+        )),
+  );
+}
+
+const controllerOf = ({ metadata }: Observed<Pod>) => metadata.ownerReferences?.find(({ controller }) => controller);
+
+/** No controller replaces the pod, and no user has deleted it. */
+export const needsRecreating = (pod: Observed<Pod>): boolean =>
+  controllerOf(pod) === undefined && pod.metadata.deletionTimestamp === undefined;
+
+/** Why the pod must not be stopped, or undefined if it may be. `force` allows work to be interrupted and repeated. */
+export function stopObstacle(pod: Observed<Pod>, claimName: string, force: boolean): string | undefined {
+  const { metadata, spec, status } = pod;
+  if (metadata.deletionTimestamp !== undefined) return undefined;
+  const name = `pod "${metadata.namespace}/${metadata.name}"`;
+  if (spec.volumes?.some((volume) => volume.ephemeral && `${metadata.name}-${volume.name}` === claimName))
+    return `it is an ephemeral volume of ${name}, so stopping that pod would delete it`;
+  const hasStarted = [...(status.initContainerStatuses ?? []), ...(status.containerStatuses ?? [])].some(
+    ({ containerID }) => containerID,
+  );
+  if (force || !hasStarted) return undefined;
+  const controller = controllerOf(pod);
+  const advice = "Wait until it finishes, or delete it";
+  if (controller?.kind === "Job")
+    return `${name} of Job "${controller.name}" is running, and stopping it would count as a failure. ${advice}`;
+  if (controller === undefined && (spec.restartPolicy ?? "Always") === "Never")
+    return `${name} is running and has restartPolicy Never, so it must not run twice. ${advice}`;
+  return undefined;
+}
+
+/** The pod as it can be created again. The scheduler chooses its node, because the volume may have moved. */
+export function manifestOf(pod: Observed<Pod>): Record<string, unknown> {
+  const { metadata, spec } = editable(pod);
+  const { name, namespace, labels, annotations, ownerReferences } = metadata;
+  const { nodeName: _node, ephemeralContainers: _debuggers, priority: _priority, ...kept } = spec;
+  return { metadata: { name, namespace, labels, annotations, ownerReferences }, spec: kept };
+}

@@ -1,0 +1,65 @@
+/** Queries the pools for the age of their copies. The reports use the same rounds as a promotion. */
+import type { PersistentVolume } from "../../../kinds/core/persistent_volume.ts";
+import type { Observed } from "../../../kinds/kind.ts";
+import { copyAgeMs, type ReplicaRecord, replicaRecordOf, stallMs } from "../../../kinds/storage/replicated.ts";
+import { readGroupStatus, type StatusReader } from "../replication/copy_status.ts";
+import { newestRound } from "../replication/rounds.ts";
+
+type Volume = Observed<PersistentVolume>;
+
+const timeoutMs = 3000;
+
+/** The copy of a volume on a node other than the holder. */
+export interface OtherCopy {
+  readonly volume: string;
+  /** The age of the newest round that is complete for the volume's group. Absent if there is none. */
+  readonly ageMs?: number | undefined;
+  /** The age of this volume's newest copy, which may differ from that of the rest of its group. */
+  readonly ownAgeMs?: number | undefined;
+  /** Data from the node's time as the holder, which it cannot set aside. */
+  readonly stranded?: { readonly path: string; readonly reason: string } | undefined;
+}
+
+/** Rejects if the node does not respond. */
+async function readCopy(reader: StatusReader, node: string, volume: string, record: ReplicaRecord): Promise<OtherCopy> {
+  const others = (record.group ?? []).filter((name) => name !== volume);
+  const statuses = await readGroupStatus(reader, node, [volume, ...others], timeoutMs);
+  // The record's `copiedAt` may describe a newer copy than the node has, if it has returned with an older disk.
+  const [ageMs, ownAgeMs] = [statuses, statuses.slice(0, 1)].map((some) => newestRound(some)?.ageMs);
+  return { volume, ageMs, ownAgeMs, stranded: statuses[0]?.stranded };
+}
+
+/** The standby's copy has every write that is older than this. Undefined if there is no copy. */
+export async function standbyAgeMs(reader: StatusReader, volume: Volume): Promise<number | undefined> {
+  const record = replicaRecordOf(volume);
+  if (record?.standby === undefined) return undefined;
+  return readCopy(reader, record.standby, volume.metadata.name, record).then(
+    ({ ageMs }) => ageMs,
+    () => {
+      const recordedMs = copyAgeMs(record, reader.clock.now());
+      // The holder records the copy's time once rounds have stalled, so until then only that limit is known.
+      return recordedMs !== undefined && record.copiedAt === undefined ? stallMs + timeoutMs : recordedMs;
+    },
+  );
+}
+
+/**
+ * The node's copies of the volumes whose holder is not among `readyNodes`, and of the volumes that it lost in a
+ * failover. The record does not list those copies. Undefined if the node does not respond.
+ */
+export async function readOtherCopies(
+  reader: StatusReader,
+  node: string,
+  readyNodes: readonly string[],
+  volumes: readonly Volume[],
+): Promise<OtherCopy[] | undefined> {
+  const reads = volumes.flatMap((volume) => {
+    const record = replicaRecordOf(volume);
+    if (record === undefined || record.holder === node) return [];
+    const wasHolder = record.promotion?.from === node && record.promotion.kind !== "switchover";
+    return wasHolder || !readyNodes.includes(record.holder)
+      ? [readCopy(reader, node, volume.metadata.name, record)]
+      : [];
+  });
+  return Promise.all(reads).catch(() => undefined);
+}

@@ -1,0 +1,61 @@
+/** Lists the volumes with their sizes. If a node does not respond, only its sizes are missing. */
+import { abortAfter } from "../../../env/clock.ts";
+import { describeError } from "../../../env/log.ts";
+import { type PersistentVolume, persistentVolumeKind } from "../../../kinds/core/persistent_volume.ts";
+import type { Observed } from "../../../kinds/kind.ts";
+import { isReplicated } from "../../../kinds/storage/replicated.ts";
+import { nodeOfVolume } from "../../inventory/volume_items.ts";
+import type { VolumeCluster } from "../cluster.ts";
+import { standbyAgeMs } from "./copy_ages.ts";
+import { type VolumeRow, volumeRow } from "./volume_rows.ts";
+import { volumeSizes } from "./volume_sizes.ts";
+
+export interface VolumeList {
+  readonly volumes: readonly VolumeRow[];
+  /** Why sizes are missing. */
+  readonly warnings: readonly string[];
+}
+
+const timeoutMs = 15_000;
+
+const isMeasurable = (volume: Observed<PersistentVolume>) => isReplicated(volume) || volume.spec.local !== undefined;
+
+/** Lists the volumes whose claims are in `namespace`, or all volumes. */
+export async function listVolumes(
+  cluster: VolumeCluster,
+  namespace: string | undefined,
+  isVisible = (_volume: Observed<PersistentVolume>) => true,
+): Promise<VolumeList> {
+  const { client, caller, clock } = cluster;
+  const { items } = await client.listAll(persistentVolumeKind);
+  const volumes = items.filter(
+    (volume) => (namespace === undefined || volume.spec.claimRef?.namespace === namespace) && isVisible(volume),
+  );
+  const sizes = new Map<string, number>();
+  const warnings: string[] = [];
+  const measure = async ([nodeName, ofNode]: [string | undefined, Observed<PersistentVolume>[]]) => {
+    if (nodeName === undefined) return;
+    const limit = abortAfter(clock, timeoutMs);
+    try {
+      const request = {
+        volumes: ofNode.map(({ metadata, spec }) => ({ name: metadata.name, path: spec.local?.path })),
+      };
+      const measured = await caller.call(nodeName, volumeSizes, request, { signal: limit.signal });
+      for (const [name, bytes] of Object.entries(measured)) sizes.set(name, bytes);
+    } catch (error) {
+      const why = limit.signal.aborted ? `no result within ${timeoutMs / 1000} s` : describeError(error);
+      warnings.push(`cannot measure the volumes on node ${nodeName}: ${why}`);
+    } finally {
+      limit.cancel();
+    }
+  };
+  const [ages] = await Promise.all([
+    Promise.all(volumes.map((volume) => standbyAgeMs(cluster, volume))),
+    ...[...Map.groupBy(volumes.filter(isMeasurable), nodeOfVolume)].map(measure),
+  ]);
+  const sortKey = (row: VolumeRow) => `${row.namespace ?? ""} ${row.claim ?? ""} ${row.name}`;
+  const rows = volumes
+    .map((volume, index) => ({ ...volumeRow(volume, ages[index]), usedBytes: sizes.get(volume.metadata.name) }))
+    .sort((a, b) => (sortKey(a) < sortKey(b) ? -1 : 1));
+  return { volumes: rows, warnings: warnings.sort() };
+}

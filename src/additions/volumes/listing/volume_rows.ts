@@ -1,0 +1,35 @@
+/** The rows of `wherry volume list`: where each volume is, and how well it is protected. */
+
+import type { PersistentVolume } from "../../../kinds/core/persistent_volume.ts";
+import type { Observed } from "../../../kinds/kind.ts";
+import { replicaRecordOf } from "../../../kinds/storage/replicated.ts";
+import { describeHold, holdOf } from "../../../kinds/storage/volume_hold.ts";
+import { nodeOfVolume } from "../../inventory/volume_items.ts";
+import type { VolumeSummary } from "../../wherry_api/storage/data_api.ts";
+import { backupStatusOf } from "../../wherry_api/storage/volume_backup.ts";
+
+/** This is the format of `-o json`. A field that does not apply, or is unknown, is absent. */
+export type VolumeRow = VolumeSummary;
+
+export function volumeRow(volume: Observed<PersistentVolume>, copyAgeMs: number | undefined): VolumeRow {
+  const { metadata, spec, status } = volume;
+  const [backup, record, hold] = [backupStatusOf(volume), replicaRecordOf(volume), holdOf(volume)];
+  return {
+    name: metadata.name,
+    namespace: spec.claimRef?.namespace,
+    claim: spec.claimRef?.name,
+    phase: status.phase ?? "Pending",
+    storageClass: spec.storageClassName || undefined,
+    node: nodeOfVolume(volume),
+    capacity: spec.capacity?.storage,
+    lastGoodBackup: backup?.lastGood?.time,
+    lastBackupResult: backup?.lastAttempt.result,
+    replication: record && {
+      state: record.state,
+      standby: record.standby,
+      reason: record.reason ?? record.failoverBlocked,
+      copyAgeSeconds: copyAgeMs === undefined ? undefined : Math.ceil(copyAgeMs / 1000),
+    },
+    hold: hold && { operation: hold.operation, message: describeHold(hold) },
+  };
+}

@@ -1,0 +1,35 @@
+/** The operation that measures the volumes on a node. */
+import { z } from "zod";
+import type { DiskStats } from "../../../node/metrics/disk_stats.ts";
+import type { Operation, OperationHandlers } from "../../rpc/operation.ts";
+import type { Pool } from "../pool/pool.ts";
+
+const Request = z.object({
+  /** A volume without a path is in the pool. */
+  volumes: z.array(z.object({ name: z.string(), path: z.string().startsWith("/").optional() })),
+});
+
+/** The result has the used bytes by volume name. A volume whose data is missing is left out. */
+export const volumeSizes: Operation<z.infer<typeof Request>, Record<string, number>> = {
+  name: "volume-sizes",
+  allowed: "admins",
+  request: Request,
+  result: z.record(z.string(), z.number()),
+};
+
+export function serveVolumeSizes(
+  handlers: OperationHandlers,
+  diskStats: Pick<DiskStats, "usedBytes">,
+  pool: Pick<Pool, "hasData" | "usage"> | undefined,
+): void {
+  handlers.handle(volumeSizes, async ({ volumes }) => {
+    const taken = await diskStats.usedBytes(volumes.flatMap(({ path }) => path ?? []));
+    const sizes: Record<string, number> = {};
+    for (const { name, path } of volumes) {
+      const isPooled = path === undefined && pool !== undefined && (await pool.hasData(name));
+      const bytes = isPooled ? (await pool.usage(name)).usedBytes : taken.get(path ?? "");
+      if (bytes !== undefined) sizes[name] = bytes;
+    }
+    return sizes;
+  });
+}

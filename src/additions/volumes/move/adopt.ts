@@ -1,0 +1,171 @@
+/** Points a local volume at a directory that already has its data, such as after its node was renamed or restored. */
+
+import { type PersistentVolume, persistentVolumeKind } from "../../../kinds/core/persistent_volume.ts";
+import type { Observed } from "../../../kinds/kind.ts";
+import { isReplicated } from "../../../kinds/storage/replicated.ts";
+import { holdOf } from "../../../kinds/storage/volume_hold.ts";
+import { nodeOfVolume } from "../../inventory/volume_items.ts";
+import { imageVolumeOf } from "../../wherry_api/storage/image_volumes.ts";
+import { localPathLocation } from "../../wherry_api/storage/local_path.ts";
+import type { VolumeCluster } from "../cluster.ts";
+import { whyNotPlaceable } from "../groups/placement.ts";
+import { checkStoppable, heldError, holdVolume, releaseHold } from "../hold/hold.ts";
+import { existingNode, pinnedNodeOf, readGroup, rejection, volumeArguments } from "./move_checks.ts";
+import { locationOf } from "./move_record.ts";
+import { inspectDirectory } from "./operations.ts";
+import { findNode, lastSegment, relocate } from "./relocate.ts";
+
+type Volume = Observed<PersistentVolume>;
+
+export interface AdoptOptions {
+  readonly nodeName: string;
+  /** Default: the volume's path, or else its directory name in the node's storage directory. */
+  readonly path?: string | undefined;
+  readonly allowEmpty?: boolean | undefined;
+  /** See `StopOptions.force`. */
+  readonly force?: boolean | undefined;
+  readonly report: (line: string) => void;
+}
+
+/** Resolves to the directory's path. No data is copied, changed or deleted. */
+export async function adoptDirectory(
+  cluster: VolumeCluster,
+  volumeName: string,
+  options: AdoptOptions,
+): Promise<string> {
+  const { client } = cluster;
+  const { nodeName, report } = options;
+  const volume = await client.get(persistentVolumeKind, { name: volumeName });
+  const [oldNode, oldPath] = [nodeOfVolume(volume), volume.spec.local?.path];
+  if (oldPath === undefined || volume.spec.volumeMode === "Block")
+    throw rejection(`volume "${volumeName}" is not a local directory, so it cannot adopt one`);
+  const dockerVolume = imageVolumeOf(volume)?.dockerVolume;
+  if (
+    dockerVolume !== undefined &&
+    options.path !== undefined &&
+    !options.path.replace(/\/+$/, "").endsWith(`/${dockerVolume}/_data`)
+  )
+    throw rejection(
+      `volume "${volumeName}" is the Docker volume ${dockerVolume}, so it can adopt only that volume's directory`,
+    );
+  const hold = holdOf(volume);
+  if (hold !== undefined && hold.operation !== "adopt") throw heldError(volumeName, hold);
+  await existingNode(client, nodeName);
+  const path = await chooseDirectory(cluster, volume, oldPath, options);
+  if (hold === undefined && oldNode === nodeName && oldPath === path) return path;
+  await checkUnshared(cluster, volumeName, nodeName, path);
+  const remaining = oldNode === undefined ? undefined : await findNode(client, oldNode);
+  if (remaining?.status.conditions?.some(({ type, status }) => type === "Ready" && status === "Unknown"))
+    throw rejection(
+      `the volume's node "${oldNode}" is unreachable, and may still run its pods. If that node is powered off or was renamed, run "wherry delete node ${oldNode}" first`,
+    );
+
+  await checkStoppable(client, volumeName, options.force);
+  const warnings = hold === undefined ? await checkGroup(cluster, volume, nodeName, path) : [];
+  const command = `wherry volume adopt ${volumeArguments(volume)}`;
+  const flags = `--node ${nodeName} --path ${shellWord(path)}${options.allowEmpty ? " --allow-empty" : ""}`;
+  const request = {
+    operation: "adopt",
+    reason: `it is adopting ${path} on node ${nodeName}`,
+    finish: `${command} ${flags}`,
+    cancel: `${command} --cancel`,
+    data: { nodeName, path },
+  };
+  await holdVolume(cluster, volumeName, request, { ...options, nodeName: remaining?.metadata.name });
+  await relocate(client, volumeName, { nodeName, path }, (current) => {
+    const { operation, data } = holdOf(current) ?? {};
+    return operation === "adopt" && data?.nodeName === nodeName && data.path === path;
+  });
+  // A pod that was assigned to the old node during the hold could never start there.
+  await holdVolume(cluster, volumeName, request, { ...options, nodeName: undefined });
+  await releaseHold(cluster, volumeName, "adopt");
+  if (localPathLocation(volume) !== undefined && lastSegment(path) !== lastSegment(oldPath))
+    report("the volume's reclaim policy is now Retain, because Wherry did not create this directory");
+  if (remaining !== undefined && (oldNode !== nodeName || oldPath !== path))
+    report(`nothing was deleted at the previous location, ${oldPath} on ${oldNode}`);
+  for (const warning of warnings) report(`Warning: ${warning}`);
+  return path;
+}
+
+/** Rejects if the pods could not run afterwards, although a move could bring them along. Returns warnings. */
+async function checkGroup(cluster: VolumeCluster, volume: Volume, nodeName: string, path: string): Promise<string[]> {
+  const group = await readGroup(cluster.client, volume);
+  const unfit = (await whyNotPlaceable(cluster, group, [nodeName], { ignoreCordon: true })).get(nodeName);
+  const warnings = unfit === undefined ? [] : [unfit];
+  for (const item of group.items.filter((each) => each.volume?.metadata.name !== volume.metadata.name)) {
+    const pinned = pinnedNodeOf(item) ?? nodeName;
+    const uses = `the same pods also use ${item.title}`;
+    if (pinned === nodeName) {
+      warnings.push(`${uses}. Check that its data is from the same instant as the adopted directory`);
+      continue;
+    }
+    const isMovable = item.volume !== undefined && (locationOf(item.volume) !== undefined || isReplicated(item.volume));
+    const canMove = isMovable && (await findNode(cluster.client, pinned)) !== undefined;
+    const verb = canMove ? "move" : "adopt";
+    const command =
+      item.volume && `wherry volume ${verb} ${volumeArguments(item.volume)} ${canMove ? "--to" : "--node"} ${nodeName}`;
+    // Otherwise a move would refuse: it needs this volume's data, and a free name for it on the target.
+    const isSplitting =
+      canMove &&
+      locationOf(volume)?.nodeName === pinned &&
+      lastSegment(path) !== lastSegment(volume.spec.local?.path ?? "");
+    if (isSplitting && (await hasData(cluster, volume)))
+      throw rejection(`${uses} on node "${pinned}", so they could not start. First move all of them: ${command}`);
+    warnings.push(`${uses} on node ${pinned}, and stay Pending${command ? ` until you run "${command}"` : ""}`);
+  }
+  return warnings;
+}
+
+async function hasData({ caller }: VolumeCluster, volume: Volume): Promise<boolean> {
+  const { nodeName = "", path } = locationOf(volume) ?? {};
+  const { state } = await caller.call(nodeName, inspectDirectory, { volumeName: volume.metadata.name, path });
+  return state === "data" || state === "empty";
+}
+
+const shellWord = (text: string) => (/^[\w./-]+$/.test(text) ? text : `'${text.replaceAll("'", "'\\''")}'`);
+
+async function chooseDirectory(
+  { caller }: VolumeCluster,
+  volume: Volume,
+  oldPath: string,
+  { nodeName, path: given, allowEmpty }: AdoptOptions,
+): Promise<string> {
+  const path = given?.replace(/\/+$/, "");
+  if (path !== undefined && (!/^(\/[^/]+)+$/.test(path) || /\/\.\.?(\/|$)/.test(path)))
+    throw rejection(`the path "${given}" must be absolute, below /, and without "." or ".."`);
+  // Without a path, the node describes the directory in its own storage directory.
+  const candidates = path !== undefined ? [path] : localPathLocation(volume) ? [oldPath, undefined] : [oldPath];
+  const found = await Promise.all(
+    candidates.map((each) => caller.call(nodeName, inspectDirectory, { volumeName: volume.metadata.name, path: each })),
+  );
+  if (found.some(({ containsStorage }) => containsStorage))
+    throw rejection(
+      `${path ?? oldPath} contains all volumes of node "${nodeName}". Give the directory of this one volume`,
+    );
+  const pathsWith = (wanted: string) => [
+    ...new Set(found.filter(({ state }) => state === wanted).map((one) => one.path)),
+  ];
+  const [[withData, another], [empty]] = [pathsWith("data"), pathsWith("empty")];
+  if (another !== undefined)
+    throw rejection(`node "${nodeName}" has both ${withData} and ${another}: choose one with --path`);
+  if (withData !== undefined) return withData;
+  if (empty !== undefined && allowEmpty) return empty;
+  if (empty !== undefined)
+    throw rejection(
+      `${empty} on node "${nodeName}" is empty. Check that its disk is mounted, or add --allow-empty to start without data`,
+    );
+  const tried = [...new Set(found.map((one) => one.path))].join(" or ");
+  throw rejection(`node "${nodeName}" has no directory ${tried}. Give the directory that has the data with --path`);
+}
+
+/** Two volumes in one directory would overwrite, and delete, each other's data. */
+async function checkUnshared({ client }: VolumeCluster, volumeName: string, nodeName: string, path: string) {
+  if (path.split("/").includes(".trash"))
+    throw rejection(`${path} is in the trash, where it will expire. Use "wherry undelete", or move it elsewhere first`);
+  for (const other of (await client.listAll(persistentVolumeKind)).items) {
+    const theirs = other.spec.local?.path;
+    if (other.metadata.name === volumeName || theirs === undefined || nodeOfVolume(other) !== nodeName) continue;
+    if (`${theirs}/`.startsWith(`${path}/`) || path.startsWith(`${theirs}/`))
+      throw rejection(`${path} overlaps ${theirs}, the directory of volume "${other.metadata.name}". Choose another`);
+  }
+}

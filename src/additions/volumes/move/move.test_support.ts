@@ -1,0 +1,165 @@
+/** The real control plane in virtual time, with two nodes whose directories are in memory. */
+import { Client } from "../../../client/client.ts";
+import { sleep } from "../../../env/clock.ts";
+import { type PersistentVolume, persistentVolumeKind } from "../../../kinds/core/persistent_volume.ts";
+import { persistentVolumeClaimKind } from "../../../kinds/core/persistent_volume_claim.ts";
+import { podKind } from "../../../kinds/core/pod.ts";
+import { componentIdentity, inProcessTransport } from "../../../server/api/in_process_transport.ts";
+import { startControlPlane } from "../../../sim/scenarios/control_plane.test_support.ts";
+import type { Simulation } from "../../../sim/simulation.ts";
+import { FakeNodes } from "../../rpc/nodes.test_support.ts";
+import { localPathClass, localPathVolume } from "../../wherry_api/storage/local_path.ts";
+import type { VolumeCluster } from "../cluster.ts";
+import { volumeUse } from "../hold/volume_use.ts";
+import { serveVolumeSizes } from "../listing/volume_sizes.ts";
+import type { Bytes, DirectoryCopies } from "./directory_copies.ts";
+import { NodeMoves } from "./node_moves.ts";
+
+/** A directory is one string. */
+export class MemoryDisk {
+  readonly directories = new Map<string, string>();
+  readonly trash: string[] = [];
+  freeBytes = 1e12;
+}
+
+function memoryCopies({ directories }: MemoryDisk): DirectoryCopies {
+  async function* archive(path: string): Bytes {
+    for (const character of directories.get(path) ?? "") yield new TextEncoder().encode(character);
+  }
+  return {
+    archive,
+    baseline: async (path) => ({ unchanged: () => archive(""), changes: () => archive(path) }),
+    summarize: async (path) => ({ entries: 1, digest: directories.get(path) ?? "missing" }),
+    async extract(path, chunks) {
+      for await (const chunk of chunks) directories.set(path, directories.get(path) + new TextDecoder().decode(chunk));
+    },
+    async prune(path, unchanged) {
+      await Array.fromAsync(unchanged);
+      directories.set(path, "");
+    },
+    sync: async () => {},
+    async rename(from, to) {
+      directories.set(to, directories.get(from) ?? "");
+      directories.delete(from);
+    },
+  };
+}
+
+export const dbPod = { namespace: "default", name: "db" };
+
+/** The claim "data" is on n1 with the contents "ledger", and the pod "db", which has no controller, uses it. */
+export async function startShop(sim: Simulation, restartPolicy = "Always") {
+  const plane = await startControlPlane(sim);
+  const { client, clock } = plane;
+  const run = <T>(work: Promise<T>) => clock.complete(work, 600_000);
+  const nodes = new FakeNodes(clock);
+  const disks = { n1: new MemoryDisk(), n2: new MemoryDisk() };
+  const stopN1 = await plane.addNode("n1");
+  await plane.addNode("n2");
+
+  const boot = (nodeName: "n1" | "n2") => {
+    nodes.stop(nodeName);
+    const disk = disks[nodeName];
+    const { directories } = disk;
+    const moves = new NodeMoves({
+      nodeName,
+      client,
+      clock,
+      log: sim.log,
+      caller: nodes.caller,
+      baseDirectory: `/${nodeName}`,
+      files: { kindOf: async (path) => (directories.has(path) ? "directory" : undefined) },
+      copies: async () => memoryCopies(disk),
+      directories: {
+        create: async (path) => void directories.set(path, ""),
+        remove: async (path) => void directories.delete(path),
+        move: () => Promise.reject(new Error("a move does not use this")),
+        removeEmpty: async () => false,
+        limit: async () => false,
+        freeBytes: async () => disk.freeBytes,
+        list: async (path) =>
+          directories.get(path)
+            ? ["file"]
+            : [...directories.keys()].flatMap((each) =>
+                each.startsWith(`${path}/`) ? each.slice(path.length + 1) : [],
+              ),
+      },
+      trash: {
+        async put({ path }) {
+          const data = directories.get(path);
+          if (data !== undefined) disk.trash.push(data);
+          return void directories.delete(path);
+        },
+      },
+    });
+    const handlers = nodes.node(nodeName);
+    moves.serve(handlers);
+    handlers.handle(volumeUse, async () => ({ isInUse: false }));
+    const usedBytes = async () => new Map([...directories].map(([path, data]) => [path, data.length]));
+    serveVolumeSizes(handlers, { usedBytes }, undefined);
+    return run(moves.removeStaging());
+  };
+  await boot("n1");
+  await boot("n2");
+
+  const claim = await run(
+    client.create(persistentVolumeClaimKind, {
+      metadata: { namespace: "default", name: "data" },
+      spec: {
+        accessModes: ["ReadWriteOnce"],
+        storageClassName: "local-path",
+        resources: { requests: { storage: "1Gi" } },
+      },
+    }),
+  );
+  const created: PersistentVolume = localPathVolume(claim, localPathClass, "n1", "/n1");
+  const { metadata, spec } = await run(client.create(persistentVolumeKind, created));
+  const path = spec.local?.path ?? "";
+  disks.n1.directories.set(path, "ledger");
+  const volumes = [{ name: "v", persistentVolumeClaim: { claimName: "data" } }];
+  const containers = [{ name: "db", image: "db:1" }];
+  await clock.advance(2000);
+  await run(client.create(podKind, { metadata: dbPod, spec: { restartPolicy, containers, volumes } }));
+
+  /** Waits until the pod runs, and returns its node. */
+  const podNode = async () => {
+    for (;;) {
+      const { spec, status } = await client.get(podKind, dbPod);
+      if (status.phase === "Running") return spec.nodeName;
+      await sleep(clock, 200);
+    }
+  };
+  await run(podNode());
+
+  /** A command that dies after so many requests have taken effect. `died` resolves at that moment. */
+  const mortal = (requests: number) => {
+    const { promise: died, resolve } = Promise.withResolvers<"died">();
+    let left = requests;
+    const counted = async <T>(work: Promise<T>): Promise<T> => {
+      await work.catch(() => undefined);
+      if (--left > 0) return work;
+      resolve("died");
+      return new Promise(() => {});
+    };
+    const transport = inProcessTransport(plane.core, componentIdentity("cli", "system:masters"), "cli");
+    const cluster: VolumeCluster = {
+      clock,
+      client: new Client({
+        watch: transport.watch,
+        // A read changes nothing, so dying after it equals dying before it.
+        send: (call) =>
+          call.verb === "get" || call.verb === "list" ? transport.send(call) : counted(transport.send(call)),
+      }),
+      caller: { ...nodes.adminCaller, call: (...call) => counted(nodes.adminCaller.call(...call)) },
+    };
+    return { cluster, died };
+  };
+
+  return {
+    cluster: { client, clock, caller: nodes.adminCaller },
+    name: metadata.name,
+    volume: () => run(client.get(persistentVolumeKind, metadata)),
+    podNode: () => run(podNode()),
+    ...{ client, clock, nodes, disks, path, run, boot, mortal, stopN1 },
+  };
+}

@@ -1,0 +1,277 @@
+/** Moves a volume and the rest of its group to another node. The steps and their failures are in DESIGN.md. */
+
+import type { Client } from "../../../client/client.ts";
+import { describeError } from "../../../env/log.ts";
+import { type PersistentVolume, persistentVolumeKind } from "../../../kinds/core/persistent_volume.ts";
+import { podKind } from "../../../kinds/core/pod.ts";
+import type { Observed } from "../../../kinds/kind.ts";
+import { isConflict, isNotFound } from "../../../kinds/meta/status_error.ts";
+import { isReplicated } from "../../../kinds/storage/replicated.ts";
+import { holdOf } from "../../../kinds/storage/volume_hold.ts";
+import { formatBytes } from "../../../lib/byte_size.ts";
+import { nodeOfVolume } from "../../inventory/volume_items.ts";
+import {
+  composeServiceOf,
+  imageVolumeOf,
+  isSameService,
+  lastPodAnnotation,
+} from "../../wherry_api/storage/image_volumes.ts";
+import type { VolumeCluster } from "../cluster.ts";
+import { releaseGroup, takeGroupHold } from "../hold/group_hold.ts";
+import { checkStoppable, heldError, stopGroupPods, updateHold } from "../hold/hold.ts";
+import { cancelSwitchover, prepareStandby, switchOver } from "../replication/switchover.ts";
+import { checkDirectories, checkGroupFits, readGroup, rejection, volumeArguments } from "./move_checks.ts";
+import { locationOf, type MoveRecord, moveRecordOf } from "./move_record.ts";
+import { copyLive, copyRest, discardCopy } from "./operations.ts";
+import { relocate } from "./relocate.ts";
+
+type Volume = Observed<PersistentVolume>;
+
+export interface MoveOptions {
+  /** See `StopOptions.force`. */
+  readonly force?: boolean | undefined;
+  readonly report: (line: string) => void;
+  /** Called during the first pass. */
+  readonly onProgress?: ((bytes: number, totalBytes: number) => void) | undefined;
+}
+
+/** A local member whose hold records its move. */
+interface Moving extends MoveRecord {
+  readonly volumeName: string;
+}
+
+/** Resolves to false if the group was already on that node. If a move to it was interrupted, this finishes it. */
+export async function moveVolume(
+  cluster: VolumeCluster,
+  volumeName: string,
+  to: string,
+  options: MoveOptions,
+): Promise<boolean> {
+  const { client, clock } = cluster;
+  const { report, force } = options;
+  const { volume, group, members } = await readMembers(client, volumeName);
+  if (!isReplicated(volume) && locationOf(volume) === undefined)
+    throw rejection(
+      `volume "${volumeName}" is neither a local-path nor a replicated volume. If it is a local volume that you created, copy its directory yourself and run "wherry volume adopt"`,
+    );
+  for (const member of members) {
+    const [hold, move] = [holdOf(member), moveRecordOf(member)];
+    // A switchover has its own rules for holds.
+    if (hold !== undefined && !isReplicated(member) && (move?.to !== to || move.cancelled))
+      throw heldError(member.metadata.name, hold);
+  }
+  const held = movingOf(members);
+  const elsewhere = members.filter((member) => (nodeOfVolume(member) ?? to) !== to);
+  const replicated = elsewhere.filter(isReplicated);
+  const unheld = elsewhere.filter((member) => locationOf(member) !== undefined && holdOf(member) === undefined);
+  const switchHolders = async () => {
+    // One call moves all of them, and reports those that the user did not name.
+    const named = isReplicated(volume) ? volume : replicated[0];
+    if (named !== undefined) await switchOver(cluster, named.metadata.name, to, { force, onProgress: report });
+  };
+  if (held.length === 0 && unheld.length + replicated.length === 0)
+    return isReplicated(volume) && switchOver(cluster, volumeName, to, { force, onProgress: report });
+  const [interrupted] = held;
+  if (interrupted === undefined) await checkGroupFits(cluster, group, to);
+  else report(`continuing the interrupted move from ${interrupted.from} to ${to}`);
+  if (held.length + unheld.length === 0) return switchHolders().then(() => true);
+
+  for (const member of [...unheld, ...replicated]) {
+    const { name, deletionTimestamp } = member.metadata;
+    if (deletionTimestamp !== undefined) throw rejection(`volume "${name}" is being deleted`);
+    const hold = holdOf(member);
+    if (hold !== undefined) throw heldError(name, hold);
+    await checkStoppable(client, name, force);
+  }
+  const transfers = await checkDirectories(cluster, unheld, to);
+  const along = elsewhere
+    .filter((member) => member !== volume)
+    .map(({ spec, metadata }) => spec.claimRef?.name ?? metadata.name);
+  if (along.length > 0) report(`also moving ${along.join(", ")}, which the same pods use`);
+  // The full copy is sent now, while the pods still run.
+  const [standbyFor] = interrupted === undefined ? replicated : [];
+  if (standbyFor !== undefined) await prepareStandby(cluster, standbyFor.metadata.name, to, { onProgress: report });
+  const attempt = `${volume.metadata.resourceVersion}-${clock.now()}`;
+  for (const { volumeName, from, usedBytes } of transfers) {
+    report(`copying ${formatBytes(usedBytes)} from ${from} to ${to} while the pods run`);
+    const onProgress = ({ bytes }: { readonly bytes: number }) => options.onProgress?.(bytes, usedBytes);
+    await cluster.caller.call(to, copyLive, { volumeName, id: attempt }, { onProgress });
+  }
+
+  const common = {
+    to,
+    volumes: members.map(({ metadata }) => metadata.name).join(","),
+    id: interrupted?.id ?? attempt,
+  };
+  const added = transfers.map(({ usedBytes: _, ...transfer }) => ({ ...transfer, ...common }));
+  await hold(cluster, added, `wherry volume move ${volumeArguments(volume)}`);
+  const moving = [...held, ...added];
+  try {
+    const switched = members.filter((member) => !elsewhere.includes(member)).map(({ metadata }) => metadata.name);
+    await switchDirectories(
+      cluster,
+      moving.filter((each) => !switched.includes(each.volumeName)),
+      attempt,
+      options,
+    );
+    await switchHolders();
+  } catch (error) {
+    const outcome = await cancelMove(cluster, volumeName, options).then(
+      () =>
+        `The move was cancelled, and the volume stays on node "${nodeOfVolume(volume) === to ? to : (moving[0]?.from ?? "")}"`,
+      () => "The volume may still be held: run this command again to finish the move, or use --cancel",
+    );
+    throw new Error(`cannot move volume "${volumeName}": ${describeError(error)}. ${outcome}`);
+  }
+  await finish(cluster, moving, options);
+  return true;
+}
+
+/** The group's volumes. A pod without a controller exists only in a hold, so an interrupted move also names them. */
+async function readMembers(client: Client, volumeName: string) {
+  const group = await readGroup(client, await client.get(persistentVolumeKind, { name: volumeName }));
+  const names = new Set([volumeName, ...group.items.flatMap(({ volume }) => volume?.metadata.name ?? [])]);
+  const { items } = await client.listAll(persistentVolumeKind);
+  for (const other of items) {
+    const listed = moveRecordOf(other)?.volumes?.split(",") ?? [];
+    if (listed.some((name) => names.has(name))) for (const name of listed) names.add(name);
+  }
+  const members = items.filter(({ metadata }) => names.has(metadata.name));
+  const volume = members.find(({ metadata }) => metadata.name === volumeName);
+  if (volume === undefined) throw rejection(`volume "${volumeName}" no longer exists`);
+  return { volume, group, members };
+}
+
+const movingOf = (members: readonly Volume[]): Moving[] =>
+  members.flatMap((member) => {
+    const move = moveRecordOf(member);
+    return move === undefined ? [] : [{ ...move, volumeName: member.metadata.name }];
+  });
+
+const namesOf = (moving: readonly Moving[]) => moving.map(({ volumeName }) => volumeName);
+
+async function hold(cluster: VolumeCluster, moving: readonly Required<Omit<Moving, "cancelled">>[], command: string) {
+  const requests = moving.map(({ volumeName, ...data }) => {
+    const reason = `it is moving from node ${data.from} to node ${data.to}`;
+    const commands = { finish: `${command} --to ${data.to}`, cancel: `${command} --cancel` };
+    return { volumeName, request: { operation: "move", reason, ...commands, data: data as Record<string, string> } };
+  });
+  await takeGroupHold(cluster, requests);
+  for (const { volumeName, from, fromPath } of moving) {
+    const now = locationOf(await cluster.client.get(persistentVolumeKind, { name: volumeName }));
+    if (now?.nodeName === from && now.path === fromPath) continue;
+    await releaseGroup(cluster, namesOf(moving), "move");
+    throw rejection(`another command relocated volume "${volumeName}" during the copy; run this command again`);
+  }
+}
+
+/** Runs while the volumes are held. No volume is switched before the target has a verified copy of each. */
+async function switchDirectories(cluster: VolumeCluster, moving: readonly Moving[], id: string, options: MoveOptions) {
+  await stopGroupPods(
+    cluster,
+    moving.map(({ volumeName, from }) => ({ volumeName, nodeName: from })),
+    options,
+  );
+  for (const { volumeName, to } of moving) {
+    const { bytes } = await cluster.caller.call(to, copyRest, { volumeName, id });
+    options.report(`copied the remaining ${formatBytes(bytes)} and verified the copy`);
+  }
+  for (const { volumeName, to, toPath } of moving)
+    await relocate(cluster.client, volumeName, { nodeName: to, path: toPath }, (volume) => {
+      const current = moveRecordOf(volume);
+      return current?.to === to && !current.cancelled;
+    });
+}
+
+async function finish(cluster: VolumeCluster, moving: readonly Moving[], options: MoveOptions): Promise<void> {
+  await stopMisplacedPods(cluster, moving, options);
+  for (const { volumeName, from, fromPath } of moving) await discard(cluster, volumeName, from, fromPath, options);
+  await releaseGroup(cluster, namesOf(moving), "move");
+}
+
+/** A pod that was assigned to a node during the hold could not start there, or would get an empty image volume. */
+async function stopMisplacedPods(cluster: VolumeCluster, moving: readonly Moving[], options: MoveOptions) {
+  const { client } = cluster;
+  await stopGroupPods(
+    cluster,
+    moving.map(({ volumeName }) => ({ volumeName, nodeName: undefined })),
+    options,
+  );
+  const { items: volumes } = await client.listAll(persistentVolumeKind);
+  const users = new Set(volumes.map(({ metadata }) => metadata.annotations?.[lastPodAnnotation]));
+  for (const volume of volumes.filter(({ metadata }) => namesOf(moving).includes(metadata.name))) {
+    const image = imageVolumeOf(volume);
+    if (image === undefined) continue;
+    for (const pod of (await client.listAll(podKind, { namespace: image.namespace })).items) {
+      const { metadata, spec } = pod;
+      const isMisplaced = spec.nodeName && spec.nodeName !== image.node && !users.has(metadata.uid);
+      if (!isMisplaced || !isSameService(composeServiceOf(pod), image)) continue;
+      await client.delete(podKind, metadata, { preconditions: { uid: metadata.uid } }).catch((error: unknown) => {
+        if (!isNotFound(error) && !isConflict(error)) throw error;
+      });
+    }
+  }
+}
+
+/** Resolves to false if the group is not being moved. Rejects if all of it has already switched to the target. */
+export async function cancelMove(cluster: VolumeCluster, volumeName: string, options: MoveOptions): Promise<boolean> {
+  const { client } = cluster;
+  let wasSwitching = false;
+  for (const { metadata } of (await readMembers(client, volumeName)).members.filter(isReplicated))
+    if (await cancelSwitchover(cluster, metadata.name)) wasSwitching = true;
+  const { volume, members } = await readMembers(client, volumeName);
+  const moving = movingOf(members);
+  const [first] = moving;
+  if (first === undefined) {
+    const other = holdOf(volume);
+    if (other !== undefined && !wasSwitching) throw heldError(volumeName, other);
+    return wasSwitching;
+  }
+  const isSwitched = (name: string) =>
+    members.some((member) => member.metadata.name === name && (nodeOfVolume(member) ?? first.to) === first.to);
+  const tooLate = () =>
+    rejection(
+      `volume "${volumeName}" is already on node "${first.to}": finish the move with "${members.map(holdOf).find(Boolean)?.finish}"`,
+    );
+  const planned = first.volumes?.split(",") ?? namesOf(moving);
+  const isWaiting = members.some(({ metadata: { name } }) => planned.includes(name) && !isSwitched(name));
+  if (!isWaiting && !moving.some(({ cancelled }) => cancelled)) throw tooLate();
+
+  // Members that have not switched are marked first. From then on, no other command can finish the move.
+  const ordered = moving.toSorted((a, b) => Number(isSwitched(a.volumeName)) - Number(isSwitched(b.volumeName)));
+  for (const { volumeName: name } of ordered)
+    await updateHold(client, name, (hold, latest) => {
+      const move = moveRecordOf(latest);
+      if (hold === undefined || move === undefined)
+        throw rejection(`another command changed the hold on volume "${name}"`);
+      if (move.cancelled) return hold;
+      if (name === ordered[0]?.volumeName && !isSwitched(name) && nodeOfVolume(latest) === move.to) throw tooLate();
+      const { cancel = hold.finish, ...rest } = hold;
+      const reason = `its move to node ${move.to} is being cancelled`;
+      return { ...rest, reason, finish: cancel, data: { ...hold.data, cancelled: "true" } };
+    });
+  const switched: Moving[] = [];
+  for (const each of moving) {
+    if (nodeOfVolume(await client.get(persistentVolumeKind, { name: each.volumeName })) !== each.to) continue;
+    const source = { nodeName: each.from, path: each.fromPath };
+    await relocate(client, each.volumeName, source, (latest) => moveRecordOf(latest)?.cancelled !== undefined);
+    switched.push(each);
+  }
+  if (switched.length > 0) await stopMisplacedPods(cluster, switched, options);
+  for (const { volumeName: name, to, toPath } of moving) await discard(cluster, name, to, toPath, options);
+  await releaseGroup(cluster, namesOf(moving), "move");
+  return true;
+}
+
+/** A copy that stays behind only takes space, which is no reason to keep the pods stopped. */
+async function discard(
+  { caller }: VolumeCluster,
+  volumeName: string,
+  nodeName: string,
+  path: string,
+  { report }: MoveOptions,
+): Promise<void> {
+  await caller.call(nodeName, discardCopy, { volumeName }).catch((error: unknown) => {
+    report(`Warning: an unused copy may remain at ${path} on ${nodeName}: ${describeError(error)}`);
+  });
+}

@@ -1,0 +1,119 @@
+/** The checks that run before a move or an adoption changes anything. */
+import type { Client } from "../../../client/client.ts";
+import type { Node } from "../../../kinds/core/node.ts";
+import type { PersistentVolume } from "../../../kinds/core/persistent_volume.ts";
+import type { Observed } from "../../../kinds/kind.ts";
+import { isReplicated } from "../../../kinds/storage/replicated.ts";
+import { formatBytes } from "../../../lib/byte_size.ts";
+import { type Group, groupOfVolume, takeInventory } from "../../inventory/inventory.ts";
+import type { Item } from "../../inventory/item.ts";
+import { nodeOfVolume } from "../../inventory/volume_items.ts";
+import { imageVolumeOf } from "../../wherry_api/storage/image_volumes.ts";
+import type { VolumeCluster } from "../cluster.ts";
+import { whyNotPlaceable } from "../groups/placement.ts";
+import { readInventoryInput } from "../groups/read_inventory.ts";
+import { volumeSizes } from "../listing/volume_sizes.ts";
+import { parentOf } from "../paths.ts";
+import { locationOf } from "./move_record.ts";
+import { inspectDirectory } from "./operations.ts";
+import { findNode } from "./relocate.ts";
+
+type Volume = Observed<PersistentVolume>;
+
+/** The target keeps this much free, so that the copy does not fill the disk under the store and other pods. */
+const reserveBytes = 200e6;
+
+export const rejection = (message: string): Error => new Error(message);
+
+/** The volume as the arguments of a command: "data -n shop", or "pv/NAME" if it has no claim. */
+export function volumeArguments({ metadata, spec: { claimRef }, status }: Volume): string {
+  return status.phase === "Bound" && claimRef ? `${claimRef.name} -n ${claimRef.namespace}` : `pv/${metadata.name}`;
+}
+
+export async function existingNode(client: Client, name: string): Promise<Observed<Node>> {
+  const node = await findNode(client, name);
+  if (node === undefined) throw rejection(`there is no node "${name}"; "wherry get nodes" lists the nodes`);
+  return node;
+}
+
+/** Empty for a volume that never had a claim. */
+export async function readGroup(client: Client, volume: Volume): Promise<Pick<Group, "items" | "workloads">> {
+  const namespace = volume.spec.claimRef?.namespace;
+  const items = namespace ? takeInventory(await readInventoryInput(client, namespace)) : [];
+  return groupOfVolume(items, volume.metadata.name) ?? { items: [], workloads: [] };
+}
+
+/** The node that the item ties its pods to. Undefined for storage that every node can reach. */
+export const pinnedNodeOf = ({ volume, node }: Item): string | undefined =>
+  volume === undefined ? node : nodeOfVolume(volume);
+
+/** Rejects unless the scheduler would run the group's workloads on the node, and every member can go there. */
+export async function checkGroupFits(
+  cluster: VolumeCluster,
+  group: Pick<Group, "items" | "workloads">,
+  nodeName: string,
+) {
+  const node = await existingNode(cluster.client, nodeName);
+  for (const item of group.items) {
+    const { volume, title } = item;
+    const pinned = pinnedNodeOf(item) ?? nodeName;
+    if (pinned === nodeName || (volume !== undefined && (locationOf(volume) || isReplicated(volume)))) continue;
+    const advice =
+      volume === undefined
+        ? "Turn it into a named volume or a claim first"
+        : `Copy its directory, and run "wherry volume adopt ${volumeArguments(volume)} --node ${nodeName}" first`;
+    throw rejection(`the same pods also use ${title} on node "${pinned}", which Wherry cannot move. ${advice}`);
+  }
+  if (group.workloads.length === 0) return;
+  if (node.spec.unschedulable)
+    throw rejection(`node "${nodeName}" is cordoned, so no pod could start there: run "wherry uncordon ${nodeName}"`);
+  const reason = (await whyNotPlaceable(cluster, group, [nodeName])).get(nodeName);
+  if (reason !== undefined) throw rejection(`${reason}. Change that first, or choose another node`);
+}
+
+export interface Transfer {
+  readonly volumeName: string;
+  readonly from: string;
+  readonly fromPath: string;
+  readonly toPath: string;
+  readonly usedBytes: number;
+}
+
+/** Rejects unless the sources have the data, and the target has space for all of it and no such directories. */
+export async function checkDirectories(
+  { caller }: VolumeCluster,
+  volumes: readonly Volume[],
+  to: string,
+): Promise<Transfer[]> {
+  const transfers: Transfer[] = [];
+  /** By the directory that contains the targets, which stands for their file system. */
+  const needed = new Map<string, number>();
+  for (const volume of volumes) {
+    const { name: volumeName } = volume.metadata;
+    const { nodeName: from = "", path: fromPath = "" } = locationOf(volume) ?? {};
+    const [sizes, target] = await Promise.all([
+      caller.call(from, volumeSizes, { volumes: [{ name: volumeName, path: fromPath }] }),
+      caller.call(to, inspectDirectory, { volumeName }),
+    ]);
+    const usedBytes = sizes[volumeName];
+    if (usedBytes === undefined)
+      throw rejection(
+        `the directory ${fromPath} is missing or unreadable on node "${from}". If the data is elsewhere, use "wherry volume adopt"`,
+      );
+    const isImageVolume = imageVolumeOf(volume) !== undefined;
+    if (target.state !== "missing" && !(isImageVolume && target.state === "empty"))
+      throw rejection(
+        `${target.path} already exists on node "${to}". Rename it there, or use it as the volume's data with "wherry volume adopt"`,
+      );
+    const base = isImageVolume ? "docker" : parentOf(target.path);
+    const bytes = (needed.get(base) ?? 0) + usedBytes;
+    needed.set(base, bytes);
+    if (target.freeBytes < bytes + reserveBytes)
+      throw rejection(
+        `node "${to}" has ${formatBytes(target.freeBytes)} free for ${target.path}, but the move needs ` +
+          `${formatBytes(bytes)} and a reserve of ${formatBytes(reserveBytes)}. Free some space there, or choose another node`,
+      );
+    transfers.push({ volumeName, from, fromPath, toPath: target.path, usedBytes });
+  }
+  return transfers;
+}

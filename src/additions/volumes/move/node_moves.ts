@@ -1,0 +1,329 @@
+/** A node's side of a move: it serves the data as the source, and stages and verifies it as the target. */
+
+import type { Client } from "../../../client/client.ts";
+import type { Clock, Timer } from "../../../env/clock.ts";
+import { describeError, type Log } from "../../../env/log.ts";
+import { type PersistentVolume, persistentVolumeKind } from "../../../kinds/core/persistent_volume.ts";
+import type { Observed } from "../../../kinds/kind.ts";
+import { integerValue, parseQuantity } from "../../../kinds/machinery/quantity.ts";
+import { StatusError } from "../../../kinds/meta/status_error.ts";
+import { storageClassKind } from "../../../kinds/storage/storage_class.ts";
+import { KeyedMutex } from "../../../node/csi/keyed_mutex.ts";
+import type { PodFiles } from "../../../node/host.ts";
+import type { DockerVolumes } from "../../../node/image_volumes/docker_volumes.ts";
+import type { StorageDirectories } from "../../../node/local_path/storage_directories.ts";
+import type { NodeCaller, OperationContext, OperationHandlers } from "../../rpc/operation.ts";
+import { imageVolumeOf } from "../../wherry_api/storage/image_volumes.ts";
+import { parentOf } from "../paths.ts";
+import type { Trash } from "../trash/trash.ts";
+import type { Baseline, Bytes, DirectoryCopies } from "./directory_copies.ts";
+import { locationOf, moveRecordOf } from "./move_record.ts";
+import {
+  type Copied,
+  copyLive,
+  copyRest,
+  discardCopy,
+  type Inspection,
+  inspectDirectory,
+  type Part,
+  readVolume,
+  summarizeVolume,
+} from "./operations.ts";
+import { relocated } from "./relocate.ts";
+
+export interface NodeMovesOptions {
+  readonly nodeName: string;
+  /** Where this node provisions the volumes of classes without `nodePath`. */
+  readonly baseDirectory: string;
+  readonly client: Client;
+  readonly caller: NodeCaller;
+  readonly clock: Clock;
+  readonly log: Log;
+  readonly files: Pick<PodFiles, "kindOf">;
+  readonly directories: StorageDirectories;
+  /** Loaded on first use. */
+  readonly copies: () => Promise<DirectoryCopies>;
+  readonly trash: Pick<Trash, "put">;
+  /** Absent if the runtime has no volumes. */
+  readonly docker?: Pick<DockerVolumes, "exists" | "ensure" | "remove"> | undefined;
+}
+
+type Volume = Observed<PersistentVolume>;
+interface Attempt {
+  readonly volumeName: string;
+  readonly id: string;
+}
+
+const stagingPrefix = ".move-";
+const reportEveryMs = 500;
+/** A first pass that no second pass follows is forgotten after this time. */
+const abandonAfterMs = 3_600_000;
+
+const rejection = (message: string) => new StatusError(409, "MoveRefused", message);
+
+/** Beside the directory. For an image volume it is in Docker's root, because Docker owns everything in `volumes`. */
+function stagingOf(path: string, volume: Volume): string {
+  const base = imageVolumeOf(volume) === undefined ? parentOf(path) : parentOf(parentOf(parentOf(path)));
+  return `${base}/${stagingPrefix}${volume.metadata.name}`;
+}
+
+export class NodeMoves {
+  readonly #options: NodeMovesOptions;
+  /** By volume name: work on the target's directories runs one at a time. */
+  readonly #mutex = new KeyedMutex();
+  /** On the source, by volume name. */
+  readonly #baselines = new Map<string, { readonly id: string; readonly baseline: Baseline; timer?: Timer }>();
+  /** On the target, by volume name: the attempt whose first pass is complete in the staging directory. */
+  readonly #staged = new Map<string, { readonly id: string; readonly timer: Timer }>();
+
+  constructor(options: NodeMovesOptions) {
+    this.#options = options;
+  }
+
+  serve(handlers: OperationHandlers): void {
+    const mutex = this.#mutex;
+    handlers.handle(inspectDirectory, async ({ volumeName, path }) =>
+      this.#inspect(path ?? (await this.#ownPath(await this.#volume(volumeName)))),
+    );
+    handlers.handle(copyLive, (attempt, context) =>
+      mutex.run(attempt.volumeName, () => this.#copyLive(attempt, context)),
+    );
+    handlers.handle(copyRest, (attempt, context) =>
+      mutex.run(attempt.volumeName, () => this.#copyRest(attempt, context)),
+    );
+    handlers.handle(discardCopy, ({ volumeName }) => mutex.run(volumeName, () => this.#discard(volumeName)));
+    handlers.serve(readVolume, async (request, signal) => this.#read(request, signal));
+    handlers.handle(summarizeVolume, async ({ volumeName }, { signal }) =>
+      (await this.#options.copies()).summarize(await this.#sourcePath(volumeName), signal),
+    );
+  }
+
+  /** Removes the partial copies that a crash left. They are never resumed, and the source still has the data. */
+  async removeStaging(): Promise<void> {
+    const { client, directories, baseDirectory } = this.#options;
+    const classes = (await client.list(storageClassKind)).items;
+    for (const base of new Set([baseDirectory, ...classes.flatMap(({ parameters }) => parameters?.nodePath ?? [])]))
+      for (const name of (await directories.list(base)).filter((each) => each.startsWith(`${stagingPrefix}pvc-`))) {
+        const volumeName = name.slice(stagingPrefix.length);
+        await this.#mutex.run(volumeName, async () => {
+          if (!this.#staged.has(volumeName)) await directories.remove(`${base}/${name}`);
+        });
+      }
+  }
+
+  #volume(name: string): Promise<Volume> {
+    return this.#options.client.get(persistentVolumeKind, { name });
+  }
+
+  #locationOf(volume: Volume) {
+    const location = locationOf(volume);
+    if (location === undefined)
+      throw rejection(`volume "${volume.metadata.name}" is neither a local-path volume nor an image volume`);
+    return location;
+  }
+
+  /** The directory that the provisioner would have created on this node. */
+  async #ownPath(volume: Volume): Promise<string> {
+    const { client, baseDirectory } = this.#options;
+    const { path } = this.#locationOf(volume);
+    const image = imageVolumeOf(volume);
+    if (image !== undefined) return this.#dockerPath(image.dockerVolume);
+    const { items } = await client.list(storageClassKind);
+    const storageClass = items.find(({ metadata }) => metadata.name === volume.spec.storageClassName);
+    return (storageClass?.parameters?.nodePath ?? baseDirectory) + path.slice(path.lastIndexOf("/"));
+  }
+
+  /** Docker reports a volume's directory only if the volume exists, so a missing one is created for a moment. */
+  async #dockerPath(name: string): Promise<string> {
+    const { docker, directories, nodeName } = this.#options;
+    if (docker === undefined) throw rejection(`node "${nodeName}" has no Docker volumes`);
+    const isNew = !(await docker.exists(name));
+    const path = await docker.ensure(name);
+    // Docker adopts any data that it finds in a new volume's directory.
+    if (isNew && (await directories.list(path)).length === 0) await docker.remove(name);
+    return path;
+  }
+
+  async #inspect(path: string): Promise<Inspection> {
+    const { files, directories, baseDirectory } = this.#options;
+    const known = { path, containsStorage: `${baseDirectory}/`.startsWith(`${path}/`) };
+    const kind = await files.kindOf(path);
+    if (kind !== undefined && kind !== "directory") return { ...known, state: "notDirectory", freeBytes: 0 };
+    const freeBytes = await directories.freeBytes(path);
+    if (kind === undefined) return { ...known, state: "missing", freeBytes };
+    const hasData = (await directories.list(path)).some((name) => name !== "lost+found");
+    return { ...known, state: hasData ? "data" : "empty", freeBytes };
+  }
+
+  async #sourcePath(volumeName: string): Promise<string> {
+    const { nodeName, path } = this.#locationOf(await this.#volume(volumeName));
+    if (nodeName !== this.#options.nodeName) throw rejection(`volume "${volumeName}" is now on node "${nodeName}"`);
+    if ((await this.#options.files.kindOf(path)) === "directory") return path;
+    throw rejection(`the directory ${path} of volume "${volumeName}" is missing on node "${nodeName}"`);
+  }
+
+  async *#read({ volumeName, id, part }: Attempt & { readonly part: Part }, signal: AbortSignal): Bytes {
+    const copies = await this.#options.copies();
+    const path = await this.#sourcePath(volumeName);
+    const forget = () => {
+      this.#baselines.get(volumeName)?.timer?.cancel();
+      this.#baselines.delete(volumeName);
+    };
+    const known = this.#baselines.get(volumeName);
+    if (part === "live") {
+      const baseline = await copies.baseline(path, signal);
+      yield* copies.archive(path, true, signal);
+      forget();
+      this.#baselines.set(volumeName, { id, baseline, timer: this.#options.clock.schedule(abandonAfterMs, forget) });
+    } else if (part === "all") {
+      forget();
+      yield* copies.archive(path, false, signal);
+    } else if (known?.id !== id) throw rejection("the source no longer has the state of the first pass");
+    else if (part === "unchanged") yield* known.baseline.unchanged(signal);
+    else {
+      forget();
+      yield* known.baseline.changes(signal);
+    }
+  }
+
+  /** Returns a function that downloads a part from the source, and reports the total number of bytes. */
+  #downloader(source: string, attempt: Attempt, { signal, report }: OperationContext<Copied>) {
+    const { caller, clock } = this.#options;
+    const copied = { bytes: 0 };
+    let reportedMs = clock.monotonicMs();
+    async function* download(part: Part): Bytes {
+      for await (const chunk of await caller.stream(source, readVolume, { ...attempt, part }, signal)) {
+        yield chunk;
+        copied.bytes += chunk.length;
+        if (clock.monotonicMs() - reportedMs < reportEveryMs) continue;
+        reportedMs = clock.monotonicMs();
+        report({ ...copied });
+      }
+    }
+    return { download, copied };
+  }
+
+  async #clearStaging(volumeName: string, staging: string): Promise<void> {
+    this.#staged.get(volumeName)?.timer.cancel();
+    this.#staged.delete(volumeName);
+    await this.#options.directories.remove(staging);
+  }
+
+  async #newStaging({ metadata, spec }: Volume, staging: string): Promise<void> {
+    const { directories } = this.#options;
+    await this.#clearStaging(metadata.name, staging);
+    await directories.create(staging);
+    // An image volume's capacity is nominal.
+    if (imageVolumeOf({ metadata }) !== undefined) return;
+    await directories.limit(staging, integerValue(parseQuantity(spec.capacity?.storage ?? "0")));
+  }
+
+  async #copyLive(attempt: Attempt, context: OperationContext<Copied>): Promise<Copied> {
+    const { volumeName, id } = attempt;
+    const { clock, log } = this.#options;
+    const copies = await this.#options.copies();
+    const volume = await this.#volume(volumeName);
+    const staging = stagingOf(await this.#ownPath(volume), volume);
+    const { download, copied } = this.#downloader(this.#locationOf(volume).nodeName, attempt, context);
+    try {
+      await this.#newStaging(volume, staging);
+      await copies.extract(staging, download("live"), context.signal);
+      // Now rather than while the pods are stopped.
+      await copies.sync(staging, context.signal);
+    } catch (error) {
+      await this.#clearStaging(volumeName, staging);
+      throw error;
+    }
+    const abandon = () =>
+      this.#mutex
+        .run(volumeName, async () => {
+          if (this.#staged.get(volumeName)?.id === id) await this.#clearStaging(volumeName, staging);
+        })
+        .catch((error: unknown) => log.warn("cannot remove a partial copy", { staging, error: describeError(error) }));
+    this.#staged.set(volumeName, { id, timer: clock.schedule(abandonAfterMs, abandon) });
+    return copied;
+  }
+
+  async #copyRest(attempt: Attempt, context: OperationContext<Copied>): Promise<Copied> {
+    const { volumeName, id } = attempt;
+    const { signal } = context;
+    const { nodeName, caller, directories, docker, log } = this.#options;
+    const copies = await this.#options.copies();
+    const volume = await this.#volume(volumeName);
+    const move = moveRecordOf(volume);
+    if (move?.to !== nodeName || move.cancelled || move.toPath !== (await this.#ownPath(volume)))
+      throw rejection(`volume "${volumeName}" is not held for a move to node "${nodeName}"`);
+    const staging = stagingOf(move.toPath, volume);
+    const { download, copied } = this.#downloader(move.from, attempt, context);
+    const verify = async (path: string) => {
+      const [theirs, ours] = await Promise.all([
+        caller.call(move.from, summarizeVolume, { volumeName }, { signal }),
+        copies.summarize(path, signal),
+      ]);
+      if (theirs.digest === ours.digest) return;
+      throw rejection(
+        `the copy ${path} on node "${nodeName}" (${ours.entries} entries) differs from the volume (${theirs.entries} ` +
+          "entries). Check that no process on the host writes to the volume, and that both file systems support owners and modes",
+      );
+    };
+    const copyChanges = async () => {
+      try {
+        await copies.prune(staging, download("unchanged"), signal);
+        await copies.extract(staging, download("changes"), signal);
+        await verify(staging);
+        return true;
+      } catch (error) {
+        if (signal.aborted || (error instanceof StatusError && error.code === 503)) throw error;
+        log.warn("cannot copy only the changes of a volume; copying all of it", {
+          volume: volumeName,
+          error: describeError(error),
+        });
+        return false;
+      }
+    };
+    try {
+      // An interrupted command got as far as the rename, and the volume has been held since.
+      const dockerVolume = imageVolumeOf(volume)?.dockerVolume;
+      const { state } = await this.#inspect(move.toPath);
+      if (state !== "missing" && (state !== "empty" || dockerVolume === undefined)) await verify(move.toPath);
+      else {
+        if (this.#staged.get(volumeName)?.id !== id || !(await copyChanges())) {
+          await this.#newStaging(volume, staging);
+          await copies.extract(staging, download("all"), signal);
+          await verify(staging);
+        }
+        await copies.sync(staging, signal);
+        if (dockerVolume !== undefined) {
+          await docker?.ensure(dockerVolume);
+          await directories.removeEmpty(move.toPath);
+        }
+        await copies.rename(staging, move.toPath);
+      }
+      return copied;
+    } finally {
+      await this.#clearStaging(volumeName, staging);
+    }
+  }
+
+  async #discard(volumeName: string): Promise<object> {
+    const { nodeName, caller, trash, docker } = this.#options;
+    const volume = await this.#volume(volumeName);
+    const move = moveRecordOf(volume);
+    const current = this.#locationOf(volume);
+    await this.#clearStaging(volumeName, stagingOf(await this.#ownPath(volume), volume));
+    if (move === undefined || current.nodeName === nodeName) return {};
+    const isSource = move.from === nodeName;
+    if (!isSource && !(move.to === nodeName && move.cancelled)) return {};
+    // The trash may be turned off, so this could delete the data: confirm that the other node has it.
+    const { state } = await caller.call(current.nodeName, inspectDirectory, { volumeName, path: current.path });
+    if (state !== "data" && state !== "empty")
+      throw rejection(`the directory ${current.path} is missing on node "${current.nodeName}", so this copy is kept`);
+    const group = isSource && move.id !== undefined ? `move-${move.id}` : undefined;
+    const path = isSource ? move.fromPath : move.toPath;
+    // An undelete binds the data where it is, not where the volume went.
+    const image = imageVolumeOf(volume);
+    await trash.put({ path, reason: "moved", volume: image ? relocated(volume, { nodeName, path }) : volume, group });
+    if (image !== undefined) await docker?.remove(image.dockerVolume);
+    return {};
+  }
+}

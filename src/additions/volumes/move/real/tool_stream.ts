@@ -1,0 +1,82 @@
+/** Runs a program with streams as its input and output. */
+import { spawn } from "node:child_process";
+import { toolEnvironment } from "../../../../env/real/host/run_tool.ts";
+import type { Bytes } from "../directory_copies.ts";
+
+interface ToolOptions {
+  readonly directory: string;
+  readonly signal: AbortSignal;
+  readonly input?: Bytes;
+  /** Exit codes other than 0 that are not failures. */
+  readonly tolerated?: readonly number[];
+}
+
+const maxErrorLength = 1000;
+
+/** Throws if the input or the program fails. The program has exited when the iteration ends, for whatever reason. */
+export async function* toolOutput(
+  program: string,
+  args: readonly string[],
+  { directory, signal, input, tolerated = [] }: ToolOptions,
+): AsyncGenerator<Uint8Array> {
+  signal.throwIfAborted();
+  // The variable would add options to tar.
+  const env = { ...toolEnvironment(), TAR_OPTIONS: "" };
+  const child = spawn(program, args, { cwd: directory, env, stdio: ["pipe", "pipe", "pipe"] });
+  const kill = () => void child.kill("SIGKILL");
+  signal.addEventListener("abort", kill, { once: true });
+  let errors = "";
+  child.stderr.on("data", (chunk: Buffer) => {
+    if (errors.length < maxErrorLength) errors += chunk.toString();
+  });
+  const exited = new Promise<number | Error>((resolve) => {
+    child.on("error", (cause) => resolve(new Error(`cannot run ${program} in ${directory}`, { cause })));
+    child.on("close", (code) => resolve(code ?? -1));
+  });
+
+  // A write fails if the program has exited, and its exit code then explains why.
+  child.stdin.on("error", () => undefined);
+  let inputFailure: { readonly error: unknown } | undefined;
+  let hasExited = false;
+  let resume = () => {};
+  void exited.then(() => {
+    hasExited = true;
+    resume();
+  });
+  const fed = (async () => {
+    for await (const chunk of input ?? []) {
+      if (hasExited) return;
+      await new Promise<void>((resolve) => {
+        resume = resolve;
+        child.stdin.write(chunk, () => resolve());
+      });
+    }
+    child.stdin.end();
+  })().catch((error: unknown) => {
+    inputFailure = { error };
+    kill();
+  });
+
+  try {
+    // Without a process ID the program did not start, and has no output.
+    if (child.pid !== undefined) yield* child.stdout;
+    const code = await exited;
+    signal.throwIfAborted();
+    if (code === 0) await fed;
+    if (inputFailure !== undefined) throw inputFailure.error;
+    if (code instanceof Error) throw code;
+    if (code !== 0 && !tolerated.includes(code))
+      throw new Error(
+        `${program} failed in ${directory} with exit code ${code}: ${errors.trim().slice(0, maxErrorLength)}`,
+      );
+  } finally {
+    signal.removeEventListener("abort", kill);
+    kill();
+    child.stdout.destroy();
+    await exited;
+  }
+}
+
+export async function runTool(program: string, args: readonly string[], options: ToolOptions): Promise<void> {
+  for await (const _ of toolOutput(program, args, options));
+}

@@ -1,0 +1,77 @@
+/** Points a held volume at another node and directory, in one write. */
+import type { Client } from "../../../client/client.ts";
+import { nodeKind } from "../../../kinds/core/node.ts";
+import { type PersistentVolume, persistentVolumeKind } from "../../../kinds/core/persistent_volume.ts";
+import { persistentVolumeClaimKind } from "../../../kinds/core/persistent_volume_claim.ts";
+import { editable, type Observed } from "../../../kinds/kind.ts";
+import { isConflict, isNotFound, StatusError } from "../../../kinds/meta/status_error.ts";
+import { volumeAnnotations } from "../../../kinds/storage/volume_annotations.ts";
+import { imageVolumeKey, imageVolumeOf } from "../../wherry_api/storage/image_volumes.ts";
+import { localPathFinalizer, localPathLocation } from "../../wherry_api/storage/local_path.ts";
+
+type Volume = Observed<PersistentVolume>;
+
+const maxConflicts = 20;
+
+export const lastSegment = (path: string): string => path.slice(path.lastIndexOf("/") + 1);
+
+interface Location {
+  readonly nodeName: string;
+  readonly path: string;
+}
+
+export function relocated(volume: Volume, { nodeName, path }: Location) {
+  const copy = editable(volume);
+  const requirement = { key: "kubernetes.io/hostname", operator: "In", values: [nodeName] };
+  copy.spec.nodeAffinity = { required: { nodeSelectorTerms: [{ matchExpressions: [requirement] }] } };
+  copy.spec.local = { ...copy.spec.local, path };
+  const image = imageVolumeOf(volume);
+  const annotations = image && { [imageVolumeKey]: JSON.stringify({ ...image, node: nodeName }) };
+  copy.metadata.annotations = { ...copy.metadata.annotations, ...annotations };
+  const provisioned = localPathLocation(volume);
+  // The provisioner deletes only directories that have its names, so the volume becomes a static one.
+  if (provisioned !== undefined && lastSegment(provisioned.path) !== lastSegment(path)) {
+    delete copy.metadata.annotations?.[volumeAnnotations.provisionedBy];
+    copy.metadata.finalizers = copy.metadata.finalizers?.filter((each) => each !== localPathFinalizer);
+    copy.spec.persistentVolumeReclaimPolicy = "Retain";
+  }
+  return copy;
+}
+
+/** `isOwnHold` is checked on the version that is replaced, so a hold that was released or changed stops the write. */
+export async function relocate(
+  client: Client,
+  volumeName: string,
+  location: Location,
+  isOwnHold: (volume: Volume) => boolean,
+): Promise<void> {
+  for (let attempt = 1; ; attempt++) {
+    const volume = await client.get(persistentVolumeKind, { name: volumeName });
+    if (!isOwnHold(volume))
+      throw new StatusError(409, "VolumeNotHeld", `another command changed the hold on volume "${volumeName}"`);
+    const copy = relocated(volume, location);
+    try {
+      await client.update(persistentVolumeKind, copy);
+      const { namespace, name } = volume.spec.claimRef ?? {};
+      const record = copy.metadata.annotations?.[imageVolumeKey];
+      if (record === undefined || name === undefined) return;
+      // The claim repeats the record, for restores. No node reads the node from it.
+      const patch = { metadata: { annotations: { [imageVolumeKey]: record } } };
+      await client
+        .patch(persistentVolumeClaimKind, { namespace, name }, "application/merge-patch+json", patch)
+        .catch((error: unknown) => {
+          if (!isNotFound(error)) throw error;
+        });
+      return;
+    } catch (error) {
+      if (!isConflict(error) || attempt === maxConflicts) throw error;
+    }
+  }
+}
+
+export function findNode(client: Client, name: string) {
+  return client.get(nodeKind, { name }).catch((error: unknown) => {
+    if (isNotFound(error)) return undefined;
+    throw error;
+  });
+}

@@ -1,0 +1,64 @@
+import { expect, test } from "bun:test";
+import { defaultThresholdFlags } from "../../../node/eviction/settings.ts";
+import { parseThresholds, type ThresholdFlags } from "../../../node/eviction/thresholds.ts";
+import { type BudgetInput, diskFloorBytes, planBudget, planGrowth, planShrink } from "./budget.ts";
+import { planQuota } from "./quota.ts";
+
+const gibibyte = 2 ** 30;
+
+/** An image on a disk of 100 GiB. All sizes are in GiB. */
+function image(total: number, free: number, available: number, flags: Partial<ThresholdFlags> = {}, isImageFs = false) {
+  const thresholds = parseThresholds({ ...defaultThresholdFlags, ...flags });
+  return {
+    space: { totalBytes: total * gibibyte, freeBytes: free * gibibyte },
+    disk: { sizeBytes: 100 * gibibyte, availableBytes: available * gibibyte, thresholds, isImageFs },
+    volumes: [{ name: "own", sizeBytes: 50 * gibibyte, usedBytes: 0 }],
+    headroomBytes: gibibyte,
+  } satisfies BudgetInput;
+}
+
+test.each<[Partial<ThresholdFlags>, boolean, number]>([
+  [{}, false, 15],
+  [{}, true, 20],
+  [{ hard: "nodefs.available<30Gi" }, true, 35],
+  [{ soft: "nodefs.available<25%", softGracePeriod: "nodefs.available=1m" }, true, 30],
+  [{ minimumReclaim: "nodefs.available=2Gi" }, false, 17],
+  [{ hard: "memory.available<50%" }, true, 5],
+])("with the thresholds %j and a shared disk: %j, the image leaves %d GiB", (flags, isImageFs, floor) => {
+  expect(diskFloorBytes(image(2, 0, 50, flags, isImageFs).disk)).toBe(floor * gibibyte);
+  expect(planGrowth(image(2, 0, floor + 0.5, flags, isImageFs))).toBe(0.5 * gibibyte);
+});
+
+test("an emptied image shrinks to its first size, and one on a short disk gives back what the disk needs", () => {
+  expect(planShrink(image(40, 40, 50))).toEqual({ bytes: 38 * gibibyte, isUrgent: false });
+  expect(planShrink(image(40, 8, 50))).toBeUndefined();
+  expect(planShrink(image(40, 8, 10))).toEqual({ bytes: 5 * gibibyte, isUrgent: true });
+});
+
+test("a shrink never causes a growth, and a growth never causes a shrink", () => {
+  for (const total of [0.5, 2, 3, 10, 60])
+    for (const freeShare of [0, 0.05, 0.2, 0.5, 0.9, 1])
+      for (const available of [0, 10, 11.5, 12.6, 15, 16, 39]) {
+        const free = total * freeShare;
+        const resized = (by: number) => image(total + by, free + by, available - by);
+        const [growth, shrink] = [planGrowth(resized(0)), planShrink(resized(0))?.bytes ?? 0];
+        if (growth > 0) expect([shrink, planShrink(resized(growth / gibibyte))]).toEqual([0, undefined]);
+        if (shrink > 0) expect(planGrowth(resized(-shrink / gibibyte))).toBe(0);
+      }
+});
+
+test("copies continue while the disk is only getting short, and give way when an eviction is close", () => {
+  expect(planBudget(image(10, 2, 12)).copyBytes).toBeGreaterThan(0);
+  expect(planBudget({ ...image(10, 1.25, 10), volumes: [] })).toMatchObject({ copyBytes: 0, isShort: true });
+});
+
+test.each([
+  ["a volume below half of its size", 40, 40, 100],
+  ["a file that may be overwritten", 64, 64, 132],
+  ["a file that has been overwritten", 127, 64, 195],
+  ["a full volume", 100, 100, 100],
+  ["files that have outgrown the size", 120, 120, 120],
+  ["overhead beyond its limit", 290, 10, 305],
+])("the quota of a volume of 100 bytes with %s", (_, referencedBytes, fileBytes, quotaBytes) => {
+  expect(planQuota({ sizeBytes: 100, referencedBytes, fileBytes }).quotaBytes).toBe(quotaBytes);
+});

@@ -1,0 +1,165 @@
+/**
+ * Divides a pool's space by priority: first the kubelet's eviction thresholds and the node's own volumes, then copies.
+ * Pure, and shared by the real and the simulated pool. DESIGN.md explains the rules.
+ */
+import { formatBytes } from "../../../lib/byte_size.ts";
+import { amountOf, type Threshold } from "../../../node/eviction/thresholds.ts";
+import { type Budget, type LiveVolume, PoolError, type PoolSpace } from "./pool.ts";
+
+const mebibyte = 2 ** 20;
+const gibibyte = 2 ** 30;
+
+export const defaultHeadroomBytes = gibibyte;
+
+/** The disk under a pool image. */
+export interface ImageDisk {
+  readonly sizeBytes: number;
+  readonly availableBytes: number;
+  readonly thresholds: readonly Threshold[];
+  /** Whether Docker stores its images on this disk, so that the imagefs thresholds apply too. */
+  readonly isImageFs: boolean;
+}
+
+export interface BudgetInput {
+  readonly space: PoolSpace;
+  readonly volumes: readonly LiveVolume[];
+  /** Undefined for a pool of a fixed size. */
+  readonly disk?: ImageDisk | undefined;
+  /** The minimum free space that an image maintains. Several other amounts scale with it. */
+  readonly headroomBytes: number;
+  /**
+   * The bytes that streams in progress have written. They do not count towards "nearly full", because a stream can be
+   * stopped.
+   */
+  readonly incomingBytes?: number;
+}
+
+/** The available space at which the kubelet begins to evict, and the distance that the image keeps from it. */
+function limitsOf({ sizeBytes, thresholds, isImageFs }: ImageDisk) {
+  const amounts = thresholds
+    .filter(({ signal }) => signal === "nodefs.available" || (isImageFs && signal === "imagefs.available"))
+    .map(
+      ({ minAvailable, reclaim }) => amountOf(minAvailable, sizeBytes) + (reclaim ? amountOf(reclaim, sizeBytes) : 0),
+    );
+  return { evictionBytes: Math.max(0, ...amounts), marginBytes: Math.min(sizeBytes / 20, 10 * gibibyte) };
+}
+
+/** The image never grows into this much of its disk. */
+export function diskFloorBytes(disk: ImageDisk): number {
+  const { evictionBytes, marginBytes } = limitsOf(disk);
+  return evictionBytes + marginBytes;
+}
+
+export function growableBytes(disk: ImageDisk): number {
+  return Math.max(0, Math.floor((disk.availableBytes - diskFloorBytes(disk)) / mebibyte) * mebibyte);
+}
+
+/** The space that the disk needs to regain this fraction of its margin. */
+function diskDeficitBytes(disk: ImageDisk, marginShare: number): number {
+  const { evictionBytes, marginBytes } = limitsOf(disk);
+  return Math.max(0, evictionBytes + marginShare * marginBytes - disk.availableBytes);
+}
+
+const urgentMarginShare = 0.25;
+const shortMarginShare = 0.5;
+
+const wantedFreeBytes = ({ space, headroomBytes }: BudgetInput) =>
+  Math.max(headroomBytes, (space.totalBytes - space.freeBytes) / 5);
+
+/** btrfs needs this much to move a chunk while volumes are being written. */
+const minFreeBytes = ({ space, headroomBytes }: BudgetInput) =>
+  Math.max(headroomBytes / 4, Math.min(1.25 * headroomBytes, space.totalBytes / 8));
+
+/** Copies stop this far short of the reserve, so that a copy that was just received is not released again. */
+const copyMarginBytes = ({ space }: BudgetInput, reserveBytes: number) =>
+  Math.max(Math.min(32 * mebibyte, space.totalBytes / 8), reserveBytes / 4);
+
+export function planBudget(input: BudgetInput): Budget {
+  const { space, volumes, disk, headroomBytes, incomingBytes = 0 } = input;
+  const growable = disk === undefined ? 0 : growableBytes(disk);
+  const [availableBytes, capacityBytes] = [space.freeBytes + growable, space.totalBytes + growable];
+  // Even a full volume needs space, because an overwrite after a snapshot takes new blocks.
+  const demandBytes = volumes.reduce(
+    (sum, each) => sum + Math.max(each.sizeBytes - each.usedBytes, each.sizeBytes / 4),
+    0,
+  );
+  // Sizes are limits and may add up to more than the disk, so the reserve only has to last until copies are released.
+  const reserveBytes = Math.min(demandBytes, Math.max(headroomBytes, capacityBytes / 20), capacityBytes / 2);
+  const deficitBytes = disk === undefined ? 0 : diskDeficitBytes(disk, urgentMarginShare);
+  const unmetDeficitBytes = deficitBytes - Math.max(0, space.freeBytes - minFreeBytes(input));
+  const lowBytes = Math.max(capacityBytes / 10, Math.min(headroomBytes, capacityBytes / 4));
+  return {
+    volumes,
+    availableBytes,
+    reserveBytes,
+    copyBytes: deficitBytes > 0 ? 0 : Math.max(0, availableBytes - reserveBytes - copyMarginBytes(input, reserveBytes)),
+    isShort: availableBytes < reserveBytes || unmetDeficitBytes > 0,
+    minReleaseBytes: Math.max(copyMarginBytes(input, 0) / 32, reserveBytes / 16, deficitBytes / 16),
+    isNearlyFull: availableBytes + incomingBytes < lowBytes,
+  };
+}
+
+/** How much the image should grow before `extraBytes` are written. */
+export function planGrowth(input: BudgetInput, extraBytes = 0): number {
+  const { space, disk } = input;
+  const wantedBytes = wantedFreeBytes(input);
+  if (disk === undefined || space.freeBytes >= wantedBytes + extraBytes) return 0;
+  const stepBytes = Math.ceil((1.5 * wantedBytes + extraBytes - space.freeBytes) / mebibyte) * mebibyte;
+  const possibleBytes = Math.min(stepBytes, growableBytes(disk));
+  const isWorthwhile =
+    possibleBytes >= Math.min(stepBytes, 64 * mebibyte) || space.freeBytes < wantedBytes / 4 + extraBytes;
+  return isWorthwhile ? possibleBytes : 0;
+}
+
+/** How much the image should give back, and whether its disk needs that space now. */
+export function planShrink(input: BudgetInput): { bytes: number; isUrgent: boolean } | undefined {
+  const { space, disk, headroomBytes } = input;
+  if (disk === undefined) return undefined;
+  const inMebibytes = (bytes: number) => Math.floor(bytes / mebibyte) * mebibyte;
+  const surplusBytes = Math.min(space.freeBytes - 1.5 * wantedFreeBytes(input), space.totalBytes - 2 * headroomBytes);
+  if (diskDeficitBytes(disk, shortMarginShare) === 0) {
+    const isWorthwhile = surplusBytes >= Math.max(headroomBytes / 4, space.totalBytes / 10);
+    return isWorthwhile ? { bytes: inMebibytes(surplusBytes), isUrgent: false } : undefined;
+  }
+  // Until an eviction is close, enough stays free for copying to continue.
+  const { reserveBytes } = planBudget(input);
+  const isClose = diskDeficitBytes(disk, urgentMarginShare) > 0;
+  const keptBytes = minFreeBytes(input) + (isClose ? 0 : reserveBytes + copyMarginBytes(input, reserveBytes));
+  const bytes = Math.max(surplusBytes, Math.min(diskDeficitBytes(disk, 1), space.freeBytes - keptBytes));
+  return bytes >= 16 * mebibyte ? { bytes: inMebibytes(bytes), isUrgent: true } : undefined;
+}
+
+function describeSpace(input: BudgetInput): string {
+  const { space, disk } = input;
+  const free = `${formatBytes(space.freeBytes)} of ${formatBytes(space.totalBytes)} is free`;
+  if (disk === undefined) return free;
+  const floor = `it leaves ${formatBytes(diskFloorBytes(disk))} of its disk free to prevent evictions`;
+  const growable = growableBytes(disk);
+  return `${free}, and the image ${growable > 0 ? `can grow by only ${formatBytes(growable)}` : "cannot grow"} because ${floor}`;
+}
+
+const advice = "Delete snapshots or kept data on that node, or give it more disk space";
+
+export function checkNotNearlyFull(input: BudgetInput): void {
+  if (planBudget(input).isNearlyFull)
+    throw new PoolError("NoSpace", `the pool is short of space: ${describeSpace(input)}. ${advice}`);
+}
+
+function noSpace(what: string, input: BudgetInput): PoolError {
+  const { reserveBytes } = planBudget(input);
+  const reserve = reserveBytes > 0 ? `; ${formatBytes(reserveBytes)} is reserved for the node's own volumes` : "";
+  return new PoolError(
+    "NoSpace",
+    `not enough space in the pool for ${what}: ${describeSpace(input)}${reserve}. ${advice}`,
+  );
+}
+
+export const noSpaceForCopy = (volume: string, input: BudgetInput): PoolError =>
+  noSpace(`a copy of volume ${volume}`, input);
+
+/** A restore competes only with the other volumes, because it replaces this one. */
+export function checkStageFits(volume: string, bytes: number, input: BudgetInput): void {
+  const others = { ...input, volumes: input.volumes.filter(({ name }) => name !== volume) };
+  const { availableBytes, reserveBytes } = planBudget(others);
+  if (bytes > availableBytes - reserveBytes) throw noSpace(`${formatBytes(bytes)} of volume ${volume}`, others);
+}

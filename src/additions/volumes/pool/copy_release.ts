@@ -1,0 +1,99 @@
+/** Deletes snapshots of replication when the node's own volumes need their space, but never the last good copy. */
+import type { Client } from "../../../client/client.ts";
+import type { Informer } from "../../../client/informer.ts";
+import { describeError, type Log } from "../../../env/log.ts";
+import type { PersistentVolume } from "../../../kinds/core/persistent_volume.ts";
+import { type ReplicaRecord, replicaRecordOf } from "../../../kinds/storage/replicated.ts";
+import { changeRecord } from "../replication/change_record.ts";
+import { readCopyStatus, type StatusReader } from "../replication/copy_status.ts";
+import { type Copy, copiesOf } from "../replication/snapshot_names.ts";
+import type { Pool } from "./pool.ts";
+
+export interface ReleaseOptions extends StatusReader {
+  readonly client: Client;
+  readonly log: Log;
+  readonly volumes: Informer<PersistentVolume>;
+  readonly pool: Pool;
+  readonly nodeName: string;
+}
+
+interface Candidate {
+  readonly volume: string;
+  readonly record: ReplicaRecord;
+  readonly copies: readonly Copy[];
+  readonly bytes: number;
+}
+
+/** A younger snapshot may be about to be sent. */
+const minAgeMs = 30_000;
+
+/** No change of the holder is in progress, and the pools agree with the record. */
+const isSettled = ({ state, requested }: ReplicaRecord) =>
+  requested === undefined && ["Alone", "Copying", "Protected", "Behind"].includes(state);
+
+/** Releases the snapshots of one volume, and resolves to whether it found any. */
+export async function releaseCopy(options: ReleaseOptions, minBytes: number): Promise<boolean> {
+  const { pool, volumes, nodeName, log } = options;
+  const candidates: Candidate[] = [];
+  const skip = (volume: string) => (error: unknown) =>
+    void log.debug("cannot release a copy", { volume, error: describeError(error) });
+  for (const volume of await pool.volumes()) {
+    const object = volumes.byKey(volume);
+    const record = object && replicaRecordOf(object);
+    if (record === undefined || !isSettled(record)) continue;
+    const candidate = await candidateOf(options, volume, record).catch(skip(volume));
+    if (candidate !== undefined) candidates.push(candidate);
+  }
+  // A holder's snapshots go first, because that costs a full transfer but no protection.
+  const isOwn = ({ record }: Candidate) => record.holder === nodeName;
+  candidates.sort((one, other) => Number(isOwn(other)) - Number(isOwn(one)) || other.bytes - one.bytes);
+  for (const candidate of candidates) {
+    const release = isOwn(candidate) ? releaseOwn : releaseStandby;
+    if (await release(options, candidate, minBytes).catch(skip(candidate.volume))) return true;
+  }
+  return false;
+}
+
+async function candidateOf({ pool, nodeName }: ReleaseOptions, volume: string, record: ReplicaRecord) {
+  const copies = await copiesOf(pool, volume);
+  const isHolder = record.holder === nodeName;
+  const measured = isHolder ? copies[0] : copies.at(-1);
+  if (measured === undefined || (await pool.hasData(volume)) !== isHolder) return undefined;
+  const { totalBytes, exclusiveBytes } = await pool.snapshotBytes(volume, measured.name);
+  return { volume, record, copies, bytes: isHolder ? exclusiveBytes : totalBytes };
+}
+
+/** While copying has stalled, the holder's snapshots pin everything that its pods have overwritten since. */
+async function releaseOwn({ pool, clock, log }: ReleaseOptions, candidate: Candidate, minBytes: number) {
+  const { volume, record, copies, bytes } = candidate;
+  if (record.state === "Protected" && record.copiedAt === undefined) return false;
+  // The oldest is the parent of the next increment. What it pins is only known once it shares nothing with later ones.
+  const victim = copies.length > 1 || bytes >= minBytes ? copies.at(-1) : undefined;
+  if (victim === undefined || clock.now() - victim.takenAtMs < minAgeMs) return false;
+  await pool.deleteSnapshot(volume, victim.name);
+  if (copies.length === 1)
+    log.warn("deleted a volume's replication snapshot to free space; its next copy will be a full one", { volume });
+  return true;
+}
+
+async function releaseStandby(options: ReleaseOptions, candidate: Candidate, minBytes: number): Promise<boolean> {
+  const { client, clock, pool, log, nodeName } = options;
+  const { volume, record, copies, bytes } = candidate;
+  if (bytes < minBytes) return false;
+  // The holder must be alive and have this very snapshot, intact. Otherwise the copy may have data that only it has.
+  const holder = await readCopyStatus(options, record.holder, volume);
+  const isRedundant = holder.damage === undefined && holder.copies.some(({ id }) => id === copies.at(-1)?.id);
+  if (!holder.hasData || holder.epoch !== record.epoch || !isRedundant) return false;
+  const reason = `node ${nodeName} has deleted its copy, because it has not enough space in the pool for its own volumes`;
+  const withdraw = () =>
+    changeRecord(client, volume, clock.now(), (now) => {
+      if (now.epoch !== record.epoch || !isSettled(now)) return undefined;
+      return now.standby === nodeName ? { ...now, state: "Behind", reason, copiedAt: undefined } : now;
+    });
+  // Before, so that no failover begins, and afterwards, because the holder may have confirmed the copy in between.
+  if ((await withdraw()) === undefined) return false;
+  for (const { name } of copies) await pool.deleteSnapshot(volume, name);
+  log.warn("deleted a standby copy to free space", { volume, holder: record.holder });
+  await withdraw().catch(() => undefined);
+  return true;
+}

@@ -1,0 +1,187 @@
+/**
+ * Mounts the pool after a start, and then applies its budget: it resizes the image, frees space for the node's own
+ * volumes, adjusts their quotas, scrubs, and reports what needs a person.
+ */
+import type { EventRecorder } from "../../../client/events.ts";
+import { sleep } from "../../../env/clock.ts";
+import { describeError } from "../../../env/log.ts";
+import { isReplicated, replicaRecordOf } from "../../../kinds/storage/replicated.ts";
+import { formatBytes } from "../../../lib/byte_size.ts";
+import type { Trash } from "../trash/trash.ts";
+import { limitOf } from "./claim_checks.ts";
+import { type ReleaseOptions, releaseCopy } from "./copy_release.ts";
+import { PoolError } from "./pool.ts";
+import { isVolumeNearlyFull } from "./quota.ts";
+
+export interface MaintenanceOptions extends ReleaseOptions {
+  readonly events: Pick<EventRecorder, "report">;
+  readonly trash: Pick<Trash, "purgeOldest">;
+}
+
+/** A check reads a few counters. With 1 GiB of headroom, it keeps up with 500 MB/s. */
+const checkEveryMs = 2000;
+const retryAfterMs = 15_000;
+const shrinkRetryMs = 300_000;
+const relieveLimitMs = 60_000;
+const scrubCheckMs = 60_000;
+const scrubRetryMs = 3_600_000;
+const repeatWarningMs = 600_000;
+/** Until the cluster has a replicated volume, only a restore can create a pool. */
+const unusedCheckMs = 600_000;
+
+const isNoSpace = (error: unknown) => error instanceof PoolError && error.code === "NoSpace";
+
+export class PoolMaintenance {
+  readonly #options: MaintenanceOptions;
+  readonly #warnedAtMs = new Map<string, number>();
+  #shrinkAtMs = 0;
+  #releaseAtMs = 0;
+  #relieving: Promise<void> | undefined;
+
+  constructor(options: MaintenanceOptions) {
+    this.#options = options;
+  }
+
+  async run(signal: AbortSignal): Promise<void> {
+    const { clock, pool, volumes } = this.#options;
+    const used = new AbortController();
+    signal.addEventListener("abort", () => used.abort(), { once: true });
+    volumes.on({ add: (volume) => void (isReplicated(volume) && used.abort()) });
+    /** `step` resolves to the pause before the next one. Separate loops, so that a slow step delays no other. */
+    const repeat = async (firstMs: number, step: () => Promise<number>) => {
+      await sleep(clock, firstMs, signal);
+      while (!signal.aborted) {
+        // A step reports the error itself.
+        if (await pool.isInitialized().catch(() => true)) await sleep(clock, await step(), signal);
+        else {
+          await sleep(clock, unusedCheckMs, used.signal);
+          await sleep(clock, checkEveryMs, signal);
+        }
+      }
+    };
+    await Promise.all([
+      repeat(0, () => this.#checkSpace()),
+      repeat(0, () => this.#fitQuotas()),
+      repeat(scrubCheckMs, () => this.#scrub(signal)),
+    ]);
+  }
+
+  /** For the kubelet, before it evicts a pod. Never rejects, and leaves the work running if it takes too long. */
+  async relieveDisk(): Promise<void> {
+    const { clock, pool, log } = this.#options;
+    const relieve = async () => {
+      if (!(await pool.isInitialized())) return;
+      await pool.freeDeleted();
+      await pool.shrink();
+      while (await this.#releaseIfShort()) await pool.shrink();
+    };
+    const done = new AbortController();
+    this.#relieving ??= relieve()
+      .catch((error: unknown) => log.warn("cannot shrink the volume pool's image", { error: describeError(error) }))
+      .finally(() => {
+        this.#relieving = undefined;
+      });
+    await Promise.race([this.#relieving, sleep(clock, relieveLimitMs, done.signal)]);
+    done.abort();
+  }
+
+  async #checkSpace(): Promise<number> {
+    const { clock, pool, trash, volumes } = this.#options;
+    try {
+      const full = await pool.ensureHeadroom().then(
+        () => undefined,
+        (error: unknown) => (isNoSpace(error) ? error : Promise.reject(error)),
+      );
+      if (clock.monotonicMs() >= this.#releaseAtMs && (await this.#releaseIfShort())) return 0;
+      if (full !== undefined && (await trash.purgeOldest(pool.root).catch(() => false))) return 0;
+      if (full !== undefined) this.#warnAboutPool("PoolNearlyFull", "the volume pool is nearly full", full);
+      await this.#shrink();
+      return checkEveryMs;
+    } catch (error) {
+      this.#warnAboutPool("PoolUnavailable", "the volume pool is unavailable", error);
+      return volumes.hasSynced ? retryAfterMs : checkEveryMs;
+    }
+  }
+
+  /** Resolves to whether it deleted anything. */
+  async #releaseIfShort(): Promise<boolean> {
+    const { clock, pool, volumes } = this.#options;
+    if (!volumes.hasSynced || !(await pool.budget()).isShort) return false;
+    await pool.freeDeleted();
+    const budget = await pool.budget();
+    const hasReleased = budget.isShort && (await releaseCopy(this.#options, budget.minReleaseBytes));
+    if (hasReleased) await pool.freeDeleted();
+    else if (budget.isShort) this.#releaseAtMs = clock.monotonicMs() + retryAfterMs;
+    return hasReleased;
+  }
+
+  async #shrink(): Promise<void> {
+    const { clock, pool, log } = this.#options;
+    if (clock.monotonicMs() < this.#shrinkAtMs) return;
+    await pool.shrink().catch((error: unknown) => {
+      this.#shrinkAtMs = clock.monotonicMs() + shrinkRetryMs;
+      log.warn("cannot shrink the volume pool's image", { error: describeError(error) });
+    });
+  }
+
+  async #fitQuotas(): Promise<number> {
+    const { pool, volumes, events, log } = this.#options;
+    // `checkSpace` reports a pool that is unavailable.
+    for (const live of (await pool.budget().catch(() => undefined))?.volumes ?? []) {
+      const volume = volumes.byKey(live.name);
+      if (volume === undefined) continue;
+      try {
+        await pool.fitQuota(live.name, limitOf(volume));
+        if (!isVolumeNearlyFull(live)) continue;
+        // The new measurement may have shown that much of it is overhead.
+        const now = (await pool.budget()).volumes.find(({ name }) => name === live.name);
+        if (now === undefined || !isVolumeNearlyFull(now) || !this.#isWarningDue(`full ${live.name}`)) continue;
+        const usage = `the volume uses ${formatBytes(now.usedBytes)} of ${formatBytes(now.sizeBytes)}`;
+        events.report(volume, "Warning", "VolumeNearlyFull", `${usage}. Raise its claim's request, or delete files`);
+      } catch (error) {
+        const isGone = error instanceof PoolError && error.code === "NotFound";
+        if (!isGone && this.#isWarningDue(`quota ${live.name}`))
+          log.warn("cannot adjust a volume's quota", { volume: live.name, error: describeError(error) });
+      }
+    }
+    return checkEveryMs;
+  }
+
+  async #scrub(signal: AbortSignal): Promise<number> {
+    const { pool, volumes, events, log, nodeName } = this.#options;
+    try {
+      await pool.scrubIfDue(signal);
+      for (const { volume: name, part, file } of (await pool.damage())?.volumes ?? []) {
+        if (!this.#isWarningDue(`damage ${name}`)) continue;
+        log.warn("a scrub found a damaged file", { volume: name, part, file });
+        const volume = volumes.byKey(name);
+        const message = `on node ${nodeName}, ${JSON.stringify(file)} in the volume's ${part} cannot be read. Check its disk`;
+        if (volume !== undefined) events.report(volume, "Warning", "PoolDamaged", message);
+      }
+      return scrubCheckMs;
+    } catch (error) {
+      if (!signal.aborted) log.warn("cannot scrub the volume pool", { error: describeError(error) });
+      return scrubRetryMs;
+    }
+  }
+
+  #warnAboutPool(reason: string, summary: string, error: unknown): void {
+    const { volumes, events, log, nodeName } = this.#options;
+    // The events need the list of volumes.
+    if (!volumes.hasSynced || !this.#isWarningDue(reason)) return;
+    log.warn(summary, { error: describeError(error) });
+    for (const volume of volumes.list()) {
+      const { holder, standby } = replicaRecordOf(volume) ?? {};
+      if (holder === nodeName || standby === nodeName)
+        events.report(volume, "Warning", reason, `on node ${nodeName}, ${describeError(error)}`);
+    }
+  }
+
+  #isWarningDue(key: string): boolean {
+    const nowMs = this.#options.clock.monotonicMs();
+    for (const [each, atMs] of this.#warnedAtMs) if (nowMs - atMs >= repeatWarningMs) this.#warnedAtMs.delete(each);
+    if (this.#warnedAtMs.has(key)) return false;
+    this.#warnedAtMs.set(key, nowMs);
+    return true;
+  }
+}

@@ -1,0 +1,81 @@
+/** The kubelet's plugin for replicated volumes. Containers mount the subvolume's own path. */
+import type { Client } from "../../../client/client.ts";
+import { type PersistentVolume, persistentVolumeKind } from "../../../kinds/core/persistent_volume.ts";
+import type { Observed } from "../../../kinds/kind.ts";
+import { replicaRecordOf, replicatedDriver, whyNotMountable } from "../../../kinds/storage/replicated.ts";
+import { describeHold, holdOf } from "../../../kinds/storage/volume_hold.ts";
+import type { PodFiles } from "../../../node/host.ts";
+import { isLocalVolumeInUse, markersDir } from "../../../node/volumes/local_storage.ts";
+import { fsGroupOf } from "../../../node/volumes/pod_volumes.ts";
+import type { StoragePlugin } from "../../../node/volumes/storage_plugin.ts";
+import { VolumeError } from "../../../node/volumes/volume_error.ts";
+import type { Pool } from "./pool.ts";
+
+/** Gets the volume as the store has it now. If it rejects, the pod waits and its events show the message. */
+export type MountCheck = (volume: Observed<PersistentVolume>) => Promise<void>;
+
+export interface PoolStorageOptions {
+  readonly client: Client;
+  readonly pool: Pool;
+  readonly files: PodFiles;
+  readonly nodeName: string;
+  readonly podsDir: string;
+  readonly beforeMount: readonly MountCheck[];
+}
+
+export function poolStoragePlugin(options: PoolStorageOptions): StoragePlugin {
+  const { client, pool, files, nodeName, podsDir } = options;
+
+  async function checkMountable(name: string): Promise<void> {
+    // A read without a resourceVersion is linearizable.
+    const volume = await client.get(persistentVolumeKind, { name });
+    const [record, hold] = [replicaRecordOf(volume), holdOf(volume)];
+    const problem = hold === undefined ? whyNotMountable(record, nodeName) : describeHold(hold);
+    if (problem !== undefined) throw new VolumeError(name, problem);
+    if (!(await pool.hasData(name)))
+      throw new VolumeError(
+        name,
+        `its data is missing from the pool of node ${nodeName}. Run "wherry volume promote" if a standby has a copy, or "wherry restore"`,
+      );
+    const epoch = (await pool.readEpoch(name)) ?? 0;
+    if (epoch > (record?.epoch ?? 0))
+      throw new VolumeError(
+        name,
+        `this node's pool has epoch ${epoch}, but the cluster's record has only ${record?.epoch}, as after a restore of the store. Choose a copy with "wherry volume promote"`,
+      );
+    for (const check of options.beforeMount) await check(volume);
+  }
+
+  return {
+    source: "csi",
+    driver: replicatedDriver,
+    async setUp({ name, pod, root, readOnly, persistent, signal }) {
+      if (persistent === undefined) throw new VolumeError(name, `${replicatedDriver} needs a PersistentVolumeClaim`);
+      const isShared = await isLocalVolumeInUse(files, podsDir, name);
+      const wasMarked = (await files.list(markersDir(root))).includes(name);
+      // The marker precedes the read. Code that changes the record and then finds no marker therefore knows that every
+      // later pod sees its change. The plugin for local volumes removes the marker when the pod is torn down.
+      signal.throwIfAborted();
+      await files.makeDirectory(`${markersDir(root)}/${name}`, 0o700);
+      try {
+        await checkMountable(name);
+      } catch (error) {
+        if (!wasMarked) await files.removeTree(`${markersDir(root)}/${name}`);
+        throw error;
+      }
+      const group = fsGroupOf(pod);
+      // As for local-path: databases refuse to start if their files become group-writable on every start.
+      const { fsGroupChangePolicy = "OnRootMismatch" } = pod.spec.securityContext ?? {};
+      if (group !== undefined && !readOnly && !isShared)
+        await files.applyFsGroup(pool.dataPath(name), group, fsGroupChangePolicy === "OnRootMismatch");
+      return pool.dataPath(name);
+    },
+    async stats(path) {
+      const name = path.startsWith(`${pool.root}/volumes/`) ? path.split("/").at(-2) : undefined;
+      const usage = name === undefined ? undefined : await pool.usage(name).catch(() => undefined);
+      if (usage === undefined) return undefined;
+      const { limitBytes: sizeBytes, usedBytes, availableBytes } = usage;
+      return { sizeBytes, freeBytes: Math.max(0, sizeBytes - usedBytes), availableBytes, inodes: 0, freeInodes: 0 };
+    },
+  };
+}

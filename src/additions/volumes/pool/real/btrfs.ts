@@ -1,0 +1,173 @@
+/** Runs the programs that the pool needs, and parses what btrfs(8) prints. */
+import { spawn } from "node:child_process";
+import { Readable } from "node:stream";
+import { pipeline } from "node:stream/promises";
+import { toolEnvironment } from "../../../../env/real/host/run_tool.ts";
+import { PoolError, type PoolErrorCode } from "../pool.ts";
+
+/** A snapshot first writes out all of a volume's dirty pages, which can take minutes on a slow disk. */
+const commandTimeoutMs = 300_000;
+
+const packages: Readonly<Record<string, string>> = {
+  btrfs: "btrfs-progs",
+  "mkfs.btrfs": "btrfs-progs",
+  losetup: "mount",
+};
+
+interface StartOptions {
+  readonly signal: AbortSignal;
+  readonly failure?: PoolErrorCode;
+  /** The exit codes that are not a failure (default: 0). */
+  readonly exitCodes?: readonly number[];
+}
+
+/** `exited` resolves to standard error, or rejects with PoolError. */
+function start(
+  program: string,
+  args: readonly string[],
+  { signal, failure = "Failed", exitCodes = [0] }: StartOptions,
+) {
+  const child = spawn(program, args, { stdio: "pipe", env: { ...toolEnvironment(), TZ: "UTC" } });
+  const kill = () => void child.kill("SIGKILL");
+  signal.addEventListener("abort", kill);
+  if (signal.aborted) kill();
+  let stderr = "";
+  child.stderr?.on("data", (chunk: Buffer) => {
+    stderr = (stderr + chunk.toString()).slice(-2000);
+  });
+  const exited = new Promise<string>((resolve, reject) => {
+    child.on("error", (cause) => {
+      const advice = `install the package ${packages[program] ?? "that contains it"} on this node`;
+      reject(new PoolError("Unsupported", `cannot run ${program}: ${advice}`, { cause }));
+    });
+    child.on("close", (code) => {
+      if (code !== null && exitCodes.includes(code)) return resolve(stderr);
+      const reason = signal.aborted ? String(signal.reason) : stderr.trim().replaceAll("\n", "; ");
+      const isFull = /No space left on device|Disk quota exceeded/.test(stderr);
+      reject(new PoolError(isFull ? "NoSpace" : failure, `"${program} ${args.join(" ")}" failed: ${reason}`));
+    });
+  }).finally(() => signal.removeEventListener("abort", kill));
+  exited.catch(() => undefined);
+  return { child, exited, kill };
+}
+
+export async function run(
+  program: string,
+  args: readonly string[],
+  options: Partial<StartOptions> & { readonly input?: Uint8Array } = {},
+): Promise<{ stdout: string; stderr: string }> {
+  const { child, exited } = start(program, args, { signal: AbortSignal.timeout(commandTimeoutMs), ...options });
+  child.stdin?.on("error", () => undefined).end(options.input);
+  let stdout = "";
+  child.stdout?.on("data", (chunk: Buffer) => {
+    stdout += chunk.toString();
+  });
+  const stderr = await exited;
+  return { stdout, stderr };
+}
+
+export const execute = (program: string, ...args: string[]) => run(program, args);
+
+export const btrfs = async (...args: string[]): Promise<string> => (await execute("btrfs", ...args)).stdout;
+
+/** Writes out dirty pages and commits the file system's transaction. If nothing is dirty, nothing is written. */
+export async function syncFileSystem(path: string): Promise<void> {
+  await execute("sync", "--file-system", path);
+}
+
+export async function* sendStream(path: string, parent: string | undefined, signal: AbortSignal) {
+  const args = ["-q", "send", ...(parent === undefined ? [] : ["-p", parent]), path];
+  const { child, exited, kill } = start("btrfs", args, { signal });
+  try {
+    if (child.pid !== undefined) for await (const chunk of child.stdout) yield chunk as Uint8Array;
+    await exited;
+  } finally {
+    // A snapshot cannot be deleted while it is being sent.
+    kill();
+    child.stdout?.destroy();
+    await exited.catch(() => undefined);
+  }
+}
+
+/** Settles only after btrfs has exited, so that the caller can clean up. The stream's own error takes precedence. */
+export async function receiveStream(directory: string, stream: AsyncIterable<Uint8Array>, signal: AbortSignal) {
+  const { child, exited, kill } = start("btrfs", ["-q", "receive", directory], { signal, failure: "BadStream" });
+  child.stdout?.resume();
+  let failure: { error: unknown } | undefined;
+  async function* input() {
+    let isWriting = false;
+    try {
+      for await (const chunk of stream) {
+        isWriting = true;
+        yield chunk;
+        isWriting = false;
+      }
+    } catch (error) {
+      // The pipeline throws a broken pipe into this generator. That is not the stream's error.
+      if (isWriting) return;
+      failure = { error };
+      kill();
+    }
+  }
+  // If btrfs exits early, its own message explains more than the broken pipe.
+  if (child.pid !== undefined)
+    pipeline(Readable.from(input(), { objectMode: false }), child.stdin).catch(() => undefined);
+  await exited.catch((error: unknown) => {
+    failure ??= { error };
+  });
+  if (failure !== undefined) throw failure.error;
+}
+
+export interface Subvolume {
+  /** Increases with each subvolume that is created. */
+  readonly number: number;
+  readonly uuid: string;
+  readonly parentUuid: string | undefined;
+  readonly receivedUuid: string | undefined;
+  readonly createdAtMs: number;
+  /** The last committed transaction that changed it. */
+  readonly generation: number;
+  readonly generationAtCreation: number;
+  readonly isReadOnly: boolean;
+}
+
+export async function showSubvolume(path: string): Promise<Subvolume> {
+  const text = await btrfs("subvolume", "show", path);
+  const field = (name: string) => {
+    const value = new RegExp(`^\\t${name}:\\s+(.+)$`, "m").exec(text)?.[1];
+    if (value === undefined) throw new PoolError("Failed", `"btrfs subvolume show ${path}" did not print "${name}"`);
+    return value.trim();
+  };
+  const optional = (name: string) => (field(name) === "-" ? undefined : field(name));
+  return {
+    number: Number(field("Subvolume ID")),
+    uuid: field("UUID"),
+    parentUuid: optional("Parent UUID"),
+    receivedUuid: optional("Received UUID"),
+    createdAtMs: Date.parse(`${field("Creation time").slice(0, 19).replace(" ", "T")}Z`),
+    generation: Number(field("Generation")),
+    generationAtCreation: Number(field("Gen at creation")),
+    isReadOnly: field("Flags").includes("readonly"),
+  };
+}
+
+/** The subvolumes directly inside a subvolume. A pod chose their names, so the paths are only for display. */
+export async function childSubvolumes(path: string): Promise<string[]> {
+  const lines = (await btrfs("subvolume", "list", "-o", path)).matchAll(/^ID \d+ gen \d+ top level \d+ path (.*)$/gm);
+  return [...lines].map(([, child = ""]) => child);
+}
+
+export async function showQuota(
+  path: string,
+): Promise<{ usedBytes: number; exclusiveBytes: number; limitBytes: number }> {
+  const { stdout, stderr } = await execute("btrfs", "qgroup", "show", "-rf", "--raw", path);
+  // The kernel stops counting, and so enforcing, until a rescan. The command fails if a rescan is already running.
+  if (stderr.includes("inconsistent")) await btrfs("quota", "rescan", path).catch(() => undefined);
+  const [, used, exclusive, limit] = /^0\/\d+\s+(\d+)\s+(\d+)\s+(\d+|none)/m.exec(stdout) ?? [];
+  if (used === undefined) throw new PoolError("Failed", `${path} has no quota group: ${stdout.trim()}`);
+  return {
+    usedBytes: Number(used),
+    exclusiveBytes: Number(exclusive),
+    limitBytes: limit === "none" ? Number.POSITIVE_INFINITY : Number(limit),
+  };
+}

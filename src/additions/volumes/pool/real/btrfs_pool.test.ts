@@ -1,0 +1,313 @@
+import { afterAll, beforeAll, describe, expect, setDefaultTimeout, test } from "bun:test";
+import { spawnSync } from "node:child_process";
+import {
+  existsSync,
+  mkdirSync,
+  mkdtempSync,
+  readdirSync,
+  readFileSync,
+  renameSync,
+  rmSync,
+  statfsSync,
+  statSync,
+} from "node:fs";
+import { open, writeFile } from "node:fs/promises";
+import { basename, join } from "node:path";
+import { unmountAll } from "../../../../env/real/fs/mounts.ts";
+import { defaultThresholdFlags } from "../../../../node/eviction/settings.ts";
+import { parseThresholds } from "../../../../node/eviction/thresholds.ts";
+import { expectCode, poolContract } from "../pool_contract.ts";
+import { btrfs, execute } from "./btrfs.ts";
+import { BtrfsPool } from "./btrfs_pool.ts";
+import { releasePool } from "./release_pool.ts";
+
+setDefaultTimeout(120_000);
+
+const mebibyte = 2 ** 20;
+const headroomBytes = 128 * mebibyte;
+const canRun =
+  process.getuid?.() === 0 && (await new BtrfsPool({ dataDir: "/var/tmp" }).unsupportedReason()) === undefined;
+
+describe.skipIf(!canRun)("the btrfs pool (needs root) (needs btrfs)", () => {
+  let directory: string;
+  let nodes: readonly [ReturnType<typeof node>, ReturnType<typeof node>];
+
+  function node(name: string, poolPath?: string) {
+    const dataDir = join(directory, name);
+    mkdirSync(dataDir, { recursive: true });
+    const pool = new BtrfsPool({ dataDir, poolPath, headroomBytes });
+    const writeAt = (path: string, file: string, text: string) => writeFile(join(path, file), text);
+    return {
+      pool,
+      dataDir,
+      image: join(dataDir, "pool.img"),
+      writeAt,
+      write: (volume: string, file: string, text: string) => writeAt(pool.dataPath(volume), file, text),
+      async read(volume: string, snapshot?: string) {
+        const path = snapshot === undefined ? pool.dataPath(volume) : pool.snapshotPath(volume, snapshot);
+        return Object.fromEntries(readdirSync(path).map((file) => [file, readFileSync(join(path, file), "utf8")]));
+      },
+      createNested: async (volume: string, file: string) =>
+        void (await btrfs("subvolume", "create", join(pool.dataPath(volume), file))),
+    };
+  }
+
+  const deviceOf = async (image: string) => (await execute("losetup", "-nO", "NAME", "-j", image)).stdout.trim();
+
+  beforeAll(() => {
+    directory = mkdtempSync("/var/tmp/wherry-pool-");
+    nodes = [node("a"), node("b")];
+  });
+  afterAll(async () => {
+    await unmountAll(directory);
+    rmSync(directory, { recursive: true });
+  });
+
+  /** Mounts a new file system of this size at DIRECTORY/NAME. */
+  async function mountDisk(name: string, bytes: number, ...mkfs: [string, ...string[]]): Promise<string> {
+    const path = join(directory, name);
+    mkdirSync(path);
+    await execute("truncate", "--size", String(bytes), `${path}.img`);
+    await execute(...mkfs, `${path}.img`);
+    await execute("mount", "-o", "loop,noatime", `${path}.img`, path);
+    return path;
+  }
+  const shell = (path: string, script: string) => execute("sh", "-ec", `cd "$0"; ${script}`, path);
+  const { signal } = new AbortController();
+  const copy = (from: BtrfsPool, to: BtrfsPool, volume: string, name: string, parent?: string) =>
+    to.receive(volume, name, from.send(volume, name, parent, signal), signal);
+
+  poolContract(
+    () => nodes,
+    async () => node("on-partition", await mountDisk("partition", 200 * mebibyte, "mkfs.btrfs", "-q")),
+  );
+
+  test("holes stay holes in a copy, which remains the parent of increments in both directions", async () => {
+    const [{ pool: a }, { pool: b }] = nodes;
+    const describeFiles = async (path: string) => (await shell(path, "stat -c '%n %s %y' *; cksum *")).stdout;
+    await a.create("sparse", 64 * mebibyte);
+    await shell(a.dataPath("sparse"), "for f in log punched tail odd; do head -c 8M /dev/urandom >$f; done");
+    await a.snapshot("sparse", "first");
+    await copy(a, b, "sparse", "first");
+    await shell(
+      a.dataPath("sparse"),
+      `: >log; echo line | dd of=log bs=1M seek=9; fallocate -p -o 0 -l 8M punched; : >tail; truncate -s 12M tail
+      : >odd; truncate -s 9000001 odd; head -c 1M /dev/zero >zeros; head -c 70001 /dev/zero >>punched`,
+    );
+    await a.snapshot("sparse", "second");
+    await copy(a, b, "sparse", "second", "first");
+    expect(await describeFiles(b.snapshotPath("sparse", "second"))).toBe(await describeFiles(a.dataPath("sparse")));
+    await b.clone("sparse", "second", { keepAs: "kept", limitBytes: 64 * mebibyte });
+    expect((await b.usage("sparse")).usedBytes).toBeLessThan(2 * mebibyte);
+    await shell(b.dataPath("sparse"), "echo more >>tail; : >zeros; truncate -s 1M zeros");
+    await b.snapshot("sparse", "third");
+    await copy(b, a, "sparse", "third", "second");
+    expect(await describeFiles(a.snapshotPath("sparse", "third"))).toBe(await describeFiles(b.dataPath("sparse")));
+  });
+
+  test("a copy whose holes were received as zeros is writable after a takeover", async () => {
+    const [{ pool, write }] = nodes;
+    await pool.create("zeros", 64 * mebibyte);
+    await shell(pool.dataPath("zeros"), "head -c 20M /dev/zero >log; touch -d @1000 log");
+    await pool.snapshot("zeros", "first");
+    await pool.clone("zeros", "first", { keepAs: "first", limitBytes: 16 * mebibyte });
+    await write("zeros", "new", "x".repeat(8 * mebibyte));
+    expect(statSync(join(pool.dataPath("zeros"), "log"))).toMatchObject({ size: 20 * mebibyte, mtimeMs: 1_000_000 });
+  });
+
+  test("overwriting a file in place does not use up the size, but new files still do", async () => {
+    const [{ pool }] = nodes;
+    const [sizeBytes, data] = [50 * mebibyte, pool.dataPath("table")];
+    await pool.create("table", sizeBytes);
+    await shell(data, "head -c 32M /dev/urandom >file; sync file");
+    for (const blocks of [255, 254]) {
+      await pool.fitQuota("table", sizeBytes);
+      const overwrite = `dd if=/dev/urandom of=file bs=4k count=${blocks} seek=$((i * 256)) conv=notrunc`;
+      await shell(data, `for i in $(seq 0 23); do ${overwrite}; done; sync -f .`);
+    }
+    await pool.fitQuota("table", sizeBytes);
+    expect((await pool.usage("table")).limitBytes).toBe(sizeBytes);
+    await expect(shell(data, "head -c 50M /dev/urandom >other")).rejects.toThrow("quota exceeded");
+    await pool.remove("table");
+  });
+
+  test("a receiver that exits early is reported by its own message", async () => {
+    const [{ pool: a, write }, { pool: b }] = nodes;
+    await a.create("orphan", 64 * mebibyte);
+    await a.snapshot("orphan", "first");
+    await write("orphan", "file", "x".repeat(16 * mebibyte));
+    await a.snapshot("orphan", "second");
+    await expect(copy(a, b, "orphan", "second", "first")).rejects.toThrow("parent subvol");
+  });
+
+  test("the image stays above the eviction thresholds, and gives space back when its disk is short", async () => {
+    const disk = await mountDisk("shared", 1024 * mebibyte, "mkfs.ext4", "-q", "-m", "0");
+    const { pool, image, write, read } = node("shared");
+    const thresholds = parseThresholds({
+      ...defaultThresholdFlags,
+      hard: "nodefs.available<10%,imagefs.available<200Mi",
+    });
+    pool.setEvictionLimits({ thresholds, dockerRootDir: async () => disk });
+    const available = () => statfsSync(disk).bavail * statfsSync(disk).bsize;
+    await pool.create("v", 2048 * mebibyte);
+    for (let index = 0; await pool.ensureHeadroom().then(Boolean, () => false); index++)
+      await shell(pool.dataPath("v"), `fallocate -l 50M export${index}`);
+    expect(available()).toBeGreaterThan(240 * mebibyte);
+    await write("v", "file", "written last");
+    await shell(pool.dataPath("v"), "sync file; rm export*; sync -f .");
+    await execute("fallocate", "-l", "100M", join(disk, "logs"));
+    await pool.shrink();
+    expect(available()).toBeGreaterThan(240 * mebibyte);
+    // This simulates a crash between resizing the file system and truncating the image.
+    await btrfs("filesystem", "resize", "-4M", pool.root);
+    await unmountAll(pool.root);
+    const { totalBytes } = await node("shared").pool.ensureHeadroom();
+    expect([totalBytes, await read("v")]).toEqual([statSync(image).size, { file: "written last" }]);
+    await unmountAll(disk);
+  });
+
+  test("a scrub finds a damaged copy, which takes no increments until a full stream has replaced it", async () => {
+    const [{ pool: a, write }] = nodes;
+    const { pool, image } = node("rotten");
+    const text = "this block will rot ".repeat(1000);
+    for (const volume of ["rotten", "sound"]) {
+      await a.create(volume, 8 * mebibyte);
+      await write(volume, "file", volume === "rotten" ? text : "x".repeat(20_000));
+      await a.snapshot(volume, "copy-1-1");
+      await copy(a, pool, volume, "copy-1-1");
+    }
+    const file = await open(image, "r+");
+    await file.write("damage", (await file.readFile()).indexOf(text));
+    await file.sync().finally(() => file.close());
+    await pool.scrubIfDue(signal);
+    expect(await pool.damage()).toEqual({ volumes: [{ volume: "rotten", part: "copy", file: "file" }] });
+    const flags = async (volume: string) => (await pool.snapshots(volume)).map(({ isDamaged }) => isDamaged);
+    expect([await flags("rotten"), await flags("sound")]).toEqual([[true], [undefined]]);
+    await a.snapshot("rotten", "copy-1-2");
+    await expectCode(copy(a, pool, "rotten", "copy-1-2", "copy-1-1"), "BadStream");
+    await copy(a, pool, "rotten", "copy-1-1");
+    expect([await flags("rotten"), await pool.damage()]).toEqual([[undefined], undefined]);
+    expect(readFileSync(join(pool.snapshotPath("rotten", "copy-1-1"), "file"), "utf8")).toBe(text);
+  });
+
+  test("damaged data stays damaged through a rollback, and as the copy of a former holder", async () => {
+    const { pool, image, write } = node("former");
+    const text = "this block will rot ".repeat(1000);
+    await pool.create("v", 8 * mebibyte);
+    await pool.snapshot("v", "user-empty");
+    await write("v", "file", text);
+    await pool.snapshot("v", "user-full");
+    const file = await open(image, "r+");
+    await file.write("damage", (await file.readFile()).indexOf(text));
+    await file.sync().finally(() => file.close());
+    await pool.scrubIfDue(signal);
+    const parts = async () => (await pool.damage())?.volumes.map(({ part }) => part);
+    await pool.clone("v", "user-full", { keepAs: "kept-1", limitBytes: 8 * mebibyte });
+    expect(await parts()).toEqual(["data"]);
+    await pool.snapshot("v", "copy-1-1");
+    await pool.retire("v", "kept-2");
+    expect(await parts()).toEqual(["copy"]);
+    expect((await pool.snapshots("v")).find(({ name }) => name === "copy-1-1")?.isDamaged).toBe(true);
+    await pool.clone("v", "user-empty", { keepAs: "kept-3", limitBytes: 8 * mebibyte });
+    await pool.scrubIfDue(signal);
+    expect(await parts()).toEqual([]);
+  });
+
+  test("checking an idle volume writes nothing, and a write through mmap is a change", async () => {
+    const { pool, image, write } = node("idle");
+    await pool.create("v", 8 * mebibyte);
+    await write("v", "file", "x".repeat(8192));
+    await pool.snapshot("v", "first");
+    expect(await pool.hasChangedSince("v", "first")).toBe(false);
+    const statistics = `/sys/block/${basename(await deviceOf(image))}/stat`;
+    const sectorsWritten = () => readFileSync(statistics, "utf8").trim().split(/\s+/)[6];
+    const before = sectorsWritten();
+    for (let round = 0; round < 5; round++) {
+      readFileSync(join(pool.dataPath("v"), "file"));
+      await Promise.all([pool.snapshots("v"), pool.nestedSubvolumes("v"), pool.usage("v"), pool.ensureHeadroom()]);
+      expect(await pool.hasChangedSince("v", "first")).toBe(false);
+    }
+    expect(sectorsWritten()).toBe(before);
+    const script = "Bun.mmap(process.argv[1])[0] = 121";
+    expect(spawnSync(process.execPath, ["-e", script, join(pool.dataPath("v"), "file")]).status).toBe(0);
+    expect(await pool.hasChangedSince("v", "first")).toBe(true);
+  });
+
+  test("the image grows, uses direct I/O, and stays fully allocated despite fstrim", async () => {
+    const { pool, image } = node("growing");
+    await pool.create("v", 1024 * mebibyte);
+    await execute("fallocate", "--length", "100M", join(pool.dataPath("v"), "file"));
+    expect((await pool.ensureHeadroom()).freeBytes).toBeGreaterThanOrEqual(headroomBytes);
+    spawnSync("fstrim", [pool.root]);
+    const { size, blocks } = statSync(image);
+    expect(size).toBeGreaterThan(2 * headroomBytes);
+    expect(blocks * 512).toBeGreaterThanOrEqual(size);
+    expect((await execute("losetup", "-nO", "DIO", "-j", image)).stdout.trim()).toBe("1");
+    await expectCode(pool.stage("v", 2 ** 50), "NoSpace");
+    expect(statSync(image).size).toBe(size);
+  });
+
+  test("on a full disk, a full pool rejects writes and streams, keeps its data, and recovers", async () => {
+    const disk = join(directory, "small");
+    mkdirSync(disk);
+    await execute("mkfs.ext4", "-q", "-m", "0", `${disk}.img`, "330M");
+    await execute("mount", "-o", "loop", `${disk}.img`, disk);
+    const { pool, write, read } = node("small");
+    await pool.create("v", 1024 * mebibyte);
+    await write("v", "file", "one");
+    await pool.snapshot("v", "good");
+    await expect(execute("dd", "if=/dev/zero", `of=${disk}/other`, "bs=1M")).rejects.toThrow("No space");
+    await expect(execute("dd", "if=/dev/zero", `of=${pool.dataPath("v")}/large`, "bs=1M")).rejects.toThrow("No space");
+    await pool.snapshot("v", "large");
+    await expectCode(pool.ensureHeadroom(), "NoSpace");
+    await expectCode(pool.receive("copy", "large", pool.send("v", "large", undefined, signal), signal), "NoSpace");
+    expect([await pool.snapshots("copy"), await read("v", "good")]).toEqual([[], { file: "one" }]);
+
+    renameSync(pool.directoryOf("v"), join(pool.root, "trashed"));
+    await pool.removeTrashed(join(pool.root, "trashed"));
+    await pool.create("next", 64 * mebibyte);
+    await write("next", "file", "x".repeat(32 * mebibyte));
+    await pool.snapshot("next", "synced");
+    await unmountAll(disk);
+  });
+
+  test("a restarted node mounts its pool, and a missing image is an error and is not created again", async () => {
+    const { pool, image, dataDir, write } = node("restarted");
+    await pool.create("v", 8 * mebibyte);
+    await write("v", "file", "one");
+    await unmountAll(pool.root);
+    renameSync(image, `${image}.aside`);
+    const restarted = node("restarted");
+    for (const each of [pool, restarted.pool]) await expectCode(each.create("v", 8 * mebibyte), "NoPool");
+    expect(existsSync(image)).toBe(false);
+    renameSync(`${image}.aside`, image);
+    expect(await restarted.pool.hasData("v")).toBe(true);
+    expect(await restarted.read("v")).toEqual({ file: "one" });
+    expect(await releasePool(dataDir)).toBe(image);
+    expect(readdirSync(dataDir)).toEqual(["pool.img"]);
+  });
+
+  test("a clone that was interrupted between its renames is undone", async () => {
+    const [{ pool, write, read }] = nodes;
+    await pool.create("torn", 8 * mebibyte);
+    await write("torn", "file", "one");
+    await btrfs("subvolume", "create", `${pool.dataPath("torn")}.new`);
+    renameSync(pool.dataPath("torn"), `${pool.dataPath("torn")}.old`);
+    expect(await pool.hasData("torn")).toBe(true);
+    expect(await read("torn")).toEqual({ file: "one" });
+    expect(readdirSync(pool.directoryOf("torn"))).toEqual(["data"]);
+  });
+
+  test("the owner's directory must be on btrfs, and must keep containing the same pool", async () => {
+    await expectCode(node("wrong", directory).pool.create("v", 8 * mebibyte), "Unsupported");
+    const path = join(nodes[1].pool.root, "owner");
+    mkdirSync(path);
+    const owner = node("owner", path);
+    await owner.pool.create("v", 8 * mebibyte);
+    expect([await owner.pool.volumes(), existsSync(owner.image)]).toEqual([["v"], false]);
+    renameSync(path, `${path}.aside`);
+    mkdirSync(path);
+    await expectCode(owner.pool.create("v", 8 * mebibyte), "NoPool");
+    await expectCode(node("owner").pool.create("v", 8 * mebibyte), "NoPool");
+  });
+});

@@ -1,0 +1,162 @@
+/** Finds, creates and mounts the file system of a node's pool, and makes sure that it is the one that the node had. */
+import { randomUUID } from "node:crypto";
+import { mkdir, rm, stat, statfs } from "node:fs/promises";
+import { describeError } from "../../../../env/log.ts";
+import { isMountPoint } from "../../../../env/real/fs/mounts.ts";
+import { formatBytes } from "../../../../lib/byte_size.ts";
+import { defaultHeadroomBytes, diskFloorBytes, growableBytes, type ImageDisk } from "../budget.ts";
+import { type EvictionLimits, PoolError, type PoolSpace } from "../pool.ts";
+import { type PoolLocation, poolFiles } from "../pool_files.ts";
+import { btrfs, execute } from "./btrfs.ts";
+import { Counters } from "./counters.ts";
+import { exists, readText, writeAtomically } from "./files.ts";
+import { createImage, fillImage, growImage, mountImage, shrinkImage } from "./image.ts";
+
+const btrfsMagic = 0x9123683e;
+const zfsMagic = 0x2fc12fc1;
+const smallestImageBytes = 256 * 2 ** 20;
+
+export interface PoolOptions extends PoolLocation {
+  /** The minimum free space that an image maintains (default: 1 GiB). A new image has twice this size if it fits. */
+  readonly headroomBytes?: number;
+}
+
+const typeOf = async (path: string) => (await statfs(path).catch(() => undefined))?.type;
+const isType = (type: number | undefined, magic: number) => type !== undefined && type >>> 0 === magic;
+
+/** The caller runs one of `open`, `grow` and `shrink` at a time. */
+export class PoolFileSystem {
+  readonly root: string;
+  readonly headroomBytes: number;
+  evictionLimits: EvictionLimits = { thresholds: [], dockerRootDir: async () => undefined };
+  counters = new Counters();
+  readonly #options: PoolOptions;
+  /** Undefined on the owner's file system. */
+  readonly #image: string | undefined;
+  /** The pool's random ID is stored twice: in the data directory, and in the pool. */
+  readonly #expectedIdFile: string;
+  readonly #idFile: string;
+  #openId: string | undefined;
+
+  constructor(options: PoolOptions) {
+    const { root, image, expectedId } = poolFiles(options);
+    this.root = root;
+    this.#options = options;
+    this.#image = options.poolPath === undefined ? image : undefined;
+    this.#expectedIdFile = expectedId;
+    this.#idFile = `${root}/wherry-pool-v1`;
+    this.headroomBytes = options.headroomBytes ?? defaultHeadroomBytes;
+  }
+
+  async isInitialized(): Promise<boolean> {
+    return (await exists(this.#expectedIdFile)) || exists(this.#image ?? this.#idFile);
+  }
+
+  /** Checked before every operation, because the pool can be unmounted while Wherry runs. */
+  async isOpen(): Promise<boolean> {
+    return this.#openId !== undefined && (await readText(this.#idFile)) === this.#openId;
+  }
+
+  async unsupportedReason(): Promise<string | undefined> {
+    const problem = await btrfs("--version").then(() => undefined, describeError);
+    if (problem !== undefined) return problem;
+    if (this.#image === undefined)
+      return isType(await typeOf(this.root), btrfsMagic)
+        ? undefined
+        : `--volume-pool-path ${this.root} is not a directory on a btrfs file system: mount one there, or omit the flag`;
+    const hasDriver = async () => /\bbtrfs$/m.test((await readText("/proc/filesystems")) ?? "");
+    if (!(await hasDriver())) await execute("modprobe", "btrfs").catch(() => undefined);
+    if (!(await hasDriver())) return "this node's kernel does not support btrfs: install a kernel that has the module";
+    const type = await typeOf(this.#options.dataDir);
+    if (!isType(type, btrfsMagic) && !isType(type, zfsMagic)) return undefined;
+    return (
+      `${this.#options.dataDir} is on a copy-on-write file system, which cannot reserve space for a pool image: ` +
+      "set --volume-pool-path to a directory on btrfs"
+    );
+  }
+
+  async open({ mayCreate }: { mayCreate: boolean }): Promise<void> {
+    const expectedId = await readText(this.#expectedIdFile);
+    const isNew = !(await this.isInitialized());
+    if (isNew && !mayCreate) throw new PoolError("NoPool", "this node has no volume pool");
+    const source = this.#image ?? this.#idFile;
+    if (!isNew && !(await exists(source))) throw this.#missing(`${source} does not exist`);
+    const unsupported = await this.unsupportedReason();
+    if (unsupported !== undefined) throw new PoolError("Unsupported", unsupported);
+    if (this.#image !== undefined) {
+      if (isNew) await this.#createImage(this.#image);
+      if (!(await isMountPoint(this.root))) await mountImage(this.#image, this.root);
+      await fillImage(this.#image, this.root);
+    }
+    let id = await readText(this.#idFile);
+    if (expectedId !== undefined && id !== expectedId) throw this.#missing(`${this.root} contains a different pool`);
+    if (id === undefined) {
+      await btrfs("quota", "enable", this.root);
+      await btrfs("quota", "rescan", "-w", this.root);
+      await mkdir(`${this.root}/volumes`, { recursive: true, mode: 0o700 });
+      id = `${randomUUID()}\n`;
+      await writeAtomically(this.#idFile, id);
+    }
+    if (expectedId === undefined) await writeAtomically(this.#expectedIdFile, id);
+    this.counters = await Counters.of(this.root);
+    this.#openId = id;
+  }
+
+  async space(): Promise<PoolSpace> {
+    // In this order, pages that are written in between count twice rather than not at all.
+    const pendingBytes = await this.counters.pendingBytes();
+    const { blocks, bavail, bsize } = await statfs(this.root);
+    return { totalBytes: blocks * bsize, freeBytes: Math.max(0, bavail * bsize - pendingBytes) };
+  }
+
+  /** Undefined on the owner's file system. */
+  async disk(): Promise<ImageDisk | undefined> {
+    return this.#image === undefined ? undefined : this.#dataDisk();
+  }
+
+  async grow(bytes: number): Promise<void> {
+    if (this.#image !== undefined) await growImage(this.#image, this.root, bytes);
+  }
+
+  async shrink(bytes: number): Promise<void> {
+    if (this.#image !== undefined) await shrinkImage(this.#image, this.root, bytes);
+  }
+
+  async #dataDisk(): Promise<ImageDisk> {
+    const { dataDir } = this.#options;
+    const { thresholds, dockerRootDir } = this.evictionLimits;
+    const dockerDir = await dockerRootDir();
+    const [own, docker] = await Promise.all([
+      stat(dataDir),
+      dockerDir === undefined ? undefined : stat(dockerDir).catch(() => undefined),
+    ]);
+    const { blocks, bavail, bsize } = await statfs(dataDir);
+    return {
+      sizeBytes: blocks * bsize,
+      availableBytes: bavail * bsize,
+      thresholds,
+      isImageFs: own.dev === docker?.dev,
+    };
+  }
+
+  async #createImage(image: string): Promise<void> {
+    await rm(`${image}.new`, { force: true });
+    const disk = await this.#dataDisk();
+    const bytes = Math.min(2 * this.headroomBytes, growableBytes(disk));
+    if (bytes >= smallestImageBytes) return createImage(image, bytes);
+    throw new PoolError(
+      "NoSpace",
+      `cannot create the pool image ${image}: it needs ${formatBytes(smallestImageBytes)}, but its disk has ` +
+        `${formatBytes(disk.availableBytes)} free, and ${formatBytes(diskFloorBytes(disk))} must stay free to prevent ` +
+        "evictions. Free some space on that disk",
+    );
+  }
+
+  #missing(cause: string): PoolError {
+    return new PoolError(
+      "NoPool",
+      `this node's volume pool is missing: ${cause}. Mount its disk, or check --volume-pool-path. If the pool is ` +
+        `permanently lost, delete ${this.#expectedIdFile} and restore its volumes from a standby or a backup`,
+    );
+  }
+}

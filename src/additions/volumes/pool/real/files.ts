@@ -1,0 +1,28 @@
+/** Small durable file operations for the pool. */
+
+import { lstat, open, readdir, readFile, rename } from "node:fs/promises";
+import { dirname } from "node:path";
+import { syncPath } from "../../../../env/real/fs/sync_path.ts";
+
+/** Only a missing path is "absent". An I/O error must never be taken for a missing volume. */
+function unlessMissing(error: unknown): undefined {
+  if (error instanceof Error && "code" in error && error.code === "ENOENT") return undefined;
+  throw error;
+}
+
+export const statIfExists = (path: string) => lstat(path).catch(unlessMissing);
+export const exists = async (path: string) => (await statIfExists(path)) !== undefined;
+export const readText = (path: string) => readFile(path, "utf8").catch(unlessMissing);
+export const listNames = async (path: string) => ((await readdir(path).catch(unlessMissing)) ?? []).sort();
+
+export async function writeAtomically(path: string, text: string): Promise<void> {
+  const file = await open(`${path}.new`, "w", 0o600);
+  try {
+    await file.writeFile(text);
+    await file.sync();
+  } finally {
+    await file.close();
+  }
+  await rename(`${path}.new`, path);
+  await syncPath(dirname(path));
+}

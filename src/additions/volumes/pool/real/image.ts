@@ -1,0 +1,119 @@
+/** A btrfs file system in a fully allocated image file, on a loop device. DESIGN.md explains each precaution. */
+import { mkdir, rename, rm, stat, statfs, truncate, writeFile } from "node:fs/promises";
+import { basename, dirname } from "node:path";
+import { mount } from "../../../../env/real/fs/mounts.ts";
+import { syncPath } from "../../../../env/real/fs/sync_path.ts";
+import { PoolError } from "../pool.ts";
+import { btrfs, execute, run, syncFileSystem } from "./btrfs.ts";
+
+const mebibyte = 2 ** 20;
+const shrinkLimitMs = 45_000;
+
+async function allocate(image: string, offset: number, length: number): Promise<void> {
+  await execute("fallocate", "--offset", String(offset), "--length", String(length), image);
+  await syncPath(image);
+}
+
+/** The image gets its name last, so a power cut never leaves an unformatted image under that name. */
+export async function createImage(image: string, bytes: number): Promise<void> {
+  const draft = `${image}.new`;
+  try {
+    await writeFile(draft, "", { mode: 0o600 });
+    await allocate(draft, 0, bytes);
+    await execute("mkfs.btrfs", "--quiet", "--nodiscard", "--metadata", "dup", "--label", "wherry-pool", draft);
+    await syncPath(draft);
+    await rename(draft, image);
+  } finally {
+    await rm(draft, { force: true });
+  }
+  await syncPath(dirname(image));
+}
+
+export async function mountImage(image: string, target: string): Promise<void> {
+  // A copy of the image may be sparse, and mkfs.btrfs may punch holes where it wipes signatures.
+  const { size, blocks } = await stat(image);
+  if (blocks * 512 < size) await allocate(image, 0, size);
+  await mkdir(target, { recursive: true, mode: 0o700 });
+  // --nooverlap reuses a device that already has the image. Two devices on one image would corrupt it.
+  const attach = ["--find", "--show", "--nooverlap", "--sector-size", "4096", image];
+  const device = (await execute("losetup", ...attach)).stdout.trim();
+  try {
+    // Without direct I/O the pool is still safe, but its pages are cached twice.
+    await execute("losetup", "--direct-io=on", device).catch(() => undefined);
+    await writeFile(`/sys/block/${basename(device)}/queue/discard_max_bytes`, "0");
+    await mount(["-t", "btrfs", "-o", "noatime,nodiscard", device], target);
+  } finally {
+    // A mounted device is only marked, and the kernel detaches it at the unmount.
+    await execute("losetup", "--detach", device);
+  }
+}
+
+async function updateLoopDevice(image: string): Promise<void> {
+  const { stdout } = await execute("losetup", "--noheadings", "--output", "NAME", "--associated", image);
+  await execute("losetup", "--set-capacity", stdout.trim());
+}
+
+/** Makes the file system fill the image. After a crash, this completes a growth or undoes a shrink. */
+export async function fillImage(image: string, target: string): Promise<void> {
+  const [{ size }, { blocks, bsize }] = await Promise.all([stat(image), statfs(target)]);
+  if (blocks * bsize >= size) return;
+  await updateLoopDevice(image);
+  await btrfs("filesystem", "resize", "max", target);
+  await syncFileSystem(target);
+}
+
+export async function growImage(image: string, target: string, bytes: number): Promise<void> {
+  const { size, blocks } = await stat(image);
+  // Starting at 0 also fills any holes, but XFS then demands free space for the whole range.
+  const offset = blocks * 512 < size ? 0 : size;
+  await allocate(image, offset, size + bytes - offset);
+  await fillImage(image, target);
+}
+
+/** Moves the file system's end below `size` by `bytes`, or by less if btrfs cannot clear that much. */
+async function shrinkFileSystem(target: string, size: number, bytes: number): Promise<void> {
+  // If this ends a resize, the chunks that it has moved stay moved, and the next attempt continues.
+  const signal = AbortSignal.timeout(shrinkLimitMs);
+  const resize = (step: number) => {
+    const newSize = size - Math.ceil(step / mebibyte) * mebibyte;
+    return run("btrfs", ["filesystem", "resize", String(newSize), target], { signal });
+  };
+  await resize(bytes).catch(async (error: unknown) => {
+    if (!(error instanceof PoolError) || error.code !== "NoSpace") throw error;
+    // The free space is inside chunks, but a chunk from the end can only move to unallocated space.
+    for (const usage of [0, 50])
+      await run("btrfs", ["balance", "start", `-dusage=${usage}`, target], { signal }).catch(() => undefined);
+    await resize(bytes)
+      .catch(() => resize(bytes / 2))
+      .catch(() => resize(bytes / 4));
+  });
+}
+
+/**
+ * The file is cut only after the smaller file system is on disk, so a crash at any step leaves a file system that fits
+ * its image.
+ */
+export async function shrinkImage(image: string, target: string, bytes: number): Promise<void> {
+  const { size } = await stat(image);
+  // In a pool without any data, btrfs wants to allocate a chunk before it removes one, and may have no space for it.
+  const ballast = `${target}/shrinking`;
+  try {
+    await execute("fallocate", "--length", "4096", ballast);
+    await btrfs("filesystem", "sync", target);
+    await shrinkFileSystem(target, size, bytes);
+  } finally {
+    await rm(ballast, { force: true });
+  }
+  await btrfs("filesystem", "sync", target);
+  await syncPath(image);
+  const devices = [...(await btrfs("filesystem", "show", "--raw", target)).matchAll(/^\s*devid\s+\d+ size (\d+) /gm)];
+  const newSize = Number(devices[0]?.[1]);
+  if (devices.length !== 1 || !(newSize >= size - bytes - mebibyte && newSize < size))
+    throw new PoolError(
+      "Failed",
+      `the file system in ${image} does not have the expected size, so the image is not cut`,
+    );
+  await truncate(image, newSize);
+  await syncPath(image);
+  await updateLoopDevice(image);
+}

@@ -1,0 +1,146 @@
+/** Reads the whole pool to find damage, and records the result in the pool. */
+import { writeFile } from "node:fs/promises";
+import { z } from "zod";
+import { KeyedMutex } from "../../../../node/csi/keyed_mutex.ts";
+import { PoolError } from "../pool.ts";
+import { btrfs, run, showSubvolume } from "./btrfs.ts";
+import type { Counters } from "./counters.ts";
+import { readText, writeAtomically } from "./files.ts";
+import { removeWithSubvolumes } from "./subvolume_removal.ts";
+
+const hourMs = 3_600_000;
+const intervalMs = 7 * 24 * hourMs;
+/** So that a report of damage ends soon after the repair. */
+const intervalAfterErrorsMs = 24 * hourMs;
+const timeoutMs = 72 * hourMs;
+/** Most I/O schedulers ignore the idle class. */
+const bytesPerSecond = 64 * 2 ** 20;
+
+const ScrubRecord = z.object({
+  /** 0 until every volume has been checked. */
+  finishedAtMs: z.number(),
+  /** Blocks that could not be read or repaired. */
+  errors: z.number(),
+  /** The devices' error counter after the scrub. If it has risen since, a read has failed. */
+  deviceErrors: z.number(),
+  damaged: z.array(
+    z.object({
+      volume: z.string(),
+      part: z.enum(["data", "copy"]),
+      file: z.string(),
+      /** Subvolumes with a higher number were created after the check. */
+      lastSubvolume: z.number(),
+    }),
+  ),
+});
+export type ScrubRecord = z.infer<typeof ScrubRecord>;
+export type Damage = ScrubRecord["damaged"][number];
+
+export interface ScrubTarget {
+  readonly volume: string;
+  /** Calls `use` with the data or else the newest copy, while it cannot be deleted. False if there is neither. */
+  withPath(use: (path: string, part: Damage["part"]) => Promise<void>): Promise<boolean>;
+}
+
+const recordPath = (root: string) => `${root}/scrub.json`;
+
+/** An unreadable record is treated as none, so that the next scrub replaces it. */
+export async function readScrubRecord(root: string): Promise<ScrubRecord | undefined> {
+  try {
+    return ScrubRecord.parse(JSON.parse((await readText(recordPath(root))) ?? ""));
+  } catch {
+    return undefined;
+  }
+}
+
+const recordLocks = new KeyedMutex();
+
+function changeRecord(root: string, change: (record: ScrubRecord) => Partial<ScrubRecord>): Promise<void> {
+  return recordLocks.run(root, async () => {
+    const record = (await readScrubRecord(root)) ?? { finishedAtMs: 0, errors: 0, deviceErrors: 0, damaged: [] };
+    await writeAtomically(recordPath(root), JSON.stringify({ ...record, ...change(record) }));
+  });
+}
+
+/** Replaces the volume's entry, and makes a scrub due. The caller holds the volume's lock. */
+export function recordDamage(root: string, damage: Damage): Promise<void> {
+  return changeRecord(root, ({ errors, damaged }) => ({
+    finishedAtMs: 0,
+    errors: Math.max(errors, 1),
+    damaged: [...damaged.filter(({ volume }) => volume !== damage.volume), damage],
+  }));
+}
+
+export async function isScrubDue(root: string, counters: Counters): Promise<boolean> {
+  const record = await readScrubRecord(root);
+  if (record === undefined) return true;
+  const ageMs = Math.abs(Date.now() - record.finishedAtMs);
+  // A pod that keeps reading a damaged file must not cause one scrub after the other.
+  if ((record.errors === 0 || ageMs >= hourMs) && (await counters.readErrors()) > record.deviceErrors) return true;
+  return ageMs >= (record.errors > 0 ? intervalAfterErrorsMs : intervalMs);
+}
+
+export async function scrub(root: string, counters: Counters, targets: readonly ScrubTarget[], stop: AbortSignal) {
+  const signal = AbortSignal.any([stop, AbortSignal.timeout(timeoutMs)]);
+  const scratch = `${root}/scrub`;
+  await removeWithSubvolumes(scratch);
+  const errors = await countErrors(root, counters, signal);
+  const found = new Set<string>();
+  // A scrub names the damaged files only in the kernel's log, so each volume is read to find them.
+  for (const { volume, withPath } of errors > 0 ? targets : []) {
+    // A private snapshot, because replication replaces its own every few seconds.
+    if (!(await withPath(async (path) => void (await btrfs("subvolume", "snapshot", path, scratch))))) continue;
+    try {
+      const file = await firstUnreadableFile(scratch, signal);
+      if (file === undefined) continue;
+      // Increments that arrived during the check share the damage, and no other may arrive before it is recorded.
+      await withPath(async (path, part) => {
+        found.add(volume);
+        await recordDamage(root, { volume, part, file, lastSubvolume: (await showSubvolume(path)).number });
+      });
+    } finally {
+      await removeWithSubvolumes(scratch);
+    }
+  }
+  const deviceErrors = await counters.readErrors();
+  await changeRecord(root, ({ damaged }) => ({
+    finishedAtMs: Date.now(),
+    errors,
+    deviceErrors,
+    damaged: damaged.filter(({ volume }) => found.has(volume)),
+  }));
+}
+
+async function countErrors(root: string, counters: Counters, signal: AbortSignal): Promise<number> {
+  const unlimited: string[] = [];
+  for (const device of await counters.devices())
+    if ((await readText(`${device}/scrub_speed_max`))?.trim() === "0") unlimited.push(`${device}/scrub_speed_max`);
+  const setSpeed = (speed: number) => Promise.allSettled(unlimited.map((file) => writeFile(file, String(speed))));
+  // The kernel continues a scrub whose process was killed.
+  const cancel = () => void btrfs("scrub", "cancel", root).catch(() => undefined);
+  signal.addEventListener("abort", cancel);
+  await setSpeed(bytesPerSecond);
+  try {
+    // -c 3 is the idle I/O class. The exit code is 3 if there are uncorrectable errors.
+    const { stdout } = await run("btrfs", ["scrub", "start", "-B", "-R", "-c", "3", root], {
+      signal,
+      exitCodes: [0, 3],
+    });
+    const count = /uncorrectable_errors: (\d+)/.exec(stdout)?.[1];
+    if (count === undefined || /\b(aborted|interrupted|canceled)\b/.test(stdout))
+      throw new PoolError("Failed", `the scrub of ${root} did not finish: ${stdout.trim().replace(/\s+/g, " ")}`);
+    return Number(count);
+  } finally {
+    signal.removeEventListener("abort", cancel);
+    await setSpeed(0);
+  }
+}
+
+/** The files of a new snapshot are not in the page cache, so every read reaches the disk and its checksum. */
+async function firstUnreadableFile(path: string, signal: AbortSignal): Promise<string | undefined> {
+  const script = 'cat -- "$@" >/dev/null 2>&1 || for f; do cat -- "$f" >/dev/null 2>&1 || { echo "$f"; break; }; done';
+  const find = ["find", path, "-xdev", "-type", "f", "-exec", "sh", "-c", script, "sh", "{}", "+"];
+  const { stdout, stderr } = await run("ionice", ["-c", "3", ...find], { signal, exitCodes: [0, 1] });
+  if (stdout !== "") return stdout.split("\n")[0]?.slice(path.length + 1);
+  return stderr.includes("Input/output error") ? "." : undefined;
+}

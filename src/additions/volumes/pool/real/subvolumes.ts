@@ -1,0 +1,167 @@
+/** The subvolumes of the pool's volumes: their paths, their locks, and the steps that change them atomically. */
+import { mkdir, rename } from "node:fs/promises";
+import { KeyedMutex } from "../../../../node/csi/keyed_mutex.ts";
+import { checkPoolName, PoolError, type Snapshot, snapshotPrefixes } from "../pool.ts";
+import { btrfs, childSubvolumes, type Subvolume, showSubvolume, syncFileSystem } from "./btrfs.ts";
+import type { PoolFileSystem } from "./file_system.ts";
+import { exists, listNames, statIfExists } from "./files.ts";
+
+export const describe = (name: string, { uuid, receivedUuid, createdAtMs }: Subvolume): Snapshot => ({
+  name,
+  id: receivedUuid ?? uuid,
+  createdAtMs,
+});
+
+export const isReplicationCopy = (name: string) => name.startsWith(snapshotPrefixes.replication);
+
+export class Subvolumes {
+  readonly root: string;
+  readonly fileSystem: PoolFileSystem;
+  /** Keys: a volume's name, "receive VOLUME", and "" for the file system. */
+  readonly locks = new KeyedMutex();
+  /** Snapshots never change, so each is read once. By volume and snapshot; `stamp` detects a reused name. */
+  readonly #known = new Map<string, Map<string, { stamp: string; subvolume: Subvolume }>>();
+
+  constructor(fileSystem: PoolFileSystem) {
+    this.fileSystem = fileSystem;
+    this.root = fileSystem.root;
+  }
+
+  directoryOf(volume: string): string {
+    return `${this.root}/volumes/${checkPoolName(volume)}`;
+  }
+
+  dataPath(volume: string): string {
+    return `${this.directoryOf(volume)}/data`;
+  }
+
+  snapshotPath(volume: string, snapshot: string): string {
+    return `${this.snapshotDirectory(volume, snapshot)}/data`;
+  }
+
+  async open(options = { mayCreate: false }): Promise<void> {
+    if (await this.fileSystem.isOpen()) return;
+    await this.locks.run("", async () => {
+      if (!(await this.fileSystem.isOpen())) await this.fileSystem.open(options);
+    });
+  }
+
+  async openIfInitialized(): Promise<boolean> {
+    if (!(await this.fileSystem.isInitialized())) return false;
+    await this.open();
+    return true;
+  }
+
+  /** Runs `action` alone on the volume, after completing or undoing a `create` or `clone` that was interrupted. */
+  async locked<T>(volume: string, action: () => Promise<T>): Promise<T> {
+    const data = this.dataPath(volume);
+    await this.open();
+    return this.locks.run(volume, async () => {
+      const hasOld = await exists(`${data}.old`);
+      if (hasOld && !(await exists(data))) await rename(`${data}.old`, data);
+      else if (hasOld) await btrfs("subvolume", "delete", `${data}.old`);
+      if (await exists(`${data}.new`)) await btrfs("subvolume", "delete", `${data}.new`);
+      return action();
+    });
+  }
+
+  change(volume: string, action: () => Promise<void>): Promise<void> {
+    return this.locked(volume, async () => {
+      await action();
+      await syncFileSystem(this.root);
+    });
+  }
+
+  snapshotDirectory(volume: string, name: string): string {
+    return `${this.directoryOf(volume)}/snapshots/${checkPoolName(name)}`;
+  }
+
+  async replaceData(volume: string, replacement: string, hadData: boolean): Promise<void> {
+    const data = this.dataPath(volume);
+    if (hadData) await rename(data, `${data}.old`);
+    await rename(replacement, data);
+    if (hadData) await btrfs("subvolume", "delete", `${data}.old`);
+  }
+
+  async data(volume: string): Promise<string> {
+    if (await exists(this.dataPath(volume))) return this.dataPath(volume);
+    throw new PoolError("NotFound", `volume ${volume} has no data in this node's pool`);
+  }
+
+  async find(volume: string, name: string): Promise<Subvolume> {
+    const path = this.snapshotPath(volume, name);
+    const [parent, stats] = [await statIfExists(this.snapshotDirectory(volume, name)), await statIfExists(path)];
+    if (stats === undefined) throw new PoolError("NotFound", `volume ${volume} has no snapshot ${name}`);
+    const stamp = `${parent?.ino} ${parent?.ctimeMs}`;
+    const known = this.#known.get(volume) ?? new Map<string, { stamp: string; subvolume: Subvolume }>();
+    const cached = known.get(name);
+    if (cached?.stamp === stamp) return cached.subvolume;
+    const subvolume = await showSubvolume(path);
+    this.#known.set(volume, known.set(name, { stamp, subvolume }));
+    return subvolume;
+  }
+
+  async checkUnused(volume: string, name: string): Promise<void> {
+    if (await exists(this.snapshotPath(volume, name)))
+      throw new PoolError("Exists", `volume ${volume} already has a snapshot ${name}`);
+  }
+
+  /** The ioctl commits the transaction, so no further sync is needed. */
+  async snapshot(volume: string, name: string): Promise<Snapshot> {
+    const data = await this.data(volume);
+    await this.checkUnused(volume, name);
+    await mkdir(this.snapshotDirectory(volume, name), { recursive: true, mode: 0o700 });
+    await btrfs("subvolume", "snapshot", "-r", data, this.snapshotPath(volume, name));
+    return describe(name, await this.find(volume, name));
+  }
+
+  async hasChanged(volume: string, name: string): Promise<boolean> {
+    const path = await this.data(volume);
+    const snapshot = await this.find(volume, name);
+    // The generation advances only when a transaction commits, and dirty pages are not yet part of any transaction.
+    await syncFileSystem(path);
+    const data = await showSubvolume(path);
+    return snapshot.parentUuid !== data.uuid || data.generation > snapshot.generationAtCreation;
+  }
+
+  async nested(volume: string): Promise<string[]> {
+    const children = await childSubvolumes(await this.data(volume));
+    return children.map((path) => path.split(`${volume}/data/`).at(-1) ?? path);
+  }
+
+  /** Makes sure that the snapshot `keepAs` equals the data. Resolves to false if there is no data. */
+  async keep(volume: string, keepAs: string): Promise<boolean> {
+    if (!(await exists(this.dataPath(volume)))) return false;
+    const nested = await this.nested(volume);
+    if (nested.length > 0)
+      throw new PoolError(
+        "Nested",
+        `volume ${volume} contains btrfs subvolumes, whose files a snapshot would lose: ${nested.join(", ")}. ` +
+          "Replace them with ordinary directories",
+      );
+    const isKept = (await exists(this.snapshotPath(volume, keepAs))) && !(await this.hasChanged(volume, keepAs));
+    if (!isKept) await this.snapshot(volume, keepAs);
+    return true;
+  }
+
+  /** Oldest first. */
+  async list(volume: string): Promise<[string, Subvolume][]> {
+    const found: [string, Subvolume][] = [];
+    for (const name of await listNames(`${this.directoryOf(volume)}/snapshots`))
+      if (await exists(this.snapshotPath(volume, name))) found.push([name, await this.find(volume, name)]);
+    return found.sort(([, one], [, other]) => one.number - other.number);
+  }
+
+  /** The data, or the newest copy. */
+  async pathOf(volume: string, part: "data" | "copy"): Promise<string | undefined> {
+    if (part === "data") return (await exists(this.dataPath(volume))) ? this.dataPath(volume) : undefined;
+    const [name] = (await this.list(volume)).findLast(([each]) => isReplicationCopy(each)) ?? [];
+    return name === undefined ? undefined : this.snapshotPath(volume, name);
+  }
+
+  /** Drops what is cached of one snapshot, or of all of the volume's. */
+  forget(volume: string, snapshot?: string): void {
+    if (snapshot === undefined) this.#known.delete(volume);
+    else this.#known.get(volume)?.delete(snapshot);
+  }
+}

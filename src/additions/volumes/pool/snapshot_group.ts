@@ -1,0 +1,63 @@
+/** The volumes that a snapshot or a rollback of one claim involves. */
+import type { Client } from "../../../client/client.ts";
+import { persistentVolumeClaimKind } from "../../../kinds/core/persistent_volume_claim.ts";
+import { StatusError } from "../../../kinds/meta/status_error.ts";
+import { type ReplicaRecord, replicaRecordOf } from "../../../kinds/storage/replicated.ts";
+import { holdOf, type VolumeHold } from "../../../kinds/storage/volume_hold.ts";
+import { takeInventory } from "../../inventory/inventory.ts";
+import { readInventoryInput } from "../groups/read_inventory.ts";
+import { replicaGroupOf } from "../replication/groups.ts";
+
+export interface ClaimName {
+  readonly namespace: string;
+  readonly name: string;
+}
+
+export interface SnapshotMember {
+  readonly claimName: string;
+  readonly volumeName: string;
+  readonly record: ReplicaRecord;
+  readonly hold: VolumeHold | undefined;
+}
+
+export interface SnapshotGroup {
+  readonly named: SnapshotMember;
+  /** The group's other replicated volumes on the same holder. */
+  readonly others: readonly SnapshotMember[];
+  /** The titles of the group's items that cannot be part of a snapshot on that holder. */
+  readonly outsiders: readonly string[];
+  /** All replicated volumes of the namespace. */
+  readonly neighbours: readonly SnapshotMember[];
+}
+
+export async function readSnapshotGroup(client: Client, claim: ClaimName): Promise<SnapshotGroup> {
+  await client.get(persistentVolumeClaimKind, claim);
+  const items = takeInventory(await readInventoryInput(client, claim.namespace));
+  const neighbours = items.flatMap(({ volume, claim: owner }): SnapshotMember[] => {
+    const record = volume && replicaRecordOf(volume);
+    if (volume === undefined || record === undefined || owner === undefined) return [];
+    return [{ claimName: owner.metadata.name, volumeName: volume.metadata.name, record, hold: holdOf(volume) }];
+  });
+  const named = neighbours.find(({ claimName }) => claimName === claim.name);
+  if (named === undefined) {
+    const volume = items.find((item) => item.claim?.metadata.name === claim.name)?.volume;
+    if (volume === undefined) throw new StatusError(409, "Conflict", `claim "${claim.name}" has no volume yet`);
+    const problem = `claim "${claim.name}" has class "${volume.spec.storageClassName ?? ""}", which has no snapshots`;
+    throw new StatusError(400, "BadRequest", `${problem}: use the class "replicated", or "wherry backup now"`);
+  }
+  // The records still name the group while its workload is deleted, as after "compose down".
+  const members = replicaGroupOf(items, named.volumeName).items;
+  const inside = neighbours.filter(
+    ({ volumeName, record }) =>
+      record.holder === named.record.holder && members.some(({ volume }) => volume?.metadata.name === volumeName),
+  );
+  const outside = members.filter(
+    ({ volume }) => !inside.some(({ volumeName }) => volumeName === volume?.metadata.name),
+  );
+  return {
+    named,
+    others: inside.filter((member) => member !== named),
+    outsiders: outside.map(({ title }) => title),
+    neighbours,
+  };
+}

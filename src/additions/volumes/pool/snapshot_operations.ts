@@ -1,0 +1,174 @@
+/** The node's side of `wherry volume snapshot` and `wherry volume rollback`. */
+import { z } from "zod";
+import type { Client } from "../../../client/client.ts";
+import type { Clock } from "../../../env/clock.ts";
+import { persistentVolumeKind } from "../../../kinds/core/persistent_volume.ts";
+import { StatusError } from "../../../kinds/meta/status_error.ts";
+import { replicaRecordOf, whyNotMountable } from "../../../kinds/storage/replicated.ts";
+import { describeHold, holdOf } from "../../../kinds/storage/volume_hold.ts";
+import type { Operation, OperationHandlers } from "../../rpc/operation.ts";
+import { type GroupSnapshotEffects, snapshotTogether } from "../replication/group_snapshot.ts";
+import { limitOf } from "./claim_checks.ts";
+import { PoolError, type Snapshot, snapshotPrefixes } from "./pool.ts";
+
+const { user, kept } = snapshotPrefixes;
+
+const VisibleSnapshot = z.object({
+  name: z.string(),
+  createdAtMs: z.number(),
+  path: z.string(),
+  /** Equal in the snapshots of several volumes that were taken at one instant. */
+  set: z.string().optional(),
+  /** True if the command that took the set named another claim. */
+  wasTakenAlong: z.boolean().optional(),
+});
+export type VisibleSnapshot = z.infer<typeof VisibleSnapshot>;
+const SnapshotRequest = z.object({ volumeName: z.string(), name: z.string() });
+type SnapshotRequest = z.infer<typeof SnapshotRequest>;
+
+export const listSnapshotsOperation: Operation<{ volumeName: string }, { snapshots: VisibleSnapshot[] }> = {
+  name: "snapshot-list",
+  allowed: "admins",
+  request: z.object({ volumeName: z.string() }),
+  result: z.object({ snapshots: z.array(VisibleSnapshot) }),
+};
+
+export const createSnapshotOperation: Operation<SnapshotRequest, VisibleSnapshot> = {
+  name: "snapshot-create",
+  allowed: "admins",
+  request: SnapshotRequest,
+  result: VisibleSnapshot,
+};
+
+/** Takes a snapshot of all volumes at one instant, or of none. The result is the first volume's. */
+export const createSnapshotSetOperation: Operation<{ volumeNames: string[]; name: string }, VisibleSnapshot> = {
+  name: "snapshot-create-set",
+  allowed: "admins",
+  request: z.object({ volumeNames: z.array(z.string()).min(1), name: z.string() }),
+  result: VisibleSnapshot,
+};
+
+export const deleteSnapshotOperation: Operation<SnapshotRequest, object> = {
+  name: "snapshot-delete",
+  allowed: "admins",
+  request: SnapshotRequest,
+  result: z.object({}),
+};
+
+const RollbackRequest = SnapshotRequest.extend({
+  /** The name for the replaced data. If it is taken, a number is appended. */
+  keepAs: z.string().startsWith(kept).optional(),
+});
+
+/** The caller holds the volume and has stopped its pods. */
+export const rollbackOperation: Operation<z.infer<typeof RollbackRequest>, { keptAs: string }> = {
+  name: "rollback",
+  allowed: "admins",
+  request: RollbackRequest,
+  result: z.object({ keptAs: z.string() }),
+};
+
+/** Such as "20261226-161435", in UTC. */
+export const timeName = (ms: number): string =>
+  new Date(ms).toISOString().slice(0, 19).replace(/[-:]/g, "").replace("T", "-");
+
+/** The first of `base`, `base-2`, `base-3` and so on that is not taken. */
+export function freeName(base: string, taken: readonly string[]): string {
+  let name = base;
+  for (let count = 2; taken.includes(name); count++) name = `${base}-${count}`;
+  return name;
+}
+
+/** ".set-TIME-INDEX". The set is part of the stored name, so that it goes wherever the snapshot goes. */
+const setSuffix = /\.set-(\d{13})-(\d+)$/;
+const conflict = (message: string) => new StatusError(409, "Conflict", message);
+
+export interface SnapshotHandlerOptions extends GroupSnapshotEffects {
+  readonly client: Client;
+  readonly clock: Clock;
+  readonly nodeName: string;
+  readonly isInUse: (volumeName: string) => Promise<boolean>;
+}
+
+export function serveSnapshots(handlers: OperationHandlers, options: SnapshotHandlerOptions): void {
+  const { client, clock, pool, nodeName } = options;
+  const handle = <Request, Result>(operation: Operation<Request, Result>, run: (request: Request) => Promise<Result>) =>
+    handlers.handle(operation, (request) =>
+      run(request).catch((error: unknown) => {
+        throw error instanceof PoolError ? conflict(`on node ${nodeName}, ${error.message}`) : error;
+      }),
+    );
+  /** Users see their own snapshots without the prefix and the set, and kept ones by their stored names. */
+  const visible = (volumeName: string, { name, createdAtMs }: Snapshot): VisibleSnapshot => ({
+    name: name.startsWith(user) ? name.slice(user.length).replace(setSuffix, "") : name,
+    createdAtMs,
+    path: pool.snapshotPath(volumeName, name),
+    set: setSuffix.exec(name)?.[1],
+    wasTakenAlong: Number(setSuffix.exec(name)?.[2]) > 0 || undefined,
+  });
+  const usersSnapshots = async (volumeName: string) =>
+    (await pool.snapshots(volumeName)).filter(({ name }) => name.startsWith(user) || name.startsWith(kept));
+  const storedName = async (volumeName: string, name: string) =>
+    (await usersSnapshots(volumeName)).find((snapshot) => visible(volumeName, snapshot).name === name)?.name;
+  const heldHere = async (name: string) => {
+    const volume = await client.get(persistentVolumeKind, { name });
+    const problem = whyNotMountable(replicaRecordOf(volume), nodeName);
+    if (problem !== undefined) throw conflict(`cannot use volume ${name} on node ${nodeName}: ${problem}`);
+    return volume;
+  };
+
+  const create = async (volumeNames: readonly string[], name: string): Promise<VisibleSnapshot> => {
+    if (!/^[a-z0-9][a-z0-9.-]{0,62}$/.test(name) || name.startsWith(kept) || setSuffix.test(name)) {
+      const rule = `use up to 63 lower-case letters, digits, dots and dashes, and do not start with "${kept}"`;
+      throw new StatusError(400, "BadRequest", `${JSON.stringify(name)} is not a valid snapshot name: ${rule}`);
+    }
+    for (const volumeName of volumeNames) {
+      const volume = await heldHere(volumeName);
+      const hold = volumeNames.length > 1 ? holdOf(volume) : undefined;
+      if (hold !== undefined) throw conflict(`the volumes may be from different times: ${describeHold(hold)}`);
+      const which = volumeNames.length > 1 ? ` of claim "${volume.spec.claimRef?.name}"` : "";
+      if ((await storedName(volumeName, name)) !== undefined)
+        throw conflict(`snapshot "${name}"${which} already exists: choose another name, or delete it first`);
+      const nested = await pool.nestedSubvolumes(volumeName);
+      if (nested.length > 0)
+        throw conflict(
+          `a snapshot${which} would lack the files in the btrfs subvolumes ${nested.join(", ")}: replace them with ordinary directories`,
+        );
+    }
+    const set = String(Math.floor(clock.now())).padStart(13, "0");
+    const suffix = (index: number) => (volumeNames.length > 1 ? `.set-${set}-${index}` : "");
+    const orders = volumeNames.map((volume, index) => ({ volume, name: `${user}${name}${suffix(index)}` }));
+    const [first] = await snapshotTogether(options, orders);
+    if (first === undefined) throw conflict("no volume was named");
+    return visible(volumeNames[0] ?? "", first);
+  };
+
+  handle(listSnapshotsOperation, async ({ volumeName }) => ({
+    snapshots: (await usersSnapshots(volumeName)).map((snapshot) => visible(volumeName, snapshot)),
+  }));
+  handle(createSnapshotOperation, ({ volumeName, name }) => create([volumeName], name));
+  handle(createSnapshotSetOperation, ({ volumeNames, name }) => create(volumeNames, name));
+
+  handle(deleteSnapshotOperation, async ({ volumeName, name }) => {
+    const stored = await storedName(volumeName, name);
+    if (stored !== undefined) await pool.deleteSnapshot(volumeName, stored);
+    return {};
+  });
+
+  handle(rollbackOperation, async ({ volumeName, name, keepAs }) => {
+    const volume = await heldHere(volumeName);
+    if (holdOf(volume)?.operation !== rollbackOperation.name || (await options.isInUse(volumeName)))
+      throw conflict(`cannot roll back volume ${volumeName}, because pods may be using it: run the command again`);
+    const stored = await storedName(volumeName, name);
+    if (stored === undefined) throw conflict(`node ${nodeName} has no snapshot "${name}" of volume ${volumeName}`);
+    // Only a client of an earlier release omits `keepAs`, and it would leave the set's other volumes as they are.
+    if (keepAs === undefined && setSuffix.test(stored))
+      throw conflict(`snapshot "${name}" covers several volumes: roll it back with an upgraded wherry command`);
+    const keptAs = freeName(
+      keepAs ?? `${kept}rollback-${timeName(clock.now())}`,
+      (await pool.snapshots(volumeName)).map((snapshot) => snapshot.name),
+    );
+    await pool.clone(volumeName, stored, { keepAs: keptAs, limitBytes: limitOf(volume) });
+    return { keptAs };
+  });
+}

@@ -1,0 +1,181 @@
+/**
+ * Rolls a group of volumes back to one instant. The group stays held from before the first volume is replaced until all
+ * have the snapshot's data, or all have their own again. The hold names the volumes and the snapshots of their own
+ * data.
+ */
+import { describeError } from "../../../env/log.ts";
+import { StatusError } from "../../../kinds/meta/status_error.ts";
+import { whyNotMountable } from "../../../kinds/storage/replicated.ts";
+import type { VolumeHold } from "../../../kinds/storage/volume_hold.ts";
+import type { VolumeCluster } from "../cluster.ts";
+import { holdGroup, releaseGroup } from "../hold/group_hold.ts";
+import type { HoldRequest, StopOptions } from "../hold/hold.ts";
+import { waitForReplacement } from "../replication/wait_for_round.ts";
+import { snapshotPrefixes } from "./pool.ts";
+import { type ClaimName, readSnapshotGroup, type SnapshotGroup, type SnapshotMember } from "./snapshot_group.ts";
+import { freeName, rollbackOperation, timeName, type VisibleSnapshot } from "./snapshot_operations.ts";
+import { findSnapshots, membersWith, snapshotsOn } from "./snapshots.ts";
+
+export interface RollbackOptions extends Pick<StopOptions, "force" | "report"> {
+  /** Leaves the group's volumes that lack this snapshot as they are. */
+  readonly allowMixed?: boolean | undefined;
+}
+
+export interface Rollback {
+  readonly claims: readonly string[];
+  readonly keptAs: string;
+  /** Why the standby does not have the result yet. A failover would then undo the rollback. */
+  readonly notCopied: string | undefined;
+}
+
+const operation = rollbackOperation.name;
+const conflict = (message: string) => new StatusError(409, "Conflict", message);
+const namesOf = (members: readonly SnapshotMember[]) => members.map(({ volumeName }) => volumeName);
+
+/** The volumes that an interrupted rollback has held, even if the workloads have changed since. */
+function interrupted({ named, others, neighbours }: SnapshotGroup): { hold?: VolumeHold; held: SnapshotMember[] } {
+  const hold = [named, ...others].find((member) => member.hold?.operation === operation)?.hold;
+  if (hold === undefined) return { held: [] };
+  const isHeld = (member: SnapshotMember) =>
+    member.hold?.operation === operation &&
+    (member === named ||
+      others.includes(member) ||
+      (hold.data !== undefined && member.hold.data?.keepAs === hold.data.keepAs));
+  return { hold, held: neighbours.filter(isHeld) };
+}
+
+/** Stops the group's pods, replaces the data with the snapshot, and lets the pods start again. */
+export async function rollBack(
+  cluster: VolumeCluster,
+  claim: ClaimName,
+  name: string,
+  options: RollbackOptions = {},
+): Promise<Rollback> {
+  const group = await readSnapshotGroup(cluster.client, claim);
+  const { hold, held } = interrupted(group);
+  const members = await chooseMembers(cluster, claim, group, name, options);
+  const cancel = `wherry volume rollback ${claim.name} --cancel -n ${claim.namespace}`;
+  const { holder } = group.named.record;
+  if (held.some((member) => !members.includes(member)))
+    throw conflict(
+      `an interrupted rollback holds other volumes too: finish it with "${hold?.finish}", or run "${cancel}"`,
+    );
+
+  const lists = await Promise.all(members.map(({ volumeName }) => snapshotsOn(cluster, holder, volumeName)));
+  const taken = lists.flat().map((snapshot) => snapshot.name);
+  const keepAs =
+    hold?.data?.keepAs ?? freeName(`${snapshotPrefixes.kept}rollback-${timeName(cluster.clock.now())}`, taken);
+  const finish = `wherry volume rollback ${claim.name} ${name} -n ${claim.namespace}${options.allowMixed ? " --allow-mixed" : ""}`;
+  const reason = "it is being rolled back to a snapshot";
+  // Every member is replaced, so a rollback to another snapshot may take over an interrupted one's hold.
+  const request: HoldRequest = hold ?? { operation, reason, finish, cancel, data: { keepAs } };
+  await holdGroup(
+    cluster,
+    members.map(({ volumeName }) => ({ volumeName, nodeName: holder, request })),
+    options,
+  );
+
+  let keptAs = keepAs;
+  try {
+    for (const { volumeName } of members) {
+      const result = await cluster.caller.call(holder, rollbackOperation, { volumeName, name, keepAs });
+      // A node of an earlier release chooses the name itself.
+      if (!result.keptAs.startsWith(keepAs)) keptAs = result.keptAs;
+    }
+  } catch (error) {
+    // If the node did not respond, it may still be replacing the data, so the pods must keep waiting.
+    if (!(error instanceof StatusError && error.code < 500)) throw error;
+    await undo(cluster, members, keepAs).catch((cause: unknown) => {
+      throw conflict(
+        `${describeError(error)}. The volumes stay held, because ${describeError(cause)}. Run "${finish}" or "${cancel}"`,
+      );
+    });
+    throw error;
+  }
+  await releaseGroup(cluster, namesOf(members), operation);
+  const notCopied = await waitForReplacement(cluster, "rollback", { volumeName: group.named.volumeName, holder });
+  return { claims: members.map(({ claimName }) => claimName), keptAs, notCopied };
+}
+
+async function chooseMembers(
+  cluster: VolumeCluster,
+  claim: ClaimName,
+  { named, others, outsiders, neighbours }: SnapshotGroup,
+  name: string,
+  { allowMixed = false }: RollbackOptions,
+): Promise<SnapshotMember[]> {
+  const { holder } = named.record;
+  const rejection = (problem: string) => conflict(`cannot roll back claim "${claim.name}": ${problem}`);
+  const found = await findSnapshots(cluster, claim, name);
+  const snapshot = found.find(({ nodeName }) => nodeName === holder);
+  if (snapshot === undefined) {
+    const first =
+      named.hold?.operation === operation
+        ? `Run "wherry volume rollback ${claim.name} --cancel -n ${claim.namespace}", and move`
+        : "Move";
+    throw rejection(
+      `the snapshot is on node ${found[0]?.nodeName}, but node ${holder} holds the volume. ${first} the volume there first`,
+    );
+  }
+  const problem = [named, ...others].map(({ record }) => whyNotMountable(record, holder)).find(Boolean);
+  if (problem !== undefined) throw rejection(problem);
+  const along = await membersWith(cluster, others, snapshot);
+  const left = [
+    ...others
+      .filter((member) => !along.includes(member))
+      .map(({ claimName }) => `volume ${claim.namespace}/${claimName}`),
+    ...outsiders,
+  ];
+  if (left.length > 0 && !allowMixed)
+    throw rejection(
+      `its pods also use ${left.join(" and ")}, without a snapshot of the same instant. They would start on data from different times, which can corrupt a database. Restore a backup instead, or add --allow-mixed`,
+    );
+  const former = neighbours.filter((member) => member !== named && !others.includes(member));
+  const [partner] = allowMixed ? [] : await takenWith(cluster, holder, former, snapshot);
+  if (partner !== undefined)
+    throw rejection(
+      `the snapshot was taken together with claim "${partner.claimName}", but no workload uses both now, so that claim would keep its later data. Create the workload first, or add --allow-mixed`,
+    );
+  return [named, ...along];
+}
+
+/** The members that have a part of the snapshot's set on the node. */
+async function takenWith(
+  cluster: VolumeCluster,
+  nodeName: string,
+  members: readonly SnapshotMember[],
+  { name, set }: VisibleSnapshot,
+): Promise<SnapshotMember[]> {
+  if (set === undefined) return [];
+  const lists = await Promise.all(members.map(({ volumeName }) => snapshotsOn(cluster, nodeName, volumeName)));
+  return members.filter((_, index) => lists[index]?.some((other) => other.name === name && other.set === set));
+}
+
+/** Gives each member that was replaced its own data back, and releases the group. */
+async function undo(
+  cluster: VolumeCluster,
+  members: readonly SnapshotMember[],
+  keepAs: string | undefined,
+): Promise<void> {
+  for (const { volumeName, record } of members) {
+    const snapshots = await snapshotsOn(cluster, record.holder, volumeName);
+    if (keepAs !== undefined && snapshots.some(({ name }) => name === keepAs))
+      await cluster.caller.call(record.holder, rollbackOperation, { volumeName, name: keepAs, keepAs });
+  }
+  await releaseGroup(cluster, namesOf(members), operation);
+}
+
+/** Undoes an interrupted rollback, and lets the pods start. Resolves to false if there is none. */
+export async function cancelRollback(cluster: VolumeCluster, claim: ClaimName): Promise<boolean> {
+  const group = await readSnapshotGroup(cluster.client, claim);
+  const { hold, held } = interrupted(group);
+  if (hold === undefined) return false;
+  const keepAs = hold.data?.keepAs;
+  // A member is released only after all have been replaced, so the rollback can then only be finished.
+  const released = [group.named, ...group.others].filter((member) => !held.includes(member));
+  const done = keepAs === undefined ? [] : await membersWith(cluster, released, { name: keepAs });
+  if (done.length > 0)
+    throw conflict(`the rollback has replaced all volumes, so it cannot be cancelled: run "${hold.finish}"`);
+  await undo(cluster, held, keepAs);
+  return true;
+}

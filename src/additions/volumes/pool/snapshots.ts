@@ -1,0 +1,144 @@
+/** Takes, lists and deletes the snapshots of a claim's volume. */
+import { abortAfter } from "../../../env/clock.ts";
+import { describeError } from "../../../env/log.ts";
+import { nodeKind } from "../../../kinds/core/node.ts";
+import { StatusError } from "../../../kinds/meta/status_error.ts";
+import type { VolumeCluster } from "../cluster.ts";
+import { heldError } from "../hold/hold.ts";
+import { type ClaimName, readSnapshotGroup, type SnapshotMember } from "./snapshot_group.ts";
+import {
+  createSnapshotOperation,
+  createSnapshotSetOperation,
+  deleteSnapshotOperation,
+  listSnapshotsOperation,
+  timeName,
+  type VisibleSnapshot,
+} from "./snapshot_operations.ts";
+
+export interface SnapshotListing {
+  /** Oldest first. */
+  readonly snapshots: readonly (VisibleSnapshot & { readonly nodeName: string })[];
+  /** Nodes whose snapshots are unknown. */
+  readonly failures: readonly { readonly nodeName: string; readonly error: string }[];
+}
+
+export interface CreatedSnapshot extends VisibleSnapshot {
+  readonly nodeName: string;
+  /** The other claims that have a snapshot of the same instant. */
+  readonly along: readonly string[];
+  /** The workload's other data, which the snapshot does not include. */
+  readonly outsiders: readonly string[];
+  /** False if the snapshot had just been taken with another claim. */
+  readonly isNew: boolean;
+}
+
+const listTimeoutMs = 15_000;
+/** A script may name each claim of a group in turn. */
+const sameScriptMs = 60_000;
+
+export async function snapshotsOn(
+  { caller, clock }: VolumeCluster,
+  nodeName: string,
+  volumeName: string,
+): Promise<VisibleSnapshot[]> {
+  const { signal, cancel } = abortAfter(clock, listTimeoutMs);
+  try {
+    return (await caller.call(nodeName, listSnapshotsOperation, { volumeName }, { signal })).snapshots;
+  } catch (error) {
+    if (!signal.aborted) throw error;
+    throw new StatusError(504, "Timeout", `node ${nodeName} did not respond within ${listTimeoutMs / 1000} s`);
+  } finally {
+    cancel();
+  }
+}
+
+/** Takes a snapshot of the claim's whole group. The default name is the current time. */
+export async function createSnapshot(
+  cluster: VolumeCluster,
+  claim: ClaimName,
+  name = timeName(cluster.clock.now()),
+): Promise<CreatedSnapshot> {
+  const { named, others, outsiders } = await readSnapshotGroup(cluster.client, claim);
+  const {
+    volumeName,
+    record: { holder: nodeName },
+  } = named;
+  const result = { nodeName, along: others.map(({ claimName }) => claimName), outsiders, isNew: true };
+  if (others.length === 0)
+    return { ...(await cluster.caller.call(nodeName, createSnapshotOperation, { volumeName, name })), ...result };
+  const existing = (await snapshotsOn(cluster, nodeName, volumeName)).find((snapshot) => snapshot.name === name);
+  const isRecent = existing !== undefined && cluster.clock.now() - existing.createdAtMs < sameScriptMs;
+  if (isRecent && existing.wasTakenAlong && (await membersWith(cluster, others, existing)).length === others.length)
+    return { ...existing, ...result, isNew: false };
+  const volumeNames = [named, ...others].map((member) => member.volumeName);
+  return { ...(await cluster.caller.call(nodeName, createSnapshotSetOperation, { volumeNames, name })), ...result };
+}
+
+/** The members whose holder has a snapshot of the same instant as this one. */
+export async function membersWith(
+  cluster: VolumeCluster,
+  members: readonly SnapshotMember[],
+  { name, set }: Pick<VisibleSnapshot, "name" | "set">,
+): Promise<SnapshotMember[]> {
+  // Users who took a snapshot of each volume in turn gave them one name too. Only Wherry names kept data.
+  if (set === undefined && !name.startsWith("kept-")) return [];
+  const lists = await Promise.all(
+    members.map(({ record, volumeName }) => snapshotsOn(cluster, record.holder, volumeName)),
+  );
+  return members.filter((_, index) => lists[index]?.some((other) => other.name === name && other.set === set));
+}
+
+/** A snapshot stays on the node that took it, so every node is queried. */
+export async function listSnapshots(cluster: VolumeCluster, claim: ClaimName): Promise<SnapshotListing> {
+  const { volumeName } = (await readSnapshotGroup(cluster.client, claim)).named;
+  const failures: { nodeName: string; error: string }[] = [];
+  const lists = (await cluster.client.list(nodeKind)).items.map(({ metadata: { name: nodeName } }) =>
+    snapshotsOn(cluster, nodeName, volumeName).then(
+      (snapshots) => snapshots.map((snapshot) => ({ ...snapshot, nodeName })),
+      (error: unknown) => {
+        failures.push({ nodeName, error: describeError(error) });
+        return [];
+      },
+    ),
+  );
+  const snapshots = (await Promise.all(lists)).flat().sort((one, other) => one.createdAtMs - other.createdAtMs);
+  return { snapshots, failures };
+}
+
+/** Rejects with 404 if no node has a snapshot of that name. */
+export async function findSnapshots(
+  cluster: VolumeCluster,
+  claim: ClaimName,
+  name: string,
+): Promise<SnapshotListing["snapshots"]> {
+  const { snapshots, failures } = await listSnapshots(cluster, claim);
+  const found = snapshots.filter((snapshot) => snapshot.name === name);
+  if (found.length > 0) return found;
+  const advice = failures[0]?.error ?? `see "wherry volume snapshot list ${claim.name} -n ${claim.namespace}"`;
+  throw new StatusError(404, "NotFound", `found no snapshot "${name}" of claim "${claim.name}": ${advice}`);
+}
+
+/**
+ * Deletes only the named claim's snapshot, and resolves to the claims that still have one of the same instant.
+ * `nodeName` is needed only if several nodes have a snapshot of that name.
+ */
+export async function deleteSnapshot(
+  cluster: VolumeCluster,
+  claim: ClaimName,
+  name: string,
+  nodeName?: string,
+): Promise<string[]> {
+  const { named, others } = await readSnapshotGroup(cluster.client, claim);
+  const found = await findSnapshots(cluster, claim, name);
+  const chosen = found.find((snapshot) =>
+    nodeName === undefined ? found.length === 1 : snapshot.nodeName === nodeName,
+  );
+  if (chosen === undefined) {
+    const nodes = found.map((snapshot) => snapshot.nodeName).join(" and ");
+    throw new StatusError(409, "Conflict", `snapshot "${name}" is on ${nodes}: choose a node with --node`);
+  }
+  // Cancelling an interrupted rollback needs the data that it replaced.
+  if (named.hold?.data?.keepAs === name) throw heldError(named.volumeName, named.hold);
+  await cluster.caller.call(chosen.nodeName, deleteSnapshotOperation, { volumeName: named.volumeName, name });
+  return (await membersWith(cluster, others, chosen).catch(() => [])).map(({ claimName }) => claimName);
+}

@@ -1,0 +1,44 @@
+/** Changes a replicated volume's record by compare-and-swap. */
+import type { Client } from "../../../client/client.ts";
+import { type PersistentVolume, persistentVolumeKind } from "../../../kinds/core/persistent_volume.ts";
+import type { Observed } from "../../../kinds/kind.ts";
+import { isConflict } from "../../../kinds/meta/status_error.ts";
+import { type ReplicaRecord, replicaRecordOf, replicaRecordPatch } from "../../../kinds/storage/replicated.ts";
+
+const maxAttempts = 8;
+
+/** Rejects with 409 Conflict if the volume has changed since it was read. */
+export function swapRecord(
+  client: Client,
+  volume: Observed<PersistentVolume>,
+  next: ReplicaRecord,
+  nowMs: number,
+): Promise<Observed<PersistentVolume>> {
+  const patch = replicaRecordPatch(volume, next, nowMs);
+  return client.patch(persistentVolumeKind, { name: volume.metadata.name }, "application/merge-patch+json", patch);
+}
+
+/**
+ * Reads the record linearizably, applies `change` and writes the result, starting again if another writer was first.
+ * Nothing is written if `change` returns an equal record. Resolves to the stored record, or to undefined if `change`
+ * returns undefined or the volume has no readable record.
+ */
+export async function changeRecord(
+  client: Client,
+  volumeName: string,
+  nowMs: number,
+  change: (record: ReplicaRecord, volume: Observed<PersistentVolume>) => ReplicaRecord | undefined,
+): Promise<ReplicaRecord | undefined> {
+  for (let attempt = 1; ; attempt++) {
+    const volume = await client.get(persistentVolumeKind, { name: volumeName });
+    const record = replicaRecordOf(volume);
+    const next = record && change(record, volume);
+    if (record === undefined || next === undefined) return undefined;
+    if (JSON.stringify(next) === JSON.stringify(record)) return record;
+    try {
+      return replicaRecordOf(await swapRecord(client, volume, next, nowMs));
+    } catch (error) {
+      if (!isConflict(error) || attempt === maxAttempts) throw error;
+    }
+  }
+}

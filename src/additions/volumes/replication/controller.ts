@@ -1,0 +1,127 @@
+/** Runs on the leader: calls `planGroup` and `planPod` for each group, and executes the result. */
+import type { Client } from "../../../client/client.ts";
+import { runController } from "../../../client/controller.ts";
+import { EventRecorder } from "../../../client/events.ts";
+import { Informers } from "../../../client/informers.ts";
+import { WorkQueue } from "../../../client/workqueue.ts";
+import type { Log } from "../../../env/log.ts";
+import type { Random } from "../../../env/random.ts";
+import { type PersistentVolume, persistentVolumeKind } from "../../../kinds/core/persistent_volume.ts";
+import { podKind } from "../../../kinds/core/pod.ts";
+import type { Observed } from "../../../kinds/kind.ts";
+import { isConflict, isNotFound } from "../../../kinds/meta/status_error.ts";
+import { isReplicated, type ReplicaRecord } from "../../../kinds/storage/replicated.ts";
+import type { NodeCaller } from "../../rpc/operation.ts";
+import { swapRecord } from "./change_record.ts";
+import { readCopyStatus } from "./copy_status.ts";
+import type { Member } from "./groups.ts";
+import { Observer, type ObserverOptions } from "./observer.ts";
+import type { CopyStatus } from "./operations.ts";
+import { planGroup, planPod } from "./plan.ts";
+import type { Change } from "./promotion.ts";
+
+export interface ReplicaControllerOptions extends Omit<ObserverOptions, "informers"> {
+  /** Its writes count only in this leader's term. */
+  readonly client: Client;
+  readonly caller: NodeCaller;
+  readonly random: Random;
+  readonly log: Log;
+}
+
+/** No event reports a change of the cluster's members, and other workloads' pods can fill a standby. */
+const resyncMs = 30_000;
+const retryMs = 100;
+
+export async function runReplicaController(options: ReplicaControllerOptions, signal: AbortSignal): Promise<void> {
+  const { client, clock, log } = options;
+  const informers = new Informers(options);
+  const volumes = informers.of(persistentVolumeKind);
+  const queue = new WorkQueue(clock, { retryMaxMs: 2000 });
+  const events = new EventRecorder({ client, clock, log, component: "replica-controller" });
+  const enqueue = (volume: Observed<PersistentVolume>) => {
+    if (isReplicated(volume)) queue.add(volume.metadata.name);
+  };
+  volumes.on({ add: enqueue, update: enqueue });
+  /** Nodes and workloads are watched only once there is a replicated volume. */
+  let observer: Observer | undefined;
+
+  const deletePods = async (cluster: Observer, member: Member) => {
+    for (const { metadata, spec } of cluster.podsOf(member)) {
+      const nodeName = spec.nodeName || undefined;
+      const isTerminating = metadata.deletionTimestamp !== undefined;
+      const createdAtMs = Date.parse(metadata.creationTimestamp);
+      const action = planPod(member.record, { nodeName, createdAtMs, isTerminating }, cluster.isLost(nodeName ?? ""));
+      if (action === undefined) continue;
+      const grace = action === "force" ? { gracePeriodSeconds: 0 } : {};
+      await client.delete(podKind, metadata, { ...grace, preconditions: { uid: metadata.uid } }).catch((error) => {
+        if (!isNotFound(error) && !isConflict(error)) throw error;
+      });
+    }
+  };
+
+  const report = ({ volume, record: old }: Member, { state, holder, standby, epoch, promotion }: ReplicaRecord) => {
+    if (state === "Fencing" && old.state !== "Fencing")
+      events.report(volume, "Warning", "Fencing", `Waiting until node ${holder} has stopped writing`);
+    else if (state === "Switching" && old.state !== "Switching")
+      events.report(volume, "Normal", "Switching", `Moving the volume from node ${holder} to node ${standby}`);
+    else if (epoch !== old.epoch && promotion?.kind !== "switchover") {
+      const copied = old.copiedAt === undefined ? "" : ` from the copy of ${old.copiedAt}`;
+      const message = `Node ${holder} takes over${copied}. Later writes stay on node ${old.holder}`;
+      events.report(volume, "Warning", "Promoted", message);
+      log.warn("promoted a copy of a volume", { volume: volume.metadata.name, holder, epoch, kind: promotion?.kind });
+    }
+  };
+
+  const query = (node: string, members: readonly Member[]) =>
+    Promise.all(members.map(async ({ name }) => [name, await readCopyStatus(options, node, name)] as const)).then(
+      (entries) => new Map(entries),
+      () => "unreachable" as const,
+    );
+
+  /** A compare-and-swap covers only the record that it writes, but the plan depends on all of them. */
+  const areCurrent = async (members: readonly Member[]) => {
+    const latest = await Promise.all(members.map(({ name }) => client.get(persistentVolumeKind, { name })));
+    return latest.every(
+      ({ metadata }, at) => metadata.resourceVersion === members[at]?.volume.metadata.resourceVersion,
+    );
+  };
+
+  const write = async (members: readonly Member[], changes: readonly Change[]) => {
+    for (const { name, record } of changes) {
+      const member = members.find((each) => each.name === name);
+      if (member === undefined) continue;
+      await swapRecord(client, member.volume, record, clock.now());
+      report(member, record);
+    }
+  };
+
+  const reconcile = async (name: string) => {
+    observer ??= new Observer({ ...options, informers }, enqueue);
+    if (!observer.hasSynced) return { requeueAfterMs: retryMs };
+    const group = observer.groupOf(name);
+    const { members } = group;
+    // A group is handled under the name of its first member.
+    if (members[0]?.name !== name) {
+      if (members[0] !== undefined) queue.add(members[0].name);
+      return members.length === 0 ? undefined : { requeueAfterMs: resyncMs };
+    }
+    for (const member of members) await deletePods(observer, member);
+
+    const statuses = new Map<string, ReadonlyMap<string, CopyStatus> | "unreachable">();
+    const observed = { ...observer.observe(group), statuses };
+    let plan = planGroup(observed);
+    while (plan.action === "query") {
+      statuses.set(plan.node, await query(plan.node, members));
+      plan = planGroup({ ...observed, nowMs: clock.now() });
+    }
+    if (plan.action === "wait") return { requeueAfterMs: Math.min(Math.ceil(plan.forMs ?? resyncMs), resyncMs) };
+    if (members.length > 1 && !(await areCurrent(members))) return { requeueAfterMs: retryMs };
+    await write(members, plan.changes);
+    return undefined;
+  };
+
+  informers.start(signal);
+  const synced = [volumes.synced];
+  await runController({ name: "replica-controller", clock, log, queue, synced, workers: 8, reconcile }, signal);
+  await informers.ended();
+}

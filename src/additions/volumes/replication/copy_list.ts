@@ -1,0 +1,55 @@
+/** Lists every node's copies of the replicated volumes, including data that a promotion has set aside. */
+import { abortAfter } from "../../../env/clock.ts";
+import { describeError } from "../../../env/log.ts";
+import { nodeKind } from "../../../kinds/core/node.ts";
+import type { VolumeCluster } from "../cluster.ts";
+import { readCopyStatus } from "./copy_status.ts";
+import { poolVolumes } from "./operations.ts";
+
+export interface CopyRow {
+  readonly volume: string;
+  readonly node: string;
+  /** The writable volume, a standby's copy, or data that was set aside. */
+  readonly kind: "data" | "copy" | "kept";
+  readonly epoch?: number | undefined;
+  readonly snapshot?: string | undefined;
+  readonly ageMs?: number | undefined;
+  /** Where kept or stranded data can be read on its node. */
+  readonly path?: string | undefined;
+  /** Why a former holder cannot set its data aside. */
+  readonly problem?: string | undefined;
+}
+
+const timeoutMs = 5000;
+
+export async function listCopies(
+  cluster: VolumeCluster,
+  only: string | undefined,
+): Promise<{ readonly copies: CopyRow[]; readonly unreachable: ReadonlyMap<string, string> }> {
+  const { client, caller, clock } = cluster;
+  const unreachable = new Map<string, string>();
+  const volumesOn = async (node: string) => {
+    if (only !== undefined) return [only];
+    const timeout = abortAfter(clock, timeoutMs);
+    return caller.call(node, poolVolumes, {}, { signal: timeout.signal }).finally(() => timeout.cancel());
+  };
+  const rowsOn = async (node: string) => {
+    const rows: CopyRow[] = [];
+    try {
+      for (const volume of await volumesOn(node)) {
+        const { hasData, epoch, copies, ageMs, kept, stranded } = await readCopyStatus(cluster, node, volume);
+        const snapshot = copies.at(-1)?.name;
+        if (hasData) rows.push({ volume, node, kind: "data", epoch, path: stranded?.path, problem: stranded?.reason });
+        else if (snapshot !== undefined) rows.push({ volume, node, kind: "copy", epoch, snapshot, ageMs });
+        for (const { name, path, createdAtMs } of kept)
+          rows.push({ volume, node, kind: "kept", snapshot: name, ageMs: clock.now() - createdAtMs, path });
+      }
+    } catch (error) {
+      unreachable.set(node, describeError(error));
+    }
+    return rows;
+  };
+  const { items } = await client.list(nodeKind);
+  const rows = await Promise.all(items.map(({ metadata }) => rowsOn(metadata.name)));
+  return { copies: rows.flat().sort((a, b) => a.volume.localeCompare(b.volume)), unreachable };
+}

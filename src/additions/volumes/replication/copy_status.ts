@@ -1,0 +1,77 @@
+/** Queries nodes for their data and copies of a replicated volume. */
+import { abortAfter, type Clock } from "../../../env/clock.ts";
+import { isForbidden } from "../../../kinds/meta/status_error.ts";
+import type { NodeCaller } from "../../rpc/operation.ts";
+import { type CopyStatus, copyStatus } from "./operations.ts";
+
+export interface StatusReader {
+  readonly caller: NodeCaller;
+  readonly clock: Clock;
+}
+
+const defaultTimeoutMs = 5000;
+
+export async function readCopyStatus(
+  { caller, clock }: StatusReader,
+  nodeName: string,
+  volume: string,
+  timeoutMs = defaultTimeoutMs,
+): Promise<CopyStatus> {
+  const timeout = abortAfter(clock, timeoutMs);
+  try {
+    return await caller.call(nodeName, copyStatus, { volume }, { signal: timeout.signal });
+  } catch (error) {
+    if (!timeout.signal.aborted) throw error;
+    throw new Error(`node ${nodeName} did not respond within ${timeoutMs / 1000} s`, { cause: error });
+  } finally {
+    timeout.cancel();
+  }
+}
+
+/** One node's status of each of a group's volumes. */
+export function readGroupStatus(
+  reader: StatusReader,
+  nodeName: string,
+  volumes: readonly string[],
+  timeoutMs = defaultTimeoutMs,
+): Promise<CopyStatus[]> {
+  return Promise.all(volumes.map((volume) => readCopyStatus(reader, nodeName, volume, timeoutMs)));
+}
+
+/** Why a node with these statuses of a group's volumes cannot store their copies. */
+export function whyNoStandby(node: string, statuses: readonly CopyStatus[] | "unreachable"): string | undefined {
+  const [problem] =
+    statuses === "unreachable"
+      ? ["it does not respond, or cannot read its pool"]
+      : statuses.flatMap(({ unsupported, stranded }) => unsupported ?? stranded?.reason ?? []);
+  return problem && `node ${node} cannot be the standby: ${problem}`;
+}
+
+/** Queries the node for `whyNoStandby`. */
+export async function checkStandby(
+  reader: StatusReader,
+  node: string,
+  volumes: readonly string[],
+): Promise<string | undefined> {
+  const statuses = await readGroupStatus(reader, node, volumes).catch((error: unknown) => {
+    if (isForbidden(error)) throw error;
+    return "unreachable" as const;
+  });
+  return whyNoStandby(node, statuses);
+}
+
+/** By node name. Nodes that do not respond are left out. */
+export async function readCopyStatuses(
+  reader: StatusReader,
+  nodeNames: readonly string[],
+  volume: string,
+  timeoutMs = defaultTimeoutMs,
+): Promise<Map<string, CopyStatus>> {
+  const results = await Promise.allSettled(nodeNames.map((name) => readCopyStatus(reader, name, volume, timeoutMs)));
+  return new Map(
+    nodeNames.flatMap((name, index) => {
+      const result = results[index];
+      return result?.status === "fulfilled" ? [[name, result.value] as const] : [];
+    }),
+  );
+}

@@ -1,0 +1,59 @@
+/** Catches up on the deletions and undeletes that this node has missed. */
+import { describeError } from "../../../env/log.ts";
+import { nodeKind } from "../../../kinds/core/node.ts";
+import type { PersistentVolume } from "../../../kinds/core/persistent_volume.ts";
+import type { Observed } from "../../../kinds/kind.ts";
+import { replicaRecordOf } from "../../../kinds/storage/replicated.ts";
+import { dataKeyOf } from "../trash/keep.ts";
+import { originOf } from "../trash/marks.ts";
+import { readTrashOf } from "../trash/operations.ts";
+import { trashPoolVolume } from "../trash/pool_volumes.ts";
+import { poolStorage } from "../trash/trash.ts";
+import type { NodeContext } from "./node_context.ts";
+
+/**
+ * Call this for a volume that is not in the API. That alone does not prove a deletion: the store may be a restored or a
+ * new one, and this copy the last. So this node's parts go to its trash only if another node's trash has the volume.
+ * Resolves to true if there is nothing left to do.
+ */
+export async function trashIfDeleted(context: NodeContext, name: string): Promise<boolean> {
+  const { pool, client, nodeName } = context;
+  if (!(await pool.volumes()).includes(name) || (await pool.hasData(name))) return true;
+  const marker = (await pool.readEpoch(name)) ?? 0;
+  const others = (await client.list(nodeKind)).items.filter(({ metadata }) => metadata.name !== nodeName);
+  const listings = await Promise.all(others.map(({ metadata }) => readTrashOf(context, metadata.name).catch(() => [])));
+  const entry = listings
+    .flat()
+    .findLast(
+      ({ storage, volume }) =>
+        storage === poolStorage && volume.metadata.name === name && (replicaRecordOf(volume)?.epoch ?? 0) >= marker,
+    );
+  if (entry !== undefined) await trashPoolVolume(context, entry.volume);
+  return entry !== undefined;
+}
+
+/**
+ * Takes this node's parts of an undeleted volume out of its trash. Call this before anything else creates the volume's
+ * directory. Never rejects: parts that stay in the trash are still listed there.
+ */
+export async function recoverParts(
+  context: NodeContext,
+  volume: Observed<PersistentVolume> | undefined,
+): Promise<void> {
+  const { pool, trash, log } = context;
+  const keys = volume && originOf(volume)?.keys;
+  if (volume === undefined || keys === undefined) return;
+  const { name } = volume.metadata;
+  try {
+    if ((await pool.volumes()).includes(name)) return;
+    const entry = (await trash.list()).findLast(
+      (each) => each.storage === poolStorage && keys.includes(dataKeyOf(each)),
+    );
+    if (entry !== undefined) await trash.recover(entry.id, pool.directoryOf(name));
+  } catch (error) {
+    log.warn("cannot take the snapshots of an undeleted volume out of the trash", {
+      volume: name,
+      error: describeError(error),
+    });
+  }
+}

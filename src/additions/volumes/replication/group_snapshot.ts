@@ -1,0 +1,82 @@
+/** Snapshots several volumes at one instant. btrfs snapshots one subvolume at a time, so their pods are frozen. */
+import type { ContainerRuntime } from "../../../node/container/runtime.ts";
+import type { PodFiles } from "../../../node/host.ts";
+import { markersDir } from "../../../node/volumes/local_storage.ts";
+import type { Freezer } from "../backup/freezer.ts";
+import type { Pool, Snapshot } from "../pool/pool.ts";
+
+export interface GroupSnapshotEffects {
+  readonly pool: Pool;
+  readonly runtime: Pick<ContainerRuntime, "list">;
+  readonly freezer: Pick<Freezer, "whileFrozen"> | undefined;
+  readonly files: Pick<PodFiles, "list">;
+  /** The kubelet's directory of pods. */
+  readonly podsDir: string;
+  /** Whether the fencing guard has frozen the pod. With cgroups v1, Docker could not resume its containers then. */
+  readonly isFenced?: (podUid: string) => boolean;
+}
+
+export interface SnapshotOrder {
+  readonly volume: string;
+  readonly name: string;
+}
+
+const freezeLimitMs = 10_000;
+
+/** Resolves to the snapshots, in the order of `orders`. If it rejects, it has deleted those that it took. */
+export async function snapshotTogether(
+  effects: GroupSnapshotEffects,
+  orders: readonly SnapshotOrder[],
+): Promise<Snapshot[]> {
+  const { pool, freezer } = effects;
+  const taken: SnapshotOrder[] = [];
+  const take = async ({ volume, name }: SnapshotOrder) => {
+    const snapshot = await pool.snapshot(volume, name);
+    taken.push({ volume, name });
+    return snapshot;
+  };
+  const takeAll = async () => {
+    // Concurrent snapshots can share a transaction.
+    const snapshots = orders.map(take);
+    await Promise.allSettled(snapshots);
+    return Promise.all(snapshots);
+  };
+  if (orders.length <= 1) return takeAll();
+  try {
+    await pool.sync();
+    const before = await containersOf(effects, orders);
+    if (before.isAtRest || freezer === undefined) {
+      const snapshots = await takeAll();
+      for (const { volume, name } of orders)
+        if (await pool.hasChangedSince(volume, name)) throw new Error(`volume ${volume} changed during the snapshots`);
+      return snapshots;
+    }
+    const snapshots = await freezer.whileFrozen(before.running, freezeLimitMs, takeAll);
+    if ((await containersOf(effects, orders)).started.some((id) => !before.started.includes(id)))
+      throw new Error("a container started during the snapshots");
+    return snapshots;
+  } catch (error) {
+    for (const { volume, name } of taken) await pool.deleteSnapshot(volume, name);
+    throw error;
+  }
+}
+
+/** The kubelet's markers also cover a pod that was force-deleted from the API. */
+async function containersOf(
+  { runtime, files, podsDir, isFenced }: GroupSnapshotEffects,
+  orders: readonly SnapshotOrder[],
+) {
+  const { containers: all } = await runtime.list();
+  const users = new Set<string>();
+  for (const uid of new Set(all.map(({ pod }) => pod.uid))) {
+    const used = await files.list(markersDir(`${podsDir}/${uid}`));
+    if (orders.some(({ volume }) => used.includes(volume))) users.add(uid);
+  }
+  const started = all.filter(({ pod, state }) => users.has(pod.uid) && state !== "created");
+  const running = started.filter(({ state }) => state === "running");
+  return {
+    started: started.map(({ id }) => id),
+    running: running.map(({ id }) => id),
+    isAtRest: running.every(({ pod }) => isFenced?.(pod.uid)),
+  };
+}

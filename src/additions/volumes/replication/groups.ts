@@ -1,0 +1,90 @@
+/** Relates the inventory's groups to replication. Pure. */
+
+import type { PersistentVolume } from "../../../kinds/core/persistent_volume.ts";
+import type { Observed } from "../../../kinds/kind.ts";
+import { type ReplicaRecord, replicaRecordOf } from "../../../kinds/storage/replicated.ts";
+import { type Group, groupsOf } from "../../inventory/inventory.ts";
+import type { Item } from "../../inventory/item.ts";
+import { nodeOfVolume } from "../../inventory/volume_items.ts";
+import { isBeingDeleted } from "./volume_pods.ts";
+
+type Volume = Observed<PersistentVolume>;
+
+/** A replicated volume of a group. */
+export interface Member {
+  readonly name: string;
+  readonly volume: Volume;
+  readonly record: ReplicaRecord;
+}
+
+export function memberOf(volume: Volume | undefined): Member | undefined {
+  const record = volume && replicaRecordOf(volume);
+  if (volume === undefined || record === undefined || isBeingDeleted(volume)) return undefined;
+  return { name: volume.metadata.name, volume, record };
+}
+
+/** The claim's name, or else the volume's. */
+export const titleOf = ({ name, volume }: Member): string => volume.spec.claimRef?.name ?? name;
+
+/** The value of `record.group` for these volumes. */
+export const groupField = (names: readonly string[]): string[] | undefined =>
+  names.length > 1 ? names.toSorted() : undefined;
+
+export const isSameGroup = (one: readonly string[] | undefined, other: readonly string[] | undefined): boolean =>
+  one?.join() === other?.join();
+
+export interface ReplicaGroup extends Pick<Group, "items" | "workloads"> {
+  /** Sorted by name. */
+  readonly members: readonly Member[];
+}
+
+/**
+ * The volumes that change their holder together with this one: those that a workload uses with it, and those that
+ * their records name. The records outlast a pod that is deleted during a failover.
+ */
+export function replicaGroupOf(inventory: readonly Item[], volumeName: string): ReplicaGroup {
+  const all = groupsOf(inventory).map((group) => {
+    const members = group.items.flatMap(({ volume }) => memberOf(volume) ?? []);
+    return { ...group, members, names: members.flatMap(({ name, record }) => [name, ...(record.group ?? [])]) };
+  });
+  const names = new Set([volumeName]);
+  const found = new Set<(typeof all)[number]>();
+  for (const name of names)
+    for (const group of all) {
+      if (found.has(group) || !group.names.includes(name)) continue;
+      found.add(group);
+      for (const other of group.names) names.add(other);
+    }
+  return {
+    items: [...found].flatMap(({ items }) => items),
+    workloads: [...found].flatMap(({ workloads }) => workloads),
+    members: [...found].flatMap(({ members }) => members).sort((a, b) => (a.name < b.name ? -1 : 1)),
+  };
+}
+
+/** Why a part of the group that is not replicated keeps the group off the node. */
+export function whyPinned({ items }: Pick<Group, "items">, nodeName: string): string | undefined {
+  const pinned = items.find(({ volume, node, path }) => {
+    if (node === undefined || node === nodeName) return false;
+    if (volume === undefined) return true;
+    return replicaRecordOf(volume) === undefined && (path !== undefined || nodeOfVolume(volume) !== undefined);
+  });
+  return (
+    pinned && `the same workload also uses ${pinned.title}, which is not replicated and stays on node ${pinned.node}`
+  );
+}
+
+/**
+ * The volumes that the holder of `own` copies in one round, sorted by name. Undefined while they are not all ready for
+ * that, because a round of only some of them would replace the standby's last complete round.
+ */
+export function copiedWith(own: Member, find: (name: string) => Volume | undefined): Member[] | undefined {
+  const { group, holder, standby } = own.record;
+  // An earlier release drops `group` from the records that it writes. Those volumes are copied alone.
+  const members = (group ?? [own.name])
+    .flatMap((name) => (name === own.name ? own : (memberOf(find(name)) ?? [])))
+    .filter((member) => member === own || (member.record.holder === holder && member.record.group !== undefined));
+  const isReady = ({ record }: Member) =>
+    isSameGroup(record.group, group) && record.standby === standby && !["Promoting", "Conflict"].includes(record.state);
+  return members.every(isReady) ? members : undefined;
+}

@@ -1,0 +1,70 @@
+/** Decides, without I/O, what a node does with its part of a replicated volume. */
+import { formatTime } from "../../../kinds/meta/timestamp.ts";
+import type { ReplicaRecord } from "../../../kinds/storage/replicated.ts";
+import type { Lineage } from "./lineage.ts";
+import { parseCopyName } from "./snapshot_names.ts";
+
+export interface PoolState {
+  /** The marker: the latest epoch in which this node was the holder or the standby, or stopped being one. */
+  readonly epoch?: number | undefined;
+  readonly hasData: boolean;
+  readonly copies: readonly unknown[];
+}
+
+export type NodeAction =
+  | "nothing"
+  /** Record that the store and this pool disagree. */
+  | "conflict"
+  /** Turn the copy into the volume. */
+  | "take over"
+  /** Run a round of replication. */
+  | "send"
+  /** Set the data of an earlier epoch aside, and move the marker. */
+  | "step down"
+  | "remove copies";
+
+/** Why a pool contradicts the record, which happens only if the store was restored or recovered. */
+export function disagreement(record: ReplicaRecord, nodeName: string, pool: PoolState): string | undefined {
+  const { epoch = 0, hasData } = pool;
+  // A person has seen this pool, and has chosen.
+  if (epoch <= (record.requested?.afterEpoch ?? 0)) return undefined;
+  if (epoch < record.epoch || (epoch === record.epoch && (!hasData || record.holder === nodeName))) return undefined;
+  const has = hasData ? "held the volume" : "has a copy";
+  return `the store names node ${record.holder} as the holder in epoch ${record.epoch}, but node ${nodeName} ${has} in epoch ${epoch}`;
+}
+
+/**
+ * Why another node's copy shows that the holder has gone back to older data, as after an earlier disk image was put
+ * back. A copy that is merely not known to be an ancestor is no conflict; it is kept when it is replaced.
+ */
+export function newerCopy(
+  holder: { readonly epoch: number; readonly lineage: Lineage; readonly local: readonly { readonly id: string }[] },
+  nodeName: string,
+  copies: readonly { readonly name: string; readonly id: string }[],
+): string | undefined {
+  const { epoch, lineage, local } = holder;
+  const newest = copies.at(-1);
+  const copy = newest && parseCopyName(newest.name);
+  if (copy?.epoch !== epoch || local.some(({ id }) => id === newest?.id)) return undefined;
+  const ends = lineage.spans.filter((span) => span.epoch === epoch).map(({ toMs }) => toMs);
+  if (copy.takenAtMs <= Math.max(lineage.restoredAtMs ?? 0, ...ends)) return undefined;
+  return `node ${nodeName} has a copy from ${formatTime(copy.takenAtMs)}, which is newer than the data on the holder`;
+}
+
+export function conflicted(record: ReplicaRecord, volume: string, why: string): ReplicaRecord {
+  const reason = `${why}. Compare them with "wherry volume copies ${volume}", and choose one with "wherry volume promote ${volume} --to NODE"`;
+  return { ...record, state: "Conflict", reason, requested: undefined, copiedAt: undefined };
+}
+
+export function planNode(record: ReplicaRecord, nodeName: string, pool: PoolState): NodeAction {
+  if (record.state === "Conflict") return "nothing";
+  if (disagreement(record, nodeName, pool) !== undefined) return "conflict";
+  if (record.holder === nodeName) return record.state === "Promoting" ? "take over" : "send";
+  // Data without a marker was not created by replication.
+  if (pool.epoch === undefined || pool.epoch > record.epoch) return "nothing";
+  const hasParts = pool.hasData || pool.copies.length > 0;
+  if (pool.epoch < record.epoch && hasParts) return "step down";
+  // A former standby's copy may be the only one until its successor has a complete copy.
+  const isReplaced = record.standby !== nodeName && record.state === "Protected" && record.copiedAt === undefined;
+  return isReplaced && hasParts ? "remove copies" : "nothing";
+}

@@ -1,0 +1,338 @@
+/** Runs on every node: follows the records, executes `planNode`, and serves the operations of replication. */
+import { runController, syncedOrAborted } from "../../../client/controller.ts";
+import type { Informer } from "../../../client/informer.ts";
+import { WorkQueue } from "../../../client/workqueue.ts";
+import { describeError } from "../../../env/log.ts";
+import { nodeKind } from "../../../kinds/core/node.ts";
+import { type PersistentVolume, persistentVolumeKind } from "../../../kinds/core/persistent_volume.ts";
+import type { Observed } from "../../../kinds/kind.ts";
+import { badRequest, isNotFound, StatusError } from "../../../kinds/meta/status_error.ts";
+import { isReplicated, type ReplicaRecord, replicaRecordOf } from "../../../kinds/storage/replicated.ts";
+import { holdOf } from "../../../kinds/storage/volume_hold.ts";
+import { abortedWith } from "../../../lib/abort.ts";
+import type { OperationHandlers } from "../../rpc/operation.ts";
+import { PoolError, snapshotPrefixes } from "../pool/pool.ts";
+import { changeRecord } from "./change_record.ts";
+import { readCopyStatuses } from "./copy_status.ts";
+import { recoverParts, trashIfDeleted } from "./deleted_volumes.ts";
+import { copiedWith, type Member, memberOf } from "./groups.ts";
+import { readLineage } from "./lineage.ts";
+import type { NodeContext } from "./node_context.ts";
+import { conflicted, disagreement, newerCopy, type PoolState, planNode } from "./node_plan.ts";
+import {
+  type CopyStatus,
+  copyStatus,
+  copyStream,
+  deleteCopy,
+  poolVolumes,
+  type SyncRequest,
+  startRound,
+  syncCopy,
+} from "./operations.ts";
+import { isAddressedTo, Receiver } from "./receiver.ts";
+import { leaveStandby, markData, removeIfEmpty, stepDown, takeOver } from "./role_changes.ts";
+import { Sender } from "./sender.ts";
+import { copiesOf } from "./snapshot_names.ts";
+import { isBeingDeleted } from "./volume_pods.ts";
+
+type Volume = Observed<PersistentVolume>;
+const podStopPollMs = 500;
+const takeOverPollMs = 100;
+const retryMs = 5000;
+const strandedPollMs = 30_000;
+const deletedPollMs = 10 * 60_000;
+const compareTimeoutMs = 2000;
+
+const rolesOf = (record: ReplicaRecord | undefined) => `${record?.epoch} ${record?.holder} ${record?.standby}`;
+
+export class NodeReplicas {
+  readonly #context: NodeContext;
+  readonly #volumes: Informer<PersistentVolume>;
+  readonly #queue: WorkQueue;
+  readonly #receiver: Receiver;
+  /** By volume. The volumes of a group share one. */
+  readonly #senders = new Map<string, Sender>();
+  /** The last task in each volume's queue. */
+  readonly #lastTask = new Map<string, Promise<unknown>>();
+  /** Aborted when the roles change, so that a transfer from or to a dead node does not delay a promotion. */
+  readonly #transfers = new Map<string, AbortController>();
+  /** The volumes whose stranded data has been reported. */
+  readonly #stranded = new Set<string>();
+  /** The epoch in which each volume's record was last compared with the other pools. */
+  readonly #compared = new Map<string, number>();
+
+  /** The caller runs the informer. */
+  constructor(context: NodeContext, volumes: Informer<PersistentVolume>, handlers: OperationHandlers) {
+    this.#context = context;
+    this.#volumes = volumes;
+    this.#queue = new WorkQueue(context.clock, { retryMaxMs: 5000 });
+    this.#receiver = new Receiver(context);
+    const changed = (volume: Volume, old?: Volume) => {
+      if (!isReplicated(volume)) return;
+      const { name } = volume.metadata;
+      if (old && rolesOf(replicaRecordOf(volume)) !== rolesOf(replicaRecordOf(old))) this.#transfers.get(name)?.abort();
+      for (const other of [name, ...(replicaRecordOf(old ?? volume)?.group ?? [])]) this.#queue.add(other);
+    };
+    volumes.on({
+      add: (volume) => changed(volume),
+      update: changed,
+      delete: (volume) => {
+        if (!isReplicated(volume)) return;
+        this.#transfers.get(volume.metadata.name)?.abort();
+        changed(volume);
+      },
+    });
+    const { pool } = context;
+    handlers.handle(copyStatus, ({ volume }) => this.#status(volume));
+    handlers.handle(startRound, async ({ volume }) => {
+      this.#senders.get(volume)?.hurry();
+      if (this.#senders.has(volume)) this.#queue.add(volume);
+      return null;
+    });
+    handlers.handle(poolVolumes, () => pool.volumes());
+    handlers.handle(syncCopy, (request, { signal }) => this.#sync(request, signal));
+    handlers.handle(deleteCopy, ({ volume, snapshot }) => this.#deleteCopy(volume, snapshot));
+    handlers.serve(copyStream, async ({ volume, snapshot, parent }, signal) =>
+      pool.send(volume, snapshot, parent, signal),
+    );
+  }
+
+  async run(signal: AbortSignal): Promise<void> {
+    const { clock, log, pool } = this.#context;
+    await syncedOrAborted([this.#volumes.synced], signal);
+    try {
+      for (const name of await pool.volumes()) this.#queue.add(name);
+    } catch (error) {
+      log.warn("cannot list the volumes in the pool", { error: describeError(error) });
+    }
+    const reconcile = async (name: string) => {
+      const names = this.#roundOf(name)?.map((member) => member.name) ?? [name];
+      // A group's rounds run under the name of its first volume.
+      const [first = name] = names;
+      if (first !== name) return void this.#queue.add(first);
+      return { requeueAfterMs: await this.#exclusively(names, signal, (own) => this.#reconcile(name, names, own)) };
+    };
+    // A first copy can take hours, and must not delay the rounds of other volumes.
+    const workers = 64;
+    await runController(
+      { name: "replication", clock, log, queue: this.#queue, synced: [], workers, reconcile },
+      signal,
+    );
+  }
+
+  /** False while the record promises a copy that this holder has failed to deliver. The lease must lapse then. */
+  mayRenew(name: string): boolean {
+    const volume = this.#volumes.get(undefined, name);
+    const record = volume && replicaRecordOf(volume);
+    return record === undefined || this.#senders.get(name)?.isOverdue(record) !== true;
+  }
+
+  /** False until this process has delivered a fresh copy. Pods may have written for hours while it was stopped. */
+  mayArm(name: string): boolean {
+    return this.#senders.get(name)?.isFresh === true;
+  }
+
+  /** Rejects if a pool contradicts the record. The other nodes are queried once for each epoch and process. */
+  async beforeMount(volume: Volume): Promise<void> {
+    const { client, nodeName, pool } = this.#context;
+    const { name } = volume.metadata;
+    const record = replicaRecordOf(volume);
+    if (record === undefined || this.#compared.get(name) === record.epoch) return;
+    const nodes = (await client.list(nodeKind)).items.map(({ metadata }) => metadata.name);
+    const others = nodes.filter((other) => other !== nodeName);
+    const statuses = await readCopyStatuses(this.#context, others, name, compareTimeoutMs);
+    for (const [node, state] of [...statuses, [nodeName, await this.#poolState(name)] as const]) {
+      const why = disagreement(record, node, state);
+      if (why === undefined) continue;
+      await this.#recordConflict(name, (now) => disagreement(now, node, state));
+      throw new Error(`the copies of volume ${name} disagree: ${why}`);
+    }
+    await markData(this.#context, name, record.epoch);
+    const local = await copiesOf(pool, name);
+    const own = { epoch: record.epoch, local, lineage: await readLineage(pool, name, local) };
+    const [why] = [...statuses].flatMap(([node, { copies }]) => newerCopy(own, node, copies) ?? []);
+    if (why !== undefined) {
+      await this.#recordConflict(name, ({ epoch }) => (epoch === record.epoch ? why : undefined));
+      throw new Error(`the copies of volume ${name} disagree: ${why}`);
+    }
+    this.#compared.set(name, record.epoch);
+  }
+
+  /** The volumes that this node copies in one round with this one. Undefined if it does not copy the volume now. */
+  #roundOf(name: string): Member[] | undefined {
+    const find = (each: string) => this.#volumes.get(undefined, each);
+    const own = memberOf(find(name));
+    return own?.record.holder === this.#context.nodeName ? copiedWith(own, find) : undefined;
+  }
+
+  /** Runs one task at a time for each volume. */
+  #exclusively<T>(
+    names: readonly string[],
+    signal: AbortSignal,
+    task: (signal: AbortSignal) => Promise<T>,
+  ): Promise<T> {
+    const run = async () => {
+      const own = abortedWith(signal);
+      for (const name of names) this.#transfers.set(name, own);
+      try {
+        return await task(own.signal);
+      } finally {
+        own.abort();
+        for (const name of names) {
+          this.#transfers.delete(name);
+          if (this.#lastTask.get(name) === result) this.#lastTask.delete(name);
+        }
+      }
+    };
+    const result: Promise<T> = Promise.allSettled(names.map((name) => this.#lastTask.get(name))).then(run);
+    for (const name of names) this.#lastTask.set(name, result);
+    return result;
+  }
+
+  async #status(name: string): Promise<CopyStatus> {
+    const { pool, nodeName } = this.#context;
+    const status = await this.#receiver.status(name);
+    const holder = memberOf(this.#volumes.get(undefined, name))?.record.holder ?? nodeName;
+    if (!status.hasData || holder === nodeName) return status;
+    // The data may have been set aside since it was found.
+    const nested = await pool.nestedSubvolumes(name).catch(() => []);
+    if (nested.length === 0) return status;
+    const path = pool.dataPath(name);
+    const reason = `its former data in ${path} contains btrfs subvolumes, whose files no other node has: ${nested.join(", ")}. Copy what you need, and remove them with "btrfs subvolume delete"`;
+    return { ...status, stranded: { path, reason } };
+  }
+
+  async #read(name: string): Promise<Volume | undefined> {
+    try {
+      return await this.#context.client.get(persistentVolumeKind, { name });
+    } catch (error) {
+      if (isNotFound(error)) return undefined;
+      throw error;
+    }
+  }
+
+  async #poolState(name: string): Promise<PoolState> {
+    const { pool } = this.#context;
+    if (!(await pool.isInitialized())) return { hasData: false, copies: [] };
+    return { epoch: await pool.readEpoch(name), hasData: await pool.hasData(name), copies: await copiesOf(pool, name) };
+  }
+
+  async #recordConflict(name: string, whyOf: (record: ReplicaRecord) => string | undefined): Promise<void> {
+    const { client, clock } = this.#context;
+    await changeRecord(client, name, clock.now(), (record) => {
+      const why = record.state === "Conflict" ? undefined : whyOf(record);
+      return why === undefined ? undefined : conflicted(record, name, why);
+    });
+  }
+
+  /** Resolves to the delay until the volume needs attention again, unless its record changes first. */
+  async #reconcile(name: string, locked: readonly string[], signal: AbortSignal): Promise<number | undefined> {
+    const context = this.#context;
+    const { nodeName } = context;
+    const cached = this.#volumes.get(undefined, name);
+    if (cached === undefined) {
+      this.#senders.delete(name);
+      this.#compared.delete(name);
+      if ((await this.#read(name)) !== undefined) return undefined;
+      return (await trashIfDeleted(context, name)) ? undefined : deletedPollMs;
+    }
+    const known = memberOf(cached)?.record;
+    if (known === undefined) return undefined;
+    await recoverParts(context, cached);
+    const members = this.#roundOf(name);
+    if (members !== undefined)
+      return members.map((member) => member.name).join() === locked.join() ? this.#send(members, signal) : 0;
+    this.#senders.delete(name);
+    const state = await this.#poolState(name);
+    const planned = planNode(known, nodeName, state);
+    return planned === "nothing" || planned === "send" ? undefined : this.#changeRole(name, state);
+  }
+
+  async #send(members: readonly Member[], signal: AbortSignal): Promise<number | undefined> {
+    const context = this.#context;
+    const { name: first = "", record: { standby } = {} } = members[0] ?? {};
+    const running = this.#senders.get(first);
+    if (running?.isFor(members) && members.every(({ name }) => this.#senders.get(name) === running))
+      return running.step(members, signal);
+    for (const { name } of members) this.#senders.delete(name);
+    for (const { name, record } of members) {
+      // An unreadable pool must still lead to Behind.
+      const state = await this.#poolState(name).catch((): PoolState => ({ hasData: false, copies: [] }));
+      if (planNode(record, context.nodeName, state) === "conflict") return this.#changeRole(name, state);
+      if (state.hasData) await markData(context, name, record.epoch);
+    }
+    if (standby === undefined) return undefined;
+    const isHeld = () => members.some(({ name, volume }) => holdOf(this.#volumes.get(undefined, name) ?? volume));
+    const sender = new Sender(context, members, standby, isHeld);
+    for (const { name } of members) this.#senders.set(name, sender);
+    return sender.step(members, signal);
+  }
+
+  /** These actions change the pool, so they do not rely on the cache. */
+  async #changeRole(name: string, state: PoolState): Promise<number | undefined> {
+    const context = this.#context;
+    const member = memberOf(await this.#read(name));
+    if (member === undefined) return undefined;
+    switch (planNode(member.record, context.nodeName, state)) {
+      case "conflict":
+        await this.#recordConflict(name, (record) => disagreement(record, context.nodeName, state));
+        return undefined;
+      case "take over":
+        // The promotion has compared the pools, and the former holder may be dead.
+        this.#compared.set(name, member.record.epoch);
+        return (await takeOver(context, member)) ? undefined : takeOverPollMs;
+      case "step down":
+        return this.#stepDown(member);
+      case "remove copies":
+        return (await leaveStandby(context, member)) ? undefined : retryMs;
+      default:
+        return undefined;
+    }
+  }
+
+  async #stepDown(member: Member): Promise<number> {
+    const { name, volume } = member;
+    try {
+      const isDone = await stepDown(this.#context, member);
+      this.#stranded.delete(name);
+      return isDone ? 0 : podStopPollMs;
+    } catch (error) {
+      if (!(error instanceof PoolError) || error.code !== "Nested") throw error;
+      const message = `Node ${this.#context.nodeName} cannot set its former data aside: ${error.message}`;
+      if (!this.#stranded.has(name)) this.#context.events.report(volume, "Warning", "DataStranded", message);
+      this.#stranded.add(name);
+      return strandedPollMs;
+    }
+  }
+
+  #sync(request: SyncRequest, signal: AbortSignal): Promise<null> {
+    const { nodeName } = this.#context;
+    return this.#exclusively([request.volume], signal, async (own) => {
+      // The cache is enough to accept a copy, so copying continues while there is no quorum.
+      const accepts = (volume: Volume | undefined) =>
+        volume !== undefined && !isBeingDeleted(volume) && isAddressedTo(nodeName, request, replicaRecordOf(volume));
+      if (!accepts(this.#volumes.get(undefined, request.volume)) && !accepts(await this.#read(request.volume))) {
+        const message = `node ${nodeName} is not the standby of node ${request.holder} in epoch ${request.epoch}`;
+        throw new StatusError(409, "Conflict", message);
+      }
+      const volume = this.#volumes.get(undefined, request.volume) ?? (await this.#read(request.volume));
+      await recoverParts(this.#context, volume);
+      await this.#receiver.sync(request, memberOf(volume)?.record.state === "Fencing", own);
+      return null;
+    });
+  }
+
+  async #deleteCopy(name: string, snapshot: string): Promise<null> {
+    const { pool, nodeName } = this.#context;
+    const snapshots = await pool.snapshots(name);
+    if (!snapshots.some((each) => each.name === snapshot))
+      throw new StatusError(404, "NotFound", `node ${nodeName} has no snapshot ${snapshot} of volume ${name}`);
+    const volume = await this.#read(name);
+    const isOrphan = volume === undefined && snapshot.startsWith(snapshotPrefixes.replication);
+    if (!isOrphan && !snapshot.startsWith(snapshotPrefixes.kept))
+      throw badRequest(`cannot delete ${snapshot}: only kept data and the copies of deleted volumes can be deleted`);
+    await pool.deleteSnapshot(name, snapshot);
+    if (volume === undefined) await removeIfEmpty(this.#context, name);
+    return null;
+  }
+}

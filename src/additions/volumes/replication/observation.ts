@@ -1,0 +1,82 @@
+/** The leader's view of a group, and the plans that `plan.ts` returns. */
+import type { ReplicaRecord, ReplicationParameters } from "../../../kinds/storage/replicated.ts";
+import type { CopyStatus } from "./operations.ts";
+import type { Change } from "./promotion.ts";
+
+export interface NodeState {
+  readonly name: string;
+  readonly isServer: boolean;
+  readonly isReady: boolean;
+  readonly isCordoned: boolean;
+  /** How long it has been Unknown, by the leader's monotonic clock. Undefined if it reports its status. */
+  readonly lostForMs: number | undefined;
+  /** For a lost node: how long ago it failed, which includes the time that it took to notice. */
+  readonly silentForMs: number;
+  /** How long it has been cordoned or not ready. */
+  readonly unavailableForMs: number;
+  /** Why the group's workloads could not run on it, apart from being cordoned or not ready. */
+  readonly unfit: string | undefined;
+  readonly unfitForMs: number;
+}
+
+export interface MemberState extends Change {
+  /** For messages. */
+  readonly title: string;
+  readonly parameters: ReplicationParameters;
+  /** How long this leader has seen the record unchanged, by its monotonic clock. */
+  readonly unchangedForMs: number;
+  /** Whether a pod that is not terminating uses the volume on the holder. */
+  readonly isInUse: boolean;
+  /** Whether a restore or a rollback has a hold on the volume. */
+  readonly isHeld: boolean;
+  /** The value of `record.group` that the workloads call for now. */
+  readonly wantedGroup: readonly string[] | undefined;
+}
+
+export interface Observation {
+  /** The group's replicated volumes, sorted by name. */
+  readonly members: readonly MemberState[];
+  readonly nowMs: number;
+  /** In the order in which they are preferred as a standby. */
+  readonly nodes: readonly NodeState[];
+  readonly hasThirdVote: boolean;
+  /** By node and volume: the responses to the queries of earlier plans; "unreachable" if there was none. */
+  readonly statuses: ReadonlyMap<string, ReadonlyMap<string, CopyStatus> | "unreachable">;
+}
+
+/** The members that one node holds. That is all of them, unless the group is split. */
+export interface Holding extends Observation {
+  readonly holder: string;
+  readonly held: readonly MemberState[];
+}
+
+export type Plan =
+  /** Plan again when something changes, and after `forMs` at the latest. */
+  | { readonly action: "wait"; readonly forMs?: number }
+  /** Plan again with this node's statuses. */
+  | { readonly action: "query"; readonly node: string }
+  /** Write the records in order, and stop at the first failure. */
+  | { readonly action: "write"; readonly changes: readonly Change[] };
+
+export const retryMs = 2000;
+export const nodeOf = ({ nodes }: Observation, name: string | undefined) => nodes.find((node) => node.name === name);
+export const isAvailable = (node: NodeState | undefined) => node?.isReady === true && !node.isCordoned;
+export const titlesOf = (members: readonly MemberState[]) => members.map(({ title }) => title).join(", ");
+
+/** Sets fields in each member's record. Undefined if that changes nothing. */
+export function update(
+  members: readonly MemberState[],
+  fieldsOf: (record: ReplicaRecord, member: MemberState) => Partial<ReplicaRecord> | false,
+): Plan | undefined {
+  const changes = members.flatMap((member) => {
+    const record = { ...member.record, ...fieldsOf(member.record, member) };
+    return JSON.stringify(record) === JSON.stringify(member.record) ? [] : { name: member.name, record };
+  });
+  return changes.length === 0 ? undefined : { action: "write", changes };
+}
+
+/** A node's statuses of the held members. Undefined if the node has not been queried yet. */
+export function statusesOn({ statuses, held }: Holding, node: string): CopyStatus[] | "unreachable" | undefined {
+  const found = statuses.get(node);
+  return typeof found === "object" ? held.flatMap(({ name }) => found.get(name) ?? []) : found;
+}

@@ -1,0 +1,230 @@
+/** Watches the cluster for the leader, and describes each group as `planGroup` needs it. */
+import type { Client } from "../../../client/client.ts";
+import type { Informer } from "../../../client/informer.ts";
+import type { Informers } from "../../../client/informers.ts";
+import { anyObserved } from "../../../client/object.ts";
+import type { Clock } from "../../../env/clock.ts";
+import { daemonSetKind } from "../../../kinds/apps/daemon_set.ts";
+import { deploymentKind } from "../../../kinds/apps/deployment.ts";
+import { statefulSetKind } from "../../../kinds/apps/stateful_set.ts";
+import { cronJobKind } from "../../../kinds/batch/cron_job.ts";
+import { namespaceKind } from "../../../kinds/core/namespace.ts";
+import { type Node, nodeKind } from "../../../kinds/core/node.ts";
+import { type PersistentVolume, persistentVolumeKind } from "../../../kinds/core/persistent_volume.ts";
+import { persistentVolumeClaimKind } from "../../../kinds/core/persistent_volume_claim.ts";
+import { type Pod, podKind } from "../../../kinds/core/pod.ts";
+import type { Kind, KubeObject, Observed } from "../../../kinds/kind.ts";
+import { timeMs } from "../../../kinds/meta/timestamp.ts";
+import { isReplicated, replicationParameters } from "../../../kinds/storage/replicated.ts";
+import { holdOf } from "../../../kinds/storage/volume_hold.ts";
+import { groupOfVolume, takeInventory } from "../../inventory/inventory.ts";
+import { Placement } from "../groups/placement.ts";
+import { groupField, type Member, memberOf, type ReplicaGroup, replicaGroupOf, titleOf, whyPinned } from "./groups.ts";
+import type { MemberState, NodeState, Observation } from "./observation.ts";
+import { claimKeyOf, claimKeysOf } from "./volume_pods.ts";
+
+export interface ObserverOptions {
+  readonly client: Client;
+  readonly clock: Clock;
+  /** They have been started. */
+  readonly informers: Informers;
+  isServer(nodeName: string): boolean;
+  hasThirdVote(): boolean;
+  /** The longest time from the node's failure until it is Unknown. */
+  detectionMs(nodeName: string): number;
+}
+
+type Volume = Observed<PersistentVolume>;
+
+/** This leader's monotonic times for one volume. A new leader starts every count again. */
+interface History {
+  readonly version: string;
+  readonly changedAtMs: number;
+  readonly isArmed: boolean;
+  /** When the holder armed the volume, if this leader saw that. The holder was running then. */
+  readonly armedAtMs: number | undefined;
+  /** By node. */
+  readonly unfitAtMs: Map<string, number>;
+}
+
+const byClaim = "replica claim";
+const byNamespace = "replica namespace";
+const readyOf = ({ status }: Observed<Node>) => status.conditions?.find(({ type }) => type === "Ready");
+
+export class Observer {
+  hasSynced = false;
+  readonly #options: ObserverOptions;
+  readonly #placement: Placement;
+  readonly #volumes: Informer<PersistentVolume>;
+  readonly #histories = new Map<string, History>();
+  readonly #lostAtMs = new Map<string, number>();
+  readonly #unavailableAtMs = new Map<string, number>();
+
+  /** Calls `enqueue` for each volume whose plan may have changed. */
+  constructor(options: ObserverOptions, enqueue: (volume: Volume) => void) {
+    const { informers } = options;
+    this.#options = options;
+    this.#placement = new Placement(options);
+    const volumes = informers.of(persistentVolumeKind);
+    this.#volumes = volumes;
+    volumes.addIndex(byNamespace, ({ spec }) => [spec.claimRef?.namespace ?? ""]);
+    const enqueueIn = (namespace = "") => {
+      for (const volume of volumes.byIndex(byNamespace, namespace)) enqueue(volume);
+    };
+    volumes.on({
+      update: (volume) => {
+        if (!isReplicated(volume)) enqueueIn(volume.spec.claimRef?.namespace);
+      },
+      delete: ({ metadata, spec }) => {
+        this.#histories.delete(metadata.name);
+        enqueueIn(spec.claimRef?.namespace);
+      },
+    });
+    const watch = <T extends KubeObject>(kind: Kind<T>) => {
+      const changed = (object: Observed<T>) => enqueueIn(anyObserved<T>(object).metadata.namespace);
+      informers.of(kind).on({ add: changed, update: changed, delete: changed });
+    };
+    watch(persistentVolumeClaimKind);
+    watch(podKind);
+    watch(deploymentKind);
+    watch(statefulSetKind);
+    watch(daemonSetKind);
+    watch(cronJobKind);
+    informers.of(namespaceKind);
+    informers.of(podKind).addIndex(byClaim, claimKeysOf);
+    const nodeChanged = (node: Observed<Node>) => {
+      const isReady = readyOf(node)?.status;
+      this.#note(this.#lostAtMs, node.metadata.name, isReady === "Unknown");
+      this.#note(this.#unavailableAtMs, node.metadata.name, isReady !== "True" || node.spec.unschedulable === true);
+      for (const volume of volumes.list()) enqueue(volume);
+    };
+    informers.of(nodeKind).on({ add: nodeChanged, update: nodeChanged, delete: nodeChanged });
+    void informers.synced().then(() => {
+      this.hasSynced = true;
+    });
+  }
+
+  groupOf(volumeName: string): ReplicaGroup {
+    const { informers } = this.#options;
+    const own = memberOf(this.#volumes.get(undefined, volumeName));
+    if (own === undefined) return { items: [], workloads: [], members: [] };
+    const namespace = own.volume.spec.claimRef?.namespace ?? "";
+    const list = <T extends KubeObject>(kind: Kind<T>) => informers.of(kind).list(namespace);
+    const inventory = takeInventory({
+      volumes: this.#volumes.byIndex(byNamespace, namespace),
+      claims: list(persistentVolumeClaimKind),
+      pods: list(podKind),
+      deployments: list(deploymentKind),
+      statefulSets: list(statefulSetKind),
+      daemonSets: list(daemonSetKind),
+      cronJobs: list(cronJobKind),
+      namespaces: informers.of(namespaceKind).list(),
+    });
+    const group = replicaGroupOf(inventory, volumeName);
+    // A released volume is not in the inventory.
+    return group.members.some(({ name }) => name === volumeName) ? group : { items: [], workloads: [], members: [own] };
+  }
+
+  podsOf({ volume }: Member): readonly Observed<Pod>[] {
+    return this.#options.informers.of(podKind).byIndex(byClaim, claimKeyOf(volume) ?? "");
+  }
+
+  isLost(nodeName: string): boolean {
+    return this.#lostAtMs.has(nodeName) || this.#options.informers.of(nodeKind).get(undefined, nodeName) === undefined;
+  }
+
+  observe(group: ReplicaGroup): Omit<Observation, "statuses"> {
+    const { clock, informers } = this.#options;
+    const former = group.members[0]?.record.promotion?.from;
+    // A former holder needs only an increment.
+    const rank = ({ metadata: { name }, spec }: Observed<Node>) => {
+      if (spec.taints?.some(({ effect }) => effect !== "PreferNoSchedule")) return 2;
+      return name === former ? 0 : 1;
+    };
+    return {
+      members: group.members.map((member) => this.#memberState(member, group)),
+      nodes: informers
+        .of(nodeKind)
+        .list()
+        .toSorted((a, b) => rank(a) - rank(b) || a.metadata.name.localeCompare(b.metadata.name))
+        .map((node) => this.#nodeState(node, group)),
+      nowMs: clock.now(),
+      hasThirdVote: this.#options.hasThirdVote(),
+    };
+  }
+
+  #memberState(member: Member, { items, workloads, members }: ReplicaGroup): MemberState {
+    const { name, volume, record } = member;
+    // Volumes that no workload uses stay together, because they were written together.
+    // Pods that are deleted together stop in any order, so the last one does not define the group.
+    const wanted = workloads.every(({ pod }) => pod?.metadata.deletionTimestamp !== undefined)
+      ? members
+      : (groupOfVolume(items, name)?.items ?? []).flatMap((item) => memberOf(item.volume) ?? []);
+    return {
+      name,
+      record,
+      title: titleOf(member),
+      parameters: replicationParameters(volume),
+      unchangedForMs: this.#elapsed(this.#historyOf(member).changedAtMs) ?? 0,
+      isInUse: this.podsOf(member).some(
+        ({ metadata, spec }) => spec.nodeName === record.holder && metadata.deletionTimestamp === undefined,
+      ),
+      isHeld: holdOf(volume) !== undefined,
+      wantedGroup: groupField(wanted.map((each) => each.name)),
+    };
+  }
+
+  #nodeState(node: Observed<Node>, group: ReplicaGroup): NodeState {
+    const { name } = node.metadata;
+    const ready = readyOf(node);
+    const [isServer, isReady] = [this.#options.isServer(name), ready?.status === "True"];
+    const unfit =
+      isServer && isReady
+        ? (whyPinned(group, name) ?? this.#placement.whyNot(group, name, { ignoreCordon: true }))
+        : undefined;
+    const histories = group.members.map((member) => this.#historyOf(member));
+    for (const { unfitAtMs } of histories) this.#note(unfitAtMs, name, unfit !== undefined);
+    const lostForMs = this.#elapsed(this.#lostAtMs.get(name));
+    // The condition's time outlasts a change of the leader.
+    const nowMs = this.#options.clock.now();
+    const unknownForMs = Math.max(lostForMs ?? 0, nowMs - (timeMs(ready?.lastTransitionTime) ?? nowMs));
+    const armedForMs = histories.flatMap(({ armedAtMs }) => this.#elapsed(armedAtMs) ?? []);
+    return {
+      name,
+      isServer,
+      isReady,
+      isCordoned: node.spec.unschedulable === true,
+      lostForMs,
+      silentForMs: Math.min(unknownForMs + this.#options.detectionMs(name), ...armedForMs),
+      unavailableForMs: this.#elapsed(this.#unavailableAtMs.get(name)) ?? 0,
+      unfit,
+      unfitForMs: this.#elapsed(histories[0]?.unfitAtMs.get(name)) ?? 0,
+    };
+  }
+
+  #historyOf({ name, volume, record }: Member): History {
+    const version = `${volume.metadata.uid}/${record.sequence}`;
+    const old = this.#histories.get(name);
+    if (old?.version === version) return old;
+    const nowMs = this.#options.clock.monotonicMs();
+    const history = {
+      version,
+      changedAtMs: nowMs,
+      isArmed: record.armed,
+      armedAtMs: record.armed && old?.isArmed === false ? nowMs : old?.armedAtMs,
+      unfitAtMs: old?.unfitAtMs ?? new Map<string, number>(),
+    };
+    this.#histories.set(name, history);
+    return history;
+  }
+
+  /** Notes since when a condition has applied to a node. */
+  #note(times: Map<string, number>, nodeName: string, applies: boolean): void {
+    if (!applies) times.delete(nodeName);
+    else if (!times.has(nodeName)) times.set(nodeName, this.#options.clock.monotonicMs());
+  }
+
+  #elapsed(atMs: number | undefined): number | undefined {
+    return atMs === undefined ? undefined : this.#options.clock.monotonicMs() - atMs;
+  }
+}

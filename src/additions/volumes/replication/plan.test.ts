@@ -1,0 +1,202 @@
+import { expect, test } from "bun:test";
+import {
+  checkReplicationParameters,
+  firstReplicaRecord,
+  type ReplicaRecord,
+} from "../../../kinds/storage/replicated.ts";
+import { groupField } from "./groups.ts";
+import { planNode } from "./node_plan.ts";
+import type { MemberState, NodeState, Observation } from "./observation.ts";
+import type { CopyStatus } from "./operations.ts";
+import { planGroup, planPod, replaceStandbyAfterMs } from "./plan.ts";
+
+const copiedAt = "2026-01-01T00:00:00Z";
+const base: ReplicaRecord = { ...firstReplicaRecord("a", 0), standby: "b", state: "Protected", armed: true };
+const copy: CopyStatus = {
+  epoch: 1,
+  hasData: false,
+  inTrash: false,
+  copies: [{ name: "copy-1-01", id: "1" }],
+  ageMs: 0,
+  kept: [],
+};
+const healthy = {
+  isServer: true,
+  isReady: true,
+  isCordoned: false,
+  lostForMs: undefined,
+  unavailableForMs: 0,
+  silentForMs: 0,
+  unfit: undefined,
+  unfitForMs: 0,
+};
+const lost = { isReady: false, lostForMs: 0 };
+type Nodes = Record<string, Partial<NodeState>>;
+
+type Rest = Partial<Observation & MemberState> & { status?: CopyStatus };
+
+/** The records that the leader writes for a group, by volume. */
+function writes(records: Record<string, Partial<ReplicaRecord>>, nodes: Nodes, rest: Rest = {}) {
+  const names = Object.keys(records);
+  const group = groupField(names);
+  const plan = planGroup({
+    members: Object.entries(records).map(([name, record]) => ({
+      name,
+      title: name,
+      record: { ...base, ...(group && { group, copiedTogether: true }), ...record },
+      parameters: { failoverAfterMs: 30_000, maxLossMs: 60_000 },
+      unchangedForMs: 0,
+      isInUse: true,
+      isHeld: false,
+      wantedGroup: group,
+      ...rest,
+    })),
+    nowMs: 0,
+    nodes: Object.entries({ a: {}, b: {}, ...nodes }).map(([name, state]) => ({ name, ...healthy, ...state })),
+    hasThirdVote: true,
+    statuses: new Map(["b", "c"].map((node) => [node, new Map(names.map((name) => [name, rest.status ?? copy]))])),
+    ...rest,
+  });
+  return Object.fromEntries(plan.action === "write" ? plan.changes.map(({ name, record }) => [name, record]) : []);
+}
+
+/** The record that the leader writes for a single volume, or undefined if it waits. */
+const next = (record: Partial<ReplicaRecord>, nodes: Nodes, rest: Rest = {}) =>
+  writes({ data: record }, nodes, rest).data;
+
+test("fencing starts 30 s before failoverAfter, and the promotion follows a full 30 s later", () => {
+  const parameters = { failoverAfterMs: 60_000, maxLossMs: 60_000 };
+  expect(next({ copiedAt }, { a: { ...lost, lostForMs: 29_999 } }, { parameters })).toBeUndefined();
+  expect(next({ copiedAt }, { a: { ...lost, lostForMs: 30_000 } }, { parameters })?.state).toBe("Fencing");
+  expect(next({ state: "Fencing" }, { a: lost }, { unchangedForMs: 29_999 })).toBeUndefined();
+  const promoted = next({ state: "Fencing" }, { a: lost }, { unchangedForMs: 30_000 });
+  expect(promoted).toMatchObject({ state: "Promoting", epoch: 2, holder: "b", armed: false });
+  expect(next({ state: "Fencing" }, {}, { unchangedForMs: 30_000 })).toMatchObject({ state: "Protected", epoch: 1 });
+});
+
+test("a volume does not fail over unless it is armed, Protected and has a ready standby with a copy", () => {
+  expect(next({ copiedAt, armed: false }, { a: lost })).toBeUndefined();
+  expect(next({ copiedAt, state: "Behind" }, { a: lost })).toBeUndefined();
+  expect(next({ copiedAt }, { a: lost, b: lost })).toBeUndefined();
+  const status = { ...copy, copies: [] };
+  expect(next({ state: "Fencing" }, { a: lost }, { unchangedForMs: 30_000, status })?.state).toBe("Behind");
+});
+
+test("two votes, a standby that cannot run the pods and a cordoned standby block failover, with a reason", () => {
+  const cases: [Nodes, Partial<Observation>, string][] = [
+    [{}, { hasThirdVote: false }, "witness"],
+    [{ b: { unfit: "a taint" } }, {}, "a taint"],
+    [{ b: { isCordoned: true } }, {}, "wherry uncordon b"],
+  ];
+  for (const [nodes, rest, reason] of cases) {
+    const blocked = next({ copiedAt }, { a: lost, ...nodes }, rest);
+    expect(blocked?.failoverBlocked).toContain(reason);
+    expect(next({ ...blocked }, { a: lost, ...nodes }, rest)).toBeUndefined();
+  }
+});
+
+test("a person's promotion fences an armed holder first, and passes every epoch in the pools", () => {
+  const requested = { node: "b", action: "promote", afterEpoch: 7 } as const;
+  expect(next({ requested }, { a: lost })).toMatchObject({ state: "Fencing", epoch: 1 });
+  expect(next({ requested, armed: false }, { a: lost })).toMatchObject({ state: "Promoting", epoch: 8 });
+});
+
+test("a cordoned holder keeps a volume that is in use or held, or whose pods cannot run on the standby", () => {
+  const a = { isCordoned: true };
+  expect(next({}, { a })).toBeUndefined();
+  expect(next({}, { a }, { isInUse: false, isHeld: true })).toBeUndefined();
+  expect(next({}, { a, b: { unfit: "a selector" } }, { isInUse: false })?.state).toBe("Protected");
+  expect(next({}, { a }, { isInUse: false })?.state).toBe("Switching");
+});
+
+test("a standby is replaced after ten minutes, only by a server, and never while the holder is lost", () => {
+  const b = { ...lost, unavailableForMs: replaceStandbyAfterMs };
+  expect(next({}, { b: lost, c: {} })).toBeUndefined();
+  expect(next({}, { b, c: {} })).toMatchObject({ standby: "c", state: "Copying" });
+  expect(next({}, { b, c: { isServer: false } })).toBeUndefined();
+  expect(next({ copiedAt }, { a: lost, b, c: {} })).toBeUndefined();
+});
+
+test("a server without btrfs does not become the standby", () => {
+  const status = { ...copy, unsupported: "btrfs-progs is missing" };
+  const alone = next({ state: "Alone", standby: undefined }, {}, { status });
+  expect(alone).toMatchObject({ state: "Alone", reason: expect.stringContaining("btrfs-progs") });
+});
+
+test("only pods from before a promotion are deleted, and by force only on a lost node", () => {
+  const record = { ...base, holder: "b", promotion: { from: "a", at: copiedAt, kind: "automatic" } } as const;
+  const pod = { nodeName: "a", createdAtMs: 0, isTerminating: false };
+  expect([planPod(record, pod, true), planPod(record, pod, false)]).toEqual(["force", "delete"]);
+  expect(planPod(record, { ...pod, nodeName: "b" }, false)).toBeUndefined();
+  expect(planPod(record, { ...pod, createdAtMs: Date.parse(copiedAt) + 1000 }, true)).toBeUndefined();
+});
+
+test("a node reports a pool that is ahead of the store, and keeps an old copy until the new one is complete", () => {
+  expect(planNode(base, "a", { epoch: 2, hasData: true, copies: [] })).toBe("conflict");
+  expect(planNode(base, "b", { epoch: 1, hasData: true, copies: [] })).toBe("conflict");
+  expect(planNode({ ...base, epoch: 2 }, "b", { epoch: 1, hasData: true, copies: [] })).toBe("step down");
+  expect(planNode({ ...base, state: "Copying" }, "c", copy)).toBe("nothing");
+  expect(planNode(base, "c", copy)).toBe("remove copies");
+});
+
+test("a class with an unknown parameter or too short a duration is invalid", () => {
+  const errors = (parameters: Record<string, string>) => checkReplicationParameters(parameters, "parameters").length;
+  expect(errors({ failoverAfter: "30s", maxLoss: "2m" })).toBe(0);
+  expect([{ failoverAfter: "29s" }, { maxLoss: "soon" }, { copies: "3" }].map((each) => errors(each as never))).toEqual(
+    [1, 1, 1],
+  );
+});
+
+test("a copy that lacks more than maxLoss of writes is neither fenced for nor promoted", () => {
+  const status = { ...copy, ageMs: 100_000 };
+  for (const state of ["Protected", "Fencing"] as const) {
+    const after = (silentForMs: number, idleCopy?: string) =>
+      next({ state, copiedAt, idleCopy }, { a: { ...lost, silentForMs } }, { status, unchangedForMs: 30_000 });
+    const onward = state === "Protected" ? "Fencing" : "Promoting";
+    expect(after(39_000)).toMatchObject({ state: "Behind", epoch: 1, reason: expect.stringContaining("maxLoss") });
+    expect([after(40_000)?.state, after(0, "copy-1-01")?.state, after(0, "other")?.state]).toEqual([
+      onward,
+      onward,
+      "Behind",
+    ]);
+  }
+});
+
+test("a group is promoted from its newest complete round, and any leader finishes that from the first record", () => {
+  const withCopies = (...names: string[]) => ({ ...copy, copies: names.map((name) => ({ name, id: name, ageMs: 0 })) });
+  const fail = (data: CopyStatus, wal: CopyStatus) => {
+    const statuses = new Map([["b", new Map(Object.entries({ data, wal }))]]);
+    const fencing = { state: "Fencing" } as const;
+    return writes({ data: fencing, wal: fencing }, { a: lost }, { unchangedForMs: 30_000, statuses });
+  };
+  const { data = {}, wal } = fail(withCopies("copy-1-05", "copy-1-06"), withCopies("copy-1-05"));
+  for (const record of [data, wal]) expect(record).toMatchObject({ holder: "b", promotion: { snapshot: "copy-1-05" } });
+  expect(writes({ data, wal: { state: "Fencing" } }, {})).toMatchObject({ wal: wal ?? base });
+  // An earlier release takes separate snapshots, which can have the same time.
+  expect(fail(withCopies("copy-1-5"), withCopies("copy-1-5")).data).toMatchObject({ state: "Behind", epoch: 1 });
+});
+
+test("a group does not fail over if it is split, or if an earlier release copies it", () => {
+  const blocked = (wal: Partial<ReplicaRecord>) =>
+    writes({ data: { copiedAt }, wal: { copiedAt, ...wal } }, { a: lost }).data;
+  expect(blocked({})?.state).toBe("Fencing");
+  expect(blocked({ holder: "b", standby: "a" })).toMatchObject({
+    state: "Protected",
+    failoverBlocked: expect.stringContaining("wal"),
+  });
+  expect(blocked({ copiedTogether: undefined })?.failoverBlocked).toContain("upgrade");
+  expect(blocked({ state: "Behind" })).toBeUndefined();
+});
+
+test("a group gets one standby, and a split one is reunited unless a promotion with loss has split it", () => {
+  expect(writes({ data: {}, wal: { standby: "c" } }, { c: {} })).toMatchObject({
+    wal: { standby: "b", state: "Copying" },
+  });
+  const split = (kind: "switchover" | "manual") =>
+    writes(
+      { data: {}, wal: { holder: "b", standby: "a", promotion: { from: "a", at: copiedAt, kind } } },
+      {},
+      { isInUse: false },
+    );
+  expect([split("switchover").data?.state, split("manual").data?.state]).toEqual(["Switching", "Protected"]);
+});

@@ -1,0 +1,203 @@
+/** The leader's half of the state machine in DESIGN.md, as a pure function. The holder's half is in sender.ts. */
+import type { ReplicaRecord } from "../../../kinds/storage/replicated.ts";
+import { whyNoStandby } from "./copy_status.ts";
+import { groupField, isSameGroup } from "./groups.ts";
+import {
+  type Holding,
+  isAvailable,
+  type MemberState,
+  type NodeState,
+  nodeOf,
+  type Observation,
+  type Plan,
+  statusesOn,
+  update,
+} from "./observation.ts";
+import { noteFailoverObstacle, planLostHolder, planRequestedPromotion } from "./plan_failover.ts";
+import { unfinished } from "./promotion.ts";
+
+/** A standby that is down or cordoned is replaced after this long, so that a reboot does not cause a full copy. */
+export const replaceStandbyAfterMs = 10 * 60_000;
+/** The same for a standby that is full, cannot store a copy or cannot run the pods, which is often brief. */
+export const replaceUnfitAfterMs = 30_000;
+/** Standbys that had no space are tried again after this long. */
+const forgetFullAfterMs = 3_600_000;
+
+const wait: Plan = { action: "wait" };
+const isFit = (node: NodeState | undefined) => isAvailable(node) && node?.unfit === undefined;
+const notSwitching = (state: ReplicaRecord["state"]) => (state === "Switching" ? "Protected" : state);
+
+export function planGroup(observed: Observation): Plan {
+  const { members } = observed;
+  const changes = members.flatMap(({ record }) => unfinished(record, members));
+  if (changes.length > 0) return { action: "write", changes };
+  const plans = [...Map.groupBy(members, ({ record }) => record.holder)].map(([holder, held]) =>
+    planHolding({ ...observed, holder, held }),
+  );
+  const delays = plans.flatMap((plan) => (plan.action === "wait" ? (plan.forMs ?? []) : []));
+  return (
+    plans.find(({ action }) => action !== "wait") ??
+    (delays.length === 0 ? wait : { action: "wait", forMs: Math.min(...delays) })
+  );
+}
+
+function planHolding(holding: Holding): Plan {
+  const { held } = holding;
+  const records = held.map(({ record }) => record);
+  const promote = records.find(({ requested }) => requested?.action === "promote")?.requested;
+  if (promote !== undefined) return planRequestedPromotion(holding, promote);
+  if (records.some(({ state }) => state === "Promoting")) return wait;
+  const conflict = records.find(({ state }) => state === "Conflict");
+  if (conflict !== undefined) {
+    // A record that a restore has just written names no group, and is left alone.
+    const isAffected = ({ state, group }: ReplicaRecord) =>
+      state !== "Conflict" && group !== undefined && isSameGroup(group, conflict.group);
+    const fields = { state: "Conflict", reason: conflict.reason, requested: undefined, copiedAt: undefined } as const;
+    return update(held, (record) => isAffected(record) && fields) ?? wait;
+  }
+  const holder = nodeOf(holding, holding.holder);
+  if (holder === undefined || holder.lostForMs !== undefined) return planLostHolder(holding);
+  const unfenced = update(held, ({ state }) => state === "Fencing" && { state: "Protected", reason: undefined });
+  return unfenced ?? planLiveHolder(holding, holder);
+}
+
+/** A group shrinks only while it is at rest, because a change of the holder deletes the pods that define it. */
+function noteGroup({ members, held }: Holding, isAtRest: boolean): Plan | undefined {
+  const all = groupField(members.map(({ name }) => name));
+  const groupOf = ({ wantedGroup }: MemberState) => (isAtRest ? wantedGroup : all);
+  if (held.every((member) => isSameGroup(member.record.group, groupOf(member)))) return undefined;
+  return update(held, (record, member) => ({
+    state: notSwitching(record.state),
+    ...(!isSameGroup(record.group, groupOf(member)) && { group: groupOf(member), copiedTogether: undefined }),
+  }));
+}
+
+/** The node on which a split group is reunited. After a promotion with loss, only a person may combine the parts. */
+function homeOf(observed: Observation): string | undefined {
+  const { members } = observed;
+  if (members.some(({ record }) => (record.promotion?.kind ?? "switchover") !== "switchover")) return undefined;
+  const movedAt = ({ record }: MemberState) => record.promotion?.at ?? "";
+  return members
+    .filter(({ record }) => isFit(nodeOf(observed, record.holder)) && nodeOf(observed, record.holder)?.isServer)
+    .toSorted((a, b) => Number(b.isInUse) - Number(a.isInUse) || movedAt(b).localeCompare(movedAt(a)))[0]?.record
+    .holder;
+}
+
+function planLiveHolder(holding: Holding, holder: NodeState): Plan {
+  const { members, held } = holding;
+  const records = held.map(({ record }) => record);
+  const requested = records.find((record) => record.requested !== undefined)?.requested;
+  const isSwitching = records.some(({ state }) => state === "Switching");
+  const isInUse = held.some((member) => member.isInUse);
+  const isDrained = holder.isCordoned && !isInUse;
+  const regrouped = noteGroup(holding, isAvailable(holder) && requested === undefined && !isSwitching);
+  if (regrouped !== undefined) return regrouped;
+
+  const reject = (reason: string) =>
+    update(held, ({ state }) => ({ state: notSwitching(state), requested: undefined, reason }));
+  if (requested !== undefined) {
+    const target = nodeOf(holding, requested.node);
+    const isUsable = isAvailable(target) && target?.isServer && target !== holder;
+    const reason = isUsable ? target.unfit : `node ${requested.node} is not a ready, uncordoned server`;
+    if (reason !== undefined) return reject(reason) ?? wait;
+  }
+  const home = held.length < members.length && !isInUse ? homeOf(holding) : undefined;
+  const target = requested?.node ?? (home === holder.name ? undefined : home);
+  // A working standby is not given up for a node that cannot store the copy.
+  if (target !== undefined && records.some(({ standby }) => standby !== target)) {
+    const statuses = statusesOn(holding, target);
+    if (statuses === undefined) return { action: "query", node: target };
+    const problem = whyNoStandby(target, statuses);
+    if (problem !== undefined) return reject(problem) ?? wait;
+  }
+  const standbys = records.flatMap(({ standby }) => standby ?? []);
+  const standbyName = target ?? standbys.find((name) => isFit(nodeOf(holding, name))) ?? standbys[0];
+  const standby = nodeOf(holding, standbyName);
+
+  const shouldSwitch =
+    (target !== undefined || isDrained) &&
+    isFit(standby) &&
+    !held.some(({ isHeld }) => isHeld) &&
+    records.every((record) => record.standby === standbyName && notSwitching(record.state) === "Protected");
+  // The first record changes first in both directions, because it is the one in which the holder commits.
+  if (shouldSwitch) return update(held, () => ({ state: "Switching", requested })) ?? wait;
+  if (isSwitching) return update(held, ({ state }) => ({ state: notSwitching(state) })) ?? wait;
+
+  const aligned = standbyName !== undefined && update(held, (record) => withStandby(record, standbyName));
+  const next = aligned || noteFailoverObstacle(holding);
+  if (next !== undefined) return next;
+  return target !== undefined || !holder.isReady ? wait : planStandby(holding, standby, isDrained);
+}
+
+export function withStandby(record: ReplicaRecord, standby: string): ReplicaRecord {
+  if (record.standby === standby) return record;
+  const noCopy = { copiedAt: undefined, copiedTogether: undefined, idleCopy: undefined };
+  return { ...record, ...noCopy, standby, state: "Copying", reason: undefined };
+}
+
+/** How long the standby stays, or undefined if there is no reason to replace it. */
+function untilReplacedMs({ held, nowMs }: Holding, standby: NodeState, isDrained: boolean): number | undefined {
+  const full = held.find(({ record }) => record.state === "Behind" && record.noSpaceOn?.includes(standby.name));
+  if (isFit(standby) && full === undefined) return undefined;
+  if (isDrained) return 0;
+  if (!isAvailable(standby)) return replaceStandbyAfterMs - standby.unavailableForMs;
+  return replaceUnfitAfterMs - (full === undefined ? standby.unfitForMs : nowMs - Date.parse(full.record.since));
+}
+
+function planStandby(holding: Holding, standby: NodeState | undefined, isDrained: boolean): Plan {
+  const { held, holder, nodes, nowMs } = holding;
+  const hasStandby = standby?.isServer === true;
+  const behind = held.find(({ record }) => record.state === "Behind");
+  let isUsable = hasStandby;
+  if (hasStandby && standby.isReady && behind && nowMs - Date.parse(behind.record.since) >= replaceUnfitAfterMs) {
+    const statuses = statusesOn(holding, standby.name);
+    if (statuses === undefined) return { action: "query", node: standby.name };
+    // A standby that is only slow to respond keeps the copy that it is receiving.
+    isUsable = statuses === "unreachable" || whyNoStandby(standby.name, statuses) === undefined;
+  }
+  const forMs = hasStandby && isUsable ? untilReplacedMs(holding, standby, isDrained) : 0;
+  if (forMs === undefined) return wait;
+  if (forMs > 0) return { action: "wait", forMs };
+
+  const full = held.flatMap(({ record }) =>
+    nowMs - Date.parse(record.since) < forgetFullAfterMs ? (record.noSpaceOn ?? []) : [],
+  );
+  const others = nodes.filter((node) => node.isServer && node.name !== holder && node !== standby);
+  const withSpace = others.filter(({ name }) => !hasStandby || !full.includes(name));
+  // A copy on a node that cannot run the pods is better than no copy.
+  const needsCopy = !hasStandby || !isUsable || full.includes(standby.name);
+  const candidates = [
+    ...withSpace.filter(isFit),
+    ...withSpace.filter((node) => needsCopy && node.isReady && !isFit(node)),
+  ];
+  let reason = "no other server is ready";
+  for (const { name } of candidates) {
+    const statuses = statusesOn(holding, name);
+    if (statuses === undefined) return { action: "query", node: name };
+    const problem = whyNoStandby(name, statuses);
+    if (problem === undefined) return update(held, (record) => withStandby(record, name)) ?? wait;
+    reason = problem;
+  }
+  const alone =
+    !hasStandby && update(held, () => ({ state: "Alone", standby: undefined, copiedAt: undefined, reason }));
+  return alone || (candidates.length === 0 ? wait : { action: "wait", forMs: 30_000 });
+}
+
+export interface VolumePod {
+  readonly nodeName: string | undefined;
+  readonly createdAtMs: number;
+  readonly isTerminating: boolean;
+}
+
+/** Whether the leader deletes a pod that uses the volume. "force" does not wait for the pod's node. */
+export function planPod(record: ReplicaRecord, pod: VolumePod, isNodeLost: boolean): "delete" | "force" | undefined {
+  const { state, holder, promotion, requested } = record;
+  if (pod.nodeName === undefined) return undefined;
+  const gracefully = pod.isTerminating ? undefined : "delete";
+  if (state === "Switching" && requested !== undefined && pod.nodeName === holder) return gracefully;
+  // A later pod on the wrong node has bypassed the scheduler. Its controller would re-create it there without end.
+  if (promotion === undefined || state === "Conflict" || pod.createdAtMs > Date.parse(promotion.at)) return undefined;
+  if (pod.nodeName !== holder) return isNodeLost ? "force" : gracefully;
+  const replacesData = state === "Promoting" && promotion.kind === "chosen" && promotion.snapshot !== undefined;
+  return replacesData ? gracefully : undefined;
+}

@@ -1,0 +1,150 @@
+/** The leader's plans for a lost holder, and for a promotion that a person has requested. Pure. */
+import { formatTime } from "../../../kinds/meta/timestamp.ts";
+import { fencingMs, type ReplicaRecord } from "../../../kinds/storage/replicated.ts";
+import { humanDuration } from "../../../lib/duration.ts";
+import { type Holding, nodeOf, type Plan, retryMs, statusesOn, titlesOf, update } from "./observation.ts";
+import { promoted, sourcesOn } from "./promotion.ts";
+import { newestRound } from "./rounds.ts";
+
+const wait: Plan = { action: "wait" };
+
+/** Why the group would not fail over now, apart from its states and its guard. */
+function failoverObstacle(holding: Holding): string | undefined {
+  const { members, held, holder, hasThirdVote } = holding;
+  if (!hasThirdVote) return "the cluster has fewer than three votes; add a server or a witness";
+  const manual = members.filter(({ parameters }) => parameters.failoverAfterMs === undefined);
+  if (manual.length > 0)
+    return `the same workload also uses ${titlesOf(manual)}, whose class has no failoverAfter; its volumes fail over only together`;
+  const elsewhere = members.filter(({ record }) => record.holder !== holder);
+  if (elsewhere.length > 0)
+    return `the same workload also uses ${titlesOf(elsewhere)}, which another node holds; bring them together with "wherry volume move"`;
+  if (held.length > 1 && held.some(({ record }) => record.state === "Protected" && record.copiedTogether !== true))
+    return `${titlesOf(held)} have not been copied at one instant yet; if this persists, upgrade the holder and the standby`;
+  const standby = nodeOf(holding, held[0]?.record.standby);
+  if (standby?.isCordoned) return `the standby is cordoned; run "wherry uncordon ${standby.name}"`;
+  return standby?.unfit;
+}
+
+export function noteFailoverObstacle(holding: Holding): Plan | undefined {
+  const obstacle = failoverObstacle(holding);
+  return update(holding.held, (_, { parameters }) => ({
+    failoverBlocked: parameters.failoverAfterMs === undefined ? undefined : obstacle,
+  }));
+}
+
+export function planLostHolder(holding: Holding): Plan {
+  const { held, holder } = holding;
+  const node = nodeOf(holding, holder);
+  // A deleted Node may still be running, so it is fenced like any other.
+  const { lostForMs = 0, silentForMs } = node ?? { lostForMs: Infinity, silentForMs: Infinity };
+  const interrupted = update(
+    held,
+    ({ state, requested }) =>
+      (state === "Switching" || requested !== undefined) && {
+        state: state === "Switching" ? "Protected" : state,
+        requested: undefined,
+        reason: `node ${holder} was lost during the move`,
+      },
+  );
+  const first = interrupted ?? noteCopyAge(holding, node?.silentForMs ?? 0);
+  if (first !== undefined) return first;
+
+  const isFencing = held.every(({ record }) => record.state === "Fencing");
+  const fencingLeftMs = fencingMs - Math.min(...held.map(({ unchangedForMs }) => unchangedForMs));
+  if (isFencing && fencingLeftMs > 0) return { action: "wait", forMs: fencingLeftMs };
+  if (failoverObstacle(holding) !== undefined) return noteFailoverObstacle(holding) ?? wait;
+  const standby = held[0]?.record.standby;
+  const isEligible = ({ state, armed, standby: own }: ReplicaRecord) =>
+    (state === "Protected" || state === "Fencing") && armed && own === standby;
+  if (standby === undefined || !held.every(({ record }) => isEligible(record)))
+    return noteFailoverObstacle(holding) ?? wait;
+  if (!isFencing) {
+    const leftMs = Math.max(...held.map(({ parameters }) => parameters.failoverAfterMs ?? 0)) - fencingMs - lostForMs;
+    const unblocked = noteFailoverObstacle(holding);
+    if (unblocked !== undefined || leftMs > 0) return unblocked ?? { action: "wait", forMs: leftMs };
+  }
+  return nodeOf(holding, standby)?.isReady ? planFailover(holding, standby, silentForMs, isFencing) : wait;
+}
+
+/** Rounds do not write to the store, so the age of the copy is recorded only when the holder is lost. */
+function noteCopyAge(holding: Holding, silentForMs: number): Plan | undefined {
+  const { held, nowMs } = holding;
+  const isUndated = ({ state, copiedAt }: ReplicaRecord) => state === "Protected" && copiedAt === undefined;
+  const standby = held.find(({ record }) => isUndated(record) && record.standby !== undefined)?.record.standby;
+  if (standby === undefined) return undefined;
+  const found = statusesOn(holding, standby);
+  if (found === undefined) return { action: "query", node: standby };
+  const statuses = found === "unreachable" ? [] : found;
+  return update(held, (record, member) => {
+    const ageMs = newestRound(statuses)?.ageMs ?? statuses[held.indexOf(member)]?.ageMs;
+    const copiedAt = formatTime(nowMs - (ageMs ?? member.parameters.maxLossMs + silentForMs));
+    return isUndated(record) && record.standby === standby && { copiedAt };
+  });
+}
+
+/** Checks the standby's copy, and then begins Fencing or ends it with the promotion. */
+function planFailover(holding: Holding, standby: string, silentForMs: number, isFenced: boolean): Plan {
+  const { held, holder, nowMs } = holding;
+  const statuses = statusesOn(holding, standby);
+  if (statuses === undefined) return { action: "query", node: standby };
+  if (statuses === "unreachable") return { action: "wait", forMs: retryMs };
+  const epochAt = (at: number) => held[at]?.record.epoch ?? 0;
+  // The standby reports a conflict itself.
+  if (statuses.some(({ hasData, epoch = 0 }, at) => hasData || epoch > epochAt(at)))
+    return { action: "wait", forMs: retryMs };
+  const behind = (reason: string, copiedAt?: string) =>
+    update(held, () => ({ state: "Behind", reason, copiedAt })) ?? wait;
+  if (statuses.some(({ epoch, copies }, at) => epoch !== epochAt(at) || copies.length === 0))
+    return behind(`node ${standby} has lost its copy`);
+  const round = newestRound(statuses);
+  if (round === undefined) return behind(`node ${standby} has no copies of ${titlesOf(held)} from one instant`);
+
+  // The age of an idle volume's copy is meaningless if the standby has restarted.
+  const isIdle = held.every(({ record }, at) => record.idleCopy === round.snapshots[at]);
+  const lossMs = isIdle ? 0 : round.ageMs - silentForMs;
+  const maxLossMs = Math.min(...held.map(({ parameters }) => parameters.maxLossMs));
+  if (lossMs > maxLossMs)
+    return behind(
+      `the copy on node ${standby} may lack ${humanDuration(lossMs)} of writes, but maxLoss is ${humanDuration(maxLossMs)}. Start node ${holder}, or accept the loss with "wherry volume promote"`,
+      formatTime(nowMs - round.ageMs),
+    );
+  if (!isFenced) return update(held, () => ({ state: "Fencing", reason: `node ${holder} is unreachable` })) ?? wait;
+  // A single volume continues from its newest copy, even if another one arrives meanwhile.
+  const snapshots = held.length > 1 ? round.snapshots : [];
+  return { action: "write", changes: promoted(held, standby, { kind: "automatic", nowMs, snapshots }) };
+}
+
+export function planRequestedPromotion(holding: Holding, requested: NonNullable<ReplicaRecord["requested"]>): Plan {
+  const { members, held, nowMs } = holding;
+  const { node, snapshot, afterEpoch = 0, allowMixed = false } = requested;
+  const statuses = statusesOn(holding, node);
+  if (statuses === undefined) return { action: "query", node };
+  if (statuses === "unreachable") return { action: "wait", forMs: retryMs };
+  const { sources, isOneInstant } = sourcesOn(statuses, snapshot);
+  const moving = held.filter((_, at) => sources[at] !== undefined);
+  if (moving.length === 0 || !(allowMixed || (isOneInstant && held.length === members.length))) {
+    const reason = `node ${node} has no copy of ${titlesOf(members)}${members.length > 1 ? " from one instant" : ""}`;
+    const cancel = ({ state }: ReplicaRecord) => (state === "Fencing" ? "Behind" : state);
+    return update(held, (record) => ({ state: cancel(record), requested: undefined, reason })) ?? wait;
+  }
+
+  const armed = moving.filter(({ record }) => record.armed);
+  // No pod starts in Fencing, so none can start between the writes of a group's records.
+  const fence = (armed.length > 0 || moving.length > 1) && update(moving, () => ({ state: "Fencing", requested }));
+  if (fence) return fence;
+  const leftMs = fencingMs - Math.min(...armed.map(({ unchangedForMs }) => unchangedForMs));
+  if (leftMs > 0) return { action: "wait", forMs: leftMs };
+  const isUsual =
+    snapshot === undefined &&
+    moving.every(({ record }) => record.standby === node) &&
+    moving.some(({ record }) => afterEpoch <= record.epoch);
+  const snapshots = sources
+    .filter((source) => source !== undefined)
+    .map((source) =>
+      source.kind === "kept" || (source.kind === "copy" && moving.length > 1) ? source.snapshot : undefined,
+    );
+  return {
+    action: "write",
+    changes: promoted(moving, node, { kind: isUsual ? "manual" : "chosen", nowMs, snapshots }),
+  };
+}

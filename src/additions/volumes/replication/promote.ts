@@ -1,0 +1,139 @@
+/** A manual promotion: first gathers the information for the user's decision, then makes the request. */
+import { nodeKind } from "../../../kinds/core/node.ts";
+import type { PersistentVolume } from "../../../kinds/core/persistent_volume.ts";
+import type { Observed } from "../../../kinds/kind.ts";
+import { type ReplicaRecord, replicaRecordOf } from "../../../kinds/storage/replicated.ts";
+import { changeRecord } from "./change_record.ts";
+import { readCopyStatuses, type StatusReader } from "./copy_status.ts";
+import { type Member, titleOf, whyPinned } from "./groups.ts";
+import { type Source, sourcesOn } from "./promotion.ts";
+import { readReplicaGroup, whyNotOn } from "./read_group.ts";
+import { type RecordReader, type WaitOptions, waitForNextEpoch } from "./switchover.ts";
+
+export interface Choice {
+  readonly to?: string | undefined;
+  readonly snapshot?: string | undefined;
+  /** Goes on although the workload's volumes would be from different instants, or some of them stay behind. */
+  readonly allowMixed?: boolean | undefined;
+}
+
+export interface Promotion {
+  readonly volume: string;
+  readonly record: ReplicaRecord;
+  readonly node: string;
+  /** The volumes that change their holder, and what each continues from. The volume that was named is the first. */
+  readonly members: readonly (Member & { readonly source: Source })[];
+  /** The risk that `allowMixed` has accepted. */
+  readonly mixing: string | undefined;
+  readonly holderResponds: boolean;
+  readonly highestEpoch: number;
+}
+
+/** Changes nothing. Rejects if the promotion is impossible, or if a move would do the same without loss. */
+export async function preparePromotion(
+  reader: RecordReader & StatusReader,
+  volume: Observed<PersistentVolume>,
+  choice: Choice,
+): Promise<Promotion> {
+  const { name } = volume.metadata;
+  const group = await readReplicaGroup(reader.client, volume);
+  const own = group.members.find((member) => member.name === name);
+  if (own === undefined) throw new Error(`volume ${name} is not a replicated volume, so it has no copy to promote`);
+  const { record } = own;
+  const seeCopies = `see "wherry volume copies ${name}"`;
+  if (choice.to === undefined && record.state === "Conflict")
+    throw new Error(`the copies of volume ${name} disagree: ${record.reason}`);
+  const node = choice.to ?? record.standby;
+  if (node === undefined) throw new Error(`volume ${name} has no standby; ${seeCopies}, and name a node with --to`);
+  const nodes = (await reader.client.list(nodeKind)).items.map(({ metadata }) => metadata.name);
+  if (!nodes.includes(node)) throw new Error(`there is no node ${JSON.stringify(node)}; ${seeCopies}`);
+
+  const held = [own, ...group.members.filter((member) => member !== own && member.record.holder === record.holder)];
+  const pools = await Promise.all(held.map((member) => readCopyStatuses(reader, nodes, member.name)));
+  const statuses = pools.flatMap((byNode) => byNode.get(node) ?? []);
+  if (statuses.length < held.length)
+    throw new Error(`node ${node} does not respond, so it cannot take over; start it first`);
+  const { sources, isOneInstant } = sourcesOn(statuses, choice.snapshot);
+  if (choice.snapshot !== undefined && sources[0]?.kind !== "kept")
+    throw new Error(`node ${node} has no kept data named ${JSON.stringify(choice.snapshot)}; ${seeCopies}`);
+  const isIntact = held.every(
+    ({ record }, at) => record.state !== "Conflict" && pools[at]?.get(record.holder)?.hasData,
+  );
+  if (choice.snapshot === undefined && isIntact)
+    throw new Error(
+      node === record.holder
+        ? `node ${node} already holds volume ${name}`
+        : `node ${record.holder} is running and has the latest data; to move the volume without loss, run "wherry volume move pv/${name} --to ${node}"`,
+    );
+  const damage = statuses[0]?.damage;
+  if (sources[0] === undefined && damage !== undefined)
+    throw new Error(
+      `the copy of volume ${name} on node ${node} is damaged: ${JSON.stringify(damage.file)} cannot be read. Start node ${record.holder} or restore a backup. You can copy the readable files from ${damage.path} on node ${node}`,
+    );
+  if (sources[0] === undefined) throw new Error(`node ${node} has no complete copy of volume ${name}; ${seeCopies}`);
+
+  const others = group.members.filter((member) => member !== own).map(titleOf);
+  const mixing =
+    isOneInstant && held.length === group.members.length
+      ? whyPinned(group, node)
+      : `the same workload also uses ${others.join(", ")}, and node ${node} does not have all of these volumes from one instant`;
+  if (mixing !== undefined && choice.allowMixed !== true)
+    throw new Error(
+      `cannot promote ${titleOf(own)}: ${mixing}. A database whose files are from different instants can be corrupt. Start node ${record.holder} or restore a backup if you can. To go on anyway, add --allow-mixed`,
+    );
+  // If the workload is tied to the lost node by its other data, that is the risk that was just accepted.
+  const unfit = whyPinned(group, node) === undefined && node !== record.holder && (await whyNotOn(reader, group, node));
+  if (unfit)
+    throw new Error(
+      `cannot promote ${titleOf(own)}: ${unfit}. Change the node, or change the workload and force-delete its old pods`,
+    );
+  const epochs = pools.flatMap((byNode) => [...byNode.values()].map(({ epoch = 0 }) => epoch));
+  return {
+    volume: name,
+    record,
+    node,
+    members: held.flatMap((member, at) => (sources[at] === undefined ? [] : { ...member, source: sources[at] })),
+    mixing,
+    holderResponds: pools.some((byNode) => byNode.has(record.holder)),
+    highestEpoch: Math.max(...held.map((member) => member.record.epoch), ...epochs),
+  };
+}
+
+/**
+ * For this long after a promotion, requests for the group's other volumes succeed, because a script may promote them
+ * one by one.
+ */
+const takenAlongMs = 10 * 60_000;
+
+/** The node to which a recent promotion of its group has already brought the volume, if that node is running. */
+export async function alreadyPromotedTo(
+  reader: StatusReader,
+  volume: Observed<PersistentVolume>,
+  { to, snapshot }: Choice,
+): Promise<string | undefined> {
+  const { holder = "", group, promotion, state } = replicaRecordOf(volume) ?? {};
+  if (group === undefined || promotion === undefined || promotion.kind === "switchover") return undefined;
+  const isRecent = reader.clock.now() - Date.parse(promotion.at) < takenAlongMs;
+  const isSameChoice = (to ?? holder) === holder && (snapshot ?? promotion.snapshot) === promotion.snapshot;
+  if (!isRecent || !isSameChoice || state === "Conflict" || state === "Promoting") return undefined;
+  return (await readCopyStatuses(reader, [holder], volume.metadata.name)).get(holder)?.hasData ? holder : undefined;
+}
+
+/** Resolves when the node holds the volumes. Rejects if the holder has changed since `preparePromotion`. */
+export async function promote(reader: RecordReader, promotion: Promotion, options: WaitOptions = {}): Promise<void> {
+  const { node, members, mixing, highestEpoch: afterEpoch } = promotion;
+  // The first request promotes all of them, unless the leader runs an earlier release.
+  for (const [at, { name, source, record: before }] of members.entries()) {
+    const snapshot = source.kind === "kept" ? source.snapshot : undefined;
+    const request = { node, action: "promote", afterEpoch, snapshot, allowMixed: mixing ? true : undefined } as const;
+    const stored = await changeRecord(reader.client, name, reader.clock.now(), (record) => {
+      if (record.epoch === before.epoch && record.holder === before.holder) return { ...record, requested: request };
+      return at > 0 && record.epoch > before.epoch ? record : undefined;
+    });
+    if (stored === undefined)
+      throw new Error(`the holder of volume ${name} has changed meanwhile; check "wherry volume list"`);
+    const failure = (record: ReplicaRecord) =>
+      record.requested?.node === node ? undefined : (record.reason ?? "the promotion was cancelled");
+    await waitForNextEpoch(reader, name, before.epoch, failure, options);
+  }
+}

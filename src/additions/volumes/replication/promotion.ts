@@ -1,0 +1,89 @@
+/** How a group changes its holder: which data it continues from, and the records that begin the next epoch. Pure. */
+import { formatTime } from "../../../kinds/meta/timestamp.ts";
+import type { ReplicaRecord } from "../../../kinds/storage/replicated.ts";
+import type { CopyStatus } from "./operations.ts";
+import { newestRound } from "./rounds.ts";
+
+/** A volume and its record. */
+export interface Change {
+  readonly name: string;
+  readonly record: ReplicaRecord;
+}
+
+export interface Handover {
+  readonly kind: NonNullable<ReplicaRecord["promotion"]>["kind"];
+  readonly nowMs: number;
+  /** For each member, the snapshot that it continues from. */
+  readonly snapshots: readonly (string | undefined)[];
+}
+
+/** The records to write, in order. The first write commits the promotion, and `unfinished` derives the rest from it. */
+export function promoted(members: readonly Change[], holder: string, { kind, nowMs, snapshots }: Handover): Change[] {
+  const [first, ...others] = members;
+  if (first === undefined) return [];
+  const { record } = first;
+  const isLossless = kind === "switchover";
+  const followers = others.map(({ name }, at) => ({ volume: name, snapshot: snapshots[at + 1] }));
+  const next: ReplicaRecord = {
+    version: 1,
+    sequence: record.sequence,
+    epoch: Math.max(...members.flatMap(({ record }) => [record.epoch, record.requested?.afterEpoch ?? 0])) + 1,
+    holder,
+    standby: isLossless ? record.holder : undefined,
+    state: "Promoting",
+    since: record.since,
+    copiedAt: isLossless ? formatTime(nowMs) : undefined,
+    armed: false,
+    group: record.group,
+    promotion: {
+      from: record.holder,
+      at: formatTime(nowMs),
+      kind,
+      snapshot: snapshots[0],
+      followers: followers.length === 0 ? undefined : followers,
+    },
+  };
+  return [{ name: first.name, record: next }, ...unfinished(next, others)];
+}
+
+/** The records of the volumes that a committed promotion includes, but that are still in an earlier epoch. */
+export function unfinished(committed: ReplicaRecord, members: readonly Change[]): Change[] {
+  const { state, epoch, promotion } = committed;
+  if (state !== "Promoting" || promotion === undefined) return [];
+  return members.flatMap(({ name, record }) => {
+    const follower = promotion.followers?.find(({ volume }) => volume === name);
+    if (follower === undefined || record.epoch >= epoch) return [];
+    const own = { ...promotion, snapshot: follower.snapshot, followers: undefined };
+    return { name, record: { ...committed, reason: undefined, group: record.group, promotion: own } };
+  });
+}
+
+export type Source =
+  | { readonly kind: "copy"; readonly snapshot: string; readonly ageMs: number }
+  | { readonly kind: "data"; readonly epoch: number | undefined }
+  | { readonly kind: "kept"; readonly snapshot: string; readonly createdAtMs: number };
+
+export interface Sources {
+  /** In the order of the statuses. Undefined if the node has nothing of that volume. */
+  readonly sources: readonly (Source | undefined)[];
+  readonly isOneInstant: boolean;
+}
+
+/**
+ * The snapshot that each volume would continue from on a node, given that node's statuses and the chosen kept snapshot.
+ */
+export function sourcesOn(statuses: readonly CopyStatus[], chosen: string | undefined): Sources {
+  const round = newestRound(statuses);
+  const sources = statuses.map((status, at): Source | undefined => {
+    const kept = status.kept.find(({ name }) => name === chosen);
+    if (kept !== undefined) return { kind: "kept", snapshot: kept.name, createdAtMs: kept.createdAtMs };
+    if (status.hasData) return { kind: "data", epoch: status.epoch };
+    const own = round ?? newestRound([status]);
+    const snapshot = own?.snapshots[round === undefined ? 0 : at];
+    return own === undefined || snapshot === undefined ? undefined : { kind: "copy", snapshot, ageMs: own.ageMs };
+  });
+  const areAll = (kind: Source["kind"]) => sources.every((source) => source?.kind === kind);
+  const isOneInstant =
+    chosen === undefined ? areAll("data") || (areAll("copy") && round !== undefined) : areAll("kept");
+  return { sources, isOneInstant };
+}

@@ -1,0 +1,26 @@
+/** Reads a volume's group for a command, and checks where it can go. */
+import type { Client } from "../../../client/client.ts";
+import type { Clock } from "../../../env/clock.ts";
+import type { PersistentVolume } from "../../../kinds/core/persistent_volume.ts";
+import type { Observed } from "../../../kinds/kind.ts";
+import { takeInventory } from "../../inventory/inventory.ts";
+import { whyNotPlaceable } from "../groups/placement.ts";
+import { readInventoryInput } from "../groups/read_inventory.ts";
+import { memberOf, type ReplicaGroup, replicaGroupOf, whyPinned } from "./groups.ts";
+
+export async function readReplicaGroup(client: Client, volume: Observed<PersistentVolume>): Promise<ReplicaGroup> {
+  const inventory = takeInventory(await readInventoryInput(client, volume.spec.claimRef?.namespace));
+  const group = replicaGroupOf(inventory, volume.metadata.name);
+  const own = memberOf(volume);
+  // A released volume is not in the inventory.
+  return group.members.length > 0 || own === undefined ? group : { ...group, members: [own] };
+}
+
+/** Why the group's workloads could not run on the node. */
+export async function whyNotOn(
+  cluster: { readonly client: Client; readonly clock: Clock },
+  group: ReplicaGroup,
+  node: string,
+): Promise<string | undefined> {
+  return whyPinned(group, node) ?? (await whyNotPlaceable(cluster, group, [node], { ignoreCordon: true })).get(node);
+}

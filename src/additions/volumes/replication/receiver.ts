@@ -1,0 +1,111 @@
+/** The standby's side: stores the holder's snapshots, and tracks their age. */
+import { StatusError } from "../../../kinds/meta/status_error.ts";
+import type { ReplicaRecord } from "../../../kinds/storage/replicated.ts";
+import { PoolError, snapshotPrefixes } from "../pool/pool.ts";
+import { descendsFrom, readLineage, writeLineage } from "./lineage.ts";
+import type { NodeContext } from "./node_context.ts";
+import { type CopyStatus, copyStream, type SyncRequest } from "./operations.ts";
+import { pruneCopies } from "./prune.ts";
+import { type Copy, copiesOf, parseCopyName } from "./snapshot_names.ts";
+
+export function isAddressedTo(nodeName: string, request: SyncRequest, record: ReplicaRecord | undefined): boolean {
+  if (record === undefined || record.state === "Conflict") return false;
+  return record.epoch === request.epoch && record.holder === request.holder && record.standby === nodeName;
+}
+
+/** An earlier release sends no lineage. Its increment descends from the parent, which descends from earlier copies. */
+function isAncestor(copy: Copy, { lineage, parent, snapshot }: SyncRequest, wasPresent: boolean): boolean {
+  if (lineage !== undefined) return descendsFrom(lineage, copy);
+  const base = parseCopyName(wasPresent ? snapshot.name : (parent ?? ""));
+  return base !== undefined && (copy.epoch - base.epoch || copy.takenAtMs - base.takenAtMs) <= 0;
+}
+
+export class Receiver {
+  readonly #context: NodeContext;
+  /**
+   * The monotonic time at which each volume was equal to each copy, by ID. In memory, so that an idle volume writes
+   * nothing.
+   */
+  readonly #confirmed = new Map<string, ReadonlyMap<string, number>>();
+
+  constructor(context: NodeContext) {
+    this.#context = context;
+  }
+
+  /**
+   * The caller has checked the record, and runs nothing else on this volume meanwhile. While the record is Fencing, the
+   * leader may be choosing a round, so no copy is deleted.
+   */
+  async sync(request: SyncRequest, isFencing: boolean, signal: AbortSignal): Promise<void> {
+    const { pool, clock, nodeName } = this.#context;
+    const { volume, epoch, snapshot } = request;
+    const atMs = clock.monotonicMs() - request.ageMs;
+    const reject = (why: string) => new StatusError(409, "Conflict", `node ${nodeName} ${why}`);
+    const marker = (await pool.isInitialized()) ? await pool.readEpoch(volume) : undefined;
+    if (marker !== undefined && marker > epoch) throw reject(`has seen epoch ${marker}, which is later than ${epoch}`);
+    if (await pool.hasData(volume)) throw reject("has not yet set aside its own data from an earlier epoch");
+    const copies = await copiesOf(pool, volume);
+    if (marker !== undefined && marker < epoch && copies.length > 0) throw reject(`has not yet entered epoch ${epoch}`);
+    const wasPresent = copies.some(({ id, isDamaged }) => id === snapshot.id && !isDamaged);
+    if (!wasPresent) await this.#download(request, signal);
+    if (!wasPresent && request.lineage !== undefined) await writeLineage(pool, volume, request.lineage);
+    if (marker !== epoch) await pool.writeEpoch(volume, epoch);
+    const earlier = [...(this.#confirmed.get(volume) ?? [])].filter(([id]) => copies.some((copy) => copy.id === id));
+    this.#confirmed.set(volume, new Map([...earlier, [snapshot.id, atMs]]));
+    if (isFencing || copies.every(({ name }) => name === snapshot.name)) return;
+    await pruneCopies(this.#context, volume, {
+      except: [snapshot.name, request.retain],
+      replacedAtMs: clock.now() - request.ageMs,
+      descendsFrom: (copy) => isAncestor(copy, request, wasPresent),
+    });
+  }
+
+  async #download({ volume, holder, snapshot, parent }: SyncRequest, signal: AbortSignal): Promise<void> {
+    const { pool, caller } = this.#context;
+    try {
+      const stream = await caller.stream(holder, copyStream, { volume, snapshot: snapshot.name, parent }, signal);
+      await pool.receive(volume, snapshot.name, stream, signal);
+    } catch (error) {
+      if (!(error instanceof PoolError)) throw error;
+      if (error.code === "NoSpace") throw new StatusError(507, "InsufficientStorage", error.message);
+      throw new StatusError(422, "Invalid", error.message);
+    }
+  }
+
+  async status(volume: string): Promise<CopyStatus> {
+    const { pool, clock } = this.#context;
+    const inTrash = await this.#context.isInTrash(volume);
+    if (!(await pool.isInitialized())) {
+      const unsupported = await pool.unsupportedReason();
+      return { unsupported, hasData: false, inTrash, copies: [], kept: [], lineage: { spans: [] } };
+    }
+    const all = await copiesOf(pool, volume);
+    const copies = all
+      .filter(({ isDamaged }) => !isDamaged)
+      .map(({ name, id, takenAtMs }) => {
+        const atMs = this.#confirmed.get(volume)?.get(id);
+        return {
+          name,
+          id,
+          ageMs: Math.max(0, atMs === undefined ? clock.now() - takenAtMs : clock.monotonicMs() - atMs),
+        };
+      });
+    const damage = (await pool.damage())?.volumes.find((each) => each.volume === volume);
+    const damagedCopy = all.findLast(({ isDamaged }) => isDamaged);
+    return {
+      damage: damage && {
+        file: damage.file,
+        path: damagedCopy === undefined ? pool.dataPath(volume) : pool.snapshotPath(volume, damagedCopy.name),
+      },
+      epoch: await pool.readEpoch(volume),
+      hasData: await pool.hasData(volume),
+      inTrash,
+      copies,
+      ageMs: copies.at(-1)?.ageMs,
+      lineage: await readLineage(pool, volume, all),
+      kept: (await pool.snapshots(volume))
+        .filter(({ name }) => name.startsWith(snapshotPrefixes.kept))
+        .map(({ name, createdAtMs }) => ({ name, createdAtMs, path: pool.snapshotPath(volume, name) })),
+    };
+  }
+}

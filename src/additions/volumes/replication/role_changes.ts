@@ -1,0 +1,164 @@
+/** What a node does to its pool when the roles change. Each function can be repeated after a power cut. */
+import { describeError } from "../../../env/log.ts";
+import { persistentVolumeKind } from "../../../kinds/core/persistent_volume.ts";
+import { isNotFound } from "../../../kinds/meta/status_error.ts";
+import type { ReplicaRecord } from "../../../kinds/storage/replicated.ts";
+import { holdOf } from "../../../kinds/storage/volume_hold.ts";
+import { releaseHold } from "../hold/hold.ts";
+import { limitOf } from "../pool/claim_checks.ts";
+import { snapshotPrefixes } from "../pool/pool.ts";
+import { changeRecord } from "./change_record.ts";
+import { readCopyStatus } from "./copy_status.ts";
+import { type Member, memberOf } from "./groups.ts";
+import { descendsFrom, lineageAt, readLineage, writeLineage } from "./lineage.ts";
+import type { NodeContext } from "./node_context.ts";
+import { unfinished } from "./promotion.ts";
+import { pruneCopies } from "./prune.ts";
+import { copiesOf, copyName, keptName, parseCopyName } from "./snapshot_names.ts";
+
+/** The name for the data that a promotion replaces. It is the same in all volumes of a group. */
+async function keepAsOf({ pool, clock }: NodeContext, { name, record }: Member): Promise<string> {
+  const epoch = record.group === undefined ? ((await pool.readEpoch(name)) ?? 0) : record.epoch - 1;
+  const shared = record.promotion && keptName(epoch, Date.parse(record.promotion.at));
+  const isFree = shared !== undefined && !(await pool.snapshots(name)).some((snapshot) => snapshot.name === shared);
+  // An interrupted attempt has used the name, perhaps in this very second.
+  return isFree ? shared : keptName(epoch, clock.now() + 1000);
+}
+
+/** Deletes the copies that the node's own data has grown from. */
+async function pruneBelowData(context: NodeContext, name: string, except: string | undefined): Promise<void> {
+  const { pool, clock } = context;
+  const lineage = await readLineage(pool, name, await copiesOf(pool, name));
+  const pruning = { except: [except], replacedAtMs: clock.now() };
+  await pruneCopies(context, name, { ...pruning, descendsFrom: (copy) => descendsFrom(lineage, copy) });
+}
+
+/** Makes this node's copy the volume, and ends Promoting. Resolves to false if it has to be called again. */
+export async function takeOver(context: NodeContext, member: Member): Promise<boolean> {
+  const { pool, client, clock } = context;
+  const { name, record } = member;
+  const change = (next: (now: ReplicaRecord) => ReplicaRecord) =>
+    changeRecord(client, name, clock.now(), (now) =>
+      now.epoch === record.epoch && now.state === "Promoting" ? next(now) : undefined,
+    );
+  try {
+    if ((await pool.readEpoch(name)) !== record.epoch) {
+      if (!(await installData(context, member))) return false;
+      await pool.writeEpoch(name, record.epoch);
+    }
+  } catch (error) {
+    await change((now) => ({ ...now, reason: now.reason ?? describeError(error) }));
+    throw error;
+  }
+  // Only a record in Promoting makes the leader promote the rest of the group.
+  if (unfinished(record, await readFollowers(context, record)).length > 0) return false;
+  await endRollback(context, member);
+  await change((now) => ({ ...now, state: now.standby === undefined ? "Alone" : "Copying", reason: undefined }));
+  return true;
+}
+
+/** Resolves to false if a pod has to stop first. */
+async function installData(context: NodeContext, member: Member): Promise<boolean> {
+  const { pool } = context;
+  const { name, volume, record } = member;
+  const { kind, snapshot } = record.promotion ?? {};
+  const hasData = await pool.hasData(name);
+  // Data that is already here is an earlier attempt's clone, or the data that a person chose.
+  if (hasData && !(kind === "chosen" && snapshot?.startsWith(snapshotPrefixes.kept))) return true;
+  if (hasData && (await context.isInUse(name))) return false;
+  const copies = await copiesOf(pool, name);
+  const source = snapshot ?? copies.findLast(({ isDamaged }) => !isDamaged)?.name;
+  if (source === undefined) throw new Error(`it has no copy; see "wherry volume copies ${name}"`);
+  if (hasData) await pruneBelowData(context, name, undefined);
+  const point = parseCopyName(source);
+  await writeLineage(pool, name, point ? lineageAt(await readLineage(pool, name, copies), point) : { spans: [] });
+  await pool.clone(name, source, { keepAs: await keepAsOf(context, member), limitBytes: limitOf(volume) });
+  return true;
+}
+
+async function readFollowers({ client }: NodeContext, { promotion }: ReplicaRecord): Promise<Member[]> {
+  const read = (name: string) =>
+    client.get(persistentVolumeKind, { name }).then(memberOf, (error: unknown) => {
+      if (!isNotFound(error)) throw error;
+      return undefined;
+    });
+  const members = await Promise.all((promotion?.followers ?? []).map(({ volume }) => read(volume)));
+  return members.filter((member) => member !== undefined);
+}
+
+/**
+ * A rollback cannot continue, because its snapshot is on the former holder. A restore can, so its hold stays: the
+ * volume may be empty, or have the damage that the restore was to repair.
+ */
+async function endRollback(context: NodeContext, { name, volume, record }: Member): Promise<void> {
+  const { events, log, nodeName } = context;
+  const hold = holdOf(volume);
+  const from = record.promotion?.from;
+  if (hold?.operation !== "rollback" || from === nodeName) return;
+  await releaseHold(context, name, hold.operation);
+  const message = `The rollback did not finish before node ${nodeName} took over, so the volume continues from its last copy. To roll back, move the volume to node ${from} and run "${hold.finish}"`;
+  events.report(volume, "Warning", "RollbackCancelled", message);
+  log.warn("a promotion has cancelled a rollback", { volume: name });
+}
+
+/**
+ * Leaves an earlier epoch. Data that the new holder may lack becomes a kept snapshot. The marker moves last, because
+ * data under a current marker would be a conflict. Resolves to false if a pod has to stop first.
+ */
+export async function stepDown(context: NodeContext, member: Member): Promise<boolean> {
+  const { pool, clock, log, nodeName } = context;
+  const { name, record } = member;
+  const { kind, from, snapshot } = record.promotion ?? {};
+  if (await pool.hasData(name)) {
+    if (await context.isInUse(name)) return false;
+    const copies = await copiesOf(pool, name);
+    const source = copies.find((copy) => copy.name === snapshot);
+    // The new holder probably has this one, so it can send an increment. The last copy may not have arrived.
+    const common = (source ?? copies.at(-2) ?? copies.at(-1))?.name;
+    await pruneBelowData(context, name, common);
+    if (kind === "switchover" && from === nodeName && source && !(await pool.hasChangedSince(name, source.name))) {
+      await pool.retire(name, copyName(0, clock.now()));
+      await pruneBelowData(context, name, common);
+    } else {
+      const keepAs = await keepAsOf(context, member);
+      await pool.retire(name, keepAs);
+      const fields = { volume: name, holder: record.holder, path: pool.snapshotPath(name, keepAs) };
+      log.warn("another node has taken over a volume; this node's data is kept", fields);
+    }
+  } else if (kind === "chosen" && snapshot?.startsWith(snapshotPrefixes.kept)) {
+    // A person chose older data, so this standby's copy may be all that is left of the former holder's.
+    await pruneCopies(context, name, { except: [], replacedAtMs: clock.now(), descendsFrom: () => false });
+  }
+  await pool.writeEpoch(name, record.epoch);
+  return true;
+}
+
+/** Makes sure that data on the holder has the current marker. Only a restore leaves data without any. */
+export async function markData({ pool, clock }: NodeContext, name: string, epoch: number): Promise<void> {
+  const marker = await pool.readEpoch(name);
+  if (marker !== undefined && marker >= epoch) return;
+  if (marker === undefined) await writeLineage(pool, name, { spans: [], restoredAtMs: clock.now() });
+  await pool.writeEpoch(name, epoch);
+}
+
+/** Removes a former standby's copy. Resolves to false if the holder and the standby do not both have the volume yet. */
+export async function leaveStandby(context: NodeContext, { name, record }: Member): Promise<boolean> {
+  const [holder, standby] = await Promise.all(
+    [record.holder, record.standby].map((node) => node && readCopyStatus(context, node, name).catch(() => undefined)),
+  );
+  if (!holder || !standby || !holder.hasData || standby.ageMs === undefined) return false;
+  await pruneCopies(context, name, {
+    except: [],
+    replacedAtMs: context.clock.now() - standby.ageMs,
+    descendsFrom: (copy) =>
+      holder.lineage === undefined
+        ? holder.copies.some(({ id }) => id === copy.id)
+        : descendsFrom(holder.lineage, copy),
+  });
+  await removeIfEmpty(context, name);
+  return true;
+}
+
+export async function removeIfEmpty({ pool }: NodeContext, volume: string): Promise<void> {
+  if (!(await pool.hasData(volume)) && (await pool.snapshots(volume)).length === 0) await pool.remove(volume);
+}

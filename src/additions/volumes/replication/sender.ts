@@ -1,0 +1,277 @@
+/** The holder's side of one epoch: runs a group's rounds, records whether it is protected, and hands it over. */
+import { describeError } from "../../../env/log.ts";
+import { StatusError } from "../../../kinds/meta/status_error.ts";
+import { formatTime } from "../../../kinds/meta/timestamp.ts";
+import {
+  copyIntervalMs,
+  type ReplicaRecord,
+  replicationParameters,
+  stallMs,
+} from "../../../kinds/storage/replicated.ts";
+import { changeRecord } from "./change_record.ts";
+import type { Member } from "./groups.ts";
+import type { NodeContext } from "./node_context.ts";
+import { conflicted } from "./node_plan.ts";
+import { type Change, promoted } from "./promotion.ts";
+import { type ConfirmedRound, OlderDataError, RoundCopier } from "./round_copier.ts";
+import { copiesOf } from "./snapshot_names.ts";
+
+/** Behind is committed this long before `maxLoss` is reached, so that the lease need not lapse. */
+const commitMarginMs = 5000;
+/** While a switchover waits for the pods to stop. */
+const stopPollMs = 100;
+const quickRetryMs = 1000;
+const longestRetryMs = 160_000;
+/** The reason of a volume that stays Behind is rewritten at most this often. */
+const reasonIntervalMs = 60_000;
+const tooSlow = "the copy takes too long";
+
+const isProtected = ({ state }: ReplicaRecord) => state === "Protected" || state === "Switching";
+const anyProtected = (members: readonly Member[]) => members.some(({ record }) => isProtected(record));
+const rolesOf = (members: readonly Member[]) =>
+  members.map(({ name, record }) => `${name} ${record.epoch} ${record.standby}`).join();
+
+export class Sender {
+  readonly #context: NodeContext;
+  /** The members at the time the sender started. */
+  readonly #members: readonly Member[];
+  readonly #standby: string;
+  readonly #isHeld: () => boolean;
+  readonly #copier: RoundCopier;
+  readonly #maxLossMs: number;
+  readonly #startedAtMs: number;
+  #dueAtMs = 0;
+  #failures = 0;
+  #failedTransfers = 0;
+  #isStandbyFull = false;
+  #lastError = tooSlow;
+  #reasonWrittenAtMs = Number.NEGATIVE_INFINITY;
+  #isBehindCommitted = false;
+
+  /** The members are sorted by name. `isHeld` returns whether one of them has a hold now. */
+  constructor(context: NodeContext, members: readonly Member[], standby: string, isHeld: () => boolean) {
+    this.#context = context;
+    this.#members = members;
+    this.#standby = standby;
+    this.#isHeld = isHeld;
+    const volumes = members.map(({ name, record }) => ({ volume: name, epoch: record.epoch }));
+    this.#copier = new RoundCopier(context, volumes, standby);
+    this.#maxLossMs = Math.min(...members.map(({ volume }) => replicationParameters(volume).maxLossMs));
+    this.#startedAtMs = context.clock.monotonicMs();
+  }
+
+  isFor(members: readonly Member[]): boolean {
+    return rolesOf(members) === rolesOf(this.#members);
+  }
+
+  /** Whether this process has delivered a round that is younger than `maxLoss`. */
+  get isFresh(): boolean {
+    return this.#copier.confirmed !== undefined && this.#untilBehindMs() > 0;
+  }
+
+  /** True if the copy is older than `maxLoss` and the record may still promise otherwise. */
+  isOverdue(record: ReplicaRecord): boolean {
+    return isProtected(record) && !this.#isBehindCommitted && this.#untilBehindMs() + commitMarginMs <= 0;
+  }
+
+  /** Makes the next step begin a round. */
+  hurry(): void {
+    this.#dueAtMs = 0;
+  }
+
+  /** Does whatever is due, and resolves to the delay until the next call. */
+  async step(members: readonly Member[], signal: AbortSignal): Promise<number> {
+    const { clock } = this.#context;
+    const isSwitching = members.every(({ record }) => record.state === "Switching");
+    const isFinal = isSwitching && (await this.#isUnused());
+    if (isFinal || clock.monotonicMs() >= this.#dueAtMs) await this.#attempt(members, isFinal, signal);
+    const isPromised = anyProtected(members) && !signal.aborted;
+    const isDated = members.every(({ record }) => record.copiedAt !== undefined);
+    if (isPromised && this.#untilBehindMs() <= 0) await this.#recordBehind(this.#lastError);
+    else if (isPromised && !isDated && this.#untilStalledMs() <= 0) await this.#recordStall();
+    if (isSwitching) return stopPollMs;
+    const deadlines = isPromised ? [this.#untilBehindMs(), this.#untilStalledMs()].filter((ms) => ms > 0) : [];
+    return Math.max(1, Math.min(this.#dueAtMs - clock.monotonicMs(), ...deadlines));
+  }
+
+  /** After a restart the age of the copy is unknown, so the first round gets only one interval. */
+  #untilBehindMs(): number {
+    const { confirmed } = this.#copier;
+    const deadlineMs =
+      confirmed === undefined ? this.#startedAtMs + copyIntervalMs : confirmed.atMs + this.#maxLossMs - commitMarginMs;
+    return deadlineMs - this.#context.clock.monotonicMs();
+  }
+
+  #untilStalledMs(): number {
+    return (this.#copier.confirmed?.atMs ?? this.#startedAtMs) + stallMs - this.#context.clock.monotonicMs();
+  }
+
+  #confirmedAt(): string | undefined {
+    const [{ clock }, { confirmed }] = [this.#context, this.#copier];
+    return confirmed && formatTime(clock.now() - (clock.monotonicMs() - confirmed.atMs));
+  }
+
+  async #isUnused(): Promise<boolean> {
+    for (const { name } of this.#members) if (await this.#context.isInUse(name)) return false;
+    return true;
+  }
+
+  async #attempt(members: readonly Member[], isFinal: boolean, signal: AbortSignal): Promise<void> {
+    const { clock } = this.#context;
+    this.#dueAtMs = clock.monotonicMs() + copyIntervalMs;
+    const watch = (delayMs: number, write: () => Promise<void>) =>
+      clock.schedule(Math.max(delayMs, quickRetryMs), () => {
+        // If Behind cannot be written, `isOverdue` lets the lease lapse.
+        if (anyProtected(members)) write().catch(() => undefined);
+      });
+    const watches = [
+      watch(this.#untilBehindMs(), () => this.#recordBehind(tooSlow)),
+      watch(this.#untilStalledMs(), () => this.#recordStall()),
+    ];
+    let round: ConfirmedRound;
+    let omission: string | undefined;
+    try {
+      round = await this.#copier.run(this.#isHeld, signal);
+      omission = await this.#nestedSubvolume();
+    } catch (error) {
+      if (!signal.aborted) await this.#fail(error, members, isFinal);
+      return;
+    } finally {
+      for (const timer of watches) timer.cancel();
+    }
+    [this.#failures, this.#failedTransfers, this.#isStandbyFull, this.#lastError] = [0, 0, false, tooSlow];
+    if (omission !== undefined) return this.#recordBehind(omission, members);
+    if (this.#untilBehindMs() <= 0) return;
+    await (isFinal ? this.#handOver(round) : this.#recordProtected(members, round));
+  }
+
+  async #nestedSubvolume(): Promise<string | undefined> {
+    for (const { name } of this.#members) {
+      const [path] = await this.#context.pool.nestedSubvolumes(name);
+      const where = this.#members.length === 1 ? "the volume" : `volume ${name}`;
+      if (path !== undefined)
+        return `${JSON.stringify(path)} in ${where} is a btrfs subvolume, whose files are not copied; replace it with a directory`;
+    }
+    return undefined;
+  }
+
+  async #fail(error: unknown, members: readonly Member[], isFinal: boolean): Promise<void> {
+    const { clock, log } = this.#context;
+    const volume = members.map(({ name }) => name).join(", ");
+    this.#lastError = `cannot copy to node ${this.#standby}: ${describeError(error)}`;
+    if (this.#failures++ === 0) log.warn("cannot copy a volume", { volume, error: this.#lastError });
+    if (error instanceof OlderDataError) {
+      await this.#change((record, { name }) => conflicted(record, name, error.message));
+      return;
+    }
+    const code = error instanceof StatusError ? error.code : undefined;
+    if (code === 422 || code === 507) this.#failedTransfers++;
+    this.#isStandbyFull = code === 507;
+    // The first failures are often a standby that has not yet seen the record. Failed transfers are expensive.
+    const isEarly = this.#failures < 4 && !this.#isStandbyFull;
+    const doublings = Math.max(0, this.#failedTransfers - (this.#isStandbyFull ? 1 : 4));
+    const retryMs = isEarly ? quickRetryMs : copyIntervalMs * 2 ** doublings;
+    this.#dueAtMs = clock.monotonicMs() + Math.min(retryMs, longestRetryMs);
+    if (isFinal || (!anyProtected(members) && !isEarly)) await this.#recordBehind(this.#lastError, members);
+  }
+
+  async #recordProtected(members: readonly Member[], { copies }: ConfirmedRound): Promise<void> {
+    const nowMs = this.#context.clock.now();
+    const fieldsOf = ({ group }: ReplicaRecord, { volume }: Member, at: number) => {
+      const copy = copies[at];
+      // Until then, the time in the copy's name is enough to show that it is within `maxLoss`.
+      const isIdle = copy !== undefined && nowMs - copy.takenAtMs > this.#maxLossMs - commitMarginMs;
+      return {
+        copiedAt: this.#untilStalledMs() > 0 ? undefined : this.#confirmedAt(),
+        copiedTogether: (group?.length === members.length && this.#copier.keepsRounds) || undefined,
+        idleCopy: isIdle && replicationParameters(volume).failoverAfterMs !== undefined ? copy.name : undefined,
+      };
+    };
+    const isCurrent = members.every(({ record, ...member }, at) => {
+      const { copiedAt, copiedTogether, idleCopy } = fieldsOf(record, { ...member, record }, at);
+      const isSame = record.copiedAt === copiedAt && record.copiedTogether === copiedTogether;
+      return isProtected(record) && isSame && record.idleCopy === idleCopy;
+    });
+    if ((isCurrent && !this.#isBehindCommitted) || members.some(({ record }) => record.state === "Fencing")) return;
+    this.#isBehindCommitted = false;
+    await this.#change((record, member, at) => ({
+      ...record,
+      ...fieldsOf(record, member, at),
+      state: record.state === "Switching" ? record.state : "Protected",
+      reason: undefined,
+      noSpaceOn: undefined,
+    }));
+  }
+
+  /** Swaps the roles, unless anything was written after the last round. */
+  async #handOver({ copies }: ConfirmedRound): Promise<void> {
+    const { pool, client, clock, log } = this.#context;
+    // The checks count only if the records were Switching throughout, because no pod can start in that state. The
+    // first record is the first to leave it, so an unchanged first record vouches for all.
+    const before = await this.#change((record) => record);
+    if (!before?.every(({ record }) => record.state === "Switching") || !(await this.#isUnused())) return;
+    const snapshots = copies.map(({ name }) => name);
+    for (const [at, { name }] of before.entries()) if (await pool.hasChangedSince(name, snapshots[at] ?? "")) return;
+    const [commit, ...rest] = promoted(before, this.#standby, { kind: "switchover", nowMs: clock.now(), snapshots });
+    if (commit === undefined) return;
+    const write = ({ name, record }: Change, isDue: (now: ReplicaRecord) => boolean) =>
+      changeRecord(client, name, clock.now(), (now) => (isDue(now) ? record : undefined));
+    if ((await write(commit, ({ sequence }) => sequence === before[0]?.record.sequence)) === undefined) return;
+    log.info("handed a volume over", { volume: before.map(({ name }) => name).join(", "), holder: this.#standby });
+    // The leader writes these too, if this node fails first.
+    for (const change of rest) await write(change, ({ epoch }) => epoch < commit.record.epoch);
+  }
+
+  /** The volume stays Protected, but reports get the age of its copy from the record. */
+  async #recordStall(): Promise<void> {
+    const copiedAt = this.#confirmedAt();
+    if (copiedAt === undefined) return;
+    await this.#change((record) =>
+      isProtected(record) && record.copiedAt === undefined ? { ...record, copiedAt, reason: this.#lastError } : record,
+    );
+  }
+
+  async #recordBehind(reason: string, known?: readonly Member[]): Promise<void> {
+    const { clock, pool } = this.#context;
+    const isRecent = clock.monotonicMs() - this.#reasonWrittenAtMs < reasonIntervalMs;
+    const isNewlyFull = ({ noSpaceOn = [] }: ReplicaRecord) =>
+      this.#isStandbyFull && !noSpaceOn.includes(this.#standby);
+    const isRecorded = ({ record }: Member) =>
+      record.state === "Behind" && !record.requested && !isNewlyFull(record) && (record.reason === reason || isRecent);
+    if (known?.every(isRecorded)) return;
+    // The oldest snapshot here is deleted only after the standby has confirmed a newer one.
+    const [oldest] = await copiesOf(pool, this.#members[0]?.name ?? "").catch(() => []);
+    const stored = await this.#change((record) => ({
+      ...record,
+      state: "Behind",
+      reason,
+      requested: undefined,
+      copiedAt:
+        record.copiedAt ??
+        this.#confirmedAt() ??
+        (oldest && isProtected(record) ? formatTime(oldest.takenAtMs) : undefined),
+      noSpaceOn: isNewlyFull(record) ? [...(record.noSpaceOn ?? []), this.#standby] : record.noSpaceOn,
+    }));
+    this.#reasonWrittenAtMs = clock.monotonicMs();
+    this.#isBehindCommitted = stored !== undefined;
+  }
+
+  /**
+   * Changes the records in order. It stops, and resolves to undefined, at a record that this sender is no longer
+   * responsible for, or that is part of a promotion.
+   */
+  async #change(change: (record: ReplicaRecord, member: Member, at: number) => ReplicaRecord) {
+    const { client, clock, nodeName } = this.#context;
+    const stored: Change[] = [];
+    for (const [at, member] of this.#members.entries()) {
+      const record = await changeRecord(client, member.name, clock.now(), (now) => {
+        const isOurs = now.holder === nodeName && now.epoch === member.record.epoch && now.standby === this.#standby;
+        const isOpen = now.state !== "Fencing" && now.state !== "Conflict" && now.requested?.action !== "promote";
+        return isOurs && isOpen ? change(now, member, at) : undefined;
+      });
+      if (record === undefined) return undefined;
+      stored.push({ name: member.name, record });
+    }
+    return stored;
+  }
+}

@@ -1,0 +1,53 @@
+/** Replication names its snapshots "copy-EPOCH-TIME", so that every node can order them without other metadata. */
+import type { Clock } from "../../../env/clock.ts";
+import { formatTime } from "../../../kinds/meta/timestamp.ts";
+import { type Pool, type Snapshot, snapshotPrefixes } from "../pool/pool.ts";
+
+export interface Copy extends Snapshot {
+  readonly epoch: number;
+  /** By the clock of the holder that took it. */
+  readonly takenAtMs: number;
+}
+
+/**
+ * The time identifies the round. It has a leading zero if several volumes were snapshotted together, so that snapshots
+ * that were taken separately in one millisecond do not pass for a round. Every release reads the same time from it.
+ */
+export const copyName = (epoch: number, takenAtMs: number, isShared = false) =>
+  `${snapshotPrefixes.replication}${epoch}-${isShared ? "0" : ""}${Math.floor(takenAtMs)}`;
+
+/** Equal in the snapshots of a group's volumes that are of one round. Undefined if the snapshot was taken alone. */
+export const roundOf = (name: string): string | undefined => /^copy-\d+-0(\d+)$/.exec(name)?.[1];
+
+export function parseCopyName(name: string): Pick<Copy, "epoch" | "takenAtMs"> | undefined {
+  const match = /^copy-(\d+)-(\d+)$/.exec(name);
+  return match === null ? undefined : { epoch: Number(match[1]), takenAtMs: Number(match[2]) };
+}
+
+const timeName = (ms: number) => formatTime(ms).replace(/[-:Z]/g, "").replace("T", "-");
+
+/** Such as "kept-epoch3-20260102-030405". */
+export const keptName = (epoch: number, atMs: number) => `${snapshotPrefixes.kept}epoch${epoch}-${timeName(atMs)}`;
+
+/** Such as "kept-copy-20260102-030405.678". It is the same for all volumes of a round. */
+export const keptCopyName = ({ takenAtMs }: Copy) =>
+  `${snapshotPrefixes.kept}copy-${timeName(takenAtMs)}.${String(takenAtMs % 1000).padStart(3, "0")}`;
+
+/** Returns `NodeContext.roundTime`. */
+export function roundTimes(clock: Pick<Clock, "now">): (afterMs: number) => number {
+  let lastMs = 0;
+  return (afterMs) => {
+    lastMs = Math.max(Math.floor(clock.now()), afterMs + 1, lastMs + 1);
+    return lastMs;
+  };
+}
+
+/** A volume's replication snapshots, oldest first. */
+export async function copiesOf(pool: Pool, volume: string): Promise<Copy[]> {
+  return (await pool.snapshots(volume))
+    .flatMap((snapshot) => {
+      const parsed = parseCopyName(snapshot.name);
+      return parsed === undefined ? [] : [{ ...snapshot, ...parsed }];
+    })
+    .sort((a, b) => a.epoch - b.epoch || a.takenAtMs - b.takenAtMs);
+}

@@ -1,0 +1,201 @@
+/** Moves a group of replicated volumes to another server without loss. The leader and the two nodes do the work. */
+import type { Client } from "../../../client/client.ts";
+import { keyOf } from "../../../client/object.ts";
+import { type Clock, sleep } from "../../../env/clock.ts";
+import { nodeKind } from "../../../kinds/core/node.ts";
+import { controlPlaneLabel } from "../../../kinds/core/node_labels.ts";
+import { type PersistentVolume, persistentVolumeKind } from "../../../kinds/core/persistent_volume.ts";
+import type { Observed } from "../../../kinds/kind.ts";
+import { type ReplicaRecord, replicaRecordOf } from "../../../kinds/storage/replicated.ts";
+import { describeHold, holdOf } from "../../../kinds/storage/volume_hold.ts";
+import { needsRecreating, podsOfVolume, stopObstacle } from "../hold/volume_pods.ts";
+import { changeRecord } from "./change_record.ts";
+import { checkStandby, type StatusReader } from "./copy_status.ts";
+import { type Member, memberOf, titleOf } from "./groups.ts";
+import { withStandby } from "./plan.ts";
+import { readReplicaGroup, whyNotOn } from "./read_group.ts";
+
+export interface RecordReader {
+  readonly client: Client;
+  readonly clock: Clock;
+}
+
+export interface WaitOptions {
+  readonly signal?: AbortSignal | undefined;
+  /** Called with a sentence whenever the state changes. */
+  readonly onProgress?: ((message: string) => void) | undefined;
+  /** The limit for each state (default: five minutes, and a day for the first copy). */
+  readonly timeoutMs?: number | undefined;
+}
+
+const pollMs = 200;
+const firstCopyTimeoutMs = 86_400_000;
+
+function describe({ state, holder, standby, reason, requested }: ReplicaRecord): string | undefined {
+  if ((state === "Copying" || state === "Behind") && requested?.action !== "promote")
+    return `Copying the volume to ${standby}${reason ? ` (${reason})` : ""}`;
+  if (state === "Switching") return `Stopping the pods on ${holder} and sending the last changes to ${standby}`;
+  if (state === "Fencing") return `Waiting 30 s, until ${holder} has certainly stopped writing`;
+  return state === "Promoting" ? `${holder} is taking over` : undefined;
+}
+
+/**
+ * Resolves to the record once a later epoch than `epoch` is usable. Rejects if `failure` returns a reason, or if a
+ * state lasts too long. The request stays in the record when this stops waiting.
+ */
+export async function waitForNextEpoch(
+  { client, clock }: RecordReader,
+  name: string,
+  epoch: number,
+  failure: (record: ReplicaRecord) => string | undefined,
+  { signal, onProgress, timeoutMs }: WaitOptions,
+): Promise<ReplicaRecord> {
+  let last: string | undefined;
+  let sinceMs = clock.monotonicMs();
+  for (;;) {
+    signal?.throwIfAborted();
+    const record = replicaRecordOf(await client.get(persistentVolumeKind, { name }));
+    if (record === undefined) throw new Error(`volume ${name} no longer has a readable record`);
+    if (record.epoch > epoch && record.state !== "Promoting") return record;
+    const why = record.epoch > epoch ? record.reason : failure(record);
+    if (why !== undefined) throw new Error(`volume ${name} is ${record.state} on node ${record.holder}: ${why}`);
+    const message = describe(record);
+    if (message !== last) {
+      if (message !== undefined) onProgress?.(message);
+      [last, sinceMs] = [message, clock.monotonicMs()];
+    }
+    const limitMs = timeoutMs ?? (record.state === "Copying" ? firstCopyTimeoutMs : 300_000);
+    if (clock.monotonicMs() - sinceMs > limitMs)
+      throw new Error(
+        `volume ${name} is still ${record.state} after ${Math.round(limitMs / 1000)} s; follow it with "wherry volume list"`,
+      );
+    await sleep(clock, pollMs, signal);
+  }
+}
+
+export interface MoveOptions extends WaitOptions {
+  /** Also stop running Jobs, and delete pods that no controller re-creates. */
+  readonly force?: boolean | undefined;
+}
+
+async function moveObstacle(
+  client: Client,
+  volume: Observed<PersistentVolume>,
+  { force = false }: MoveOptions,
+): Promise<string | undefined> {
+  const hold = holdOf(volume);
+  if (hold !== undefined) return describeHold(hold);
+  for (const pod of await podsOfVolume(client, volume)) {
+    const obstacle = stopObstacle(pod, volume.spec.claimRef?.name ?? "", force);
+    if (obstacle !== undefined) return obstacle;
+    if (needsRecreating(pod) && !force)
+      return `pod "${keyOf(pod)}" has no controller to re-create it. Delete it first, and create it again afterwards`;
+  }
+  return undefined;
+}
+
+/**
+ * Makes `toNode` the holder of the volume and of the other replicated volumes of its group. If it is not the standby,
+ * it first becomes the standby and receives a full copy while the pods keep running. Then the pods are deleted, and
+ * their controllers re-create them on `toNode`. Resolves to false if it already held all of them.
+ */
+export async function switchOver(
+  reader: RecordReader,
+  volumeName: string,
+  toNode: string,
+  options: MoveOptions = {},
+): Promise<boolean> {
+  const { client } = reader;
+  const group = await readReplicaGroup(client, await client.get(persistentVolumeKind, { name: volumeName }));
+  if (group.members.length === 0) throw new Error(`volume ${volumeName} is not a replicated volume`);
+  const moving = group.members.filter(({ record }) => record.holder !== toNode || record.state === "Conflict");
+  if (moving.length === 0) return false;
+  await checkServer(client, volumeName, toNode);
+  for (const { name, volume, record } of moving) {
+    checkMovable(name, record);
+    const obstacle = await moveObstacle(client, volume, options);
+    if (obstacle !== undefined) throw new Error(`cannot move volume ${name}: ${obstacle}`);
+  }
+  const unfit = await whyNotOn(reader, group, toNode);
+  if (unfit !== undefined) throw new Error(`cannot move volume ${volumeName}: ${unfit}`);
+  const others = moving.filter(({ name }) => name !== volumeName).map(titleOf);
+  if (others.length > 0) options.onProgress?.(`Also moving ${others.join(", ")}, which the same workload uses`);
+  // One request moves all volumes of a holder. The later ones only wait, unless the group was split.
+  for (const member of moving) await moveMember(reader, member, toNode, options);
+  return true;
+}
+
+async function checkServer(client: Client, volumeName: string, nodeName: string): Promise<void> {
+  const { metadata } = await client.get(nodeKind, { name: nodeName });
+  if (metadata.labels?.[controlPlaneLabel] === undefined)
+    throw new Error(
+      `cannot move volume ${volumeName}: node ${nodeName} is an agent, and only servers receive copies of replicated volumes. Choose a server`,
+    );
+}
+
+function checkMovable(name: string, { state, reason, requested }: ReplicaRecord): void {
+  if (state === "Fencing" || state === "Promoting" || state === "Conflict" || requested?.action === "promote")
+    throw new Error(`cannot move volume ${name} while it is ${state}${reason ? `: ${reason}` : ""}`);
+}
+
+async function moveMember(reader: RecordReader, member: Member, toNode: string, options: WaitOptions): Promise<void> {
+  const { name } = member;
+  const requested = await changeRecord(reader.client, name, reader.clock.now(), (record) => {
+    if (record.holder === toNode && record.state !== "Conflict") return record;
+    checkMovable(name, record);
+    return { ...record, requested: { node: toNode, action: "switchover" } };
+  });
+  if (requested === undefined) throw new Error(`volume ${name} no longer has a readable record`);
+  const failure = (record: ReplicaRecord) =>
+    record.requested?.node === toNode ? undefined : (record.reason ?? "the move was cancelled");
+  const epoch = requested.holder === toNode ? requested.epoch - 1 : requested.epoch;
+  const { holder } = await waitForNextEpoch(reader, name, epoch, failure, options);
+  if (holder !== toNode) throw new Error(`volume ${name} was taken over by node ${holder} during the move`);
+}
+
+/** Makes `toNode` the group's standby and waits for its copy, so that a `switchOver` that follows is brief. */
+export async function prepareStandby(
+  reader: RecordReader & StatusReader,
+  volumeName: string,
+  toNode: string,
+  { signal, onProgress, timeoutMs = firstCopyTimeoutMs }: WaitOptions = {},
+): Promise<void> {
+  const { client, clock } = reader;
+  const group = await readReplicaGroup(client, await client.get(persistentVolumeKind, { name: volumeName }));
+  const names = group.members.filter(({ record }) => record.holder !== toNode).map(({ name }) => name);
+  if (names.length > 0) await checkServer(client, volumeName, toNode);
+  const problem = await checkStandby(reader, toNode, names);
+  if (problem !== undefined) throw new Error(`cannot copy volume ${volumeName}: ${problem}`);
+  for (const name of names)
+    await changeRecord(client, name, clock.now(), (record) => {
+      checkMovable(name, record);
+      return withStandby(record, toNode);
+    });
+  const deadlineMs = clock.monotonicMs() + timeoutMs;
+  for (const name of names) {
+    onProgress?.(`Copying volume ${name} to ${toNode}`);
+    for (;;) {
+      signal?.throwIfAborted();
+      const { state, standby, reason } = replicaRecordOf(await client.get(persistentVolumeKind, { name })) ?? {};
+      if (standby === toNode && state === "Protected") break;
+      if (standby !== toNode || state !== "Copying" || clock.monotonicMs() > deadlineMs)
+        throw new Error(
+          `cannot copy volume ${name} to node ${toNode}: ${reason ?? `it is ${state}, with the standby ${standby}`}`,
+        );
+      await sleep(clock, pollMs, signal);
+    }
+  }
+}
+
+/** Withdraws a requested move. Resolves to false if there is none. Pods that were stopped start again on the holder. */
+export async function cancelSwitchover({ client, clock }: RecordReader, volumeName: string): Promise<boolean> {
+  const group = memberOf(await client.get(persistentVolumeKind, { name: volumeName }))?.record.group;
+  let wasRequested = false;
+  for (const name of group ?? [volumeName]) {
+    const withdrawn = await changeRecord(client, name, clock.now(), (record) =>
+      record.requested?.action === "switchover" ? { ...record, requested: undefined } : undefined,
+    );
+    wasRequested ||= withdrawn !== undefined;
+  }
+  return wasRequested;
+}

@@ -1,0 +1,29 @@
+/** Relates pods to the replicated volumes that they use. */
+import type { PersistentVolume } from "../../../kinds/core/persistent_volume.ts";
+import type { Pod } from "../../../kinds/core/pod.ts";
+import type { Observed } from "../../../kinds/kind.ts";
+
+/**
+ * The claims of a pod, as "NAMESPACE/NAME". A finished pod counts only while it is terminating: if its node is lost
+ * then, the pod stays, and a StatefulSet cannot replace it.
+ */
+export function claimKeysOf({ metadata, spec, status }: Observed<Pod>): string[] {
+  const hasFinished = status.phase === "Succeeded" || status.phase === "Failed";
+  if (hasFinished && metadata.deletionTimestamp === undefined) return [];
+  const names = (spec.volumes ?? []).flatMap(
+    ({ name, persistentVolumeClaim, ephemeral }) =>
+      persistentVolumeClaim?.claimName ?? (ephemeral === undefined ? [] : `${metadata.name}-${name}`),
+  );
+  return [...new Set(names)].map((name) => `${metadata.namespace}/${name}`);
+}
+
+/** Undefined for a released volume, because a new claim of the same name has another volume. */
+export function claimKeyOf({ spec: { claimRef }, status }: Observed<PersistentVolume>): string | undefined {
+  if (claimRef === undefined || status.phase === "Released" || status.phase === "Failed") return undefined;
+  return `${claimRef.namespace}/${claimRef.name}`;
+}
+
+/** The provisioner is moving its data to the trash. A volume that is deleted while it is bound stays in use. */
+export function isBeingDeleted(volume: Observed<PersistentVolume>): boolean {
+  return volume.metadata.deletionTimestamp !== undefined && claimKeyOf(volume) === undefined;
+}

@@ -1,0 +1,89 @@
+/** Waits until a group's standby has everything that its volumes contain now. */
+import { sleep } from "../../../env/clock.ts";
+import { describeError } from "../../../env/log.ts";
+import { persistentVolumeKind } from "../../../kinds/core/persistent_volume.ts";
+import { isNotFound, StatusError } from "../../../kinds/meta/status_error.ts";
+import { replicaRecordOf } from "../../../kinds/storage/replicated.ts";
+import type { VolumeCluster } from "../cluster.ts";
+import { readGroupStatus } from "./copy_status.ts";
+import { startRound } from "./operations.ts";
+import { newestRound } from "./rounds.ts";
+
+const pollMs = 250;
+
+/**
+ * Resolves to undefined once the standby has a round that began after this call, or if there is no standby. Otherwise
+ * it resolves to the reason. A group is not copied while one of its volumes is held, so release the holds first.
+ */
+export async function waitForRound(
+  cluster: Pick<VolumeCluster, "client" | "caller" | "clock">,
+  volumes: readonly string[],
+  timeoutMs = 60_000,
+): Promise<string | undefined> {
+  const { client, caller, clock } = cluster;
+  const startedMs = clock.monotonicMs();
+  const [volume = ""] = volumes;
+  for (let attempt = 0; ; attempt++) {
+    const record = replicaRecordOf(await client.get(persistentVolumeKind, { name: volume }));
+    if (record?.standby === undefined) return undefined;
+    const { holder, standby, state, reason } = record;
+    // If this fails, as on an earlier release, the next regular round serves as well.
+    if (attempt === 0) await caller.call(holder, startRound, { volume }).catch(() => undefined);
+    const elapsedMs = clock.monotonicMs() - startedMs;
+    let problem = reason ?? `the volume is ${state}, and the copy is still in progress`;
+    try {
+      const round = newestRound(await readGroupStatus(cluster, standby, volumes));
+      if (round !== undefined && round.ageMs <= elapsedMs) return undefined;
+    } catch (error) {
+      problem = describeError(error);
+    }
+    if (elapsedMs >= timeoutMs) return `node ${standby} has no new copy after ${timeoutMs / 1000} s: ${problem}`;
+    await sleep(clock, pollMs);
+  }
+}
+
+export interface ReplacedVolume {
+  readonly volumeName: string;
+  readonly holder: string | undefined;
+}
+
+/**
+ * Call it after `operation` has replaced the data of a volume on `holder`, and has released its holds. Until the
+ * standby has the result, a failover brings the old data back. Rejects if that may have happened, and otherwise
+ * resolves as `waitForRound` does.
+ */
+export async function waitForReplacement(
+  cluster: Pick<VolumeCluster, "client" | "caller" | "clock">,
+  operation: string,
+  { volumeName, holder }: ReplacedVolume,
+): Promise<string | undefined> {
+  const read = (name: string) =>
+    cluster.client.get(persistentVolumeKind, { name }).then(replicaRecordOf, (error: unknown) => {
+      if (!isNotFound(error)) throw error;
+      return undefined;
+    });
+  const record = await read(volumeName);
+  if (record === undefined) return undefined;
+  const names = [volumeName];
+  for (const name of record.group ?? [])
+    if (name !== volumeName && (await read(name))?.holder === record.holder) names.push(name);
+  const notCopied = await waitForRound(cluster, names);
+  const now = (await read(volumeName)) ?? record;
+  if (now.holder === holder || now.promotion?.kind === "switchover") return notCopied;
+  const message = `node ${now.holder} took over during the ${operation}, and may have the data from before it: check the data`;
+  throw new StatusError(409, "Conflict", message);
+}
+
+/** `waitForReplacement` for several volumes. Resolves to the warnings for the user. */
+export async function waitForReplacements(
+  cluster: Pick<VolumeCluster, "client" | "caller" | "clock">,
+  operation: string,
+  volumes: readonly ReplacedVolume[],
+): Promise<string[]> {
+  const results = await Promise.all(volumes.map((volume) => waitForReplacement(cluster, operation, volume)));
+  return [...new Set(results)].flatMap((notCopied) =>
+    notCopied === undefined
+      ? []
+      : `Warning: a failover would undo the ${operation} until the standby has the result: ${notCopied}`,
+  );
+}

@@ -1,0 +1,82 @@
+/** Chooses the backup for a point in time. Pure. */
+
+import { rfc3339 } from "../../../env/clock.ts";
+import { BackupError } from "../../backup/backup_error.ts";
+import { type BackupName, ownerOf, parseBackupName } from "../../backup/names.ts";
+
+/** Finds out which cluster wrote an archive whose name does not say so. */
+export interface ArchiveReader {
+  /** The cluster's UID, or undefined if the archive has another key. */
+  clusterOf(name: string): Promise<string | undefined>;
+}
+
+export interface BackupChoice {
+  readonly name: string;
+  /** Newer archives that were passed over, because they are of another cluster or have another key. */
+  readonly foreign: readonly string[];
+  readonly locked: readonly string[];
+}
+
+export interface BackupQuery {
+  /** The directory or bucket, and the names of its files. */
+  readonly source: string;
+  readonly files: readonly string[];
+  readonly atMs: number | undefined;
+  /** The cluster that is restored into. Absent if the restore creates the cluster. */
+  readonly clusterUid: string | undefined;
+}
+
+/** Reading an archive's cluster can take a second, so only this many are compared with the chosen one. */
+const maxCompared = 5;
+
+/**
+ * The cluster's newest backup that is not newer than `atMs`. If the cluster has none in the destination, all backups
+ * there must be of one other cluster.
+ */
+export async function chooseBackup(query: BackupQuery, reader: ArchiveReader): Promise<BackupChoice> {
+  const { source, atMs, clusterUid } = query;
+  const backups = query.files
+    .toSorted()
+    .reverse()
+    .flatMap((name) => {
+      const parsed = parseBackupName(name);
+      return parsed === undefined ? [] : [{ name, ...parsed }];
+    });
+  if (backups.length === 0) throw new BackupError(`there are no backups in ${source}`);
+  const isEarly = ({ created }: BackupName) => atMs === undefined || Date.parse(created) <= atMs;
+  const tooEarly = (oldest: BackupName | undefined) =>
+    new BackupError(
+      `${source} has no backup from ${rfc3339(atMs ?? 0)} or earlier: the oldest is from ${oldest?.created}`,
+    );
+  const candidates = backups.filter(isEarly);
+  const [newest] = candidates;
+  if (newest === undefined) throw tooEarly(backups.at(-1));
+  const tags = new Map(backups.flatMap(({ name, owner }) => (owner ? [[name, owner.cluster] as const] : [])));
+  const locked = new Set<string>();
+  const tagOf = async (name: string) => {
+    if (tags.has(name) || locked.has(name)) return tags.get(name);
+    const uid = await reader.clusterOf(name);
+    if (uid === undefined) locked.add(name);
+    else tags.set(name, clusterTagOf(uid));
+    return tags.get(name);
+  };
+
+  if (clusterUid !== undefined && backups.length > 1) {
+    const own = clusterTagOf(clusterUid);
+    for (const [index, { name }] of candidates.entries()) {
+      if ((await tagOf(name)) !== own) continue;
+      const newer = candidates.slice(0, index).map((each) => each.name);
+      return { name, foreign: newer.filter((each) => tags.has(each)), locked: newer.filter((each) => !tags.has(each)) };
+    }
+    for (const later of backups.filter((each) => !isEarly(each)).reverse())
+      if ((await tagOf(later.name)) === own) throw tooEarly(later);
+  } else if (backups.length > 1) for (const { name } of candidates.slice(0, maxCompared)) await tagOf(name);
+  if (new Set(tags.values()).size > 1)
+    throw new BackupError(
+      `${source} has backups of several clusters${clusterUid === undefined ? "" : ", and none of this cluster"}. Name the file to restore: wherry backup list ${source} shows them`,
+    );
+  // If this one has another key, reading it reports that.
+  return { name: newest.name, foreign: [], locked: [] };
+}
+
+const clusterTagOf = (clusterUid: string): string => ownerOf(clusterUid, "", "").cluster;

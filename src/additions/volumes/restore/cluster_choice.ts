@@ -1,0 +1,89 @@
+/** Chooses the data of a cluster restore from the archive's inventory, and describes the choice. Pure. */
+
+import { isReplicated } from "../../../kinds/storage/replicated.ts";
+import { formatBytes } from "../../../lib/byte_size.ts";
+import { groupsOf, type InventoryInput, takeInventory } from "../../inventory/inventory.ts";
+import type { Item } from "../../inventory/item.ts";
+import { workloadsOf } from "../../inventory/workloads.ts";
+import { isSystemPath, isWithin } from "../../wherry_api/storage/host_paths.ts";
+import type { ClusterPlan, PendingPath, PendingVolume } from "./cluster_plan.ts";
+import type { BackupContents } from "./contents.ts";
+import { displayName } from "./placement.ts";
+
+/** A host path that workloads mount, and that no backup is meant to contain. */
+export interface UnsavedPath {
+  readonly path: string;
+  readonly node: string | undefined;
+  /** Such as "/srv/shop/nginx.conf of shop (it is mounted read-only)". */
+  readonly description: string;
+}
+
+const isPath = ({ kind }: Item) => kind === "bind-mount" || kind === "host-path";
+const isOnNode = ({ volume }: Item) =>
+  volume !== undefined &&
+  (isReplicated(volume) || volume.spec.local !== undefined) &&
+  volume.spec.volumeMode !== "Block";
+const isWanted = (item: Item) =>
+  isPath(item) && (item.coverage.action === "save" || item.coverage.action === "invalid");
+
+export function chooseClusterData(input: InventoryInput, contents: BackupContents) {
+  const items = takeInventory(input);
+  const volumes: PendingVolume[] = [];
+  const paths: PendingPath[] = [];
+  for (const { id: group, items: members } of groupsOf(items.filter((item) => isOnNode(item) || isWanted(item)))) {
+    const { chosen, missing } = contents.group(members);
+    for (const { id, title, namespace = "", node, volume, path, excludes: wanted } of members) {
+      const { snapshot, backup, time, warnings = [], excludes = wanted } = chosen.get(id) ?? {};
+      const oldNode = node ?? snapshot?.label.node;
+      if (oldNode === undefined) continue;
+      const common = { oldNode, group, snapshot, backup, time, warnings, missing: missing.get(id)?.reason };
+      if (volume !== undefined) volumes.push({ ...common, volume });
+      else if (path !== undefined) {
+        const others = items
+          .filter((other) => isPath(other) && other.node === node)
+          .flatMap((other) => other.path ?? []);
+        const keep = others.filter((other) => other !== path && isWithin(other, path));
+        paths.push({ ...common, id, title, namespace, path, excludes, keep });
+      }
+    }
+  }
+  return { volumes, paths, unsaved: unsavedPaths(input, items, paths) };
+}
+
+function unsavedPaths(input: InventoryInput, items: readonly Item[], planned: readonly PendingPath[]): UnsavedPath[] {
+  const found = new Map<string, UnsavedPath>();
+  for (const { namespace, node, spec } of workloadsOf(input))
+    for (const { hostPath } of spec.volumes ?? []) {
+      const path = hostPath?.path.replace(/(?<=.)\/+$/, "");
+      if (path === undefined || isSystemPath(path)) continue;
+      const item = items.find((each) => isPath(each) && each.path === path && each.namespace === namespace);
+      const isCovered = planned.some((each) =>
+        item === undefined ? each.snapshot !== undefined && isWithin(path, each.path) : each.id === item.id,
+      );
+      if (isCovered || item?.coverage.action === "system") continue;
+      const reason = item !== undefined && "reason" in item.coverage ? item.coverage.reason : "it is mounted read-only";
+      found.set(`${namespace}${path}@${node}`, { path, node, description: `${path} of ${namespace} (${reason})` });
+    }
+  return [...found.values()];
+}
+
+export const titleOf = (pending: PendingVolume | PendingPath): string =>
+  "volume" in pending ? `volume ${displayName(pending.volume)}` : pending.title;
+
+/** One line for each volume and path that has data. */
+export function describeOrigins({ volumes, paths }: Pick<ClusterPlan, "volumes" | "paths">): string[] {
+  return [...volumes, ...paths]
+    .filter(({ snapshot }) => snapshot !== undefined)
+    .map((each) => `  ${titleOf(each)}: ${formatBytes(each.bytes ?? 0)} from ${each.time} (${each.backup})`);
+}
+
+/**
+ * The paths that cannot be restored, because another node of the backup has the same path and one node replaces both.
+ * The node that keeps its name, or else the first one, gets the path.
+ */
+export function collidingPaths(paths: readonly PendingPath[], successorOf: (node: string) => string): PendingPath[] {
+  return [...Map.groupBy(paths, ({ oldNode, path }) => `${successorOf(oldNode)}:${path}`).values()].flatMap((same) => {
+    const winner = same.find(({ oldNode }) => successorOf(oldNode) === oldNode) ?? same[0];
+    return same.filter(({ oldNode }) => oldNode !== winner?.oldNode);
+  });
+}

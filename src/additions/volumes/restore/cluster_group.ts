@@ -1,0 +1,482 @@
+/** Brings back the volumes and host paths of one group in a restored cluster. See "A cluster" in DESIGN.md. */
+import type { Log } from "../../../env/log.ts";
+import { nodeKind } from "../../../kinds/core/node.ts";
+import { persistentVolumeKind } from "../../../kinds/core/persistent_volume.ts";
+import { StatusError } from "../../../kinds/meta/status_error.ts";
+import { isReplicated, replicaRecordOf, replicaRecordPatch } from "../../../kinds/storage/replicated.ts";
+import { holdOf, type VolumeHold } from "../../../kinds/storage/volume_hold.ts";
+import { formatBytes } from "../../../lib/byte_size.ts";
+import { imageVolumeOf } from "../../wherry_api/storage/image_volumes.ts";
+import type { Repository } from "../backup/repository.ts";
+import type { Snapshot } from "../backup/restic.ts";
+import type { VolumeCluster } from "../cluster.ts";
+import { readInventoryInput } from "../groups/read_inventory.ts";
+import { releaseHold, stopGroupPods, takeHold, updateHold } from "../hold/hold.ts";
+import { inspectDirectory } from "../move/operations.ts";
+import { titleOf } from "./cluster_choice.ts";
+import { findMisplacement } from "./cluster_node.ts";
+import { type ClusterPlan, type PendingPath, type PendingVolume, successorOf, type Takeover } from "./cluster_plan.ts";
+import { fitsNowhere } from "./group_node.ts";
+import { findLaterData, findMovedData } from "./moved_data.ts";
+import { mappedNode } from "./node_map.ts";
+import { inspectTarget, type RestoreProgress } from "./operations.ts";
+import { hostPathUse, inspectHostPath } from "./paths/operations.ts";
+import { pathHoldOf, releaseCommand, releasePathHold, updatePathHold } from "./paths/path_hold.ts";
+import { stagePath } from "./paths/restore_path.ts";
+import { nodeOfVolume, targetOf, type Volume } from "./placement.ts";
+import { describeProgress } from "./progress.ts";
+import { applyRepin, planRepins } from "./repin.ts";
+import { restoreGroup, type StagedMember } from "./restore_group.ts";
+import {
+  changeVolume,
+  find,
+  nextEpoch,
+  placeVolume,
+  publishVolume,
+  type RestoreListener,
+  restoreOperation,
+  stageVolume,
+} from "./restore_volume.ts";
+import { clusterHoldData, holdPath, mountsPath, needsHold, pathCommand, volumeCommand } from "./takeover.ts";
+
+export interface PendingGroup {
+  readonly volumes: readonly PendingVolume[];
+  /** The deepest come first, so that a path is never filled by the snapshot of a path above it. */
+  readonly paths: readonly PendingPath[];
+}
+
+export interface GroupContext extends VolumeCluster {
+  readonly log: Log;
+  readonly plan: Pick<ClusterPlan, "source" | "repository" | "nodeMap">;
+  readonly takeover: Takeover;
+  readonly signal: AbortSignal;
+  /** The node that stands for `wanted`. Rejects if it is not ready. */
+  readyNode(wanted: string): Promise<string>;
+  /** Records durably that the item's data is about to be put in place, so data that is found later is the backup's. */
+  begin(item: string, node: string): Promise<void>;
+  begunOn(item: string): string | undefined;
+  hasBegun(item: string): boolean;
+}
+
+/** Only a person can resolve this. The step is repeated to notice that. */
+export class NeedsDecision extends Error {}
+
+/** The step needs a node that is not ready, or a pod that has not stopped. */
+export class NotYet extends Error {}
+
+/** A volume or a path that the cluster restore is still responsible for, on the group's node. */
+interface Member {
+  readonly pending: PendingVolume | PendingPath;
+  /** The volume as it will be on the group's node. Absent for a path. */
+  readonly volume?: Volume;
+  /** True if the node has data, or has survived with the empty directory of an item that no backup has. */
+  readonly hasData: boolean;
+  /** Makes the objects describe the data that the node has. The member stays held. */
+  adopt(): Promise<void>;
+  stage(source: { repository: Repository; snapshot: Snapshot }, listener: RestoreListener): Promise<StagedMember>;
+  /** Explains why the member stays held, or releases it if its pods cannot start without its data anyway. */
+  leaveWithoutData(): Promise<void>;
+  release(): Promise<void>;
+  /** The command with which the user releases it. */
+  readonly releaseCommand: string;
+}
+
+const logProgressEveryMs = 10_000;
+
+/** A user's restore that takes a hold over gives it a `runId`, or replaces its data. */
+const isOwn = (hold: VolumeHold | undefined): boolean =>
+  hold?.data?.scope === clusterHoldData.scope && hold.data.runId === undefined;
+
+const keyOf = (pending: PendingVolume | PendingPath) =>
+  "volume" in pending ? pending.volume.metadata.name : pending.id;
+
+/** The plan of an earlier release has no groups, so each of its volumes is one. */
+export function groupsIn({ volumes, paths }: ClusterPlan): PendingGroup[] {
+  const idOf = (each: PendingVolume | PendingPath) => each.group ?? keyOf(each);
+  const deepestFirst = paths.toSorted((a, b) => b.path.length - a.path.length);
+  return [...new Set([...deepestFirst, ...volumes].map(idOf))].map((id) => ({
+    volumes: volumes.filter((each) => idOf(each) === id),
+    paths: deepestFirst.filter((each) => idOf(each) === id),
+  }));
+}
+
+/** Paths and local volumes decide the node, because a replicated volume can be on any node. */
+function oldNodeOf({ volumes, paths }: PendingGroup): string {
+  return [...paths, ...volumes.filter(({ volume }) => !isReplicated(volume)), ...volumes][0]?.oldNode ?? "";
+}
+
+/** Resolves to the titles of the members that are left without data. */
+export async function bringBackGroup(context: GroupContext, group: PendingGroup): Promise<string[]> {
+  const { plan, takeover, log } = context;
+  const successor = successorOf(takeover, oldNodeOf(group));
+  const volumes = await pendingVolumes(context, group, successor);
+  const paths = await pendingPaths(context, group, successor);
+  if (volumes.length === 0 && paths.length === 0) return [];
+  const home = await context.readyNode(successor);
+  if (!(await claimPaths(context, group, paths, { successor, nodeName: home })))
+    return [...group.volumes, ...group.paths].map(titleOf);
+  const mayHaveMoved =
+    takeover.isSameHost && group.paths.length === 0 && !group.volumes.some((each) => context.hasBegun(keyOf(each)));
+  const movedTo = mayHaveMoved
+    ? await findMovedData(
+        context,
+        volumes.map(({ pending }) => pending),
+        home,
+      )
+    : undefined;
+  const membersOn = async (node: string) => {
+    const found: Member[] = [];
+    for (const pending of paths) found.push(await pathMember(context, pending, node));
+    for (const { pending, current } of volumes) found.push(await volumeMember(context, pending, current, node));
+    return found;
+  };
+  const isKept = ({ hasData, pending }: Member) => hasData && !context.hasBegun(keyOf(pending));
+  const decided = movedTo ?? (await begunNode(context, group));
+  const found = await membersOn(decided ?? home);
+  const isOpen = decided === undefined && !found.some(isKept) && found.some(({ pending }) => pending.snapshot);
+  const nodeName = decided ?? (isOpen ? await chooseNode(context, group, found, home) : home);
+  const members = nodeName === (decided ?? home) ? found : await membersOn(nodeName);
+
+  const kept = members.filter(isKept);
+  const restored = members.filter((member) => !isKept(member) && member.pending.snapshot !== undefined);
+  if (takeover.isSameHost) await checkLaterDirectories(context, members, nodeName);
+  for (const member of kept) await member.adopt();
+  rejectIfMixed(kept, restored, nodeName);
+  if (nodeName !== home) {
+    // The pods in the backup are assigned to the node that the data has left.
+    const held = volumes.map(({ current }) => ({ volumeName: current.metadata.name, nodeName: undefined }));
+    await stopGroupPods(context, held, { force: true, signal: context.signal });
+  }
+  if (kept.length > 0) await checkNoOrphans(context, nodeName);
+  if (restored.length > 0) await restoreMembers(context, restored, nodeName);
+  for (const member of members) {
+    const item = titleOf(member.pending);
+    if (kept.includes(member)) {
+      await member.release();
+      log.warn("the node already has this data, which is kept instead of the backup's", { item, node: nodeName });
+    } else if (!restored.includes(member)) {
+      await member.leaveWithoutData();
+      log.error("the backup has NO DATA for this item; its pods wait rather than start empty", {
+        item,
+        backup: plan.source,
+      });
+    }
+  }
+  return members
+    .filter((each) => !kept.includes(each) && !restored.includes(each))
+    .map(({ pending }) => titleOf(pending));
+}
+
+/** The node that an interrupted step has begun to put the group's volumes on, unless that node was deleted. */
+async function begunNode(context: GroupContext, { volumes, paths }: PendingGroup): Promise<string | undefined> {
+  const name = paths.length > 0 ? undefined : volumes.map((each) => context.begunOn(keyOf(each))).find(Boolean);
+  return name && (await find(context.client, nodeKind, { name })) ? context.readyNode(name) : undefined;
+}
+
+/** `home`, unless the workloads can run only on another node. Rejects if the user has chosen `home` in that case. */
+async function chooseNode(context: GroupContext, group: PendingGroup, members: readonly Member[], home: string) {
+  const { plan, log } = context;
+  const pending = members.map((member) => member.pending);
+  const misplacement = await findMisplacement(context, pending, home);
+  if (misplacement === undefined) return home;
+  const { reason, awaited, fitting } = misplacement;
+  if (awaited !== undefined) throw new NotYet(`${reason}, and node ${awaited} may be about to become ready`);
+  const items = pending.map(titleOf).join(", ");
+  // A path belongs to its node, and so does a volume that may still get its data back from there.
+  const isTied = group.paths.length > 0 || pending.some(({ snapshot }) => snapshot === undefined);
+  if (fitting === undefined || isTied) {
+    const problem = `${reason}. ${fitting === undefined ? fitsNowhere : "The data belongs to that node, so fix that"}`;
+    log.warn("restoring data onto a node where its pods cannot run at present", { items, problem });
+    return home;
+  }
+  const oldNode = oldNodeOf(group);
+  if (oldNode !== home && mappedNode(plan.nodeMap, oldNode) === home) {
+    const command = volumeCommand(plan.source, members[0]?.volume);
+    throw new NeedsDecision(
+      `${reason}. Fix that, or use a node that fits: ${command} --map-node ${oldNode}=${fitting}`,
+    );
+  }
+  log.info("restoring data onto another node, where its pods can run", { items, node: fitting, reason });
+  return fitting;
+}
+
+/** Rejects rather than start a pod on the backup's data while a node has the data of a later claim of the same name. */
+async function checkLaterDirectories(context: GroupContext, members: readonly Member[], nodeName: string) {
+  const problems: string[] = [];
+  for (const { pending, hasData, volume } of members) {
+    if (volume === undefined || context.hasBegun(keyOf(pending))) continue;
+    // The data of these cannot be chosen by renaming a directory.
+    const isManaged = isReplicated(volume) || imageVolumeOf(volume) !== undefined;
+    if (isManaged && (hasData || pending.snapshot === undefined)) continue;
+    const found = await findLaterData(context, volume);
+    if (found.length === 0) continue;
+    const [item, directories] = [titleOf(pending), found.join(", ")];
+    if (hasData)
+      context.log.warn("another directory of this claim may be newer, and is not used", { item, directories });
+    else if (isManaged)
+      problems.push(
+        `${item} may have been re-created after the backup, with newer data in ${directories}. To use the backup, run: ${volumeCommand(context.plan.source, volume)}. To use that data, scale the workload to zero, run the same command, and replace the volume's files with it`,
+      );
+    else
+      problems.push(
+        `the claim of ${item} may have been re-created after the backup, with newer data in ${directories}. To use that data, move the directory to ${volume.spec.local?.path} on node ${nodeName}. To use the backup, add ".old" to the directory's name`,
+      );
+  }
+  if (problems.length > 0) throw new NeedsDecision(problems.join(". "));
+}
+
+/** True if no backup has the item, and it stays on a node that has survived. */
+const isUnsavedSurvivor = ({ snapshot, oldNode }: Member["pending"], { isSameHost }: Takeover, nodeName: string) =>
+  snapshot === undefined && isSameHost && nodeName === oldNode;
+
+/**
+ * A pod that was created after the backup is not in the API, and writes to its data until the kubelet has stopped it.
+ */
+async function checkNoOrphans({ caller, signal }: GroupContext, nodeName: string): Promise<void> {
+  // Orphans are reported for any path. A node of an earlier release does not have the operation.
+  const use = await caller.call(nodeName, hostPathUse, { path: "/dev/null" }, { signal }).catch((error: unknown) => {
+    if (!(error instanceof StatusError && error.code === 501)) throw error;
+  });
+  if (use?.orphaned !== undefined)
+    throw new NotYet(`pod ${use.orphaned}, which is newer than the backup, has not yet stopped on node ${nodeName}`);
+}
+
+/** Holds the paths of a deleted node on this server. Resolves to the paths of the groups that cannot come here. */
+export async function claimPathsOf(context: GroupContext, groups: readonly PendingGroup[], deleted: string) {
+  const { takeover } = context;
+  const taken: PendingPath[] = [];
+  for (const group of groups.filter((each) => successorOf(takeover, oldNodeOf(each)) === deleted)) {
+    const paths = await pendingPaths(context, group, deleted);
+    if (!(await claimPaths(context, group, paths, { successor: deleted, nodeName: takeover.nodeName })))
+      taken.push(...group.paths.map((each) => ({ ...each, oldNode: deleted })));
+  }
+  return taken;
+}
+
+/** Writes the problem into the holds of the group, where `why` and the pods' events show it. */
+export async function explainGroup(context: GroupContext, group: PendingGroup, problem: string): Promise<void> {
+  const { client, takeover } = context;
+  const reason = `the cluster was restored, and its data is not back yet: ${problem}`;
+  const explained = <Hold extends VolumeHold>(held: Hold | undefined) =>
+    held && isOwn(held) ? { ...held, reason } : held;
+  for (const { path, oldNode } of group.paths.filter(({ id }) => !takeover.collisions.includes(id)))
+    for (const nodeName of new Set([successorOf(takeover, oldNode), takeover.nodeName]))
+      await updatePathHold(client, { nodeName, path }, (held) =>
+        held?.data?.from === oldNode ? explained(held) : held,
+      );
+  for (const { volume } of group.volumes) await updateHold(client, volume.metadata.name, explained);
+}
+
+/** Leaves out those that the user has deleted, restored or adopted, and those with nothing to wait for. */
+async function pendingVolumes({ client, takeover }: GroupContext, group: PendingGroup, successor: string) {
+  const found: { readonly pending: PendingVolume; readonly current: Volume }[] = [];
+  for (const pending of group.volumes) {
+    const current = await find(client, persistentVolumeKind, { name: pending.volume.metadata.name });
+    if (current === undefined) continue;
+    const hold = holdOf(current);
+    // A directory that has no backup may have come along to a node with another name.
+    const mayHaveMoved =
+      !needsHold(pending, takeover) &&
+      !isReplicated(current) &&
+      successor !== pending.oldNode &&
+      nodeOfVolume(current) === pending.oldNode;
+    if (hold === undefined ? mayHaveMoved : isOwn(hold)) found.push({ pending, current });
+  }
+  return found;
+}
+
+/** Leaves out those that the user has restored or released. Two projects may share a path, which counts once. */
+async function pendingPaths({ client, takeover }: GroupContext, { paths }: PendingGroup, nodeName: string) {
+  const found = new Map<string, PendingPath>();
+  for (const pending of paths) {
+    const { id, path } = pending;
+    if (takeover.collisions.includes(id) || isOwn(await pathHoldOf(client, { nodeName, path })))
+      found.set(path, pending);
+  }
+  return [...found.values()];
+}
+
+/**
+ * If the group goes to this server because its own node was given up, holds its paths here and ties its workloads to
+ * this server. Resolves to false, and leaves the group's volumes held, if a path belongs to another node's workload.
+ */
+async function claimPaths(
+  context: GroupContext,
+  group: PendingGroup,
+  paths: readonly PendingPath[],
+  { successor, nodeName }: { readonly successor: string; readonly nodeName: string },
+): Promise<boolean> {
+  const { client, caller, plan, takeover, log, signal } = context;
+  const isMoved = nodeName !== successor;
+  for (const pending of paths) {
+    const { id, path, oldNode } = pending;
+    const hold = await pathHoldOf(client, { nodeName, path });
+    const isTaken = async () =>
+      hold === undefined
+        ? (await caller.call(nodeName, inspectHostPath, { path }, { signal })).contains === "data"
+        : hold.data?.from !== oldNode;
+    if (!takeover.collisions.includes(id) && !(isMoved && (await isTaken()))) continue;
+    const command = `${pathCommand(plan.source, pending)} --map-node ${oldNode}=NODE`;
+    const problem = `${path} on node ${nodeName} is in use for other data than that of node ${oldNode}. Add a node, and run: ${command}`;
+    log.error("a workload is NOT RESTORED, because two nodes had the same path", { item: pending.title, problem });
+    await explainGroup(context, { ...group, paths: [] }, problem);
+    return false;
+  }
+  if (!isMoved) return true;
+  for (const pending of paths) {
+    await holdPath(context, plan.source, pending, nodeName);
+    const objects = await readInventoryInput(client, pending.namespace);
+    const repins = planRepins(objects, (spec) => (mountsPath(spec, pending) ? { [successor]: nodeName } : {}));
+    for (const repin of repins) await applyRepin(client, repin);
+  }
+  return true;
+}
+
+/** An empty snapshot is ignored here, because its directory looks missing whether it survived or not. */
+function rejectIfMixed(kept: readonly Member[], restored: readonly Member[], nodeName: string): void {
+  const present = kept.filter(({ pending }) => pending.snapshot !== undefined);
+  const absent = restored.filter(({ pending }) => pending.bytes !== 0);
+  if (present.length === 0 || absent.length === 0) return;
+  const names = (members: readonly Member[]) => members.map(({ pending }) => titleOf(pending)).join(", ");
+  const commands = present.map((member) => member.releaseCommand).join("; ");
+  throw new NeedsDecision(
+    `node ${nodeName} already has data for ${names(present)}, but none for ${names(absent)}, and one workload uses them together. Move the existing data away to restore all of them from the backup. To keep it and restore only the rest, run: ${commands}`,
+  );
+}
+
+async function restoreMembers(context: GroupContext, members: readonly Member[], node: string) {
+  const { clock, log, plan, signal } = context;
+  const { repository } = plan;
+  const stages = members.flatMap(({ pending, stage }) => {
+    const { snapshot, warnings } = pending;
+    if (snapshot === undefined || repository === undefined) return [];
+    const item = titleOf(pending);
+    let loggedMs = clock.monotonicMs();
+    const onProgress = (progress: RestoreProgress) => {
+      if (clock.monotonicMs() - loggedMs < logProgressEveryMs) return;
+      loggedMs = clock.monotonicMs();
+      log.info("restoring data", { item, progress: describeProgress(progress) });
+    };
+    return async (): Promise<StagedMember> => {
+      for (const warning of warnings) log.warn("restoring data with a caveat", { item, warning });
+      const staged = await stage({ repository, snapshot }, { signal, onProgress });
+      return {
+        ...staged,
+        async commit() {
+          await context.begin(keyOf(pending), node);
+          const committed = await staged.commit();
+          log.info("restored data", { item, node, size: formatBytes(staged.bytes), replaced: committed.trashPath });
+          return committed;
+        },
+      };
+    };
+  });
+  await restoreGroup(stages);
+}
+
+async function pathMember(context: GroupContext, pending: PendingPath, nodeName: string): Promise<Member> {
+  const { client, caller, plan, takeover, signal } = context;
+  const { id: itemId, namespace, path, excludes, keep, oldNode } = pending;
+  const target = { nodeName, path };
+  const scope = { path, excludes, keep: [...keep, ...(plan.repository ? [plan.repository.to] : [])] };
+  const isSurvivor = isUnsavedSurvivor(pending, takeover, nodeName);
+  const { contains, exists } = await caller
+    .call(nodeName, inspectHostPath, scope, { signal })
+    .catch((error: unknown) => {
+      // Nothing would be written, so it does not matter if the node declines the path, or runs an earlier release.
+      if (!(isSurvivor && error instanceof StatusError && [403, 501].includes(error.code))) throw error;
+      return { contains: "nothing", exists: true };
+    });
+  const release = async () => {
+    await releasePathHold(context, target);
+    // The node that was given up has a hold too.
+    await releasePathHold(context, { nodeName: successorOf(takeover, oldNode), path });
+  };
+  return {
+    pending,
+    hasData: contains === "data" || (isSurvivor && exists),
+    adopt: async () => undefined,
+    async stage(source, listener) {
+      const finish = pathCommand(plan.source, pending);
+      const request = { ...target, ...scope, ...source, namespace, itemId, finish, force: true };
+      const staged = await stagePath(context, request, listener);
+      return { ...staged, hold: () => checkOwn(pathHoldOf(client, target), pending), release };
+    },
+    leaveWithoutData: () =>
+      updatePathHold(client, target, (held) => {
+        const reason =
+          "the cluster was restored from a backup that has no data for it, and its service would start empty. Copy the data there first";
+        return held && { ...held, reason, finish: releaseCommand(target), cancel: undefined };
+      }),
+    release,
+    releaseCommand: releaseCommand(target),
+  };
+}
+
+async function volumeMember(context: GroupContext, pending: PendingVolume, current: Volume, nodeName: string) {
+  const { client, caller, takeover, signal } = context;
+  const { name } = current.metadata;
+  const isImageVolume = imageVolumeOf(pending.volume) !== undefined;
+  const isSurvivor = isUnsavedSurvivor(pending, takeover, nodeName);
+  const staysPut = isSurvivor || (nodeName === pending.oldNode && !isImageVolume);
+  const volume = staysPut ? pending.volume : await placeVolume(context, pending.volume, nodeName);
+  const { contains, epoch: poolEpoch } = await caller.call(
+    nodeName,
+    inspectTarget,
+    { target: targetOf(volume) },
+    { signal },
+  );
+  const record = replicaRecordOf(current);
+  const hold = holdOf(current);
+  const path = volume.spec.local?.path;
+  const isEmptySurvivor =
+    isSurvivor &&
+    path !== undefined &&
+    (await caller.call(nodeName, inspectDirectory, { volumeName: name, path }, { signal })).state === "empty";
+  const member: Member = {
+    pending,
+    volume,
+    // An earlier release marked the hold before it wrote to the pool.
+    hasData: isEmptySurvivor || (contains !== "nothing" && hold?.data?.pool !== nodeName),
+    async adopt() {
+      const request = { operation: restoreOperation, reason: "its directory is being adopted", finish: "wherry up" };
+      await takeHold(context, name, { ...request, data: hold?.data ?? clusterHoldData });
+      if (record === undefined) await publishVolume(context, volume);
+      else if (contains === "copies" || record.holder !== nodeName) await markConflict(context, name, nodeName);
+    },
+    async stage(source, listener) {
+      const epoch = isReplicated(volume) ? nextEpoch(current, poolEpoch) : undefined;
+      const request = { ...source, volume, nodeName, epoch, finish: hold?.finish ?? "wherry up" };
+      const staged = await stageVolume(context, request, listener);
+      return { ...staged, hold: () => checkOwn(client.get(persistentVolumeKind, { name }).then(holdOf), pending) };
+    },
+    async leaveWithoutData() {
+      // A hold would keep the user from adopting a directory or promoting a copy.
+      if (!isImageVolume) return hold && member.release();
+      const { namespace, name: claim } = volume.spec.claimRef ?? {};
+      const reason = "the backup has no data for it, and its service would start empty";
+      const finish = `wherry delete pvc ${claim} --namespace ${namespace}`;
+      await updateHold(client, name, (held) => held && { ...held, reason, finish });
+    },
+    release: () => releaseHold(context, name, restoreOperation),
+    releaseCommand: `wherry annotate pv ${name} wherry.io/hold-`,
+  };
+  return member;
+}
+
+/** Staging can take hours. If the user has taken over in that time, pods may have written newer data. */
+async function checkOwn(hold: Promise<VolumeHold | undefined>, pending: PendingVolume | PendingPath): Promise<false> {
+  if (isOwn(await hold)) return false;
+  throw new NeedsDecision(`${titleOf(pending)} was released or restored by another command`);
+}
+
+/** The pool may be newer or older than the backup, and only a person can know which one to use. */
+async function markConflict({ client, clock }: VolumeCluster, name: string, nodeName: string): Promise<void> {
+  const reason = `the cluster was restored from a backup, and the pool of node ${nodeName} has another copy`;
+  await changeVolume(client, name, (latest) => {
+    const record = replicaRecordOf(latest);
+    return record === undefined || record.state === "Conflict"
+      ? {}
+      : replicaRecordPatch(latest, { ...record, state: "Conflict", reason }, clock.now());
+  });
+}

@@ -1,0 +1,61 @@
+/** Uses the scheduler to decide where a cluster restore may put a group for which no node has data. */
+
+import { nodeKind, type Taint } from "../../../kinds/core/node.ts";
+import { controlPlaneLabel } from "../../../kinds/core/node_labels.ts";
+import { timeMs } from "../../../kinds/meta/timestamp.ts";
+import type { DeepReadonly } from "../../../kinds/schema.ts";
+import { isReplicated } from "../../../kinds/storage/replicated.ts";
+import { groupsOf, takeInventory } from "../../inventory/inventory.ts";
+import type { VolumeCluster } from "../cluster.ts";
+import { whyNotPlaceable } from "../groups/placement.ts";
+import { readInventoryInput } from "../groups/read_inventory.ts";
+import type { PendingPath, PendingVolume } from "./cluster_plan.ts";
+import { readyNodes } from "./group_node.ts";
+
+export interface Misplacement {
+  /** Why the workloads cannot run on the node. */
+  readonly reason: string;
+  /** A node that may be about to join again, and whose return could change the result. */
+  readonly awaited: string | undefined;
+  /** A ready node that they can run on. */
+  readonly fitting: string | undefined;
+}
+
+const startupTaint = /^node\.kubernetes\.io\/(not-ready|unreachable)$/;
+/** The first start marks the other nodes unreachable. Those that have survived are back within this time. */
+const rejoinMs = 120_000;
+
+/** Undefined if the workloads that use the members could run on `home`. */
+export async function findMisplacement(
+  cluster: VolumeCluster,
+  members: readonly (PendingVolume | PendingPath)[],
+  home: string,
+): Promise<Misplacement | undefined> {
+  const { client } = cluster;
+  const volumes = members.flatMap((each) => ("volume" in each ? each.volume : []));
+  const paths = members.flatMap((each) => ("volume" in each ? [] : each));
+  const namespace = paths[0]?.namespace ?? volumes[0]?.spec.claimRef?.namespace;
+  if (namespace === undefined) return undefined;
+  const items = takeInventory(await readInventoryInput(client, namespace)).filter(({ volume, path }) =>
+    volume === undefined
+      ? paths.some((each) => each.path === path)
+      : volumes.some(({ metadata }) => metadata.name === volume.metadata.name),
+  );
+  const workloads = [...new Set(groupsOf(items).flatMap((group) => group.workloads))];
+  if (workloads.length === 0) return undefined;
+  const { items: nodes } = await client.list(nodeKind);
+  const nodeNamed = (name: string) => nodes.find(({ metadata }) => metadata.name === name);
+  const canStore = (name: string) =>
+    !volumes.some(isReplicated) || nodeNamed(name)?.metadata.labels?.[controlPlaneLabel] !== undefined;
+  const others = (await readyNodes(cluster)).filter((name) => name !== home && canStore(name));
+  const reasons = await whyNotPlaceable(cluster, { items, workloads }, [home, ...others]);
+  const reason = reasons.get(home);
+  if (reason === undefined) return undefined;
+  const fitting = others.find((name) => !reasons.has(name));
+  const isRecent = ({ key, timeAdded }: DeepReadonly<Taint>) =>
+    startupTaint.test(key) && cluster.clock.now() - (timeMs(timeAdded) ?? 0) < rejoinMs;
+  const awaited = nodes.find(
+    ({ metadata, spec }) => (fitting === undefined || metadata.name === home) && spec.taints?.some(isRecent),
+  );
+  return { reason, awaited: awaited?.metadata.name, fitting };
+}

@@ -1,0 +1,182 @@
+/** Brings back the images and the volume data of a restored cluster, while the cluster runs. See DESIGN.md. */
+import { sleep } from "../../../env/clock.ts";
+import { describeError, type Log } from "../../../env/log.ts";
+import { nodeKind } from "../../../kinds/core/node.ts";
+import { StatusError } from "../../../kinds/meta/status_error.ts";
+import type { VolumeCluster } from "../cluster.ts";
+import { titleOf } from "./cluster_choice.ts";
+import {
+  bringBackGroup,
+  claimPathsOf,
+  explainGroup,
+  type GroupContext,
+  groupsIn,
+  NeedsDecision,
+  NotYet,
+} from "./cluster_group.ts";
+import { type ClusterPlan, successorOf, type Takeover } from "./cluster_plan.ts";
+import { loadImage } from "./operations.ts";
+import { find } from "./restore_volume.ts";
+import { addLabels, replaceDeletedNode } from "./takeover.ts";
+
+export interface ClusterRestoreOptions extends VolumeCluster {
+  readonly log: Log;
+  /** Stores what remains to be done, durably. */
+  readonly save: (plan: ClusterPlan) => Promise<void>;
+}
+
+const firstRetryMs = 1000;
+const longestRetryMs = 60_000;
+/** A failure may have come after hours of reading, so it is not repeated as often as a check for a node. */
+const longestFailureRetryMs = 900_000;
+
+interface Step {
+  readonly subject: Readonly<Record<string, string>>;
+  /** The node that later steps must wait for if this one cannot reach it. */
+  readonly node?: string;
+  /** May resolve to the titles of the items that it leaves without data. */
+  run(): Promise<readonly string[] | undefined>;
+  without(plan: ClusterPlan): ClusterPlan;
+  explain?(problem: string): Promise<void>;
+  problem?: string;
+  failures?: number;
+  notBeforeMs?: number;
+}
+
+/** Retries until it is done. Resolves to the items that have no data, or to undefined if `signal` is aborted first. */
+export async function completeClusterRestore(
+  options: ClusterRestoreOptions,
+  initial: ClusterPlan,
+  takeover: Takeover,
+  signal: AbortSignal,
+): Promise<readonly string[] | undefined> {
+  const { clock, log, save } = options;
+  const absent = new Set<string>();
+  let plan: ClusterPlan = { ...initial, takeover };
+  const context: Context = {
+    ...{ ...options, plan: initial, takeover, absent, signal },
+    async readyNode(wanted) {
+      const name = await readyNode(context, wanted);
+      const { [wanted]: deleted, ...expected } = plan.takeover?.expected ?? {};
+      if (name === wanted || deleted === undefined) return name;
+      // The paths are held first, because the workloads may start here afterwards.
+      await replaceDeletedNode(context, takeover, wanted, await claimPathsOf(context, groupsIn(plan), wanted));
+      plan = { ...plan, takeover: { ...takeover, ...plan.takeover, expected } };
+      await save(plan);
+      return name;
+    },
+    hasBegun: (item) => plan.begun.includes(item),
+    begunOn: (item) => plan.begunOn?.[item],
+    async begin(item, node) {
+      const next = { ...plan, begun: [...new Set([...plan.begun, item])], begunOn: { ...plan.begunOn, [item]: node } };
+      await save(next);
+      plan = next;
+    },
+  };
+  const steps = new Set(stepsOf(context));
+  for (let waitMs = firstRetryMs; ; waitMs = Math.min(waitMs * 1.5, longestRetryMs)) {
+    absent.clear();
+    for (const step of steps) {
+      if (signal.aborted) return undefined;
+      if (clock.monotonicMs() < (step.notBeforeMs ?? 0)) continue;
+      try {
+        const unrestored = (await step.run()) ?? [];
+        plan = { ...step.without(plan), unrestored: [...(plan.unrestored ?? []), ...unrestored] };
+        await save(plan);
+        steps.delete(step);
+      } catch (error) {
+        if (signal.aborted) return undefined;
+        const problem = describeError(error);
+        // A node with the name of one in the backup looks ready before it serves requests.
+        const isUnavailable = error instanceof StatusError && error.code === 503;
+        if (isUnavailable && step.node !== undefined) absent.add(step.node);
+        const isWaiting = isUnavailable || error instanceof NotYet || error instanceof NeedsDecision;
+        if (!isWaiting) {
+          step.failures = (step.failures ?? 0) + 1;
+          step.notBeforeMs = clock.monotonicMs() + Math.min(firstRetryMs * 2 ** step.failures, longestFailureRetryMs);
+        }
+        if (problem === step.problem) continue;
+        step.problem = problem;
+        if (isWaiting) log.info("a part of the restore is waiting", { ...step.subject, problem });
+        else log.error("a part of the restore failed, and will be retried", { ...step.subject, problem });
+        await step.explain?.(problem).catch(() => undefined);
+      }
+    }
+    if (steps.size === 0) return plan.unrestored ?? [];
+    await sleep(clock, waitMs, signal);
+  }
+}
+
+interface Context extends GroupContext {
+  readonly plan: ClusterPlan;
+  /** Nodes that were not ready earlier in this pass. They are skipped until the next, so their steps stay in order. */
+  readonly absent: Set<string>;
+}
+
+/** Images come before volumes, so that a pod finds its image when its volume is released. */
+function stepsOf(context: Context): Step[] {
+  const { plan, takeover, client, caller, log, signal } = context;
+  const labels = Object.entries(takeover.labels).map(
+    ([node, wanted]): Step => ({
+      subject: { node },
+      async run(): Promise<undefined> {
+        await addLabels(client, await context.readyNode(node), wanted);
+      },
+      without(rest) {
+        const { [node]: _, ...others } = rest.takeover?.labels ?? {};
+        return { ...rest, takeover: { ...takeover, ...rest.takeover, labels: others } };
+      },
+    }),
+  );
+  const images = plan.images.map(
+    (pending): Step => ({
+      subject: { image: pending.image },
+      node: successorOf(takeover, pending.node),
+      async run(): Promise<undefined> {
+        const { repository } = plan;
+        if (repository === undefined) return;
+        const { snapshot, image } = pending;
+        const node = await context.readyNode(successorOf(takeover, pending.node));
+        const { isLoaded } = await caller.call(node, loadImage, { repository, snapshot, image }, { signal });
+        if (isLoaded) log.info("restored an image", { image, node });
+      },
+      without: (rest) => ({ ...rest, images: rest.images.filter((each) => each !== pending) }),
+    }),
+  );
+  const groups = groupsIn(plan).map(
+    (group): Step => ({
+      subject: { items: [...group.volumes, ...group.paths].map(titleOf).join(", ") },
+      run: () => bringBackGroup(context, group),
+      without: (rest) => ({
+        ...rest,
+        volumes: rest.volumes.filter((each) => !group.volumes.includes(each)),
+        paths: rest.paths.filter((each) => !group.paths.includes(each)),
+      }),
+      explain: (problem) => explainGroup(context, group, problem),
+    }),
+  );
+  // The plan must still exist if such a node is deleted, even if no data waits for the node.
+  const nodes = Object.entries(takeover.expected)
+    .filter(([, { labels, pods, isNamed }]) => isNamed || pods.length > 0 || Object.keys(labels).length > 0)
+    .map(
+      ([node]): Step => ({
+        subject: { node },
+        run: () => context.readyNode(node).then(() => undefined),
+        without: (rest) => rest,
+      }),
+    );
+  return [...labels, ...images, ...groups, ...nodes];
+}
+
+/** If the user deletes a node that was expected back, this server takes its place. */
+async function readyNode({ client, takeover, absent }: Context, wanted: string): Promise<string> {
+  const isGivenUp = Object.hasOwn(takeover.nodeMap, wanted) && !(await find(client, nodeKind, { name: wanted }));
+  const name = isGivenUp ? takeover.nodeName : wanted;
+  const node = await find(client, nodeKind, { name });
+  const isReady = node?.status.conditions?.some(({ type, status }) => type === "Ready" && status === "True");
+  if (isReady && !absent.has(name)) return name;
+  absent.add(name);
+  const isExpected = node !== undefined && name !== takeover.nodeName;
+  const advice = isExpected ? `. If that node is lost, run "wherry delete node ${name}"` : "";
+  throw new NotYet(`node ${name} is not ready${advice}`);
+}

@@ -1,0 +1,315 @@
+/** Chooses the backup and the snapshot from which each item is restored. Pure. DESIGN.md has the rules. */
+
+import { repositoryOf } from "../../../node/images/pull_secrets.ts";
+import { BackupError } from "../../backup/backup_error.ts";
+import { keyFileName, parseBackupName } from "../../backup/names.ts";
+import type { InventoryInput } from "../../inventory/inventory.ts";
+import type { Item } from "../../inventory/item.ts";
+import type { DataManifest, ManifestItem } from "../backup/manifest.ts";
+import type { Snapshot } from "../backup/restic.ts";
+import { isConsistent, type LabelledSnapshot, labelSnapshots, snapshotsOfBackup } from "../backup/tags.ts";
+
+/** By the archive's file name. An error stands for a manifest that cannot be read. */
+export type Manifests = ReadonlyMap<string, DataManifest | BackupError>;
+
+/** The backup that a snapshot belongs to. `time` is RFC 3339. */
+export interface Origin {
+  readonly backup: string;
+  readonly time: string;
+}
+
+export interface ChosenSnapshot extends Origin {
+  readonly snapshot: LabelledSnapshot;
+  /** Patterns of the files that the snapshot lacks. */
+  readonly excludes: readonly string[];
+  /** Why the data may not be what the user expects. The caller must show these. */
+  readonly warnings: readonly string[];
+  /** True if the manifest says that the snapshot has no bytes. */
+  readonly isEmpty?: boolean | undefined;
+}
+
+/** A group, as an earlier backup's manifest lists it. */
+export interface FormerGroup {
+  readonly backup: string;
+  readonly members: readonly ManifestItem[];
+}
+
+export interface MissingData {
+  /** Completes "It has no data because ...". It names a backup that has the data, if there is one. */
+  readonly reason: string;
+  /** True if backups were not meant to contain the item. */
+  readonly isIntended: boolean;
+  /** True if the reason names a backup. */
+  readonly isElsewhere: boolean;
+}
+
+/** Every item is in one of the two maps, by its ID. */
+export interface GroupChoice {
+  /** All of these are from one backup. */
+  readonly chosen: ReadonlyMap<string, ChosenSnapshot>;
+  readonly missing: ReadonlyMap<string, MissingData>;
+}
+
+export interface SavedImage {
+  readonly snapshot: Snapshot;
+  readonly image: string;
+  /** The node that saved it. */
+  readonly node: string;
+}
+
+export interface ContentsSource {
+  readonly path: string;
+  readonly backup: { readonly manifest: { readonly created: string } };
+  readonly manifests?: Manifests | undefined;
+  readonly lacksKeyFile?: boolean | undefined;
+}
+
+/** A snapshot, with what its backup's manifest says about it. */
+interface Saved extends Origin {
+  readonly snapshot: LabelledSnapshot;
+  readonly entry: ManifestItem | undefined;
+}
+
+const fileNameOf = (path: string): string => path.slice(path.lastIndexOf("/") + 1);
+const isGood = ({ snapshot, entry }: Saved): boolean => isConsistent(snapshot) && entry?.gap === undefined;
+
+export const lostKeyFileError = (path: string): BackupError =>
+  new BackupError(
+    `${path} has volume data, but its key file ${keyFileName(fileNameOf(path))} is missing beside it, so nothing was restored. Put the file back, or run wherry restore with --recover-key to use the copy of the key in the archive`,
+  );
+
+/** The contents of a cluster's repository, as seen from one backup. Later backups are never used. */
+export class BackupContents {
+  readonly #backup: string;
+  readonly #manifests: Manifests;
+  /** Newest first. */
+  readonly #saved: readonly Saved[];
+  readonly #namespaces: InventoryInput["namespaces"];
+
+  /** `namespaces` are those in the archive. Throws if the backup's key file is lost. */
+  constructor(source: ContentsSource, snapshots: readonly Snapshot[], namespaces: InventoryInput["namespaces"]) {
+    const own = fileNameOf(source.path);
+    const timeOf = (backup: string) => parseBackupName(backup)?.created ?? source.backup.manifest.created;
+    const byBackup = Map.groupBy(labelSnapshots(snapshots), ({ label }) => label.backup);
+    if (source.lacksKeyFile && byBackup.has(own)) throw lostKeyFileError(source.path);
+    const earlier = [...byBackup.keys()].filter(
+      (name) => name !== own && Date.parse(parseBackupName(name)?.created ?? "") <= Date.parse(timeOf(own)),
+    );
+    this.#backup = own;
+    this.#manifests = source.manifests ?? new Map();
+    this.#namespaces = namespaces;
+    this.#saved = [own, ...earlier.sort().reverse()].flatMap((backup) => {
+      const origin = { backup, time: timeOf(backup) };
+      const all = byBackup.get(backup) ?? [];
+      const entries = this.#entriesOf(backup);
+      if (entries === undefined)
+        return snapshotsOfBackup(all, backup).map((snapshot): Saved => ({ ...origin, snapshot, entry: undefined }));
+      return entries.flatMap((entry): Saved[] => {
+        const snapshot = all.find(({ id }) => entry.snapshot !== undefined && id.startsWith(entry.snapshot.id));
+        return snapshot === undefined ? [] : [{ ...origin, snapshot, entry }];
+      });
+    });
+  }
+
+  /**
+   * Chooses one backup for volumes and paths that are restored together. `items` are from the archive's inventory.
+   * Throws if that backup's manifest is damaged.
+   */
+  group(items: readonly Item[]): GroupChoice {
+    const copies = new Map(items.map((item) => [item, this.#saved.filter((saved) => this.#isUsable(item, saved))]));
+    const inBackup = (backup: string) => [...copies.values()].flatMap((all) => all.find(isOf(backup)) ?? []);
+    // A single volume is more useful inconsistent than old. Several inconsistent volumes are not of one instant.
+    const score = (members: readonly Saved[]) =>
+      members.length * 2 + Number(members.length > 1 && members.every(isGood));
+    const backups = [...new Set(this.#saved.map(({ backup }) => backup))];
+    const scores = backups.map((backup) => score(inBackup(backup)));
+    const best = backups[scores.indexOf(Math.max(...scores))] ?? this.#backup;
+    const [chosen, missing] = [new Map<string, ChosenSnapshot>(), new Map<string, MissingData>()];
+    for (const [item, all] of copies) {
+      const saved = all.find(isOf(best));
+      if (saved === undefined) missing.set(item.id, this.#whyMissing(item, all));
+      else chosen.set(item.id, this.#describe(item, saved, all));
+    }
+    return { chosen, missing };
+  }
+
+  /** This backup's images, and the newest earlier copy of each image that it lacks although `isUsed` accepts it. */
+  images(isUsed: (image: string) => boolean): (SavedImage & Origin)[] {
+    const images = this.#saved.flatMap(({ snapshot: { label, ...snapshot }, backup, time }) =>
+      label.kind === "image" ? [{ snapshot, image: label.image, node: label.node, backup, time }] : [],
+    );
+    return [...Map.groupBy(images, ({ image }) => image)].flatMap(([image, copies]) => {
+      const newest = copies[0]?.backup ?? "";
+      return newest === this.#backup || isUsed(image) ? copies.filter(isOf(newest)) : [];
+    });
+  }
+
+  /** The newest dump of the pod "NAMESPACE/NAME". An earlier pod of the same workload counts if `itemId` is given. */
+  dump(pod: string, itemId?: string): ChosenSnapshot | undefined {
+    const saved = this.#saved.find(
+      ({ snapshot: { label }, backup }) =>
+        label.kind === "dump" &&
+        (label.pod === pod || (itemId !== undefined && label.item === itemId && backup !== this.#backup)),
+    );
+    if (saved === undefined) return undefined;
+    this.#checkManifest(saved.backup);
+    const { snapshot, backup, time } = saved;
+    return { snapshot, backup, time, excludes: [], warnings: backup === this.#backup ? [] : [olderData(backup)] };
+  }
+
+  /** The pods that have a dump, as "NAMESPACE/NAME". */
+  dumpedPods(): string[] {
+    return [...new Set(this.#saved.flatMap(({ snapshot: { label } }) => (label.kind === "dump" ? [label.pod] : [])))];
+  }
+
+  /** The newest earlier backup with data of the namespace, or of one claim in it. */
+  earlierBackupWith(namespace: string, claim?: string): string | undefined {
+    return this.#saved.find(({ snapshot: { label }, backup }) => {
+      if (backup === this.#backup) return false;
+      if (claim?.startsWith("/")) return label.kind === "path" && label.namespace === namespace && label.path === claim;
+      if (claim !== undefined) return label.kind === "volume" && label.claim === `${namespace}/${claim}`;
+      if (label.kind === "volume") return label.claim?.startsWith(`${namespace}/`);
+      return label.kind === "path" && label.namespace === namespace;
+    })?.backup;
+  }
+
+  /** The bind mounts and host paths of the namespace, each with the newest backup that has it. */
+  savedPaths(namespace: string): { readonly path: string; readonly backup: string }[] {
+    const all = this.#saved.flatMap(({ snapshot: { label }, backup, time }) =>
+      label.kind === "path" && label.namespace === namespace && this.#existedAt(namespace, time)
+        ? [{ path: label.path, backup }]
+        : [],
+    );
+    return [...Map.groupBy(all, ({ path }) => path).values()].flatMap((copies) => copies.slice(0, 1));
+  }
+
+  /** The group that a volume without a workload was in when it was last used. Undefined if it was alone. */
+  formerGroupOf(item: Item): FormerGroup | undefined {
+    if (item.claim === undefined || item.workloads.length > 0) return undefined;
+    for (const { backup, time, entry } of this.#saved) {
+      if (entry?.id !== item.id || !this.#existedAt(item.namespace, time)) continue;
+      const members = this.#entriesOf(backup)?.filter(({ group }) => group === entry.group) ?? [];
+      if (members.length > 1) return { backup, members };
+      const { consistency } = entry.snapshot ?? {};
+      if (consistency === "frozen" || consistency === "inconsistent") return undefined;
+    }
+    return undefined;
+  }
+
+  /** An earlier namespace of this name may have belonged to other users. */
+  #existedAt(name: string | undefined, time: string): boolean {
+    const namespace = this.#namespaces?.find(({ metadata }) => metadata.name === name);
+    return Date.parse(namespace?.metadata.creationTimestamp ?? "") <= Date.parse(time);
+  }
+
+  #entriesOf(backup: string): readonly ManifestItem[] | undefined {
+    const manifest = this.#manifests.get(backup);
+    return manifest instanceof BackupError ? undefined : manifest?.items;
+  }
+
+  #checkManifest(backup: string): void {
+    const manifest = this.#manifests.get(backup);
+    if (manifest instanceof BackupError) throw manifest;
+  }
+
+  #isUsable(item: Item, saved: Saved): boolean {
+    if (isSameVolume(item, saved)) return saved.backup === this.#backup || this.#whyLeftOut(item) === undefined;
+    if (!hasSameId(item, saved)) return false;
+    if (saved.backup === this.#backup) return item.volume === undefined;
+    return this.#existedAt(item.namespace, saved.time) && this.#whyLeftOut(item) === undefined;
+  }
+
+  /** Set if this backup was not meant to contain the item. Older data then never stands in for it. */
+  #whyLeftOut({ id, coverage }: Item): string | undefined {
+    if (coverage.action !== "save" && coverage.action !== "invalid") return coverage.reason;
+    const gap = this.#entriesOf(this.#backup)?.find((entry) => entry.id === id)?.gap;
+    return gap === undefined || gap.cause === "failed" || gap.cause === "deleted" ? undefined : gap.reason;
+  }
+
+  #whyMissing(item: Item, usable: readonly Saved[]): MissingData {
+    const [other] = usable;
+    if (other !== undefined)
+      return {
+        reason: `no backup has it together with the other volumes of its workload. Its last data is in ${other.backup}`,
+        isIntended: false,
+        isElsewhere: true,
+      };
+    const last = this.#saved.find((saved) => isSameVolume(item, saved) || hasSameId(item, saved));
+    const because = (cause: string, isIntended: boolean): MissingData => ({
+      reason: last === undefined ? cause : `${cause}. Older data of this name is in ${last.backup}`,
+      isIntended,
+      isElsewhere: last !== undefined,
+    });
+    const leftOut = this.#whyLeftOut(item);
+    if (leftOut !== undefined) return because(`it was left out: ${leftOut}`, true);
+    const { snapshot, gap } = this.#entriesOf(this.#backup)?.find(({ id }) => id === item.id) ?? {};
+    if (snapshot !== undefined) return because(`its snapshot ${snapshot.id} is no longer in the repository`, false);
+    if (gap !== undefined) return because(`its backup failed: ${gap.reason}`, false);
+    // Earlier releases saved no paths.
+    return because("this backup did not save it", item.volume === undefined);
+  }
+
+  #describe(item: Item, saved: Saved, usable: readonly Saved[]): ChosenSnapshot {
+    const { snapshot, backup, time, entry } = saved;
+    this.#checkManifest(backup);
+    const warnings: string[] = [];
+    if (backup !== this.#backup)
+      warnings.push(
+        usable.some(isOf(this.#backup))
+          ? `this backup does not have all volumes of its workload at one instant, so the older data of ${backup} is used`
+          : olderData(backup),
+      );
+    if (item.volume !== undefined && !isSameVolume(item, saved))
+      warnings.push("that data is of an earlier volume of the same name");
+    if (!isGood(saved)) {
+      const good = usable.find(isGood)?.backup;
+      const instead =
+        good === undefined ? "There is no earlier consistent backup" : `The last consistent backup is ${good}`;
+      const cause = isConsistent(snapshot)
+        ? entry?.gap?.reason
+        : "pods wrote to the files while they were saved, so a database in it may be corrupt";
+      warnings.push(`its backup is INCONSISTENT: ${cause}. ${instead}`);
+    }
+    return {
+      snapshot,
+      backup,
+      time,
+      excludes: entry?.excludes ?? item.excludes,
+      warnings,
+      isEmpty: entry?.snapshot?.bytes === 0,
+    };
+  }
+}
+
+const isOf = (name: string) => (each: Origin) => each.backup === name;
+const olderData = (backup: string) => `this backup does not have its data, so the older data of ${backup} is used`;
+
+/** A volume that was bound to another claim at that time has that claim's data. */
+function isSameVolume({ volume }: Item, { snapshot: { label } }: Saved): boolean {
+  if (label.kind !== "volume" || label.volume !== volume?.metadata.name) return false;
+  const { namespace, name } = volume.spec.claimRef ?? {};
+  return label.claim === undefined || !name || label.claim === `${namespace}/${name}`;
+}
+
+function hasSameId({ id, kind }: Item, { snapshot: { label } }: Saved): boolean {
+  if (label.kind === "path") return label.item === id;
+  return label.kind === "volume" && kind !== "volume" && (label.item ?? `claim/${label.claim}`) === id;
+}
+
+/** Accepts the images that any `image` field of the objects names. The objects are read on first use. */
+export function imageFilter(objects: () => unknown): (image: string) => boolean {
+  let names: Set<string> | undefined;
+  return (image) => {
+    names ??= new Set(imagesIn(objects()).map(fullName));
+    return names.has(fullName(image));
+  };
+}
+
+const fullName = (image: string) => `${repositoryOf(image)}:${/:([^/:@]+)(@|$)/.exec(image)?.[1] ?? "latest"}`;
+
+function imagesIn(value: unknown): string[] {
+  if (typeof value !== "object" || value === null) return [];
+  return Object.entries(value).flatMap(([key, each]) =>
+    key === "image" && typeof each === "string" ? [each] : imagesIn(each),
+  );
+}

@@ -1,0 +1,86 @@
+/**
+ * The objects of a namespace that is restored under a new name. A copy never writes to the original's storage. Pure.
+ */
+
+import type { PodSpec } from "../../../kinds/core/pod/spec.ts";
+import { isRecord } from "../../../lib/record.ts";
+import { type AnyRecord, type RestorableObject, withoutAllocatedAddresses } from "../../backup/restored_objects.ts";
+import { podSpecsOf, withPodSpecs } from "./pod_specs.ts";
+
+/** Moves an object to another namespace. References to the old one are changed only in role bindings. */
+export function inNamespace({ plural, object }: RestorableObject, from: string, to: string): RestorableObject {
+  if (from === to) return { plural, object };
+  const metadata = isRecord(object.metadata) ? object.metadata : {};
+  if (plural === "namespaces") {
+    const labels = { ...(isRecord(metadata.labels) ? metadata.labels : {}), "kubernetes.io/metadata.name": to };
+    return { plural, object: { ...object, metadata: { ...metadata, name: to, labels } } };
+  }
+  const moved = { ...object, metadata: { ...metadata, namespace: to } };
+  if (plural === "services" && isRecord(object.spec) && object.spec.clusterIP !== "None")
+    return { plural, object: { ...moved, spec: withoutAllocatedAddresses(object.spec) } };
+  if (plural !== "rolebindings" || !Array.isArray(object.subjects)) return { plural, object: moved };
+  const subjects = object.subjects.map((subject: unknown) =>
+    isRecord(subject) && subject.namespace === from ? { ...subject, namespace: to } : subject,
+  );
+  return { plural, object: { ...moved, subjects } };
+}
+
+/** Volume sources that belong to the pod or its namespace. A copy's claim never binds to the original's volume. */
+const ownSources = new Set([
+  ...["name", "configMap", "secret", "downwardAPI", "projected", "image", "gitRepo"],
+  ...["emptyDir", "ephemeral", "persistentVolumeClaim"],
+]);
+/** Many Compose files mount these without ":ro". */
+const statelessPaths = /^\/etc\/(localtime|timezone)$|\.sock$/;
+
+/** The storage that the pod can write to, and that is the same in every namespace. */
+function sharedStorage({ volumes, containers, initContainers }: PodSpec): string[] {
+  const mounts = [...containers, ...(initContainers ?? [])].flatMap((container) => container?.volumeMounts ?? []);
+  return (Array.isArray(volumes) ? volumes : []).flatMap((volume) => {
+    const [kind, source]: [string?, unknown?] =
+      Object.entries(volume).find(([key, value]) => value && !ownSources.has(key)) ?? [];
+    const isWritable = mounts.some(({ name, readOnly }) => name === volume.name && readOnly !== true);
+    if (!isRecord(source) || source.readOnly === true || !isWritable) return [];
+    const { hostPath, nfs } = volume;
+    if (hostPath === undefined) return [nfs ? `${nfs.server}:${nfs.path}` : `the ${kind} volume ${volume.name}`];
+    const path = hostPath.path ?? "";
+    return /Socket|CharDevice/.test(hostPath.type ?? "") || statelessPaths.test(path) ? [] : [path];
+  });
+}
+
+/** No node has this label, so a DaemonSet that selects it has no pods. */
+const stoppedLabel = "wherry.io/stopped-copy";
+
+function stopped({
+  plural,
+  object,
+}: RestorableObject): { readonly object: AnyRecord; readonly how: string } | undefined {
+  const spec = isRecord(object.spec) ? object.spec : {};
+  const group = String(object.apiVersion).replace(/\/?v1$/, "");
+  if (group === "batch") return { object: { ...object, spec: { ...spec, suspend: true } }, how: "is suspended" };
+  if (group === "apps" && plural === "daemonsets")
+    return {
+      object: withPodSpecs(object, (pod) => ({ ...pod, nodeSelector: { ...pod.nodeSelector, [stoppedLabel]: "" } })),
+      how: `is stopped by the node selector ${stoppedLabel}`,
+    };
+  if (group === "apps" || (group === "" && plural === "replicationcontrollers"))
+    return { object: { ...object, spec: { ...spec, replicas: 0 } }, how: "is scaled to zero" };
+  return undefined;
+}
+
+export interface CopiedObject {
+  /** Undefined if the object cannot be created without starting a pod. */
+  readonly copy: RestorableObject | undefined;
+  /** Follows the object's name. */
+  readonly warning?: string;
+}
+
+export function withoutSharedWrites(each: RestorableObject): CopiedObject {
+  const shared = [...new Set(podSpecsOf(each.object).flatMap(sharedStorage))];
+  if (shared.length === 0 || each.plural === "podtemplates") return { copy: each };
+  const { object, how = "is not restored" } = stopped(each) ?? {};
+  return {
+    copy: object && { plural: each.plural, object },
+    warning: `${how}, because it would write to the original's ${shared.join(", ")}. Give it other storage before you start it`,
+  };
+}

@@ -1,0 +1,142 @@
+/** Chooses the node for data that has none: a new volume, or one whose node has left the cluster. */
+
+import { nodeKind } from "../../../kinds/core/node.ts";
+import { BackupError } from "../../backup/backup_error.ts";
+import { pinnedNodeOf, type Workload } from "../../inventory/workloads.ts";
+import type { VolumeCluster } from "../cluster.ts";
+import { whyNotPlaceable } from "../groups/placement.ts";
+import { labelOf } from "./members.ts";
+import { mappedNode, type NodeMap } from "./node_map.ts";
+import type { ChosenMember } from "./plan.ts";
+import { hostNameLabel } from "./pod_specs.ts";
+import { repinnedFields } from "./repin.ts";
+
+export interface GroupNode {
+  readonly node: string;
+  readonly warning?: string;
+  /** Why nothing may be written to the node: the user chose it, and the workloads could run only on another one. */
+  readonly rejection?: string;
+}
+
+export const fitsNowhere = "No other node fits either, so the pods wait until you fix that or add a node";
+
+/** By name, with cordoned nodes last. */
+export async function readyNodes({ client }: Pick<VolumeCluster, "client">): Promise<[string, ...string[]]> {
+  const [first, ...others] = (await client.list(nodeKind)).items
+    .filter(({ status }) => status.conditions?.some(({ type, status }) => type === "Ready" && status === "True"))
+    .sort((a, b) => Number(a.spec.unschedulable ?? false) - Number(b.spec.unschedulable ?? false))
+    .map(({ metadata }) => metadata.name);
+  if (first === undefined) throw new BackupError("no node is ready, so no data can be restored: see wherry get nodes");
+  return [first, ...others];
+}
+
+/** The placement decisions of one restore. */
+export class NodeChooser {
+  /** The node that took over from each node that is gone or mapped. Workloads that select the old node follow. */
+  readonly moves: Record<string, string>;
+  readonly #cluster: VolumeCluster;
+  readonly #nodeMap: NodeMap;
+  readonly #names: readonly string[];
+  readonly #ready: readonly [string, ...string[]];
+
+  private constructor(cluster: VolumeCluster, nodeMap: NodeMap, names: string[], ready: [string, ...string[]]) {
+    this.moves = { ...nodeMap };
+    this.#cluster = cluster;
+    this.#nodeMap = nodeMap;
+    this.#names = names;
+    this.#ready = ready;
+  }
+
+  static async open(cluster: VolumeCluster, nodeMap: NodeMap): Promise<NodeChooser> {
+    const names = (await cluster.client.list(nodeKind)).items.map(({ metadata }) => metadata.name);
+    for (const [oldNode, mapped] of Object.entries(nodeMap))
+      if (!names.includes(mapped))
+        throw new BackupError(
+          `node ${oldNode} is mapped to ${mapped}, which is not in the cluster: ${names.join(", ")}`,
+        );
+    return new NodeChooser(cluster, nodeMap, names, await readyNodes(cluster));
+  }
+
+  /** The mapped node, or else the node itself if it is in the cluster. */
+  successorOf(node: string | undefined): string | undefined {
+    return mappedNode(this.#nodeMap, node ?? "") ?? this.#names.find((name) => name === node);
+  }
+
+  /** The node for an image that `node` saved. */
+  forImage(node: string): string {
+    return mappedNode(this.moves, node) ?? this.successorOf(node) ?? this.#ready[0];
+  }
+
+  /** The node that the member is on, or must go to. Undefined if it may go anywhere. */
+  fixedNodeOf({ live, saved, claimName }: ChosenMember): string | undefined {
+    return this.successorOf(live?.node ?? (claimName === undefined ? saved?.node : undefined));
+  }
+
+  /** One node for all members without a fixed one. `namespace` is the one that the workloads will run in. */
+  async forGroup(members: readonly ChosenMember[], namespace: string): Promise<GroupNode> {
+    const oldNode = members.flatMap(({ live, data }) => live?.node ?? data?.snapshot.label.node ?? [])[0] ?? "";
+    const workloads = workloadsOf(members, namespace);
+    const isPinned = workloads.some(({ spec }) => pinnedNodeOf(spec) === oldNode);
+    const mapped = mappedNode(isPinned ? this.moves : this.#nodeMap, oldNode);
+    const anchors = members.filter((member) => this.fixedNodeOf(member) !== undefined);
+    const [anchor] = anchors;
+    const fixed = anchor && this.fixedNodeOf(anchor);
+    const homeless = members.find((member) => member.data !== undefined && this.fixedNodeOf(member) === undefined);
+    const staysPut = anchors.some((member) => this.fixedNodeOf(member) === (member.live?.node ?? member.saved?.node));
+    if (homeless === undefined && (staysPut || fixed === undefined)) return { node: fixed ?? this.#ready[0] };
+    const wanted = mappedNode(this.#nodeMap, homeless?.data?.snapshot.label.node ?? "");
+    if (homeless !== undefined && anchor !== undefined && wanted !== undefined && wanted !== fixed)
+      throw new BackupError(
+        `${labelOf(homeless)} cannot go to node ${wanted}, because its workload also uses ${labelOf(anchor)} on node ${fixed}. Restore without --map-node, and then use "wherry volume move"`,
+      );
+    const given = fixed ?? mapped;
+    const first = given ?? oldNode;
+    const candidates = [...new Set([given ?? [], this.#ready].flat())].sort(
+      (a, b) => Number(b === first) - Number(a === first),
+    );
+    const isMoved = this.successorOf(oldNode) !== oldNode;
+    const group = {
+      items: members.flatMap(({ saved, live }) => [saved ?? [], live ?? []].flat()),
+      workloads: isMoved ? workloads.map((workload) => following(workload, oldNode, given)) : workloads,
+    };
+    const isChecked = (this.#names.length > 1 || isMoved) && workloads.length > 0;
+    const reasons = isChecked ? await whyNotPlaceable(this.#cluster, group, candidates) : new Map<string, string>();
+    const fitting = candidates.find((name) => !reasons.has(name));
+    // Data on a node where its pods cannot run yet is better than no data.
+    const node = given ?? fitting ?? candidates[0] ?? this.#ready[0];
+    if (isMoved && isPinned) this.moves[oldNode] = node;
+    const reason = reasons.get(node);
+    if (reason === undefined) return { node };
+    if (fitting === undefined) return { node, warning: `${reason}. ${fitsNowhere}` };
+    if (staysPut || mappedNode(this.#nodeMap, oldNode) !== node)
+      return { node, warning: `${reason}. Fix that, or move the data afterwards with "wherry volume move"` };
+    return {
+      node,
+      rejection: `${reason}, so nothing was restored. Fix that, or use a node that fits: --map-node ${oldNode}=${fitting}`,
+    };
+  }
+}
+
+/** The workloads that will use the members: those that exist, and those that the restore creates. */
+function workloadsOf(members: readonly ChosenMember[], namespace: string): Workload[] {
+  const live = new Set(members.flatMap((member) => member.live?.workloads ?? []));
+  const names = new Set([...live].map(({ name }) => name));
+  const saved = [...new Set(members.flatMap((member) => member.saved?.workloads ?? []))]
+    .filter(({ name }) => !names.has(name))
+    // The pods of a copy run beside the original's.
+    .map(({ pod, ...workload }) => ({
+      ...workload,
+      ...(pod && workload.namespace === namespace && { pod }),
+      namespace,
+    }));
+  return [...live, ...saved];
+}
+
+/** The workload after its data has left `oldNode`, for `newNode` if that is already decided. */
+function following(workload: Workload, oldNode: string, newNode: string | undefined): Workload {
+  const { [hostNameLabel]: pinned, ...nodeSelector } = workload.spec.nodeSelector ?? {};
+  const spec = pinned === oldNode ? { ...workload.spec, nodeSelector } : workload.spec;
+  if (newNode === undefined) return { ...workload, spec };
+  const boundNode = workload.boundNode === oldNode ? newNode : workload.boundNode;
+  return { ...workload, boundNode, spec: { ...spec, ...repinnedFields(spec, { [oldNode]: newNode }) } };
+}

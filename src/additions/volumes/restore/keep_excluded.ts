@@ -1,0 +1,53 @@
+/** Adds the files that backups exclude to staged data, so that a restore in place leaves them in the volume. */
+import { describeError } from "../../../env/log.ts";
+import { StatusError } from "../../../kinds/meta/status_error.ts";
+import type { RestoreFiles } from "./files.ts";
+import { findKept } from "./paths/kept.ts";
+import { planSwap } from "./paths/swap.ts";
+import { unsafePathReason } from "./replace_path.ts";
+
+export interface ExcludedFiles {
+  /** The roots of the volume and of the staged data. */
+  readonly live: string;
+  readonly staged: string;
+  readonly excludes: readonly string[];
+  /** If only this path is restored, only the files below it matter. */
+  readonly path?: string | undefined;
+}
+
+/** Changes nothing. Rejects if the backup has a file or link in the place of a directory with excluded files. */
+export async function planExcluded(files: RestoreFiles, { live, staged, excludes, path }: ExcludedFiles) {
+  const kept: string[] = [];
+  for (const entry of await findKept(files, live, excludes)) {
+    // An empty directory must not hide files that were saved before they were excluded.
+    const isEmpty =
+      (await files.kindOf(`${live}/${entry}`)) === "directory" && (await files.list(`${live}/${entry}`)).length === 0;
+    const isHiding = isEmpty && (await files.kindOf(`${staged}/${entry}`).catch(() => undefined)) !== undefined;
+    if (!isHiding && (path === undefined || entry.startsWith(`${path}/`))) kept.push(entry);
+  }
+  return { kept, parents: kept.length === 0 ? [] : await planSwap(files, live, staged, kept) };
+}
+
+/** No pod may be using the volume. The volume is not changed, and the replaced data stays complete. */
+export async function keepExcluded(files: RestoreFiles, request: ExcludedFiles): Promise<void> {
+  const { live, staged } = request;
+  const { kept, parents } = await planExcluded(files, request);
+  if (kept.length === 0) return;
+  try {
+    for (const { suffix } of parents.filter(({ isStaged }) => !isStaged)) {
+      await files.makeDirectory(staged + suffix);
+      await files.copyAttributes(live + suffix, staged + suffix);
+    }
+    for (const entry of kept) {
+      if ((await files.kindOf(`${staged}/${entry}`)) !== undefined) await files.remove(`${staged}/${entry}`);
+      await files.shareTree(`${live}/${entry}`, `${staged}/${entry}`);
+    }
+    await files.sync(staged);
+  } catch (error) {
+    throw new StatusError(
+      409,
+      unsafePathReason,
+      `the files in ${live} that backups exclude cannot be kept: ${describeError(error)}. Move them away, and run the restore again`,
+    );
+  }
+}

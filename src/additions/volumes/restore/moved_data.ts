@@ -1,0 +1,101 @@
+/** Finds the data of volumes that were moved or re-created after the backup, whose restored records are out of date. */
+import { type Node, nodeKind } from "../../../kinds/core/node.ts";
+import { persistentVolumeKind } from "../../../kinds/core/persistent_volume.ts";
+import type { Observed } from "../../../kinds/kind.ts";
+import { StatusError } from "../../../kinds/meta/status_error.ts";
+import { isReplicated } from "../../../kinds/storage/replicated.ts";
+import { imageVolumeOf } from "../../wherry_api/storage/image_volumes.ts";
+import { localPathLocation } from "../../wherry_api/storage/local_path.ts";
+import type { VolumeCluster } from "../cluster.ts";
+import { locationOf } from "../move/move_record.ts";
+import { inspectDirectory } from "../move/operations.ts";
+import { lastSegment } from "../move/relocate.ts";
+import { parentOf } from "../paths.ts";
+import { poolVolumes } from "../replication/operations.ts";
+import type { PendingVolume } from "./cluster_plan.ts";
+import { findClaimDirectories, findServiceDirectories, inspectTarget } from "./operations.ts";
+import type { Volume } from "./placement.ts";
+
+const isReady = ({ status }: Observed<Node>) =>
+  status.conditions?.some(({ type, status }) => type === "Ready" && status === "True") === true;
+
+type Context = VolumeCluster & { readonly signal: AbortSignal };
+
+/**
+ * The data on ready nodes, as "PATH on NODE", that no volume owns and that may be a later version of this volume's. A
+ * directory is recognized by its name. A pool does not know the claims of its volumes, so all unowned ones count.
+ */
+export async function findLaterData(context: Context, volume: Volume): Promise<string[]> {
+  const { client } = context;
+  const found: { readonly path: string; readonly node: string }[] = [];
+  for (const { metadata } of (await client.list(nodeKind)).items.filter(isReady)) {
+    const paths = await candidatesOn(context, metadata.name, volume).catch((error: unknown) => {
+      if (!(error instanceof StatusError && error.code === 501)) throw error;
+      return [];
+    });
+    found.push(...paths.map((path) => ({ path, node: metadata.name })));
+  }
+  if (found.length === 0) return [];
+  const { items } = await client.listAll(persistentVolumeKind);
+  const owned = [volume, ...items].map(({ metadata, spec }) => spec.local?.path ?? poolPath(metadata.name));
+  return found.filter((each) => !owned.includes(each.path)).map((each) => `${each.path} on ${each.node}`);
+}
+
+const poolPath = (volumeName: string) => `the pool's volumes/${volumeName}/data`;
+
+async function candidatesOn({ caller, signal }: Context, node: string, volume: Volume): Promise<string[]> {
+  const { namespace, name: claim } = volume.spec.claimRef ?? {};
+  if (!namespace || !claim) return [];
+  if (isReplicated(volume)) {
+    const found: string[] = [];
+    for (const name of await caller.call(node, poolVolumes, {}, { signal })) {
+      const { contains } = await caller.call(node, inspectTarget, { target: { volume: name } }, { signal });
+      if (contains === "data") found.push(poolPath(name));
+    }
+    return found;
+  }
+  const image = imageVolumeOf(volume);
+  if (image !== undefined && volume.spec.local !== undefined) {
+    const { project, service } = image;
+    const directory = parentOf(parentOf(volume.spec.local.path));
+    return caller.call(node, findServiceDirectories, { directory, namespace, project, service }, { signal });
+  }
+  const path = localPathLocation(volume)?.path;
+  if (path === undefined) return [];
+  const request = { directory: parentOf(path), namespace, claim };
+  const paths = await caller.call(node, findClaimDirectories, request, { signal });
+  return paths.filter((each) => lastSegment(each) !== lastSegment(path));
+}
+
+/**
+ * The node that has the data of a group whose directories are all missing on `home`. If the group's own node has
+ * survived without them, they have probably moved, so this rejects while another node is not ready.
+ */
+export async function findMovedData(
+  context: Context & { readyNode(wanted: string): Promise<string> },
+  group: readonly PendingVolume[],
+  home: string,
+): Promise<string | undefined> {
+  const { client, caller, signal } = context;
+  const movable = group.filter(({ volume }) => locationOf(volume) !== undefined);
+  const statesOn = (node: string) =>
+    Promise.all(
+      movable.map(async ({ volume, oldNode }) => {
+        const path = node === oldNode ? volume.spec.local?.path : undefined;
+        const request = { volumeName: volume.metadata.name, path };
+        return (await caller.call(node, inspectDirectory, request, { signal })).state;
+      }),
+    );
+  if (movable.length === 0 || (await statesOn(home)).some((state) => state !== "missing")) return undefined;
+  const hasSurvived = movable.some(({ oldNode }) => oldNode === home);
+  const absent: string[] = [];
+  for (const node of (await client.list(nodeKind)).items) {
+    const { name } = node.metadata;
+    if (name === home) continue;
+    if (!isReady(node)) absent.push(name);
+    else if ((await statesOn(name)).includes("data")) return name;
+  }
+  for (const node of hasSurvived ? absent : [])
+    if ((await statesOn(await context.readyNode(node))).includes("data")) return node;
+  return undefined;
+}

@@ -1,0 +1,238 @@
+/** The volumes of a namespace that is being restored: reserves the surviving ones, and reports on the others. */
+
+import type { Client } from "../../../client/client.ts";
+import { sleep } from "../../../env/clock.ts";
+import { namespaceKind } from "../../../kinds/core/namespace.ts";
+import { nodeKind } from "../../../kinds/core/node.ts";
+import { persistentVolumeKind } from "../../../kinds/core/persistent_volume.ts";
+import { persistentVolumeClaimKind } from "../../../kinds/core/persistent_volume_claim.ts";
+import { editable } from "../../../kinds/kind.ts";
+import { StatusError } from "../../../kinds/meta/status_error.ts";
+import { volumeAnnotations } from "../../../kinds/storage/volume_annotations.ts";
+import { isRecord } from "../../../lib/record.ts";
+import type { AnyRecord } from "../../backup/restored_objects.ts";
+import { imageVolumeOf } from "../../wherry_api/storage/image_volumes.ts";
+import type { RestoreContext } from "./context.ts";
+import { find } from "./restore_volume.ts";
+import { type Claim, type ClaimPlan, locationOf, planRestoredClaim, type Volume } from "./restored_claims.ts";
+
+const bindTimeoutMs = 30_000;
+const pollMs = 250;
+
+export interface BackedUpStorage {
+  /** Undefined if the namespace is restored under a new name, which must not take over the original's storage. */
+  readonly clusterUid: string | undefined;
+  readonly claims: readonly Claim[];
+  readonly volumes: readonly Volume[];
+}
+
+export async function readVolumeState(client: Client, namespace: string, { clusterUid, volumes }: BackedUpStorage) {
+  const [present, existing, nodes, system] = await Promise.all([
+    client.listAll(persistentVolumeKind).catch(ifForbidden),
+    client.listAll(persistentVolumeClaimKind, { namespace }),
+    client.listAll(nodeKind).catch(ifForbidden),
+    client.get(namespaceKind, { name: "kube-system" }).catch(ifForbidden),
+  ]);
+  const state = {
+    backedUp: volumes,
+    present: present?.items,
+    nodes: nodes?.items.map(({ metadata }) => metadata.name) ?? [],
+    isSameCluster: clusterUid !== undefined && system?.metadata.uid === clusterUid,
+  };
+  return { state, existing: existing.items };
+}
+
+/** An empty volume must not pass for the restored one, so the claim waits unless the user allows it. */
+function withoutEmptyVolume(claim: Claim, plan: ClaimPlan): ClaimPlan {
+  const { volumeName } = claim.spec;
+  if (plan.action !== "provision" || !volumeName) return plan;
+  return {
+    action: "hold",
+    volumeName,
+    why: `${plan.why}, and NO DATA for it was restored from the backup. If it was deleted recently, "wherry undelete pvc ${claim.metadata.name} --replace" brings its data back`,
+  };
+}
+
+export class VolumeRestore {
+  readonly #context: RestoreContext;
+  readonly #namespace: string;
+  /** By claim name. Claims that are left as they are have no plan. */
+  readonly #plans = new Map<string, ClaimPlan>();
+  #present: readonly Volume[] = [];
+
+  constructor(context: RestoreContext, namespace: string) {
+    this.#context = context;
+    this.#namespace = namespace;
+  }
+
+  /**
+   * Reserves every surviving volume before any claim is created, so that no other claim can take one. A reservation
+   * names the claim but no UID, so an interrupted restore can be repeated.
+   */
+  async reserve(storage: BackedUpStorage, allowEmpty: boolean): Promise<void> {
+    const { claims } = storage;
+    if (claims.length === 0) return;
+    const { client, formatError } = this.#context;
+    const { state, existing } = await readVolumeState(client, this.#namespace, storage);
+    this.#present = state.present ?? [];
+    for (const claim of claims) {
+      const { name } = claim.metadata;
+      const planned = planRestoredClaim(claim, state);
+      const plan = allowEmpty ? planned : withoutEmptyVolume(claim, planned);
+      const current = existing.find(({ metadata }) => metadata.name === name);
+      if (current !== undefined && !isWaitingFor(current, plan)) continue;
+      this.#plans.set(name, plan);
+      if (plan.action !== "rebind" && plan.action !== "recreate") continue;
+      const volumeName = plan.volume.metadata.name;
+      try {
+        await (plan.action === "rebind" ? this.#reserve(plan.volume, name) : this.#recreate(plan.volume, name));
+      } catch (error) {
+        const why = `its volume ${volumeName} could not be reserved (${formatError(error)})`;
+        this.#plans.set(name, { action: "hold", volumeName, why });
+      }
+    }
+  }
+
+  #claimRef(name: string) {
+    return { apiVersion: "v1", kind: "PersistentVolumeClaim", namespace: this.#namespace, name };
+  }
+
+  /** The volume is retained until it is bound: while it still counts as Released, its provisioner would delete it. */
+  async #reserve({ metadata: { name, uid }, spec }: Volume, claim: string): Promise<void> {
+    const { claimRef } = spec;
+    await this.#context.client.patch(persistentVolumeKind, { name }, "application/json-patch+json", [
+      { op: "test", path: "/metadata/uid", value: uid },
+      { op: "test", path: "/spec/claimRef", value: claimRef ?? null },
+      { op: "add", path: "/spec/claimRef", value: this.#claimRef(claim) },
+      { op: "add", path: "/spec/persistentVolumeReclaimPolicy", value: "Retain" },
+    ]);
+  }
+
+  async #recreate(volume: Volume, claim: string): Promise<void> {
+    const { metadata: old, spec } = editable(volume);
+    const { name, labels, annotations, finalizers } = old;
+    const metadata = { name, labels, annotations, finalizers };
+    const claimRef = this.#claimRef(claim);
+    await this.#context.client.create(persistentVolumeKind, { metadata, spec: { ...spec, claimRef } });
+  }
+
+  /** The claim to create, given its restorable form and the original. Undefined: its owner creates it. */
+  claimToCreate(restorable: AnyRecord, original: Claim): AnyRecord | undefined {
+    const plan = this.#plans.get(original.metadata.name) ?? { action: "keep" };
+    const isOwned =
+      original.metadata.ownerReferences?.some(({ controller }) => controller === true) ||
+      imageVolumeOf(original) !== undefined;
+    if (isOwned && (plan.action === "provision" || plan.action === "keep")) return undefined;
+    if (plan.action === "provision") return restorable;
+    const volumeName =
+      plan.action === "keep"
+        ? original.spec.volumeName
+        : plan.action === "hold"
+          ? plan.volumeName
+          : plan.volume.metadata.name;
+    const { boundByController, bindCompleted } = volumeAnnotations;
+    const metadata = isRecord(restorable.metadata) ? restorable.metadata : {};
+    const annotations = {
+      ...(isRecord(metadata.annotations) ? metadata.annotations : {}),
+      // A later restore needs to know whether the claim's author chose the volume.
+      ...(volumeName && (!original.spec.volumeName || original.metadata.annotations?.[boundByController])
+        ? { [boundByController]: "yes" }
+        : {}),
+      // A Lost claim binds to nothing until its volumeName is set.
+      ...(plan.action === "hold" && volumeName === undefined ? { [bindCompleted]: "yes" } : {}),
+    };
+    const spec = { ...(isRecord(restorable.spec) ? restorable.spec : {}), volumeName };
+    return { ...restorable, metadata: { ...metadata, annotations }, spec };
+  }
+
+  /** Reports what became of each claim. Returns false if a claim was left without a volume. */
+  async finish(): Promise<boolean> {
+    const { warn } = this.#context;
+    const reserved = new Set<string>();
+    let isComplete = true;
+    for (const [name, plan] of this.#plans) {
+      const claim = `persistentvolumeclaims/${name}`;
+      if (plan.action === "provision")
+        await warn(
+          `${claim} gets a new volume, which is empty: ${plan.why}. No data for it was restored from the backup`,
+        );
+      if (plan.action === "hold") {
+        isComplete = false;
+        const target = `pvc ${name} -n ${this.#namespace}`;
+        const next =
+          plan.volumeName === undefined
+            ? `Choose one with: wherry patch ${target} -p '{"spec":{"volumeName":"NAME"}}'`
+            : `It waits for ${plan.volumeName}: provide or free that volume and restore again`;
+        await warn(
+          `error: ${claim} has no volume: ${plan.why}. ${next}. To start empty instead, delete the claim, and apply its manifest or restore again with --allow-empty`,
+        );
+      }
+      if (plan.action !== "rebind" && plan.action !== "recreate") continue;
+      const { volume } = plan;
+      reserved.add(volume.metadata.name);
+      if (!(await this.#awaitBinding(volume, claim))) isComplete = false;
+      else if (plan.action === "rebind")
+        await warn(`${claim} is bound to its volume ${volume.metadata.name} again, with the data that it has now`);
+      else
+        await warn(
+          `${claim} is bound to its volume ${volume.metadata.name}, which was re-created from the backup: check that the data is still in ${locationOf(volume)}`,
+        );
+    }
+    for (const volume of this.#present) {
+      const { metadata, spec, status } = volume;
+      const isLeft = status.phase === "Released" || status.phase === "Failed";
+      if (
+        isLeft &&
+        spec.claimRef?.namespace === this.#namespace &&
+        !reserved.has(metadata.name) &&
+        !metadata.deletionTimestamp
+      )
+        await warn(
+          `warning: the released volume ${metadata.name} (${locationOf(volume)}) holds data of an earlier claim ${spec.claimRef.name}, and was not rebound. If the backup has this claim, delete the current one and restore again`,
+        );
+    }
+    return isComplete;
+  }
+
+  /** Puts the reclaim policy back once the volume is bound. */
+  async #awaitBinding({ metadata: { name }, spec }: Volume, claim: string): Promise<boolean> {
+    const { client, warn } = this.#context;
+    const isBound = await this.#becomesBound(name);
+    const { persistentVolumeReclaimPolicy } = spec;
+    if (!isBound)
+      await warn(
+        `error: ${claim} is not bound to ${name} yet. The volume is reserved for it, with the reclaim policy Retain: wherry describe pv ${name}`,
+      );
+    else if (persistentVolumeReclaimPolicy !== "Retain")
+      await client.patch(persistentVolumeKind, { name }, "application/merge-patch+json", {
+        spec: { persistentVolumeReclaimPolicy },
+      });
+    return isBound;
+  }
+
+  /** The request is retried if the server restarts meanwhile. */
+  async #becomesBound(name: string): Promise<boolean> {
+    const { client, clock } = this.#context;
+    for (const endMs = clock.monotonicMs() + bindTimeoutMs; clock.monotonicMs() < endMs; await sleep(clock, pollMs))
+      try {
+        const volume = await find(client, persistentVolumeKind, { name });
+        if (volume === undefined) return false;
+        if (volume.status.phase === "Bound" && !volume.metadata.deletionTimestamp) return true;
+      } catch (error) {
+        if (error instanceof StatusError && error.code < 500) throw error;
+      }
+    return false;
+  }
+}
+
+/** Whether an existing claim names the plan's volume but could not bind to it, as after an incomplete restore. */
+function isWaitingFor({ metadata, spec, status }: Claim, plan: ClaimPlan): boolean {
+  if (status.phase === "Bound" || metadata.deletionTimestamp !== undefined) return false;
+  if (plan.action === "hold") return spec.volumeName === plan.volumeName;
+  return "volume" in plan && spec.volumeName === plan.volume.metadata.name;
+}
+
+function ifForbidden(error: unknown): undefined {
+  if (error instanceof StatusError && error.code === 403) return undefined;
+  throw error;
+}

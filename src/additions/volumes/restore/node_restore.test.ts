@@ -1,0 +1,247 @@
+/** Tests the node's side of a restore on real files: with restic, and with a plain copy where many runs are needed. */
+import { afterAll, describe, expect, setDefaultTimeout, test } from "bun:test";
+import * as fs from "node:fs";
+import { tmpdir } from "node:os";
+import { dirname, join } from "node:path";
+import { silentLog } from "../../../api/registry/cluster.test_support.ts";
+import { realClock } from "../../../env/real/clock.ts";
+import { realRandom } from "../../../env/real/random.ts";
+import { realRestic } from "../backup/real/restic.ts";
+import { repositoryLocation } from "../backup/repository.ts";
+import type { Restic, ResticRepository, Snapshot } from "../backup/restic.ts";
+import type { Pool } from "../pool/pool.ts";
+import type { TrashEntry } from "../trash/trash.ts";
+import { NodeRestore, type NodeRestoreOptions } from "./node_restore.ts";
+import { type StageRequest, stageData } from "./operations.ts";
+import type { Volume } from "./placement.ts";
+import { realRestoreFiles } from "./real/files.ts";
+
+setDefaultTimeout(120_000);
+
+const top = fs.mkdtempSync(join(tmpdir(), "wherry-restore-"));
+afterAll(() => fs.rmSync(top, { recursive: true, force: true }));
+
+type Tree = Readonly<Record<string, string>>;
+const saved: Tree = { "orders/1": "saved 1", "orders/[2]*": "saved 2", "logo/big/a.png": "saved logo" };
+const live: Tree = { "orders/1": "live 1", "orders/3": "live 3", note: "live note" };
+const volume = { metadata: { name: "pv" }, spec: { claimRef: { name: "data" } } } as Volume;
+
+function write(root: string, tree: Tree): string {
+  for (const [path, text] of Object.entries(tree)) {
+    fs.mkdirSync(dirname(join(root, path)), { recursive: true });
+    fs.writeFileSync(join(root, path), text);
+  }
+  return root;
+}
+
+function read(root: string, prefix = ""): Tree {
+  if (!fs.existsSync(root)) return {};
+  const entries = fs.readdirSync(root, { withFileTypes: true }).flatMap((entry) => {
+    const [path, name] = [join(root, entry.name), prefix + entry.name];
+    if (entry.isDirectory()) return Object.entries(read(path, `${name}/`));
+    return [[name, entry.isFile() ? fs.readFileSync(path, "utf8") : "a link"]];
+  });
+  return Object.fromEntries(entries);
+}
+
+const source = write(join(top, "source/data"), saved);
+fs.chmodSync(source, 0o2750);
+fs.chmodSync(join(source, "logo"), 0o710);
+
+const copyingRepository: Partial<ResticRepository> = {
+  sizeBytes: async () => 100,
+  ls: async (_snapshot, path) => [{ path, type: "file", bytes: 100 }],
+  restore: async (_snapshot, target) => void write(join(target, "data"), saved),
+};
+const copying: Restic = { version: async () => "0.14.0", open: () => copyingRepository as ResticRepository };
+
+function host(changes: Partial<NodeRestoreOptions> = {}) {
+  const root = fs.mkdtempSync(join(top, "host-"));
+  const directory = write(join(root, "storage/pv"), live);
+  const trashed: Tree[] = [];
+  const claims: (string | undefined)[] = [];
+  const options: NodeRestoreOptions = {
+    ...{ nodeName: "n1", clock: realClock, random: realRandom, log: silentLog, restic: copying },
+    // Syncing the file system of a busy test machine takes seconds.
+    files: { ...realRestoreFiles, sync: async () => {} },
+    directories: { limit: async () => false },
+    pool: {} as Pool,
+    isInUse: async () => false,
+    trash: {
+      async put({ path, volume }) {
+        if (!fs.existsSync(path)) return undefined;
+        if (Object.keys(read(path)).length > 0) trashed.push(read(path));
+        claims.push(volume?.spec.claimRef?.name);
+        fs.rmSync(path, { recursive: true });
+        return { path: "in the trash" } as TrashEntry;
+      },
+    },
+    ...changes,
+  };
+  const target = { volume: "pv", directory };
+  const defaults = { repository: { to: "/", password: "p" }, snapshot: { id: "a", time: "", tags: [], root: "data" } };
+  const stage = (node: NodeRestore, request: Partial<StageRequest> = {}) =>
+    node.stage({ ...defaults, target, ...request }, { signal: new AbortController().signal, report() {} });
+  const restore = async (request: Partial<StageRequest> = {}, node = new NodeRestore(options)) => {
+    const { stageId } = await stage(node, request);
+    return node.commit({ target, stageId, path: request.path, volume });
+  };
+  const isUntouched = () => expect([read(directory), fs.readdirSync(dirname(directory))]).toEqual([live, ["pv"]]);
+  return { root, directory, trashed, claims, options, target, stage, restore, isUntouched };
+}
+
+test.each([
+  ["a volume", undefined, saved, live],
+  [
+    "a path",
+    "orders",
+    { "orders/1": "saved 1", "orders/[2]*": "saved 2", note: "live note" },
+    { "orders/1": "live 1", "orders/3": "live 3" },
+  ],
+])("a crash at any step of restoring %s loses nothing, and a second run finishes", async (_, path, after, replaced) => {
+  for (let steps = 0, hasCrashed = true; hasCrashed; steps++) {
+    const { directory, trashed, options, restore } = host();
+    let left = steps;
+    hasCrashed = false;
+    const crashing = <T extends object>(effects: T) =>
+      new Proxy(effects, {
+        get:
+          (real, name) =>
+          async (...args: unknown[]) => {
+            hasCrashed ||= left-- === 0;
+            if (hasCrashed) throw new Error("power cut");
+            return Reflect.apply(Reflect.get(real, name) as () => unknown, real, args);
+          },
+      });
+    const node = new NodeRestore({ ...options, files: crashing(options.files), trash: crashing(options.trash) });
+    await restore({ path }, node).catch((error: Error) => expect(error.message).toBe("power cut"));
+    if (path === undefined) expect<Tree[]>([live, {}, saved]).toContainEqual(read(directory));
+    if (hasCrashed) await restore({ path });
+    expect([read(directory), trashed[0], fs.readdirSync(dirname(directory))]).toEqual([after, replaced, ["pv"]]);
+  }
+});
+
+test("excluded files stay, also if the restore crashes at any step", async () => {
+  const excludes = ["/videos", "*.log"];
+  const kept = { "videos/a": "film", "orders/x.log": "log", "new/deep/y.log": "log" };
+  for (let steps = 0, hasCrashed = true; hasCrashed; steps++) {
+    const { directory, trashed, options, restore } = host();
+    write(directory, kept);
+    let left = steps;
+    const crash = async () => {
+      if (left-- <= 0) throw new Error("power cut");
+    };
+    const { files, trash } = options;
+    const node = new NodeRestore({
+      ...options,
+      files: { ...files, rename: (from, to) => crash().then(() => files.rename(from, to)) },
+      trash: { put: (item) => crash().then(() => trash.put(item)) },
+    });
+    hasCrashed = await restore({ excludes }, node).then(
+      () => false,
+      () => true,
+    );
+    if (hasCrashed) await restore({ excludes });
+    expect([read(directory), trashed[0]]).toEqual([
+      { ...saved, ...kept },
+      { ...live, ...kept },
+    ]);
+    expect(fs.readdirSync(dirname(directory))).toEqual(["pv"]);
+  }
+  const { directory, restore } = host();
+  write(directory, kept);
+  await restore({ excludes, path: "orders" });
+  expect(read(directory)).toEqual({ "orders/1": "saved 1", "orders/[2]*": "saved 2", note: "live note", ...kept });
+  // The backup has a file where the volume has a directory with excluded files.
+  fs.rmSync(join(directory, "orders/1"));
+  write(directory, { "orders/1/z.log": "log" });
+  await expect(restore({ excludes })).rejects.toThrow("is not a directory in the backup");
+});
+
+test("a path restore neither follows a link that a pod planted, nor deletes through one", async () => {
+  const { root, directory, claims, restore } = host();
+  const outside = write(join(root, "outside"), { "big/a.png": "secret", "1": "secret" });
+  for (const name of ["logo", ".wherry-restore"]) fs.symlinkSync(outside, join(directory, name));
+  await expect(restore({ path: "logo/big/a.png" })).rejects.toThrow("logo is a symbolic link");
+  await restore({ path: "logo" });
+  expect(read(directory)).toEqual({ ...live, "logo/big/a.png": "saved logo" });
+  expect(read(outside)).toEqual({ "big/a.png": "secret", "1": "secret" });
+  expect(claims).toEqual([undefined]);
+});
+
+test("a request for a path outside the volume is invalid", () => {
+  const request = {
+    repository: { to: "/", password: "p" },
+    snapshot: { id: "a", time: "", tags: [], root: "data" },
+    target: { volume: "pv", directory: "/storage/pv" },
+  };
+  const isValid = (path: string) => stageData.request.safeParse({ ...request, path }).success;
+  expect(["a/b", "../b", "a/../../b", "/etc", ""].map(isValid)).toEqual([true, false, false, false, false]);
+});
+
+test("too little space, a volume in use and a stage from before a restart leave the volume as it is", async () => {
+  const full = host({ files: { ...realRestoreFiles, freeBytes: async () => 1e6 } });
+  await expect(full.restore()).rejects.toThrow(/node n1 has 1.0 MB free in .*, and the restore needs 64 MB/);
+  full.isUntouched();
+
+  const { options, target, stage, isUntouched } = host({ isInUse: async () => true });
+  const node = new NodeRestore(options);
+  const { stageId } = await stage(node);
+  await expect(node.commit({ target, stageId, volume })).rejects.toThrow("is using volume pv");
+  await expect(new NodeRestore(options).commit({ target, stageId, volume })).rejects.toThrow("was restarted");
+  await node.discard(target, stageId);
+  isUntouched();
+});
+
+test("without restic, the error says how to install it", async () => {
+  const { restore, isUntouched } = host({ restic: realRestic({ program: join(top, "no-restic") }) });
+  await expect(restore()).rejects.toThrow("apt install restic");
+  isUntouched();
+});
+
+describe.skipIf(Bun.which("restic") === null)("from a repository (needs restic)", () => {
+  const restic = realRestic();
+  const repository = { to: join(top, "backups"), password: "a password" };
+  let prepared: Promise<Snapshot> | undefined;
+  const snapshotOfSource = () => {
+    prepared ??= (async () => {
+      const opened = restic.open(repository, new AbortController().signal);
+      await opened.init();
+      await opened.backUpDirectory(source, { tags: [] });
+      return (await opened.snapshots())[0] as Snapshot;
+    })();
+    return prepared;
+  };
+
+  test("a volume, and a file whose directories are gone, come back with their modes", async () => {
+    const snapshot = await snapshotOfSource();
+    const { directory, trashed, restore } = host({ restic });
+    const modeOf = (path: string) => fs.statSync(join(directory, path)).mode & 0o7777;
+    await restore({ repository, snapshot, path: "logo/big/a.png" });
+    expect([read(directory), modeOf("logo")]).toEqual([{ ...live, "logo/big/a.png": "saved logo" }, 0o710]);
+    expect(await restore({ repository, snapshot })).toEqual({ trashPath: "in the trash" });
+    expect([read(directory), modeOf(""), trashed.length]).toEqual([saved, 0o2750, 1]);
+  });
+
+  test("a wrong password, a missing snapshot and damaged data leave the volume as it is", async () => {
+    const snapshot = await snapshotOfSource();
+    const { root, restore, isUntouched } = host({ restic });
+    const copy = (password: string) => {
+      const other = { to: root, password };
+      fs.cpSync(repositoryLocation(repository), repositoryLocation(other), { recursive: true });
+      return other;
+    };
+    await expect(restore({ repository: copy("wrong"), snapshot })).rejects.toThrow("the password does not open");
+    await expect(restore({ repository, snapshot: { ...snapshot, id: "0".repeat(64) } })).rejects.toThrow("00000000");
+    const damaged = copy(repository.password);
+    const data = join(repositoryLocation(damaged), "data");
+    // The smallest pack has the files' contents, so the failure comes after restic has begun to write.
+    const [pack = ""] = Object.keys(read(data))
+      .map((name) => join(data, name))
+      .sort((a, b) => fs.statSync(a).size - fs.statSync(b).size);
+    fs.chmodSync(pack, 0o600);
+    fs.writeFileSync(pack, fs.readFileSync(pack).fill(7, 20, 30));
+    await expect(restore({ repository: damaged, snapshot })).rejects.toThrow("is damaged");
+    isUntouched();
+  });
+});

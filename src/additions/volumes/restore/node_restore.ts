@@ -1,0 +1,285 @@
+/** The node's side of a restore: writes a snapshot beside a volume, and then renames it into place. */
+
+import type { Clock } from "../../../env/clock.ts";
+import { describeError, type Log } from "../../../env/log.ts";
+import type { Random } from "../../../env/random.ts";
+import { StatusError } from "../../../kinds/meta/status_error.ts";
+import { formatBytes } from "../../../lib/byte_size.ts";
+import type { StorageDirectories } from "../../../node/local_path/storage_directories.ts";
+import type { OperationContext } from "../../rpc/operation.ts";
+import type { Restic, ResticRepository } from "../backup/restic.ts";
+import { parentOf } from "../paths.ts";
+import { type Pool, snapshotPrefixes } from "../pool/pool.ts";
+import type { Trash } from "../trash/trash.ts";
+import type { RestoreFiles } from "./files.ts";
+import { keepExcluded, planExcluded } from "./keep_excluded.ts";
+import type { CommitRequest, Committed, RestoreProgress, StageRequest, Target } from "./operations.ts";
+import { findInnerPath, replacePath } from "./replace_path.ts";
+import { checkFreeSpace, withProgress } from "./staging.ts";
+
+export interface NodeRestoreOptions {
+  readonly nodeName: string;
+  readonly restic: Restic;
+  readonly files: RestoreFiles;
+  readonly directories: Pick<StorageDirectories, "limit">;
+  readonly trash: Pick<Trash, "put">;
+  readonly pool: Pool;
+  readonly isInUse: (target: Target) => Promise<boolean>;
+  readonly clock: Clock;
+  readonly random: Random;
+  readonly log: Log;
+}
+
+/** A stage is known only in memory, so data that was staged before a crash is never committed. */
+interface Stage {
+  readonly id: string;
+  readonly target: Target;
+  /** Removed after the commit. For a volume in the pool, it is the subvolume that becomes the data. */
+  readonly directory: string;
+  /** The restored root directory of the volume. */
+  readonly root: string;
+  readonly excludes: readonly string[];
+}
+
+const rejection = (message: string) => new StatusError(409, "RestoreFailed", message);
+
+export class NodeRestore {
+  readonly #options: NodeRestoreOptions;
+  readonly #stages = new Map<string, Stage>();
+  readonly #busy = new Set<string>();
+
+  constructor(options: NodeRestoreOptions) {
+    this.#options = options;
+  }
+
+  async inspect(target: Target): Promise<{ contains: "nothing" | "copies" | "data"; epoch?: number | undefined }> {
+    const { volume, directory } = target;
+    if (directory !== undefined) {
+      // A disk that was just formatted is not the volume's data.
+      const entries = await this.#options.files.list(directory);
+      return { contains: entries.some((name) => name !== "lost+found") ? "data" : "nothing" };
+    }
+    const { pool } = this.#options;
+    const epoch = await pool.readEpoch(volume);
+    if (await pool.hasData(volume)) return { contains: "data", epoch };
+    return { contains: (await pool.snapshots(volume)).length > 0 ? "copies" : "nothing", epoch };
+  }
+
+  stage(request: StageRequest, context: OperationContext<RestoreProgress>) {
+    const { restic, files, directories, random } = this.#options;
+    const { snapshot, path, excludes = [] } = request;
+    return this.#alone(request.target.volume, async () => {
+      const target = await this.#resolve(request.target);
+      const repository = restic.open(request.repository, context.signal);
+      const bytes = await sizeOf(repository, request);
+      this.#stages.delete(target.volume);
+      try {
+        const directory = await this.#createStage(target, bytes);
+        const id = Buffer.from(random.bytes(8)).toString("hex");
+        // The name is random because, in the pool, the volume's own entries are moved up beside it.
+        const output = `${directory}/${id}`;
+        const root = `${output}/${snapshot.root}`;
+        await files.makeDirectory(root);
+        // Files belong to a project quota only if it was set before they were created.
+        if (target.directory !== undefined && target.limitBytes !== undefined && path === undefined)
+          await directories.limit(root, target.limitBytes);
+        await withProgress(this.#options, directory, bytes, context, (onProgress) =>
+          repository.restore(snapshot, output, { path, onProgress: ({ doneBytes }) => onProgress(doneBytes) }),
+        );
+        if ((await files.kindOf(root)) !== "directory") throw rejection(`snapshot ${snapshot.id} is not a directory`);
+        if (path !== undefined && (await findInnerPath(files, root, path)) !== path)
+          throw rejection(`the backup does not contain ${path}`);
+        // A conflict is found now, before another member of the group is committed.
+        if (excludes.length > 0)
+          await planExcluded(files, { live: this.#dataOf(target), staged: root, excludes, path });
+        await files.sync(directory);
+        this.#stages.set(target.volume, { id, target, directory, root, excludes });
+        return { stageId: id, bytes, keepsExcluded: true };
+      } catch (error) {
+        await this.#tryRemoveStage(target);
+        throw error;
+      }
+    });
+  }
+
+  commit(request: CommitRequest): Promise<Committed> {
+    const { volume } = request.target;
+    const { isInUse, nodeName, files } = this.#options;
+    return this.#alone(volume, async () => {
+      const stage = this.#stages.get(volume);
+      if (stage?.id !== request.stageId)
+        throw rejection(
+          `node ${nodeName} no longer has the restored data of volume ${volume}, because it was restarted or another restore began. Run the restore again`,
+        );
+      if (await isInUse(stage.target))
+        throw rejection(`a pod on node ${nodeName} is using volume ${volume}: stop it first`);
+      this.#stages.delete(volume);
+      const { directory } = stage.target;
+      try {
+        const wasSwapped = directory !== undefined && (await this.#finishSwap(volume, directory));
+        const { root: staged, excludes } = stage;
+        if (excludes.length > 0)
+          await keepExcluded(files, { live: this.#dataOf(stage.target), staged, excludes, path: request.path });
+        return await (directory === undefined
+          ? this.#commitToPool(stage, request)
+          : this.#commitToDirectory(stage, directory, request, wasSwapped));
+      } finally {
+        await this.#tryRemoveStage(stage.target);
+      }
+    });
+  }
+
+  discard({ volume }: Target, stageId: string): Promise<void> {
+    return this.#alone(volume, async () => {
+      const stage = this.#stages.get(volume);
+      if (stage?.id !== stageId) return;
+      this.#stages.delete(volume);
+      await this.#tryRemoveStage(stage.target);
+    });
+  }
+
+  async #commitToDirectory(
+    stage: Stage,
+    directory: string,
+    request: CommitRequest,
+    wasSwapped: boolean,
+  ): Promise<Committed> {
+    const { files, trash } = this.#options;
+    const { path, volume, backupTimeMs: timeMs, runId: group } = request;
+    const about = { reason: "restored", replacement: timeMs === undefined ? undefined : { timeMs } } as const;
+    // Under another name and without a claim, so that `wherry undelete` never takes one path for the entire volume.
+    const part = {
+      ...volume,
+      metadata: { ...volume.metadata, name: `${volume.metadata.name}-path` },
+      spec: { ...volume.spec, claimRef: { namespace: volume.spec.claimRef?.namespace } },
+    };
+    if (path === undefined) {
+      // The rename replaces an empty directory. In the trash, it could be undeleted in place of the data.
+      const isEmpty = (await files.list(directory)).length === 0;
+      // Data with excluded files must survive a crash between the two renames, and a stage does not.
+      const source = stage.excludes.length === 0 ? stage.root : incomingDirectory(stage.target.volume, directory);
+      if (source !== stage.root) await files.rename(stage.root, source);
+      // After an interrupted swap, the workload's own data is in the trash already.
+      const owner = wasSwapped ? { volume: part } : { volume, group };
+      const trashPath = isEmpty ? undefined : (await trash.put({ path: directory, ...about, ...owner }))?.path;
+      await files.rename(source, directory);
+      return { trashPath };
+    }
+    const keep = async (old: string) => (await trash.put({ path: old, ...about, volume: part }))?.path;
+    // This is outside the stage, so that cleaning up after a crash cannot delete what was replaced.
+    const aside = `${parentOf(directory)}/.replaced-${stage.target.volume}`;
+    await keep(aside);
+    await replacePath(files, { from: stage.root, to: directory, path, aside });
+    return { trashPath: await keep(aside) };
+  }
+
+  /** After a crash between the two renames, this brings the excluded files back to where they are looked for. */
+  async #finishSwap(volume: string, directory: string): Promise<boolean> {
+    const { files } = this.#options;
+    const incoming = incomingDirectory(volume, directory);
+    if ((await files.kindOf(incoming)) === undefined) return false;
+    const isMissing = (await files.list(directory)).length === 0;
+    await (isMissing ? files.rename(incoming, directory) : files.remove(incoming));
+    return isMissing;
+  }
+
+  #dataOf({ volume, directory }: Target): string {
+    return directory ?? this.#options.pool.dataPath(volume);
+  }
+
+  async #commitToPool(stage: Stage, { path, epoch, target, runId }: CommitRequest): Promise<Committed> {
+    const { files, clock, pool } = this.#options;
+    const { volume, limitBytes } = target;
+    if (limitBytes === undefined) throw rejection(`volume ${volume} has no capacity`);
+    const time = new Date(clock.now()).toISOString().replace(/\D/g, "").slice(0, 14);
+    // The members of a group share the name, so that a rollback finds them all. A repeated commit needs another one.
+    const shared = `${snapshotPrefixes.kept}restore-${runId}`;
+    const isFree = runId !== undefined && !(await pool.snapshots(volume)).some(({ name }) => name === shared);
+    const keepAs = isFree ? shared : `${snapshotPrefixes.kept}restore-${time}-${stage.id.slice(0, 4)}`;
+    const hadData = await pool.hasData(volume);
+    if (path === undefined) {
+      await files.moveContents(stage.root, stage.directory);
+      await pool.commitStage(volume, { keepAs, limitBytes });
+    } else {
+      const [nested] = await pool.nestedSubvolumes(volume);
+      if (nested !== undefined)
+        throw rejection(
+          `volume ${volume} contains the btrfs subvolume ${nested}, whose files a snapshot would not keep`,
+        );
+      await pool.snapshot(volume, keepAs);
+      await replacePath(files, { from: stage.root, to: pool.dataPath(volume), path });
+    }
+    if (epoch !== undefined) await pool.writeEpoch(volume, epoch);
+    return hadData ? { keptSnapshot: keepAs } : {};
+  }
+
+  /** An administrator may have replaced a volume's directory with a link to another disk. */
+  async #resolve(target: Target): Promise<Target> {
+    const { directory } = target;
+    return directory === undefined ? target : { ...target, directory: await this.#options.files.resolve(directory) };
+  }
+
+  /** Checks the free space, and returns an empty directory on the target's file system. */
+  async #createStage(target: Target, bytes: number): Promise<string> {
+    const { files, nodeName } = this.#options;
+    const { volume, directory, limitBytes = Number.POSITIVE_INFINITY } = target;
+    if (directory === undefined) {
+      if (bytes > limitBytes)
+        throw rejection(
+          `the backup has ${formatBytes(bytes)}, but volume ${volume} is limited to ${formatBytes(limitBytes)}. Enlarge its claim first`,
+        );
+      return this.#options.pool.stage(volume, bytes);
+    }
+    if (await files.isMountPoint(directory))
+      throw rejection(
+        `${directory} on node ${nodeName} is a mount point, so it cannot be replaced in one step. Restore with --new-name, and copy the files`,
+      );
+    const stage = stageDirectory(volume, directory);
+    await files.remove(stage);
+    await checkFreeSpace(files, nodeName, parentOf(directory), bytes);
+    await files.makeDirectory(stage);
+    return stage;
+  }
+
+  /** If this fails, the next restore of the volume removes the stage. */
+  async #tryRemoveStage({ volume, directory }: Target): Promise<void> {
+    const { files, pool, log } = this.#options;
+    try {
+      await (directory === undefined ? pool.discardStage(volume) : files.remove(stageDirectory(volume, directory)));
+    } catch (error) {
+      log.warn("cannot remove the temporary files of a restore", { volume, error: describeError(error) });
+    }
+  }
+
+  async #alone<T>(volume: string, work: () => Promise<T>): Promise<T> {
+    if (this.#busy.has(volume))
+      throw rejection(`another restore of volume ${volume} is running: wait until it finishes`);
+    this.#busy.add(volume);
+    try {
+      return await work();
+    } finally {
+      this.#busy.delete(volume);
+    }
+  }
+}
+
+const incomingDirectory = (volume: string, directory: string) => `${parentOf(directory)}/.incoming-${volume}`;
+const stageDirectory = (volume: string, directory: string) => `${parentOf(directory)}/.restore-${volume}`;
+
+/** More directories than this are not listed one by one; the size of the snapshot is used as an upper bound. */
+const maxListedDirectories = 20;
+
+async function sizeOf(repository: ResticRepository, { snapshot, path }: StageRequest): Promise<number> {
+  if (path === undefined) return repository.sizeBytes(snapshot);
+  const directories = [path];
+  let bytes = 0;
+  for (const directory of directories) {
+    for (const entry of await repository.ls(snapshot, directory)) {
+      if (entry.type !== "dir") bytes += entry.bytes;
+      else if (entry.path !== directory) directories.push(entry.path);
+    }
+    if (directories.length > maxListedDirectories) return repository.sizeBytes(snapshot);
+  }
+  // The sizes in a listing include the holes of sparse files.
+  return Math.min(bytes, await repository.sizeBytes(snapshot));
+}

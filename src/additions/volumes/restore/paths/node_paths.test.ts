@@ -1,0 +1,186 @@
+/** Tests the node's side of a path restore on real directories. */
+import { afterEach, beforeEach, expect, test } from "bun:test";
+import {
+  mkdirSync,
+  mkdtempSync,
+  readdirSync,
+  readFileSync,
+  rmSync,
+  statSync,
+  symlinkSync,
+  writeFileSync,
+} from "node:fs";
+import { tmpdir } from "node:os";
+import { dirname } from "node:path";
+import { realClock } from "../../../../env/real/clock.ts";
+import { SeededRandom } from "../../../../sim/random.ts";
+import type { Restic, ResticRepository } from "../../backup/restic.ts";
+import type { TrashEntry } from "../../trash/trash.ts";
+import type { RestoreFiles } from "../files.ts";
+import { realRestoreFiles } from "../real/files.ts";
+import { findKept } from "./kept.ts";
+import { NodePaths, type NodePathsOptions } from "./node_paths.ts";
+import type { PathScope } from "./operations.ts";
+
+let top = "";
+beforeEach(() => {
+  top = mkdtempSync(`${tmpdir()}/wherry-paths-`);
+});
+afterEach(() => rmSync(top, { recursive: true, force: true }));
+
+type Tree = Record<string, string>;
+
+/** The key "" makes `root` a file. */
+function write(root: string, tree: Tree): void {
+  for (const [name, text] of Object.entries(tree)) {
+    const path = name === "" ? root : `${root}/${name}`;
+    mkdirSync(dirname(path), { recursive: true });
+    writeFileSync(path, text);
+  }
+}
+
+function read(root: string): Tree {
+  if (statSync(root).isFile()) return { "": readFileSync(root, "utf8") };
+  const names = readdirSync(root, { recursive: true, encoding: "utf8" }).filter(
+    (name) => !name.includes(".wherry-restore") && statSync(`${root}/${name}`).isFile(),
+  );
+  return Object.fromEntries(names.map((name) => [name, readFileSync(`${root}/${name}`, "utf8")]));
+}
+
+function nodeWith(saved: Tree, changes: Partial<RestoreFiles> = {}, options: Partial<NodePathsOptions> = {}) {
+  const repository: Partial<ResticRepository> = {
+    sizeBytes: async () => 1,
+    restore: async ({ root }, target) => write(`${target}/${root}`, saved),
+  };
+  const trashed: TrashEntry[] = [];
+  const log = { debug() {}, info() {}, warn() {}, error() {}, with: () => log };
+  const node = new NodePaths({
+    nodeName: "n1",
+    restic: { open: () => repository } as unknown as Restic,
+    files: { ...realRestoreFiles, sync: async () => undefined, ...changes },
+    trash: {
+      list: async () => trashed,
+      async put({ path, baseDirectory }) {
+        if ((await realRestoreFiles.kindOf(path)) === undefined) return undefined;
+        const id = String(trashed.length);
+        const entry = { id, path: mkdtempSync(`${baseDirectory}/trash-`).concat("/data") } as TrashEntry;
+        await realRestoreFiles.rename(path, entry.path);
+        trashed.push(entry);
+        return entry;
+      },
+    },
+    ownDirectories: async () => [`${top}/wherry`],
+    findUse: async () => ({ podUids: [] }),
+    isHeld: async () => true,
+    ...{ clock: realClock, random: new SeededRandom(1), log, ...options },
+  });
+  const snapshot = { id: "a", time: "", tags: [], root: "saved" };
+  const restore = async (scope: PathScope, trashId?: string) => {
+    const source = trashId ? { trashId } : { repository: { to: `${top}/data/backups`, password: "" }, snapshot };
+    const { stageId } = await node.stage({ ...scope, source }, { signal: new AbortController().signal, report() {} });
+    return (await node.commit({ path: scope.path, stageId, itemId: "id", namespace: "shop" })).map(read);
+  };
+  return { node, restore };
+}
+
+test("a directory or a file is replaced, kept in the trash, and swapped back", async () => {
+  for (const name of ["", "sub/file"]) {
+    const path = `${top}/data${name.length}`;
+    write(path, { [name]: "new" });
+    const { restore } = nodeWith({ [name]: "saved" });
+    expect(await restore({ path })).toEqual([{ [name]: "new" }]);
+    expect(read(path)).toEqual({ [name]: "saved" });
+    expect(await restore({ path }, "0")).toEqual([{ [name]: "saved" }]);
+    expect(read(path)).toEqual({ [name]: "new" });
+  }
+});
+
+test("a path whose parents are missing is created, and nothing else is left", async () => {
+  const { node, restore } = nodeWith({ file: "saved" });
+  const path = `${top}/shop/db/data`;
+  expect(await node.inspect({ path })).toEqual({ contains: "nothing", exists: false });
+  expect(await restore({ path })).toEqual([]);
+  expect(read(path)).toEqual({ file: "saved" });
+  expect(readdirSync(top)).toEqual(["shop"]);
+});
+
+test("excluded files, other bind mounts, mount points and the backups' destination stay", async () => {
+  const path = `${top}/data`;
+  const staying = { "videos/a": "1", "app/x.log": "2", "app/inner/b": "3", "disk/c": "4", "backups/d": "5" };
+  write(path, staying);
+  const scope = { path, excludes: ["/videos", "*.log"], keep: [`${path}/app/inner`] };
+  const saved = { "app/code": "saved", "app/inner/b": "saved", "disk/c": "saved" };
+  const { node, restore } = nodeWith(saved, { mountsBelow: async () => [`${path}/disk`] });
+  expect((await node.inspect({ ...scope, keep: [...scope.keep, `${path}/backups`] })).contains).toBe("nothing");
+  write(path, { "app/code": "new", extra: "new" });
+  expect(await restore(scope)).toEqual([{ "app/code": "new", extra: "new" }]);
+  expect(read(path)).toEqual({ ...staying, "app/code": "saved" });
+});
+
+test("a mount point keeps its directory, also with names that are not UTF-8 and after an interruption", async () => {
+  const path = `${top}/data`;
+  write(path, { a: "new", b: "new" });
+  const { ino } = statSync(path);
+  const isMountPoint = async (each: string) => each === path;
+  const failing = nodeWith(
+    { a: "saved" },
+    {
+      isMountPoint,
+      async renameEntries(from, to) {
+        await realRestoreFiles.renameEntries(from, to, ["a"]);
+        throw new Error("power cut");
+      },
+    },
+  );
+  await expect(failing.restore({ path })).rejects.toThrow("power cut");
+  mkdirSync(Buffer.concat([Buffer.from(`${path}/caf`), Buffer.of(0xe9)]));
+  const trashed: string[][] = [];
+  const { restore } = nodeWith(
+    { a: "saved" },
+    { isMountPoint },
+    {
+      trash: {
+        list: async () => [],
+        async put({ path: old }) {
+          trashed.push([...(await realRestoreFiles.list(old))].sort());
+          await realRestoreFiles.remove(old);
+          return undefined;
+        },
+      },
+    },
+  );
+  await restore({ path });
+  expect(trashed).toEqual([["a"], ["b", "caf\udce9"]]);
+  expect([read(path), statSync(path).ino]).toEqual([{ a: "saved" }, ino]);
+});
+
+test("Wherry's own directory and system paths are refused, also behind a link", async () => {
+  symlinkSync(`${top}/wherry/store`, `${top}/link`);
+  const resolve = async (path: string) => (path === `${top}/system` ? "/usr/bin" : realRestoreFiles.resolve(path));
+  const { node } = nodeWith({}, { resolve });
+  await expect(node.inspect({ path: `${top}/link/sub` })).rejects.toThrow("belongs to Wherry or Docker");
+  await expect(node.inspect({ path: `${top}/system` })).rejects.toThrow("part of the host's system");
+});
+
+test("nothing is committed without a hold, or while a container runs", async () => {
+  const path = `${top}/data`;
+  write(path, { file: "new" });
+  await expect(nodeWith({ file: "saved" }, {}, { isHeld: async () => false }).restore({ path })).rejects.toThrow(
+    "no hold",
+  );
+  const findUse = async () => ({ podUids: [], running: "shop/db" });
+  await expect(nodeWith({ file: "saved" }, {}, { findUse }).restore({ path })).rejects.toThrow("shop/db");
+  expect(read(path)).toEqual({ file: "new" });
+});
+
+test.each([
+  ["cache", ["a/cache", "cache"]],
+  ["/cache", ["cache"]],
+  ["a/*.tmp", ["a/x.tmp"]],
+  ["/a/**/y.[s-u]mp", ["a/b/y.tmp"]],
+  ["/\\[1]", ["[1]"]],
+  ["?.tmp", ["a/b/y.tmp", "a/x.tmp"]],
+])("the pattern %s keeps %j", async (pattern, kept) => {
+  write(top, { "cache/f": "", "a/cache/f": "", "a/x.tmp": "", "a/b/y.tmp": "", "[1]": "" });
+  expect((await findKept(realRestoreFiles, top, [pattern])).sort()).toEqual(kept);
+});

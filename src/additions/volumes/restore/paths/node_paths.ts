@@ -1,0 +1,286 @@
+/** The node's side of the restore of a bind mount or host path. See DESIGN.md. */
+
+import type { Clock } from "../../../../env/clock.ts";
+import { describeError, type Log } from "../../../../env/log.ts";
+import type { Random } from "../../../../env/random.ts";
+import { StatusError } from "../../../../kinds/meta/status_error.ts";
+import type { OperationContext, OperationHandlers } from "../../../rpc/operation.ts";
+import { exactPattern, isSystemPath, isWithin } from "../../../wherry_api/storage/host_paths.ts";
+import type { Restic } from "../../backup/restic.ts";
+import { parentOf } from "../../paths.ts";
+import type { Trash } from "../../trash/trash.ts";
+import type { RestoreFiles } from "../files.ts";
+import type { RestoreProgress } from "../operations.ts";
+import { unsafePathReason } from "../replace_path.ts";
+import { checkFreeSpace, withProgress } from "../staging.ts";
+import { findKept } from "./kept.ts";
+import {
+  type CommitPath,
+  commitHostPath,
+  discardHostPath,
+  hostPathUse,
+  inspectHostPath,
+  type PathScope,
+  type PathSource,
+  type PathState,
+  type StagePath,
+  stageHostPath,
+} from "./operations.ts";
+import { pathDigest } from "./path_hold.ts";
+import { moveIn, moveOut, planSwap } from "./swap.ts";
+
+export interface NodePathsOptions {
+  readonly nodeName: string;
+  readonly restic: Restic;
+  readonly files: RestoreFiles;
+  readonly trash: Pick<Trash, "put" | "list">;
+  /** Wherry's and Docker's own directories. A restore writes nothing inside them. */
+  readonly ownDirectories: () => Promise<readonly string[]>;
+  readonly findUse: (path: string) => Promise<{ podUids: string[]; running?: string | undefined }>;
+  readonly isHeld: (path: string) => Promise<boolean>;
+  readonly clock: Clock;
+  readonly random: Random;
+  readonly log: Log;
+}
+
+/** A stage is known only in memory, so data that was staged before a crash is never committed. */
+interface Stage {
+  readonly id: string;
+  readonly scope: PathScope;
+  /** The path with its symbolic links resolved. */
+  readonly target: string;
+  readonly work: string;
+  /** The restored directory or file. */
+  readonly root: string;
+}
+
+/** Contains the stage and the trash. Backups exclude this name. */
+const workName = ".wherry-restore";
+/** A new file system or a new clone of a project has these. They are not a workload's data. */
+export const placeholders = ["lost+found", ".gitkeep", ".keep", ".gitignore"];
+
+const nameOf = (path: string) => path.slice(path.lastIndexOf("/") + 1);
+const stageIn = (work: string, target: string) => `${work}/stage-${pathDigest(target)}`;
+/** The path and the directories above it, nearest first. The last one is "", the root. */
+const ancestry = (path: string): string[] => (path === "" ? [""] : [path, ...ancestry(parentOf(path))]);
+const unchanged = (message: string, code = 409) => new StatusError(code, unsafePathReason, message);
+
+export function servePaths(handlers: OperationHandlers, options: NodePathsOptions): void {
+  const node = new NodePaths(options);
+  handlers.handle(inspectHostPath, (scope) => node.inspect(scope));
+  handlers.handle(hostPathUse, ({ path }) => options.findUse(path));
+  handlers.handle(stageHostPath, (request, context) => node.stage(request, context));
+  // A commit is not aborted with its caller, because half of one leaves the path unusable.
+  handlers.handle(commitHostPath, async (request) => ({ trashPaths: await node.commit(request) }));
+  handlers.handle(discardHostPath, ({ path, stageId }) => node.discard(path, stageId).then(() => ({})));
+}
+
+export class NodePaths {
+  readonly #options: NodePathsOptions;
+  readonly #stages = new Map<string, Stage>();
+  readonly #busy = new Set<string>();
+
+  constructor(options: NodePathsOptions) {
+    this.#options = options;
+  }
+
+  async inspect(scope: PathScope): Promise<PathState> {
+    const { files } = this.#options;
+    const target = await this.#resolve(scope.path);
+    const kind = await files.kindOf(target);
+    if (kind !== "directory") return { contains: kind === undefined ? "nothing" : "data", exists: kind !== undefined };
+    const swaps = await planSwap(files, target, undefined, await this.#kept(target, scope));
+    const hasData = swaps.some(({ outgoing }) => outgoing.some((name) => !placeholders.includes(name)));
+    return { contains: hasData ? "data" : "nothing", exists: true };
+  }
+
+  async stage({ source, ...scope }: StagePath, context: OperationContext<RestoreProgress>) {
+    const { files, random } = this.#options;
+    const target = await this.#resolve(scope.path);
+    return this.#alone(target, async () => {
+      for (const [id, earlier] of this.#stages) if (earlier.target === target) this.#stages.delete(id);
+      await this.#tryRemoveStage(target);
+      const work = await this.#workDirectory(target);
+      try {
+        const { root, bytes } = await this.#fill(stageIn(work, target), source, context);
+        const kind = await files.kindOf(root);
+        if (kind === undefined || kind === "symlink") throw unchanged(`the backup of ${scope.path} has no data`);
+        await files.sync(work);
+        // A backup's destination is never part of the backup.
+        const keep = [...(scope.keep ?? []), ...("repository" in source ? [source.repository.to] : [])];
+        const id = Buffer.from(random.bytes(8)).toString("hex");
+        this.#stages.set(id, { id, scope: { ...scope, keep }, target, work, root });
+        return { stageId: id, bytes };
+      } catch (error) {
+        await this.#tryRemoveStage(target);
+        throw error;
+      }
+    });
+  }
+
+  async commit(request: CommitPath): Promise<string[]> {
+    const { nodeName, isHeld, findUse } = this.#options;
+    const { path, stageId } = request;
+    const target = await this.#resolve(path);
+    return this.#alone(target, async () => {
+      const stage = this.#stages.get(stageId);
+      if (stage?.target !== target)
+        throw unchanged(
+          `node ${nodeName} no longer has the restored data of ${path}, because it was restarted or another restore began. Run the restore again`,
+        );
+      if (!(await isHeld(path)))
+        throw unchanged(
+          `node ${nodeName} finds no hold on ${path}: another command released it, or a server runs an earlier release. Upgrade all servers, and run the restore again`,
+        );
+      const { running } = await findUse(path);
+      if (running !== undefined)
+        throw unchanged(`pod ${running} on node ${nodeName} may be using ${path}: stop it first`);
+      this.#stages.delete(stageId);
+      try {
+        return await this.#swap(stage, request);
+      } finally {
+        await this.#tryRemoveStage(target);
+      }
+    });
+  }
+
+  async discard(path: string, stageId: string): Promise<void> {
+    const stage = this.#stages.get(stageId);
+    if (stage?.scope.path !== path) return;
+    await this.#alone(stage.target, async () => {
+      this.#stages.delete(stageId);
+      await this.#tryRemoveStage(stage.target);
+    });
+  }
+
+  async #fill(directory: string, source: PathSource, context: OperationContext<RestoreProgress>) {
+    const { files, restic, trash, nodeName } = this.#options;
+    if ("trashId" in source) {
+      const entry = (await trash.list()).find(({ id }) => id === source.trashId);
+      if (entry === undefined) throw new StatusError(410, "Gone", `the trash entry ${source.trashId} was purged`, {});
+      await files.makeDirectory(directory);
+      await files.linkTree(entry.path, `${directory}/data`);
+      return { root: `${directory}/data`, bytes: 0 };
+    }
+    const { snapshot } = source;
+    const repository = restic.open(source.repository, context.signal);
+    const bytes = await repository.sizeBytes(snapshot);
+    await checkFreeSpace(files, nodeName, parentOf(parentOf(directory)), bytes);
+    await files.makeDirectory(directory);
+    await withProgress(this.#options, directory, bytes, context, (onProgress) =>
+      repository.restore(snapshot, directory, { onProgress: ({ doneBytes }) => onProgress(doneBytes) }),
+    );
+    return { root: `${directory}/${snapshot.root}`, bytes };
+  }
+
+  /** Resolves to the places in the trash that have the replaced data. */
+  async #swap({ scope, target, work, root }: Stage, request: CommitPath): Promise<string[]> {
+    const { files, trash } = this.#options;
+    const { itemId: id, namespace, path, group, replacement } = request;
+    const trashPaths: string[] = [];
+    const putInTrash = async (old: string) => {
+      const hostPath = { id, namespace, path, excludes: scope.excludes, keep: scope.keep };
+      const entry = await trash.put({
+        path: old,
+        reason: "restored",
+        baseDirectory: work,
+        hostPath,
+        group,
+        replacement,
+      });
+      if (entry !== undefined) trashPaths.push(entry.path);
+    };
+    const kept = await this.#kept(target, scope);
+    const isInPlace = kept.length > 0 || (await files.isMountPoint(target));
+    const swaps = isInPlace ? await planSwap(files, target, root, kept) : [];
+    // This is outside the stage, so that cleaning up after a crash cannot delete what was replaced.
+    const aside = `${work}/old-${pathDigest(target)}-${nameOf(target).slice(0, 100)}`;
+    await putInTrash(aside);
+    if (isInPlace) {
+      if (swaps.some(({ outgoing }) => outgoing.length > 0)) await moveOut(files, swaps, target, aside);
+      await putInTrash(aside);
+      await moveIn(files, swaps, root, target);
+      return trashPaths;
+    }
+    const isEmpty = (await files.kindOf(target)) === "directory" && (await files.list(target)).length === 0;
+    await (isEmpty ? files.remove(target) : putInTrash(target));
+    await files.makeDirectory(parentOf(target) || "/", 0o755);
+    await files.rename(root, target);
+    // The parents may be new.
+    await files.sync(target);
+    return trashPaths;
+  }
+
+  /** The existing entries that stay, relative to `target`. */
+  async #kept(target: string, { excludes = [], keep = [] }: PathScope): Promise<string[]> {
+    const { files, ownDirectories } = this.#options;
+    const named = [...keep, ...(await ownDirectories())].filter((path) => path.startsWith("/"));
+    const others = [
+      ...(await Promise.all(named.map((path) => files.resolve(path)))),
+      ...(await files.mountsBelow(target)),
+    ];
+    const works = [target, ...others].flatMap(ancestry).map((directory) => `${directory}/${workName}`);
+    const inside = [...new Set([...others, ...works])].filter((path) => path.startsWith(`${target}/`));
+    return findKept(files, target, [...excludes, ...inside.map((path) => exactPattern(path.slice(target.length + 1)))]);
+  }
+
+  /** Resolves symbolic links, and rejects if a restore must not write there. */
+  async #resolve(path: string): Promise<string> {
+    const { files, nodeName, ownDirectories } = this.#options;
+    const target = await files.resolve(path);
+    const rejection = (why: string) => {
+      const subject = target === path ? "it" : `it resolves to ${target}, which`;
+      const advice = "Mount another directory in the workload, or restore without it";
+      return unchanged(`cannot restore ${path} on node ${nodeName}: ${subject} ${why}. ${advice}`, 403);
+    };
+    if (isSystemPath(path) || isSystemPath(target)) throw rejection("is part of the host's system");
+    for (const own of await ownDirectories())
+      if (isWithin(target, await files.resolve(own)))
+        throw rejection(`is in ${own}, which belongs to Wherry or Docker`);
+    if (target.split("/").includes(workName)) throw rejection("is in the work directory of a restore");
+    return target;
+  }
+
+  /** On the target's file system: inside a mount point, and otherwise in the nearest directory above that exists. */
+  async #workDirectory(target: string): Promise<string> {
+    const { files, nodeName } = this.#options;
+    const candidates = ancestry((await files.isMountPoint(target)) ? target : parentOf(target));
+    for (const directory of candidates) {
+      const kind = await files.kindOf(directory || "/");
+      if (kind === undefined) continue;
+      const work = `${directory}/${workName}`;
+      const existing = kind === "directory" ? await files.kindOf(work) : kind;
+      if (existing === undefined || existing === "directory") return work;
+      const obstacle = kind === "directory" ? work : directory;
+      throw unchanged(`cannot restore ${target} on node ${nodeName}: ${obstacle} is not a directory. Move it away`);
+    }
+    return `/${workName}`;
+  }
+
+  /** An earlier attempt may have used another work directory. If this fails, the next restore removes the stage. */
+  async #tryRemoveStage(target: string): Promise<void> {
+    const { files, log } = this.#options;
+    try {
+      for (const directory of ancestry(target)) {
+        const work = `${directory}/${workName}`;
+        if ((await files.kindOf(directory || "/")) !== "directory" || (await files.kindOf(work)) !== "directory")
+          continue;
+        await files.remove(stageIn(work, target));
+        // The restore of a neighbour may be about to use the directory.
+        if ((await files.list(work)).length === 0 && this.#busy.size === 1) await files.remove(work);
+      }
+    } catch (error) {
+      log.warn("cannot remove the temporary files of a restore", { path: target, error: describeError(error) });
+    }
+  }
+
+  async #alone<T>(target: string, work: () => Promise<T>): Promise<T> {
+    if (this.#busy.has(target)) throw unchanged(`another restore of ${target} is running: wait until it finishes`);
+    this.#busy.add(target);
+    try {
+      return await work();
+    } finally {
+      this.#busy.delete(target);
+    }
+  }
+}

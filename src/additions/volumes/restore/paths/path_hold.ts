@@ -1,0 +1,112 @@
+/** Takes and releases the hold on a host path, and stops its pods. Every function can be repeated after a crash. */
+import { createHash } from "node:crypto";
+import type { Client } from "../../../../client/client.ts";
+import { configMapKind } from "../../../../kinds/core/config_map.ts";
+import { podKind } from "../../../../kinds/core/pod.ts";
+import { editable } from "../../../../kinds/kind.ts";
+import { isAlreadyExists, isConflict, isNotFound, StatusError } from "../../../../kinds/meta/status_error.ts";
+import { type PathHold, parsePathHolds, pathHoldsObject } from "../../../wherry_api/storage/path_hold.ts";
+import type { VolumeCluster } from "../../cluster.ts";
+import type { GroupStopOptions } from "../../hold/hold.ts";
+import { deletePodsOf, recreateSavedPods, withSavedPods } from "../../hold/stop_pods.ts";
+import { stopObstacle } from "../../hold/volume_pods.ts";
+import { hostPathUse } from "./operations.ts";
+
+export interface NodePath {
+  readonly nodeName: string;
+  /** The path as it appears in the pods' specs. */
+  readonly path: string;
+}
+
+const maxAttempts = 20;
+
+/** Short, and valid as a ConfigMap's key and as a file name. */
+export const pathDigest = (path: string): string => createHash("sha256").update(path).digest("hex").slice(0, 12);
+
+const subjectOf = ({ nodeName, path }: NodePath) => `${path} on node "${nodeName}"`;
+
+function findHolds(client: Pick<Client, "get">, nodeName: string) {
+  return client.get(configMapKind, pathHoldsObject(nodeName)).catch((error: unknown) => {
+    if (isNotFound(error)) return undefined;
+    throw error;
+  });
+}
+
+export async function pathHoldOf(
+  client: Pick<Client, "get">,
+  { nodeName, path }: NodePath,
+): Promise<PathHold | undefined> {
+  return parsePathHolds((await findHolds(client, nodeName))?.data).get(pathDigest(path));
+}
+
+/** The command with which an administrator removes the hold. */
+export function releaseCommand({ nodeName, path }: NodePath): string {
+  const { namespace, name } = pathHoldsObject(nodeName);
+  return `wherry patch configmap ${name} -n ${namespace} -p '{"data":{"${pathDigest(path)}":null}}'`;
+}
+
+/** Changes the hold by compare-and-swap. Nothing is written if `change` returns its argument. */
+export async function updatePathHold(
+  client: Client,
+  { nodeName, path }: NodePath,
+  change: (hold: PathHold | undefined) => PathHold | undefined,
+): Promise<void> {
+  const key = pathDigest(path);
+  for (let attempt = 1; ; attempt++) {
+    const stored = await findHolds(client, nodeName);
+    const before = parsePathHolds(stored?.data).get(key);
+    const after = change(before);
+    if (after === before) return;
+    const { [key]: _, ...others } = stored?.data ?? {};
+    const data = after === undefined ? others : { ...others, [key]: JSON.stringify(after) };
+    try {
+      await (stored === undefined
+        ? client.create(configMapKind, { metadata: pathHoldsObject(nodeName), data })
+        : client.update(configMapKind, { ...editable(stored), data }));
+      return;
+    } catch (error) {
+      if (!(isConflict(error) || isAlreadyExists(error)) || attempt === maxAttempts) throw error;
+    }
+  }
+}
+
+/** The pods of all namespaces that mount the path. Rejects with 409 if one of them must not be stopped. */
+export async function stoppablePodsOf({ client, caller }: VolumeCluster, target: NodePath, force = false) {
+  const { nodeName, path } = target;
+  const { podUids } = await caller.call(nodeName, hostPathUse, { path });
+  const { items } = await client.listAll(podKind, { fieldSelector: `spec.nodeName=${nodeName}` });
+  const pods = items.filter(({ metadata }) => podUids.includes(metadata.uid));
+  const [obstacle] = pods.flatMap((pod) => stopObstacle(pod, "", force) ?? []);
+  if (obstacle === undefined) return pods;
+  throw new StatusError(409, "VolumeInUse", `cannot stop the pods that use ${subjectOf(target)}: ${obstacle}`);
+}
+
+/**
+ * The path must be held. When this resolves, no container uses the path until `releasePathHold`. `podUids` are the pods
+ * that used it just after the hold was taken. Later pods wait for the hold, so they need not be stopped.
+ */
+export async function stopPathPods(
+  cluster: VolumeCluster,
+  target: NodePath,
+  options: GroupStopOptions & { readonly podUids?: readonly string[] | undefined },
+): Promise<void> {
+  const subject = subjectOf(target);
+  // A pod that is assigned after this list was read finds the hold when its volumes are set up.
+  const users = await stoppablePodsOf(cluster, target, options.force);
+  const pods = users.filter(({ metadata }) => options.podUids?.includes(metadata.uid) ?? true);
+  await updatePathHold(cluster.client, target, (hold) => {
+    if (hold !== undefined) return withSavedPods(hold, pods);
+    throw new StatusError(409, "VolumeNotHeld", `the hold on ${subject} was released by another command`);
+  });
+  const whyInUse = async () => {
+    const { running } = await cluster.caller.call(target.nodeName, hostPathUse, { path: target.path });
+    return running && `a container of pod "${running}" is still running`;
+  };
+  await deletePodsOf(cluster, [{ subject, pods, whyInUse }], options);
+}
+
+/** Creates the saved pods again, and then removes the hold. Does nothing if the path is not held. */
+export async function releasePathHold(api: Pick<VolumeCluster, "client" | "clock">, target: NodePath): Promise<void> {
+  await recreateSavedPods(api, subjectOf(target), await pathHoldOf(api.client, target));
+  await updatePathHold(api.client, target, () => undefined);
+}

@@ -1,0 +1,31 @@
+/** Finds the pods and the containers of this node that use a host path. */
+import type { Client } from "../../../../client/client.ts";
+import { podKind } from "../../../../kinds/core/pod.ts";
+import type { ContainerRuntime } from "../../../../node/container/runtime.ts";
+import { mirroredUid } from "../../../../node/static_pods/mirror_pod.ts";
+import { volumeUsingPath } from "../../../../node/volumes/path_holds.ts";
+import type { RestoreFiles } from "../files.ts";
+
+export interface PathUseOptions {
+  readonly nodeName: string;
+  readonly client: Client;
+  readonly runtime: Pick<ContainerRuntime, "list">;
+  readonly files: Pick<RestoreFiles, "resolve">;
+}
+
+export async function findPathUse({ nodeName, client, runtime, files }: PathUseOptions, path: string) {
+  // Containers are listed first, so that one whose pod is missing from the second list belongs to a deleted pod.
+  const { containers } = await runtime.list();
+  const { items } = await client.listAll(podKind, { fieldSelector: `spec.nodeName=${nodeName}` });
+  const podUids: string[] = [];
+  const others = new Set<string>();
+  for (const pod of items)
+    if ((await volumeUsingPath(files, pod, path)) === undefined) others.add(mirroredUid(pod) ?? pod.metadata.uid);
+    else if (pod.status.phase !== "Succeeded" && pod.status.phase !== "Failed") podUids.push(pod.metadata.uid);
+  // The mounts of a force-deleted pod are unknown, so its containers count until the kubelet has stopped them.
+  const user = containers.find(({ state, pod }) => state === "running" && !others.has(pod.uid))?.pod;
+  const known = new Set(items.map((pod) => mirroredUid(pod) ?? pod.metadata.uid));
+  const orphan = containers.find(({ state, pod }) => state === "running" && !known.has(pod.uid))?.pod;
+  const [running, orphaned] = [user, orphan].map((pod) => pod && `${pod.namespace}/${pod.name}`);
+  return { podUids, running, orphaned };
+}

@@ -1,0 +1,96 @@
+/** Restores a bind mount or host path as a member of a group. See DESIGN.md. */
+import { rfc3339 } from "../../../../env/clock.ts";
+import type { VolumeCluster } from "../../cluster.ts";
+import type { Replacement } from "../../trash/trash.ts";
+import { type RestoreListener, restoreOperation } from "../restore_volume.ts";
+import {
+  commitHostPath,
+  discardHostPath,
+  hostPathUse,
+  inspectHostPath,
+  type PathScope,
+  type PathSource,
+  type PathState,
+  stageHostPath,
+} from "./operations.ts";
+import { type NodePath, releasePathHold, stopPathPods, stoppablePodsOf, updatePathHold } from "./path_hold.ts";
+
+export type PathTarget = NodePath & PathScope & { readonly namespace: string };
+
+export type PathRestore = PathTarget &
+  PathSource & {
+    /** The command that finishes this restore if it is interrupted. */
+    readonly finish: string;
+    /** The inventory's ID of the path. */
+    readonly itemId: string;
+    /** These two are as in `TrashItem`. */
+    readonly group?: string | undefined;
+    readonly replacement?: Replacement | undefined;
+    /** The path had no data, so the restore can be repeated without --in-place. */
+    readonly isNew?: boolean | undefined;
+    /** As in `StopOptions`. */
+    readonly force?: boolean | undefined;
+  };
+
+export interface StagedPath {
+  readonly bytes: number;
+  /** Resolves to false if an earlier restore had left its hold. */
+  hold(): Promise<boolean>;
+  stop(): Promise<void>;
+  commit(): Promise<{ readonly trashPath?: string | undefined }>;
+  discard(): Promise<void>;
+  release(): Promise<void>;
+}
+
+/** Changes nothing. Rejects if the node refuses the path, or if a pod that uses it must not be stopped. */
+export async function inspectPath(cluster: VolumeCluster, target: PathTarget): Promise<PathState> {
+  const { nodeName, path, excludes, keep } = target;
+  const state = await cluster.caller.call(nodeName, inspectHostPath, { path, excludes, keep });
+  await stoppablePodsOf(cluster, target);
+  return state;
+}
+
+export async function stagePath(
+  cluster: VolumeCluster,
+  request: PathRestore,
+  { signal, onProgress, report }: RestoreListener,
+): Promise<StagedPath> {
+  const { client, caller, clock } = cluster;
+  const { nodeName, path, excludes, keep, finish, itemId, namespace, group, replacement, force } = request;
+  const isUndelete = "trashId" in request;
+  const source = isUndelete
+    ? { trashId: request.trashId }
+    : { repository: request.repository, snapshot: request.snapshot };
+  const options = { ...(signal && { signal }), ...(onProgress && { onProgress }) };
+  const { stageId, bytes } = await caller.call(nodeName, stageHostPath, { path, excludes, keep, source }, options);
+  let podUids: readonly string[] | undefined;
+  return {
+    bytes,
+    async hold() {
+      let isNew = false;
+      const reason = `its data is being restored from ${isUndelete ? "the trash" : "a backup"}`;
+      const data = { ...(request.isNew && { isNew: "true" }), ...(group && !isUndelete && { runId: group }) };
+      const own = { version: 1, operation: restoreOperation, path, reason, finish, data } as const;
+      // Every restore replaces the entire path, so it finishes any earlier one.
+      await updatePathHold(client, request, (held) => {
+        isNew = held === undefined;
+        return { ...own, since: held?.since ?? rfc3339(clock.now()), pods: held?.pods };
+      });
+      // Without this list, each member of a group would stop the replacements of the pods that the last one stopped.
+      podUids = (await caller.call(nodeName, hostPathUse, { path }).catch(() => undefined))?.podUids;
+      return isNew;
+    },
+    stop: () => stopPathPods(cluster, request, { signal, report, force, podUids }),
+    async commit() {
+      const commit = { path, stageId, itemId, namespace, group, replacement };
+      const [trashPath, ...later] = (await caller.call(nodeName, commitHostPath, commit)).trashPaths;
+      for (const other of later)
+        report?.(`an earlier restore of ${path} was interrupted, so a part of the replaced data is in ${other}`);
+      return { trashPath };
+    },
+    async discard() {
+      await caller.call(nodeName, discardHostPath, { path, stageId });
+    },
+    release: () => releasePathHold(cluster, request),
+  };
+}

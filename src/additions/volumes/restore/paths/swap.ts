@@ -1,0 +1,61 @@
+/** Replaces the entries of a directory that cannot be renamed, because it is a mount point or has entries that stay. */
+import { StatusError } from "../../../../kinds/meta/status_error.ts";
+import type { RestoreFiles } from "../files.ts";
+import { unsafePathReason } from "../replace_path.ts";
+
+/** The work in one directory. `suffix` is "" for the root, and otherwise its relative path with a leading "/". */
+export interface DirectorySwap {
+  readonly suffix: string;
+  readonly outgoing: readonly string[];
+  readonly incoming: readonly string[];
+  /** Whether the staged data has this directory. */
+  readonly isStaged: boolean;
+}
+
+/**
+ * Changes nothing. `kept` are the entries that stay, relative to `target`. Parents come before their children. Without
+ * `staged`, the result lists what a restore would replace.
+ */
+export async function planSwap(
+  files: RestoreFiles,
+  target: string,
+  staged: string | undefined,
+  kept: readonly string[],
+): Promise<DirectorySwap[]> {
+  const parents = kept.flatMap((path) => path.split("/").map((_, depth, parts) => ["", ...parts.slice(0, depth)]));
+  const suffixes = [...new Set(["", ...parents.map((parts) => parts.join("/"))])].sort();
+  const staying = new Set([...suffixes, ...kept.map((path) => `/${path}`)]);
+  const swaps: DirectorySwap[] = [];
+  for (const suffix of suffixes) {
+    const kind = staged === undefined ? undefined : await files.kindOf(staged + suffix);
+    if (kind !== undefined && kind !== "directory")
+      throw new StatusError(
+        409,
+        unsafePathReason,
+        `${target}${suffix} is not a directory in the backup, but now contains a mount or excluded files, which a restore leaves in place. Move them away, and run the restore again`,
+      );
+    const movable = async (root: string) =>
+      (await files.list(root + suffix)).filter((name) => !staying.has(`${suffix}/${name}`));
+    const incoming = staged === undefined ? [] : await movable(staged);
+    swaps.push({ suffix, outgoing: await movable(target), incoming, isStaged: kind !== undefined });
+  }
+  return swaps;
+}
+
+/** Moves the entries that are replaced to the same relative paths below the new directory `aside`. */
+export async function moveOut(files: RestoreFiles, swaps: readonly DirectorySwap[], target: string, aside: string) {
+  for (const { suffix, outgoing } of swaps) {
+    await files.makeDirectory(aside + suffix);
+    await files.copyAttributes(target + suffix, aside + suffix);
+    await files.renameEntries(target + suffix, aside + suffix, outgoing);
+  }
+  await files.sync(target);
+}
+
+export async function moveIn(files: RestoreFiles, swaps: readonly DirectorySwap[], staged: string, target: string) {
+  for (const { suffix, incoming } of swaps.filter(({ isStaged }) => isStaged)) {
+    await files.renameEntries(staged + suffix, target + suffix, incoming);
+    await files.copyAttributes(staged + suffix, target + suffix);
+  }
+  await files.sync(target);
+}

@@ -1,0 +1,105 @@
+/** Where a volume's data is, and the PersistentVolume that describes it on another node or under another name. Pure. */
+import { type PersistentVolume, persistentVolumeKind } from "../../../kinds/core/persistent_volume.ts";
+import { editable, type Observed } from "../../../kinds/kind.ts";
+import { integerValue, parseQuantity } from "../../../kinds/machinery/quantity.ts";
+import { isReplicated, replicaRecordOf } from "../../../kinds/storage/replicated.ts";
+import { volumeAnnotations } from "../../../kinds/storage/volume_annotations.ts";
+import { imageVolumeKey, imageVolumeOf } from "../../wherry_api/storage/image_volumes.ts";
+import { localPathFinalizer, localPathLocation, localPathProvisioner } from "../../wherry_api/storage/local_path.ts";
+import type { Target } from "./operations.ts";
+
+export type Volume = Observed<PersistentVolume>;
+
+const hostName = "kubernetes.io/hostname";
+
+/** The node with the data of a `local` or replicated volume. Undefined for other volumes, which backups do not save. */
+export function nodeOfVolume(volume: Volume): string | undefined {
+  if (isReplicated(volume)) return replicaRecordOf(volume)?.holder;
+  const { local, nodeAffinity, volumeMode } = volume.spec;
+  if (local === undefined || volumeMode === "Block") return undefined;
+  const nodes = (nodeAffinity?.required?.nodeSelectorTerms ?? [])
+    .flatMap((term) => [...(term.matchExpressions ?? []), ...(term.matchFields ?? [])])
+    .filter(({ key, operator }) => (key === hostName || key === "metadata.name") && operator === "In")
+    .flatMap(({ values }) => values ?? []);
+  return nodes.length === 1 ? nodes[0] : undefined;
+}
+
+export function targetOf(volume: Volume): Target {
+  const { local, capacity, storageClassName } = volume.spec;
+  const isLimited = isReplicated(volume) || (localPathLocation(volume) !== undefined && Boolean(storageClassName));
+  const limitBytes = isLimited ? integerValue(parseQuantity(capacity?.storage ?? "0")) : 0;
+  return {
+    volume: volume.metadata.name,
+    directory: local?.path.replace(/\/+/g, "/").replace(/\/$/, ""),
+    dockerVolume: imageVolumeOf(volume)?.dockerVolume,
+    limitBytes: limitBytes > 0 ? limitBytes : undefined,
+  };
+}
+
+/** The name that the `local-path` provisioner gives a volume's directory. */
+export const directoryName = ({ metadata, spec: { claimRef } }: Volume): string =>
+  `${metadata.name}_${claimRef?.namespace ?? ""}_${claimRef?.name ?? ""}`;
+
+/** A `local` volume at another path or on another node. */
+export function relocated(volume: Volume, nodeName: string, path: string): Volume {
+  const { metadata, spec } = volume;
+  const nodeSelectorTerms = [{ matchExpressions: [{ key: hostName, operator: "In", values: [nodeName] }] }];
+  const record = imageVolumeOf(volume);
+  const annotations = {
+    ...metadata.annotations,
+    ...(record && { [imageVolumeKey]: JSON.stringify({ ...record, node: nodeName }) }),
+  };
+  return {
+    ...volume,
+    metadata: { ...metadata, annotations },
+    spec: { ...spec, local: { ...spec.local, path }, nodeAffinity: { required: { nodeSelectorTerms } } },
+  };
+}
+
+export interface NewIdentity {
+  readonly volumeName: string;
+  readonly namespace: string;
+  readonly claimName: string;
+  readonly claimUid: string | undefined;
+  /** Makes a Compose service's image volume an ordinary volume, so that the service does not mount it. */
+  readonly isDetached: boolean;
+  /** For an image volume (default: its old slot). */
+  readonly slot?: string | undefined;
+}
+
+/** A new volume with the settings of one in a backup. It still has to be placed on a node. */
+export function renamed(old: Volume, identity: NewIdentity): Volume {
+  const { volumeName, namespace, claimName, claimUid, isDetached, slot } = identity;
+  const record = imageVolumeOf(old);
+  const isPlain = record !== undefined && isDetached;
+  const provisioner = isPlain ? localPathProvisioner : old.metadata.annotations?.[volumeAnnotations.provisionedBy];
+  const annotations: Record<string, string> = provisioner ? { [volumeAnnotations.provisionedBy]: provisioner } : {};
+  if (record !== undefined && !isPlain) {
+    const dockerVolume = `wherry_${namespace}_${record.project}_${record.service}_${volumeName.slice(-12)}`;
+    annotations[imageVolumeKey] = JSON.stringify({ ...record, namespace, dockerVolume, slot: slot ?? record.slot });
+  }
+  const claimRef = { apiVersion: "v1", kind: "PersistentVolumeClaim", namespace, name: claimName, uid: claimUid };
+  return {
+    ...old,
+    metadata: {
+      ...old.metadata,
+      ...(isPlain && { labels: {}, finalizers: [localPathFinalizer] }),
+      name: volumeName,
+      annotations,
+    },
+    spec: { ...old.spec, claimRef, csi: old.spec.csi && { ...old.spec.csi, volumeHandle: volumeName } },
+  };
+}
+
+/** The volume without the fields that the API server assigns. */
+export function manifestOfVolume(volume: Volume): PersistentVolume {
+  const { metadata, spec } = editable(volume);
+  const { name, labels, annotations, finalizers } = metadata;
+  const { apiVersion, kind } = persistentVolumeKind;
+  return { apiVersion, kind, metadata: { name, labels, annotations, finalizers }, spec };
+}
+
+/** "shop/data", or the volume's name if it has no claim. */
+export function displayName({ metadata, spec: { claimRef } }: Volume): string {
+  return claimRef?.name ? `${claimRef.namespace}/${claimRef.name}` : metadata.name;
+}

@@ -1,0 +1,387 @@
+/** Reads the running cluster, and plans the restore of volumes and paths into it. Changes nothing. */
+
+import { namespaceKind } from "../../../kinds/core/namespace.ts";
+import { persistentVolumeKind } from "../../../kinds/core/persistent_volume.ts";
+import { holdOf } from "../../../kinds/storage/volume_hold.ts";
+import { BackupError } from "../../backup/backup_error.ts";
+import { type InventoryInput, takeInventory } from "../../inventory/inventory.ts";
+import type { Item } from "../../inventory/item.ts";
+import { workloadsOf } from "../../inventory/workloads.ts";
+import { isWithin } from "../../wherry_api/storage/host_paths.ts";
+import { composeServiceOf, imageVolumeOf, isSameService } from "../../wherry_api/storage/image_volumes.ts";
+import { describePathHold } from "../../wherry_api/storage/path_hold.ts";
+import { readInventoryInput } from "../groups/read_inventory.ts";
+import { heldError } from "../hold/hold.ts";
+import type { ChosenSnapshot } from "./contents.ts";
+import type { RestoreContext } from "./context.ts";
+import { type GroupNode, NodeChooser } from "./group_node.ts";
+import {
+  idIn,
+  isMember,
+  isPath,
+  joinGroups,
+  type LiveState,
+  labelOf,
+  matchMembers,
+  memberNamed,
+  slotFor,
+} from "./members.ts";
+import { placeholders } from "./paths/node_paths.ts";
+import { inspectHostPath } from "./paths/operations.ts";
+import { pathHoldOf } from "./paths/path_hold.ts";
+import { inspectPath, type PathTarget, stagePath } from "./paths/restore_path.ts";
+import {
+  type ChosenMember,
+  chooseData,
+  type DataOptions,
+  isWritten,
+  type PlannedMember,
+  type Presence,
+  planGroup,
+} from "./plan.ts";
+import { prepareClaim } from "./restore_claim.ts";
+import { type DataRestore, dataOf, type SavedNamespace } from "./restore_data.ts";
+import type { StagedMember } from "./restore_group.ts";
+import { find, type RestoreListener, restoreHoldOf } from "./restore_volume.ts";
+import { formerUserOf } from "./unused_data.ts";
+
+export interface DataRequest extends DataOptions {
+  /** The namespace's name in the backup. */
+  readonly namespace: string;
+  readonly revision?: number | undefined;
+  /** Restore only this claim, with its group. It may also be a volume's name, or a path on the host. */
+  readonly claim?: string | undefined;
+  /** The new name of the claim if one is given, and otherwise of the namespace. */
+  readonly newName?: string | undefined;
+}
+
+export interface StageSettings {
+  readonly finish: string;
+  readonly runId: string;
+}
+
+export interface ReadyMember extends PlannedMember {
+  /** Set for the members that are written. */
+  readonly write?: {
+    readonly nodeName: string;
+    stage(settings: StageSettings, listener: RestoreListener): Promise<StagedMember>;
+  };
+}
+
+export interface DataPlan {
+  readonly request: DataRequest;
+  /** The namespace that is restored into. */
+  readonly namespace: string;
+  readonly groups: readonly (readonly ReadyMember[])[];
+  readonly nodes: NodeChooser;
+}
+
+/** The state of the backup's claims during a namespace restore, by name. */
+export interface SavedClaims {
+  readonly restorable: ReadonlySet<string>;
+  /** The claim is missing, and will be bound to a volume that still has its data. */
+  readonly surviving: ReadonlySet<string>;
+}
+
+interface Planning {
+  readonly context: RestoreContext;
+  readonly data: DataRestore;
+  readonly request: DataRequest;
+  readonly live: LiveState & { readonly input: InventoryInput };
+  /** The bind mounts and host paths of all namespaces. */
+  readonly paths: readonly Item[];
+  readonly saved: SavedNamespace;
+  readonly nodes: NodeChooser;
+  readonly claims: SavedClaims | undefined;
+}
+
+/** Rejects if any group cannot be restored. `otherCluster` is the backup's cluster if that is not the running one. */
+export async function planData(
+  context: RestoreContext,
+  data: DataRestore,
+  request: DataRequest,
+  otherCluster: string | undefined,
+  claims?: SavedClaims,
+): Promise<DataPlan> {
+  const namespace = (request.claim === undefined ? request.newName : undefined) ?? request.namespace;
+  const isCopy = namespace !== request.namespace;
+  const saved = data.saved(request.namespace, request.revision);
+  const input = await readInventoryInput(context.client, namespace);
+  // A copy has the same paths as its original, so they are neither restored nor used.
+  const isRestored = (item: Item) => isMember(item) && !(isCopy && isPath(item));
+  const live = { namespace, input, items: takeInventory(input).filter(isRestored), claims: input.claims ?? [] };
+  const items = saved.items.filter(
+    (item) => isRestored(item) && (!item.claim || (claims?.restorable.has(item.claim.metadata.name) ?? true)),
+  );
+  const chosen =
+    request.claim === undefined
+      ? joinGroups(matchMembers(items, live), live).map((members) => chooseData(members, saved.contents))
+      : [await chooseForClaim(context, data, request, { ...saved, items }, live)];
+  const hasPaths = chosen.flat().some(({ claimName, data }) => claimName === undefined && data !== undefined);
+  const paths = hasPaths ? takeInventory(await readInventoryInput(context.client)).filter(isPath) : [];
+  const nodes = await NodeChooser.open(context, data.nodeMap);
+  const groups: ReadyMember[][] = [];
+  for (const members of chosen)
+    groups.push(
+      await prepareGroup({ context, data, request, live, paths, saved, nodes, claims }, members, otherCluster),
+    );
+  const kept = request.claim === undefined ? undefined : groups.flat().find(({ action }) => action === "keep");
+  if (kept !== undefined) throw new BackupError(`${labelOf(kept)} has data. Add --in-place to replace it`);
+  return { request, namespace, groups, nodes };
+}
+
+/** The claim that was asked for, and the members of its group. Those without data are only checked. */
+async function chooseForClaim(
+  { client }: RestoreContext,
+  data: DataRestore,
+  request: DataRequest,
+  saved: SavedNamespace,
+  live: LiveState,
+): Promise<ChosenMember[]> {
+  const { namespace, claim: name, newName, path, inPlace, allowMixed } = request;
+  const matched = matchMembers(saved.items, live);
+  const own = matched.find(({ saved: item, claimName }) =>
+    [item?.claim?.metadata.name, item?.volume?.metadata.name, claimName ?? item?.path].includes(name),
+  );
+  const subject = name?.startsWith("/") ? `${name} of ${namespace}` : `the claim ${namespace}/${name}`;
+  const noData = (reason = "it was not bound to a volume") =>
+    new BackupError(`${data.source.path} has no data for ${subject}, because ${reason}. Nothing was changed`);
+  if (own?.saved === undefined) {
+    const names = (saved.input.claims ?? []).map(({ metadata }) => metadata.name);
+    throw names.includes(name ?? "") ? noData() : new UnknownClaimError(namespace, name ?? "", names);
+  }
+  if ((await find(client, namespaceKind, { name: namespace })) === undefined)
+    throw new BackupError(`the namespace ${namespace} does not exist. Restore the namespace instead`);
+  if (own.claimName === undefined && (newName !== undefined || path !== undefined))
+    throw new BackupError(`the ${labelOf(own)} can only be restored entirely, without --new-name and --path`);
+  const isRenamed = newName !== undefined && newName !== own.claimName;
+  const target = isRenamed ? memberNamed(own.saved, newName, live) : own;
+  const label = `${namespace}/${target.claimName}`;
+  const isUnfinished = target.live?.volume !== undefined && restoreHoldOf(target.live.volume)?.isNew === true;
+  if (target.claim !== undefined && !inPlace && !isUnfinished)
+    throw new BackupError(
+      `the claim ${label} exists. Add --in-place to replace its data, or --new-name NAME to restore beside it`,
+    );
+  if (path !== undefined && target.live === undefined && (inPlace || !isRenamed))
+    throw new BackupError(
+      `the claim ${label} ${target.claim === undefined ? "does not exist" : "has no volume"}, so there is nothing to restore ${path} into. Restore the entire volume, or use --new-name without --in-place`,
+    );
+
+  const group = joinGroups(isRenamed ? [target] : matched, live).find((members) => members.includes(target)) ?? [];
+  const isAlone = isRenamed || path !== undefined || allowMixed;
+  const [alone = target] = isAlone ? chooseData([target], saved.contents) : [];
+  const members: ChosenMember[] = !isAlone
+    ? chooseData(group, saved.contents)
+    : [
+        allowMixed ? alone : { ...alone, data: dataOf(saved, own.saved) },
+        ...group.filter((member) => member !== target && member.live).map(({ saved: _, ...member }) => member),
+      ];
+  const result = members.find(({ saved: item }) => item === own.saved);
+  if (result?.data === undefined) throw noData(result?.missing?.reason);
+  if (path !== undefined) await data.list(result.data.snapshot, path);
+  return members;
+}
+
+export class UnknownClaimError extends BackupError {
+  constructor(namespace: string, name: string, known: readonly string[]) {
+    super(
+      `the backup has no claim ${name} in the namespace ${namespace}. Its claims there are: ${known.join(", ") || "none"}`,
+    );
+  }
+}
+
+async function prepareGroup(
+  planning: Planning,
+  members: readonly ChosenMember[],
+  otherCluster: string | undefined,
+): Promise<ReadyMember[]> {
+  const { request, live, nodes } = planning;
+  const hasData = members.some(({ data }) => data !== undefined);
+  const { node, warning, rejection }: GroupNode = hasData
+    ? await nodes.forGroup(members, live.namespace)
+    : { node: "" };
+  const found: (ChosenMember & { readonly nodeName: string; readonly presence: Presence })[] = [];
+  for (const chosen of members) {
+    const nodeName = nodes.fixedNodeOf(chosen) ?? node;
+    const member = await withEmptinessChecked(planning, chosen, nodeName);
+    found.push({ ...member, nodeName, presence: await presenceOf(planning, member, nodeName, hasData) });
+  }
+  const ready: ReadyMember[] = [];
+  let placementWarning = warning;
+  for (const member of planGroup(found, request, otherCluster)) {
+    const { data, nodeName } = member;
+    if (!isWritten(member) || data === undefined) {
+      ready.push(member);
+      continue;
+    }
+    const warnings = [...member.warnings, ...checkUsed(planning, member), ...checkFormerPaths(planning, member)];
+    const prepare = member.claimName === undefined ? preparePath : prepareVolume;
+    const write = await prepare(planning, member, data, nodeName);
+    if (rejection !== undefined) throw new BackupError(rejection);
+    ready.push({ ...member, write, warnings: placementWarning ? [...warnings, placementWarning] : warnings });
+    placementWarning = undefined;
+  }
+  // A path that is inside another one is committed first, because its stage would be replaced with the outer path.
+  const depthOf = ({ claimName, saved }: ReadyMember) => (claimName === undefined ? (saved?.path?.length ?? 0) : 0);
+  return ready.sort((a, b) => depthOf(b) - depthOf(a));
+}
+
+/** A path's snapshot of zero bytes may still contain directories, symbolic links and empty files. */
+async function withEmptinessChecked(planning: Planning, member: ChosenMember, nodeName: string): Promise<ChosenMember> {
+  const { claimName, data } = member;
+  if (claimName !== undefined || !data?.isEmpty || planning.request.inPlace) return member;
+  const { path, keep = [] } = pathTarget(planning, member, nodeName);
+  const { entries } = await planning.data.list(data.snapshot, "");
+  const isEmpty = entries.every(({ path: name, type }) =>
+    name === ""
+      ? type === "dir"
+      : placeholders.includes(name) || keep.some((inner) => isWithin(inner, `${path}/${name}`)),
+  );
+  return { ...member, data: { ...data, isEmpty } };
+}
+
+/** Returns a warning if the member's workload will not see the restored data. Throws if that was the purpose. */
+function checkUsed({ request, live }: Planning, member: PlannedMember): string[] {
+  const user = formerUserOf(member, workloadsOf(live.input));
+  if (user === undefined) return [];
+  const advice = `To run it on that data, delete ${user.name} and restore the namespace again`;
+  if (user.hasReplacedPath && request.inPlace && request.claim === undefined && !request.allowMixed)
+    throw new BackupError(
+      `${user.name} now mounts other storage in place of the ${labelOf(member)}, and would not use the restored data, so nothing was restored. ${advice}. To restore the files anyway and copy them yourself, add --allow-mixed`,
+    );
+  return [`${user.name} no longer mounts it, and keeps the data that it has. ${advice}`];
+}
+
+/** A project that is down, both in the backup and now, has its bind mounts in neither inventory. */
+function checkFormerPaths({ request, saved, live }: Planning, member: PlannedMember): string[] {
+  const isCopy = live.namespace !== request.namespace || member.claimName === request.newName;
+  if (isCopy || request.path !== undefined || (member.live?.workloads.length ?? 0) > 0) return [];
+  const former = member.saved && saved.contents.formerGroupOf(member.saved);
+  const paths = (former?.members ?? []).flatMap(({ id, volume, path, snapshot }) =>
+    volume === undefined && snapshot !== undefined && !saved.items.some((item) => item.id === id) ? (path ?? []) : [],
+  );
+  if (paths.length === 0) return [];
+  const problem = `was last used together with ${paths.join(", ")}, which this backup does not have`;
+  if (member.action === "replace" && !request.allowMixed)
+    throw new BackupError(
+      `${labelOf(member)} ${problem}, so nothing was restored. To restore all of them, use ${former?.backup}. If they need not match, add --allow-mixed`,
+    );
+  return [`it ${problem}. ${former?.backup} has all of them`];
+}
+
+/** `hasData` says whether the backup has any member of the group. If it has none, most members need no check. */
+async function presenceOf(
+  planning: Planning,
+  member: ChosenMember,
+  nodeName: string,
+  hasData: boolean,
+): Promise<Presence> {
+  const { context, request, claims } = planning;
+  const { saved, claim, claimName, data, missing } = member;
+  if (claimName === undefined) {
+    if (data === undefined && (missing?.isIntended !== false || saved?.node === undefined)) return "present";
+    if (!hasData && member.live !== undefined) return "present";
+    if (!hasData && planning.nodes.fixedNodeOf(member) === undefined) return "absent";
+    const target = pathTarget(planning, member, nodeName);
+    const { path, excludes, keep } = target;
+    const { contains } = await context.caller.call(nodeName, inspectHostPath, { path, excludes, keep });
+    if (contains === "nothing")
+      return data?.isEmpty && (await pathHoldOf(context.client, target)) ? "unfinished" : "absent";
+    const hold = request.inPlace ? undefined : await pathHoldOf(context.client, target);
+    if (hold === undefined) return "present";
+    // Any other hold may be on the workload's own data, which only --in-place replaces.
+    if (hold.data?.isNew === undefined) throw new BackupError(describePathHold(hold));
+    return "unfinished";
+  }
+  if (!hasData) return "absent";
+  const volume = member.live?.volume;
+  const hold = volume && holdOf(volume);
+  const restoring = volume && restoreHoldOf(volume);
+  if (restoring?.isNew) return "unfinished";
+  if (volume && hold && restoring && !request.inPlace) throw heldError(volume.metadata.name, hold);
+  if (volume !== undefined) return "present";
+  const survives = claims?.surviving.has(saved?.claim?.metadata.name ?? "") ?? false;
+  if (survives && (data === undefined || !request.inPlace)) return "present";
+  const name = claim?.spec.volumeName;
+  return name && (await find(context.client, persistentVolumeKind, { name })) ? "present" : "absent";
+}
+
+type Prepare = (
+  planning: Planning,
+  member: PlannedMember,
+  data: ChosenSnapshot,
+  nodeName: string,
+) => Promise<NonNullable<ReadyMember["write"]>>;
+
+const excludesOf = ({ saved, live, data }: ChosenMember): string[] => [
+  ...new Set([...(data?.excludes ?? []), ...(saved?.excludes ?? []), ...(live?.excludes ?? [])]),
+];
+
+const prepareVolume: Prepare = async ({ context, data: { repository }, request, live }, member, data, nodeName) => {
+  const { saved, claimName = "" } = member;
+  if (saved?.claim === undefined || saved.volume === undefined) throw new Error(`${labelOf(member)} is not saved`);
+  const isDetached =
+    request.claim !== undefined && claimName === request.newName && claimName !== saved.claim.metadata.name;
+  if (member.live === undefined && !isDetached) checkServiceStopped(saved, live);
+  const { claim, volume } = saved;
+  const into = { namespace: live.namespace, name: claimName };
+  const where = { into, nodeName, path: request.path, isDetached, slot: slotFor(saved, live) };
+  const prepared = await prepareClaim(context, { snapshot: data.snapshot, claim, volume, ...where });
+  const common = { repository, excludes: excludesOf(member), backupTimeMs: Date.parse(data.time) };
+  return { ...prepared, stage: (settings, listener) => prepared.stage({ ...common, ...settings }, listener) };
+};
+
+/** A running container keeps what it has mounted, and would switch to the restored volume at its next restart. */
+function checkServiceStopped(saved: Item, { namespace, input }: Planning["live"]): void {
+  const record = saved.volume && imageVolumeOf(saved.volume);
+  if (record === undefined || idIn(saved, namespace).includes(`/${record.service}#`)) return;
+  const isRunning = input.pods?.some(
+    (pod) => pod.status.phase === "Running" && isSameService(composeServiceOf(pod), { ...record, namespace }),
+  );
+  if (isRunning)
+    throw new BackupError(
+      `the service ${record.service} is running, but has no claim for ${record.path}, so nothing was restored. Stop it first: wherry scale deployment/${record.service} -n ${namespace} --replicas 0`,
+    );
+}
+
+/** Other workloads' paths inside this one are not replaced with it. */
+function pathTarget({ live, paths, saved }: Planning, member: ChosenMember, nodeName: string): PathTarget {
+  const path = member.saved?.path ?? "";
+  const others = [
+    ...paths.filter(({ node }) => node === nodeName),
+    ...saved.items.filter((item) => isPath(item) && item.node === member.saved?.node),
+  ];
+  const keep = [...new Set(others.flatMap((item) => (item.path?.startsWith(`${path}/`) ? [item.path] : [])))];
+  return { nodeName, path, namespace: live.namespace, excludes: excludesOf(member), keep };
+}
+
+const preparePath: Prepare = async (planning, member, { snapshot, time }, nodeName) => {
+  const { context, data, request, paths } = planning;
+  const target = pathTarget(planning, member, nodeName);
+  const { namespace, path } = target;
+  const user = paths.find(
+    (item) =>
+      item.namespace !== namespace &&
+      item.node === nodeName &&
+      item.path === path &&
+      item.workloads.some(({ isIdle }) => !isIdle),
+  );
+  if (user !== undefined && member.action === "replace" && !request.allowMixed)
+    throw new BackupError(
+      `the namespace ${user.namespace} also writes to ${path} on node ${nodeName}, so nothing was restored. To replace that path for both namespaces, add --allow-mixed`,
+    );
+  await inspectPath(context, target);
+  const itemId = (member.live ?? member.saved)?.id ?? "";
+  const restore = {
+    ...target,
+    itemId,
+    repository: data.repository,
+    snapshot,
+    replacement: { timeMs: Date.parse(time) },
+    isNew: member.action === "create",
+  };
+  return {
+    nodeName,
+    stage: ({ finish, runId }, listener) => stagePath(context, { ...restore, finish, group: runId }, listener),
+  };
+};

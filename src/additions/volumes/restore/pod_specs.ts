@@ -1,0 +1,35 @@
+/** Finds and changes the pod specs in objects of any kind. Pure. */
+
+import type { PodSpec } from "../../../kinds/core/pod/spec.ts";
+import { isRecord } from "../../../lib/record.ts";
+import type { AnyRecord, RestorableObject } from "../../backup/restored_objects.ts";
+import type { NodeMap } from "./node_map.ts";
+import { repinnedFields } from "./repin.ts";
+
+export const hostNameLabel = "kubernetes.io/hostname";
+
+function mapSpecs(value: unknown, change: (spec: PodSpec) => PodSpec): unknown {
+  if (Array.isArray(value)) return value.map((each) => mapSpecs(each, change));
+  if (!isRecord(value) || Object.getPrototypeOf(value) !== Object.prototype) return value;
+  // The cast is safe for built-in kinds. A custom resource embeds the same schema.
+  if (Array.isArray(value.containers)) return change(value as unknown as PodSpec);
+  return Object.fromEntries(Object.entries(value).map(([key, each]) => [key, mapSpecs(each, change)]));
+}
+
+export function withPodSpecs(object: AnyRecord, change: (spec: PodSpec) => PodSpec): AnyRecord {
+  return object.spec === undefined ? object : { ...object, spec: mapSpecs(object.spec, change) };
+}
+
+export function podSpecsOf(object: AnyRecord): PodSpec[] {
+  const specs: PodSpec[] = [];
+  withPodSpecs(object, (spec) => {
+    specs.push(spec);
+    return spec;
+  });
+  return specs;
+}
+
+/** A workload that selects a node by its name follows its data to another node. */
+export function followingData({ plural, object }: RestorableObject, moves: NodeMap): RestorableObject {
+  return { plural, object: withPodSpecs(object, (spec) => ({ ...spec, ...repinnedFields(spec, moves) }) as PodSpec) };
+}

@@ -1,0 +1,132 @@
+/** Compares a namespace that comes back, from a backup or the trash, with the present owners of its names. */
+
+import type { Client } from "../../../client/client.ts";
+import { deploymentKind } from "../../../kinds/apps/deployment.ts";
+import { namespaceKind } from "../../../kinds/core/namespace.ts";
+import { persistentVolumeClaimKind } from "../../../kinds/core/persistent_volume_claim.ts";
+import { secretKind } from "../../../kinds/core/secret.ts";
+import { serviceKind } from "../../../kinds/core/service.ts";
+import type { Observed } from "../../../kinds/kind.ts";
+import { StatusError } from "../../../kinds/meta/status_error.ts";
+import { ingressKind } from "../../../kinds/networking/ingress.ts";
+import { type RoleBinding, roleBindingKind } from "../../../kinds/rbac/role_binding.ts";
+import type { RestorableObject } from "../../backup/restored_objects.ts";
+import { heldPortsOf, portName } from "../../wherry_api/networking/held_ports.ts";
+import { recordedHosts, shareHostsAnnotation } from "../../wherry_api/networking/host_record.ts";
+import { imageVolumeOf } from "../../wherry_api/storage/image_volumes.ts";
+import { metadataOf } from "../trash/undeleted_objects.ts";
+
+type Listing<T> = Promise<{ readonly items: readonly T[] }>;
+
+/** A namespace's own users can restore its objects, but may be unable to list these kinds. */
+async function visibleOrUndefined<T>(listing: Listing<T>): Promise<readonly T[] | undefined> {
+  try {
+    return (await listing).items;
+  } catch (error) {
+    if (error instanceof StatusError && error.code === 403) return undefined;
+    throw error;
+  }
+}
+
+const visible = async <T>(listing: Listing<T>): Promise<readonly T[]> => (await visibleOrUndefined(listing)) ?? [];
+
+const subjectsOf = ({ metadata, subjects }: Observed<RoleBinding>): string[] =>
+  (subjects ?? []).map(({ kind, namespace, name }) =>
+    kind === "ServiceAccount" ? `${kind} ${namespace || metadata.namespace}/${name}` : `${kind} ${name}`,
+  );
+
+function subjectsOnlyIn(bindings: readonly Observed<RoleBinding>[], others: readonly Observed<RoleBinding>[]) {
+  const known = new Set(others.flatMap(subjectsOf));
+  return bindings.flatMap((binding) =>
+    subjectsOf(binding)
+      .filter((subject) => !known.has(subject))
+      .map((subject) => `${subject} (rolebinding/${binding.metadata.name})`),
+  );
+}
+
+/**
+ * Why the saved objects must not go into the namespace that has their name now, or undefined if they may. The UID alone
+ * does not decide it, because a reinstall, a restore and an interrupted undelete all create the namespace again.
+ */
+export async function whyOtherUsers(
+  client: Client,
+  namespace: string,
+  saved: readonly RestorableObject[],
+  isCopy = false,
+): Promise<string | undefined> {
+  const ofKind = ({ plural, apiVersion }: { readonly plural: string; readonly apiVersion: string }) =>
+    saved.filter((each) => each.plural === plural && each.object.apiVersion === apiVersion);
+  // Safe cast: the objects came from the API.
+  const before = ofKind(roleBindingKind).map(({ object }) => object as unknown as Observed<RoleBinding>);
+  // A caller that cannot list RoleBindings cannot restore them either.
+  const present = await visibleOrUndefined(client.listAll(roleBindingKind, { namespace }));
+  if (present === undefined) return undefined;
+  const added = subjectsOnlyIn(present, before);
+  const ownAccount = `ServiceAccount ${namespace}/`;
+  const returning = subjectsOnlyIn(before, present).filter((subject) => !subject.startsWith(ownAccount));
+  const exposed = added.length === 0 && returning.length > 0 ? await newObject(client, namespace, saved) : undefined;
+  if (added.length === 0 && exposed === undefined) return undefined;
+  const { uid } = (await client.get(namespaceKind, { name: namespace })).metadata;
+  if (ofKind(namespaceKind).some(({ object }) => metadataOf(object).uid === uid)) return undefined;
+  const problem =
+    exposed === undefined
+      ? `has users that the old one did not have: ${added.join(", ")}. They would get the old Secrets and data, and the old users would get theirs`
+      : `has objects that the old one did not have, such as ${exposed}. These old users would get access to them: ${returning.join(", ")}`;
+  return `the namespace ${namespace} ${isCopy ? "already exists" : "was created again"}, and ${problem}. If that is intended, add --allow-new-users`;
+}
+
+/** An object that shows that the namespace is in use, and is not just a reinstall of the saved one. */
+async function newObject(client: Client, namespace: string, saved: readonly RestorableObject[]) {
+  const known = new Set(saved.map(({ plural, object }) => `${plural}/${metadataOf(object).name}`));
+  const claims = await visible(client.listAll(persistentVolumeClaimKind, { namespace }));
+  const present = {
+    secrets: await visible(client.listAll(secretKind, { namespace })),
+    // The claim of an image volume gets a new name at every install.
+    persistentvolumeclaims: claims.filter((claim) => imageVolumeOf(claim) === undefined),
+    deployments: await visible(client.listAll(deploymentKind, { namespace })),
+  };
+  return Object.entries(present)
+    .flatMap(([plural, items]) => items.map(({ metadata }) => `${plural}/${metadata.name}`))
+    .find((label) => !known.has(label));
+}
+
+/** Warnings about the namespace's Ingress hosts and load balancer ports that other namespaces hold. */
+export async function describeTakenEntrances(client: Client, namespace: string): Promise<string[]> {
+  return [...(await takenHosts(client, namespace)), ...(await takenPorts(client, namespace))];
+}
+
+async function takenHosts(client: Client, namespace: string): Promise<string[]> {
+  const ingresses = Map.groupBy(await visible(client.listAll(ingressKind)), ({ metadata }) => metadata.namespace);
+  const own = ingresses.get(namespace);
+  if (own === undefined) return [];
+  const namespaces = await visible(client.listAll(namespaceKind));
+  const records = new Map(namespaces.map((each) => [each.metadata.name, recordedHosts(each)]));
+  const isShared = (host: string, owner: string) =>
+    ingresses.get(owner)?.some(({ metadata, spec }) => {
+      const guests = metadata.annotations?.[shareHostsAnnotation]?.split(/[\s,]+/) ?? [];
+      return spec.rules?.some((rule) => rule.host === host) && (guests.includes(namespace) || guests.includes("*"));
+    });
+  return own.flatMap(({ metadata, spec }) =>
+    [...new Set(spec.rules?.flatMap(({ host }) => host ?? []))].flatMap((host) => {
+      if ((records.get(namespace)?.get(host) ?? "fallback") !== "fallback") return [];
+      const owner = [...records].find(([, roles]) => roles?.get(host) === "owner")?.[0];
+      if (owner === undefined || isShared(host, owner)) return [];
+      return `the host ${host} of ingresses/${metadata.name} belongs to namespace "${owner}", and is not served here until that namespace releases it or shares it with ${shareHostsAnnotation}`;
+    }),
+  );
+}
+
+async function takenPorts(client: Client, namespace: string): Promise<string[]> {
+  const services = await visible(client.listAll(serviceKind));
+  const others = services.filter(({ metadata }) => metadata.namespace !== namespace);
+  return services
+    .filter(({ metadata, spec }) => metadata.namespace === namespace && spec.type === "LoadBalancer")
+    .filter(({ spec }) => spec.loadBalancerClass === undefined)
+    .flatMap(({ metadata, spec }) =>
+      (spec.ports ?? []).map(portName).flatMap((port) => {
+        const holder = others.find((other) => heldPortsOf(other)?.has(port))?.metadata.namespace;
+        if (holder === undefined) return [];
+        return `the port ${port} of services/${metadata.name} is held by a Service in namespace "${holder}", which gets the connections to that port of the nodes until it releases the port`;
+      }),
+    );
+}

@@ -1,0 +1,96 @@
+/**
+ * Ties workloads that name a replaced node to the node that takes its place, as Compose services with bind mounts do.
+ */
+import { z } from "zod";
+import type { Client, ObjectName } from "../../../client/client.ts";
+import { daemonSetKind } from "../../../kinds/apps/daemon_set.ts";
+import { deploymentKind } from "../../../kinds/apps/deployment.ts";
+import { statefulSetKind } from "../../../kinds/apps/stateful_set.ts";
+import { cronJobKind } from "../../../kinds/batch/cron_job.ts";
+import type { PodSpec } from "../../../kinds/core/pod/spec.ts";
+import { podKind } from "../../../kinds/core/pod.ts";
+import { isConflict, isNotFound } from "../../../kinds/meta/status_error.ts";
+import type { DeepReadonly } from "../../../kinds/schema.ts";
+import type { WorkloadObjects } from "../../inventory/workloads.ts";
+import { mappedNode, type NodeMap } from "./node_map.ts";
+
+type Spec = DeepReadonly<PodSpec>;
+
+const hostName = "kubernetes.io/hostname";
+
+/** The fields of the pod spec that change. Empty if it names no node that is mapped to another. */
+export function repinnedFields({ nodeName, nodeSelector, affinity }: Spec, map: NodeMap): Partial<Spec> {
+  const mapped = (node: string) => mappedNode(map, node) ?? node;
+  const changes = (node: string | undefined): node is string => node !== undefined && mapped(node) !== node;
+  const selected = nodeSelector?.[hostName];
+  const terms = affinity?.nodeAffinity?.requiredDuringSchedulingIgnoredDuringExecution?.nodeSelectorTerms ?? [];
+  const nodeSelectorTerms = terms.map((term) => ({
+    ...term,
+    matchExpressions: term.matchExpressions?.map((each) =>
+      each.key === hostName && each.operator === "In" ? { ...each, values: each.values?.map(mapped) } : each,
+    ),
+  }));
+  const isAffected = terms
+    .flatMap(({ matchExpressions = [] }) => matchExpressions)
+    .some(({ key, operator, values = [] }) => key === hostName && operator === "In" && values.some(changes));
+  const required = { requiredDuringSchedulingIgnoredDuringExecution: { nodeSelectorTerms } };
+  return {
+    ...(changes(nodeName) && { nodeName: mapped(nodeName) }),
+    ...(changes(selected) && { nodeSelector: { ...nodeSelector, [hostName]: mapped(selected) } }),
+    ...(isAffected && { affinity: { ...affinity, nodeAffinity: { ...affinity?.nodeAffinity, ...required } } }),
+  };
+}
+
+/** A change to one controller's pod template. It is stored, because mapping a name twice could give another result. */
+export const Repin = z.object({
+  resource: z.enum(["deployments", "statefulSets", "daemonSets", "cronJobs"]),
+  namespace: z.string(),
+  name: z.string(),
+  fields: z.record(z.string(), z.unknown()),
+});
+export type Repin = z.infer<typeof Repin>;
+
+/** `mapFor` gives the node map that applies to a template. Pure. */
+export function planRepins(objects: WorkloadObjects, mapFor: (spec: Spec, namespace: string) => NodeMap): Repin[] {
+  return Repin.shape.resource.options.flatMap((resource) =>
+    (objects[resource] ?? []).flatMap(({ metadata: { namespace = "", name }, spec }) => {
+      const pod = (
+        "template" in spec ? spec.template : "jobTemplate" in spec ? spec.jobTemplate?.spec?.template : undefined
+      )?.spec;
+      const fields = pod === undefined ? {} : repinnedFields(pod, mapFor(pod, namespace));
+      return Object.keys(fields).length === 0 ? [] : [{ resource, namespace, name, fields }];
+    }),
+  );
+}
+
+export async function applyRepin(client: Client, { resource, namespace, name, fields }: Repin): Promise<void> {
+  const patch = { spec: { template: { spec: JSON.parse(JSON.stringify(fields)) } } };
+  const [object, type] = [{ namespace, name }, "application/merge-patch+json"] as const;
+  const senders = {
+    deployments: () => client.patch(deploymentKind, object, type, patch),
+    statefulSets: () => repinStatefulSet(client, object, patch),
+    daemonSets: () => client.patch(daemonSetKind, object, type, patch),
+    cronJobs: () => client.patch(cronJobKind, object, type, { spec: { jobTemplate: patch } }),
+  };
+  await senders[resource]().catch((error: unknown) => {
+    if (!isNotFound(error)) throw error;
+  });
+}
+
+/** A StatefulSet can create pods from its earlier revision, and does not replace a pod that has never been ready. */
+async function repinStatefulSet(client: Client, name: ObjectName, patch: unknown): Promise<void> {
+  const type = "application/merge-patch+json";
+  const { metadata, spec, status } = await client.get(statefulSetKind, name);
+  await client.patch(statefulSetKind, name, type, patch);
+  if (spec.updateStrategy?.rollingUpdate?.partition && status.currentRevision !== status.updateRevision)
+    throw new Error(
+      `the pods below the partition of StatefulSet ${name.namespace}/${name.name} still name the old node: finish its rollout`,
+    );
+  await client.patch(statefulSetKind, name, type, { status: { currentRevision: null } }, { subresource: "status" });
+  for (const pod of (await client.listAll(podKind, { namespace: name.namespace })).items) {
+    if (pod.spec.nodeName || !pod.metadata.ownerReferences?.some(({ uid }) => uid === metadata.uid)) continue;
+    await client.delete(podKind, pod.metadata, { preconditions: { uid: pod.metadata.uid } }).catch((error: unknown) => {
+      if (!isNotFound(error) && !isConflict(error)) throw error;
+    });
+  }
+}

@@ -1,0 +1,62 @@
+/**
+ * Replaces one file or directory inside a volume. This runs as root on files that a pod controls, so it never follows a
+ * symbolic link. The checks cannot race, because the volume's pods are stopped.
+ */
+import { StatusError } from "../../../kinds/meta/status_error.ts";
+import type { RestoreFiles } from "./files.ts";
+
+/** Nothing was changed, so the volume's pods may start again. */
+export const unsafePathReason = "UnsafePath";
+
+/** The longest leading part of `path` that exists below `root`. Rejects if `path` leads through a link or a file. */
+export async function findInnerPath(files: RestoreFiles, root: string, path: string): Promise<string> {
+  let found = "";
+  for (const part of path.split("/")) {
+    const next = found === "" ? part : `${found}/${part}`;
+    const kind = await files.kindOf(`${root}/${next}`);
+    if (kind === undefined) break;
+    if (kind !== "directory" && next !== path)
+      throw new StatusError(
+        409,
+        unsafePathReason,
+        `cannot restore ${path}, because ${next} is ${kind === "symlink" ? "a symbolic link, which a restore does not follow" : "not a directory"}. Restore ${next} instead`,
+      );
+    found = next;
+  }
+  return found;
+}
+
+export interface PathReplacement {
+  /** The roots of the staged data and of the volume. */
+  readonly from: string;
+  readonly to: string;
+  readonly path: string;
+  /** The replaced entry is moved to its relative path below this new directory. Without it, the entry is deleted. */
+  readonly aside?: string;
+}
+
+export async function replacePath(files: RestoreFiles, { from, to, path, aside }: PathReplacement): Promise<void> {
+  if ((await files.kindOf(to)) !== "directory")
+    throw new StatusError(409, unsafePathReason, `the volume's directory ${to} is missing: restore the entire volume`);
+  const existing = await findInnerPath(files, to, path);
+  // A missing parent is taken from the backup too, so that it has its owner and mode.
+  const depth = existing === "" ? 0 : existing.split("/").length;
+  const parts = path.split("/").slice(0, depth + 1);
+  const [replaced, parent] = [parts.join("/"), parts.slice(0, -1).join("/")];
+  // The move may be a copy, so it must be complete before the old entry is touched.
+  const incoming = `${to}/.wherry-restore`;
+  await files.remove(incoming);
+  try {
+    await files.move(`${from}/${replaced}`, incoming);
+    await files.sync(to);
+    if (aside === undefined) await files.remove(`${to}/${replaced}`);
+    else if (existing === path) {
+      await files.makeDirectory(`${aside}/${parent}`);
+      await files.rename(`${to}/${path}`, `${aside}/${path}`);
+    }
+    await files.rename(incoming, `${to}/${replaced}`);
+  } finally {
+    await files.remove(incoming);
+  }
+  await files.sync(to);
+}

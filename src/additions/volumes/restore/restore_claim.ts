@@ -1,0 +1,187 @@
+/** Restores the data of one claim into a running cluster: in place, or as a new claim with a new volume. */
+import { createHash } from "node:crypto";
+import type { Client } from "../../../client/client.ts";
+import { namespaceKind } from "../../../kinds/core/namespace.ts";
+import { nodeKind } from "../../../kinds/core/node.ts";
+import { persistentVolumeKind } from "../../../kinds/core/persistent_volume.ts";
+import { type PersistentVolumeClaim, persistentVolumeClaimKind } from "../../../kinds/core/persistent_volume_claim.ts";
+import { editable, type Observed } from "../../../kinds/kind.ts";
+import { isAlreadyExists } from "../../../kinds/meta/status_error.ts";
+import { isReplicated, replicaRecordOf, whyNotMountable } from "../../../kinds/storage/replicated.ts";
+import { volumeAnnotations } from "../../../kinds/storage/volume_annotations.ts";
+import { BackupError } from "../../backup/backup_error.ts";
+import { isOwner, isReservedFor } from "../../inventory/volume_items.ts";
+import { imageVolumeKey, imageVolumeOf } from "../../wherry_api/storage/image_volumes.ts";
+import type { Snapshot } from "../backup/restic.ts";
+import type { VolumeCluster } from "../cluster.ts";
+import { listTrash } from "../trash/operations.ts";
+import { readyNodes } from "./group_node.ts";
+import { inspectTarget } from "./operations.ts";
+import { nodeOfVolume, renamed, targetOf, type Volume } from "./placement.ts";
+import type { StagedMember } from "./restore_group.ts";
+import {
+  checkRestorable,
+  find,
+  nextEpoch,
+  placeVolume,
+  type RestoreListener,
+  restoreHoldOf,
+  stageVolume,
+  type VolumeRestore,
+} from "./restore_volume.ts";
+
+type Claim = Observed<PersistentVolumeClaim>;
+
+export interface ClaimRestore {
+  readonly snapshot: Snapshot;
+  /** The claim and its volume as they are in the backup. */
+  readonly claim: Claim;
+  readonly volume: Volume;
+  /** The claim to restore into. It is created if it does not exist. */
+  readonly into: { readonly namespace: string; readonly name: string };
+  readonly nodeName: string;
+  readonly path?: string | undefined;
+  /** Makes a new image volume an ordinary volume, or gives it another slot. */
+  readonly isDetached: boolean;
+  readonly slot?: string | undefined;
+}
+
+export interface PreparedClaim {
+  readonly nodeName: string;
+  stage(
+    settings: Omit<VolumeRestore, keyof Placement | "snapshot" | "path">,
+    listener: RestoreListener,
+  ): Promise<StagedMember>;
+}
+
+interface Placement extends Pick<VolumeRestore, "volume" | "nodeName" | "epoch"> {
+  /** Whether the volume still needs a directory on the node. */
+  readonly needsDirectory?: boolean;
+}
+
+/** Makes every check that needs no data, and changes nothing. */
+export async function prepareClaim(cluster: VolumeCluster, request: ClaimRestore): Promise<PreparedClaim> {
+  const { client } = cluster;
+  const { into, snapshot, path } = request;
+  const label = `${into.namespace}/${into.name}`;
+  const claim = await find(client, persistentVolumeClaimKind, into);
+  if (claim?.metadata.deletionTimestamp !== undefined)
+    throw new BackupError(`the claim ${label} is being deleted. Wait until it is gone, and restore again`);
+  const volumeName = claim?.spec.volumeName;
+  const current = volumeName ? await find(client, persistentVolumeKind, { name: volumeName }) : undefined;
+  if (claim !== undefined && current !== undefined && !isOwner(claim, current) && !isReservedFor(current, into))
+    throw new BackupError(
+      `the claim ${label} names the volume ${volumeName}, but is not bound to it. Delete the claim first`,
+    );
+  // An interrupted run may have created the volume, but not the claim.
+  const existing = current ?? (volumeName ? undefined : await findUnclaimed(client, into));
+  const known = existing && (await placeExisting(cluster, request, existing));
+  return {
+    nodeName: known?.nodeName ?? request.nodeName,
+    async stage(settings, listener) {
+      const { needsDirectory, ...placement } =
+        known ?? placeNew(request, claim, volumeName || (await findVolumeName(cluster, request)));
+      const volume = needsDirectory
+        ? await placeVolume(cluster, placement.volume, placement.nodeName)
+        : placement.volume;
+      const staged = await stageVolume(cluster, { ...settings, ...placement, volume, snapshot, path }, listener);
+      const commit = async () => {
+        const committed = await staged.commit();
+        if (current === undefined) await bindClaim(cluster, request, claim, volume);
+        return committed;
+      };
+      return { ...staged, commit };
+    },
+  };
+}
+
+/** A volume that an administrator has reserved for the claim has other data, so only a restore's own volume counts. */
+async function findUnclaimed(client: Client, into: ClaimRestore["into"]): Promise<Volume | undefined> {
+  const { items } = await client.listAll(persistentVolumeKind);
+  return items.find((volume) => isReservedFor(volume, into) && restoreHoldOf(volume)?.isNew);
+}
+
+async function placeExisting(cluster: VolumeCluster, request: ClaimRestore, volume: Volume): Promise<Placement> {
+  const { name } = volume.metadata;
+  const oldNode = nodeOfVolume(volume);
+  if (oldNode === undefined)
+    throw new BackupError(
+      `volume ${name} is not a local or replicated volume, so it cannot be restored in place. Restore with --new-name, and copy the files`,
+    );
+  await checkRestorable(cluster.client, volume, request.path);
+  const hasNode = (await find(cluster.client, nodeKind, { name: oldNode })) !== undefined;
+  const nodeName = hasNode && restoreHoldOf(volume)?.isNew ? oldNode : request.nodeName;
+  const isMoved = nodeName !== oldNode;
+  if (isMoved && hasNode)
+    throw new BackupError(
+      `volume ${name} is on node ${oldNode}, which may still be using it. If that node is permanently lost, run "wherry delete node ${oldNode}" first. Otherwise, use "wherry volume move"`,
+    );
+  const record = replicaRecordOf(volume);
+  const needsEpoch = isReplicated(volume) && (isMoved || record?.state === "Conflict");
+  if (request.path !== undefined && (isMoved || needsEpoch))
+    throw new BackupError(`volume ${name} has no usable data to restore one path into. Restore the entire volume`);
+  if (needsEpoch) {
+    const { epoch } = await cluster.caller.call(nodeName, inspectTarget, { target: targetOf(volume) });
+    return { volume, nodeName, epoch: nextEpoch(volume, epoch) };
+  }
+  const problem = record && whyNotMountable(record, nodeName);
+  if (problem !== undefined) throw new BackupError(`volume ${name} cannot be restored now, because ${problem}`);
+  return { volume, nodeName, needsDirectory: isMoved || imageVolumeOf(volume) !== undefined };
+}
+
+function placeNew(request: ClaimRestore, claim: Claim | undefined, volumeName: string): Placement {
+  const { into, volume: old, nodeName, isDetached, slot } = request;
+  const identity = { volumeName, namespace: into.namespace, claimName: into.name, claimUid: claim?.metadata.uid };
+  const volume = renamed(old, { ...identity, isDetached, slot });
+  return { volume, nodeName, needsDirectory: true, epoch: isReplicated(old) ? 1 : undefined };
+}
+
+/**
+ * A name that no volume has, in the cluster or in the trash. It is the same in a repeated run, which therefore removes
+ * the stage of an interrupted one.
+ */
+async function findVolumeName(cluster: VolumeCluster, { snapshot, into }: ClaimRestore): Promise<string> {
+  const { client, caller } = cluster;
+  const { uid } = (await client.get(namespaceKind, { name: into.namespace })).metadata;
+  const listings = (await readyNodes(cluster)).map((node) => caller.call(node, listTrash, { sizes: false }));
+  const entries = (await Promise.allSettled(listings)).flatMap((each) => ("value" in each ? each.value.entries : []));
+  const taken = new Set(entries.map(({ volume }) => volume.metadata.name));
+  for (let attempt = 0; ; attempt++) {
+    const hash = createHash("sha256").update(`${snapshot.id}/${uid}/${into.name}/${attempt}`).digest("hex");
+    const name = hash.replace(/^(.{8})(.{4})(.{4})(.{4})(.{12}).*/, "pvc-$1-$2-$3-$4-$5");
+    if (!taken.has(name) && (await find(client, persistentVolumeKind, { name })) === undefined) return name;
+  }
+}
+
+/** The claim comes after the volume, so that no provisioner gives it an empty one. */
+async function bindClaim({ client }: VolumeCluster, request: ClaimRestore, claim: Claim | undefined, volume: Volume) {
+  const { into } = request;
+  const volumeName = volume.metadata.name;
+  const bound = { [volumeAnnotations.boundByController]: "yes" };
+  if (claim !== undefined) {
+    // This fails if the claim got another volume in the meantime, because volumeName is immutable.
+    await client.patch(persistentVolumeClaimKind, into, "application/merge-patch+json", { spec: { volumeName } });
+    return;
+  }
+  const { metadata, spec } = editable(request.claim);
+  const { dataSource: _source, dataSourceRef: _reference, ...kept } = spec;
+  const own = Object.entries(metadata.annotations ?? {}).filter(
+    ([key]) => key !== imageVolumeKey && !bindingAnnotation.test(key),
+  );
+  const record = volume.metadata.annotations?.[imageVolumeKey];
+  const annotations = { ...Object.fromEntries(own), ...bound, ...(record && { [imageVolumeKey]: record }) };
+  const isDetached = imageVolumeOf(request.claim) !== undefined && record === undefined;
+  try {
+    await client.create(persistentVolumeClaimKind, {
+      metadata: { ...into, labels: isDetached ? {} : metadata.labels, annotations },
+      spec: { ...kept, volumeName },
+    });
+  } catch (error) {
+    if (!isAlreadyExists(error)) throw error;
+    throw new BackupError(
+      `the claim ${into.namespace}/${into.name} was created during the restore. Restore again with --in-place, and then delete the unused volume ${volumeName}`,
+    );
+  }
+}
+
+const bindingAnnotation = /^(pv\.kubernetes\.io|volume\.(beta\.)?kubernetes\.io)\//;

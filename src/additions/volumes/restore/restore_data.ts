@@ -1,0 +1,133 @@
+/** Reads a backup's volume data through the nodes of a running cluster. */
+
+import { describeError } from "../../../env/log.ts";
+import { BackupError } from "../../backup/backup_error.ts";
+import { namesIn } from "../../backup/objects.ts";
+import { type InventoryInput, takeInventory } from "../../inventory/inventory.ts";
+import type { Item } from "../../inventory/item.ts";
+import type { Repository } from "../backup/repository.ts";
+import type { Snapshot } from "../backup/restic.ts";
+import { BackupContents, type ChosenSnapshot } from "./contents.ts";
+import type { RestoreContext, RestoreSource } from "./context.ts";
+import { readyNodes } from "./group_node.ts";
+import { isMember } from "./members.ts";
+import type { NodeMap } from "./node_map.ts";
+import { downloadDump, listFiles, listSnapshots } from "./operations.ts";
+import { savedInventoryInput } from "./saved_inventory.ts";
+
+/** One namespace of a backup. */
+export interface SavedNamespace {
+  readonly input: InventoryInput;
+  readonly items: readonly Item[];
+  readonly contents: BackupContents;
+}
+
+interface Opened {
+  readonly repository: Repository;
+  readonly snapshots: readonly Snapshot[];
+  /** A node that can read the repository. */
+  readonly reader: string;
+}
+
+export class DataRestore {
+  readonly source: RestoreSource;
+  readonly repository: Repository;
+  readonly nodeMap: NodeMap;
+  /** It cannot choose volumes, because those depend on a namespace's objects. Use `saved` for them. */
+  readonly contents: BackupContents;
+  readonly #context: RestoreContext;
+  readonly #opened: Opened;
+
+  private constructor(context: RestoreContext, source: RestoreSource, nodeMap: NodeMap, opened: Opened) {
+    this.source = source;
+    this.repository = opened.repository;
+    this.nodeMap = nodeMap;
+    this.contents = new BackupContents(source, opened.snapshots, []);
+    this.#context = context;
+    this.#opened = opened;
+  }
+
+  /** The nodes read the repository, so the command needs no restic. Undefined if there is no volume data. */
+  static async open(
+    context: RestoreContext,
+    source: RestoreSource,
+    nodeMap: NodeMap,
+  ): Promise<DataRestore | undefined> {
+    const { repository } = source;
+    if (repository === undefined) return undefined;
+    const problems: string[] = [];
+    for (const reader of await readyNodes(context)) {
+      const snapshots = await context.caller
+        .call(reader, listSnapshots, { repository })
+        .catch((error: unknown) => void problems.push(`node ${reader}: ${describeError(error)}`));
+      if (snapshots !== undefined) return new DataRestore(context, source, nodeMap, { repository, snapshots, reader });
+    }
+    throw new BackupError(
+      `the backup's volume data cannot be read, so nothing was restored: ${problems.join("; ")}. To restore only objects, run wherry restore with --no-volumes`,
+    );
+  }
+
+  saved(namespace: string, revision?: number): SavedNamespace {
+    const input = savedInventoryInput(this.source.backup, [namespace], revision, this.#context.random);
+    const contents = new BackupContents(this.source, this.#opened.snapshots, input.namespaces);
+    const items = takeInventory(input).filter((item) => item.namespace === namespace);
+    // Volumes still belong together if their project was down during this backup.
+    const unused = new Set(items.flatMap(({ id, workloads }) => (workloads.length === 0 ? [id] : [])));
+    const groupOf = (item: Item) => contents.formerGroupOf(item)?.members.find(({ id }) => unused.has(id))?.id;
+    return { input, items: items.map((item) => ({ ...item, group: groupOf(item) ?? item.group })), contents };
+  }
+
+  /** The newest earlier backup with data of the namespace or claim, if this backup's archive lacks that object. */
+  earlierBackupFor(namespace: string, claim: string | undefined, revision?: number): string | undefined {
+    const hasNamespace = namesIn(this.source.backup, "namespaces", revision).includes(namespace);
+    if (hasNamespace && claim?.startsWith("/"))
+      return this.earlierPaths(namespace, revision).find(({ path }) => path === claim)?.backup;
+    const claims = hasNamespace && claim !== undefined ? this.saved(namespace, revision).input.claims : [];
+    const isThere = claim === undefined ? hasNamespace : claims?.some(({ metadata }) => metadata.name === claim);
+    return isThere ? undefined : this.contents.earlierBackupWith(namespace, claim);
+  }
+
+  /** The namespace's paths that only earlier backups have, for example because the project was down during this one. */
+  earlierPaths(namespace: string, revision?: number): { readonly path: string; readonly backup: string }[] {
+    const { items, contents } = this.saved(namespace, revision);
+    return contents.savedPaths(namespace).filter(({ path }) => !items.some((item) => item.path === path));
+  }
+
+  /** The entry at `path` in a saved volume ("" is its root), and the first of its direct children. */
+  async files(volumeName: string, path: string) {
+    const { volumes = [] } = savedInventoryInput(this.source.backup, ["kube-system"], undefined, this.#context.random);
+    const namespace = volumes.find(({ metadata }) => metadata.name === volumeName)?.spec.claimRef?.namespace;
+    const saved = namespace === undefined ? undefined : this.saved(namespace);
+    const item = saved?.items.find(({ volume }) => volume?.metadata.name === volumeName);
+    const snapshot = saved && item && dataOf(saved, item)?.snapshot;
+    if (snapshot === undefined) throw new BackupError(`${this.source.path} has no data for the volume ${volumeName}`);
+    return this.list(snapshot, path);
+  }
+
+  list(snapshot: Snapshot, path: string) {
+    const { repository, reader } = this.#opened;
+    return this.#context.caller.call(reader, listFiles, { repository, snapshot, path: path || undefined });
+  }
+
+  /** Throws if neither this backup nor an earlier one has the output of the pod's dump command. */
+  dumpOf(namespace: string, podName: string): ChosenSnapshot {
+    const items = namesIn(this.source.backup, "namespaces").includes(namespace) ? this.saved(namespace).items : [];
+    const item = items.find(({ kind, workloads }) => kind === "dump" && workloads[0]?.pod?.metadata.name === podName);
+    const dump = this.contents.dump(`${namespace}/${podName}`, item?.id);
+    if (dump !== undefined) return dump;
+    throw new BackupError(
+      `${this.source.path} has no dump of the pod ${namespace}/${podName}. It has dumps of: ${this.contents.dumpedPods().join(", ") || "no pod"}`,
+    );
+  }
+
+  readDump({ snapshot }: ChosenSnapshot): Promise<AsyncIterable<Uint8Array>> {
+    const { repository, reader } = this.#opened;
+    return this.#context.caller.stream(reader, downloadDump, { repository, snapshot }, new AbortController().signal);
+  }
+}
+
+/** The data for a copy of one item: that of its group if there is any, so that copies of several members match. */
+export function dataOf({ items, contents }: SavedNamespace, item: Item): ChosenSnapshot | undefined {
+  const group = items.filter((each) => each.group === item.group && isMember(each));
+  return contents.group(group).chosen.get(item.id) ?? contents.group([item]).chosen.get(item.id);
+}

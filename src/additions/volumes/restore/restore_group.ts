@@ -1,0 +1,47 @@
+/** Restores the members of a group together: stage all, hold all, stop the pods, commit all, release all. */
+import { StatusError } from "../../../kinds/meta/status_error.ts";
+import type { Committed } from "./operations.ts";
+import { unsafePathReason } from "./replace_path.ts";
+
+/** A volume or a host path whose restored data is complete, and not yet in its place. */
+export interface StagedMember {
+  readonly bytes: number;
+  /** Resolves to false if an earlier restore had left its hold. */
+  hold(): Promise<boolean>;
+  stop(): Promise<void>;
+  commit(): Promise<Committed>;
+  discard(): Promise<void>;
+  release(): Promise<void>;
+}
+
+export interface RestoredMember extends Committed {
+  readonly bytes: number;
+}
+
+/**
+ * If it rejects before the first commit, no data is changed, and the holds that it took are released. After that, it
+ * calls `onHeld`, and all members stay held until a restore finishes them.
+ */
+export async function restoreGroup(
+  members: readonly (() => Promise<StagedMember>)[],
+  onHeld?: () => Promise<void>,
+): Promise<RestoredMember[]> {
+  const [staged, newlyHeld]: [StagedMember[], StagedMember[]] = [[], []];
+  const restored: RestoredMember[] = [];
+  let isCommitting = false;
+  try {
+    for (const stage of members) staged.push(await stage());
+    for (const member of staged) if (await member.hold()) newlyHeld.push(member);
+    for (const member of staged) await member.stop();
+    isCommitting = true;
+    for (const member of staged) restored.push({ ...(await member.commit()), bytes: member.bytes });
+  } catch (error) {
+    for (const member of staged.slice(restored.length)) await member.discard().catch(() => undefined);
+    const wasRejected = restored.length === 0 && error instanceof StatusError && error.reason === unsafePathReason;
+    if (isCommitting && !wasRejected) await onHeld?.();
+    else for (const member of newlyHeld) await member.release().catch(() => undefined);
+    throw error;
+  }
+  for (const member of staged) await member.release();
+  return restored;
+}

@@ -1,0 +1,294 @@
+/** Restores one namespace from a backup into the running cluster. */
+import { isDeepStrictEqual } from "node:util";
+import type { Client } from "../../../client/client.ts";
+import { describeError } from "../../../env/log.ts";
+import { namespaceKind } from "../../../kinds/core/namespace.ts";
+import { persistentVolumeKind } from "../../../kinds/core/persistent_volume.ts";
+import { persistentVolumeClaimKind } from "../../../kinds/core/persistent_volume_claim.ts";
+import type { Backup } from "../../backup/archive.ts";
+import { BackupError } from "../../backup/backup_error.ts";
+import { type BackedUpObject, namesIn, objectsOf } from "../../backup/objects.ts";
+import { hasGeneratedData, type RestorableObject, restorableObjects } from "../../backup/restored_objects.ts";
+import { isSameWriter, whySecondWriter, writersIn } from "../groups/second_writers.ts";
+import { createIfMissing, kindOf } from "../trash/create_objects.ts";
+import { keyOf, metadataOf } from "../trash/undeleted_objects.ts";
+import { imageFilter, type Origin, type SavedImage } from "./contents.ts";
+import type { RestoreContext } from "./context.ts";
+import { inNamespace, withoutSharedWrites } from "./copy.ts";
+import { type BackedUpStorage, readVolumeState, VolumeRestore } from "./namespace_volumes.ts";
+import { loadImage } from "./operations.ts";
+import { type DataOptions, isWritten } from "./plan.ts";
+import { type DataPlan, planData } from "./plan_data.ts";
+import { followingData } from "./pod_specs.ts";
+import { describeTakenEntrances, whyOtherUsers } from "./present_owners.ts";
+import type { DataRestore } from "./restore_data.ts";
+import { find } from "./restore_volume.ts";
+import { planRestoredClaim } from "./restored_claims.ts";
+import { type BackupOrigin, describePlan, readOrigin, runPlan } from "./run_plan.ts";
+import { inventoryInputOf, objectsOfKind, savedInventoryInput } from "./saved_inventory.ts";
+
+export interface NamespaceRestoreOptions extends Omit<DataOptions, "path"> {
+  /** Absent if no volume data is restored. */
+  readonly data?: DataRestore | undefined;
+  readonly newName?: string | undefined;
+}
+
+export interface NamespacePlan {
+  /** The namespace that is restored into. */
+  readonly namespace: string;
+  readonly origin: BackupOrigin;
+  /** The objects as they are in the backup, and as they are created if they are missing. */
+  readonly originals: readonly BackedUpObject[];
+  readonly restorable: readonly RestorableObject[];
+  readonly storage: BackedUpStorage;
+  readonly dataPlan: DataPlan | undefined;
+  readonly images: readonly (SavedImage & Origin)[];
+  readonly warnings: readonly string[];
+}
+
+/** Decides what `restoreNamespace` does, and changes nothing. Rejects if the restore must not run. */
+export async function planNamespaceRestore(
+  context: RestoreContext,
+  backup: Backup,
+  original: string,
+  revision: number | undefined,
+  options: NamespaceRestoreOptions,
+): Promise<NamespacePlan> {
+  const { client, random } = context;
+  const { data, newName: namespace = original } = options;
+  const isCopy = namespace !== original;
+  const { objects: originals, volumes } = objectsOf(backup, original, revision, random);
+  const moved = restorableObjects(originals).map((each) => inNamespace(each, original, namespace));
+  const claimNames = new Set(moved.filter(isClaim).map(nameOf));
+  const storage = {
+    clusterUid: isCopy ? undefined : backup.manifest.clusterUid,
+    claims: objectsOfKind(originals, persistentVolumeClaimKind).filter(({ metadata }) => claimNames.has(metadata.name)),
+    volumes: objectsOfKind(volumes, persistentVolumeKind),
+  };
+  await checkNotTerminating(client, namespace, claimNames);
+  const saved = originals.map((each) => inNamespace(each, original, namespace));
+  const otherUsers = options.allowNewUsers ? undefined : await whyOtherUsers(client, namespace, saved, isCopy);
+  if (otherUsers !== undefined)
+    throw new BackupError(
+      `nothing was restored: ${otherUsers}. To restore beside it, use --new-name with an unused name`,
+    );
+  if (!isCopy && !options.allowSecondWriter) await checkOnlyWriter(context, backup, revision, namespace, originals);
+  const origin = await readOrigin(client, backup);
+  const request = { ...options, namespace: original, revision, newName: isCopy ? namespace : undefined };
+  const dataPlan =
+    data &&
+    (await planData(context, data, request, origin.otherCluster, {
+      restorable: claimNames,
+      surviving: isCopy ? new Set() : await survivingClaims(client, namespace, storage),
+    }));
+  // The claim of an image volume is not needed if its service has one under another name.
+  const superseded = (dataPlan?.groups.flat() ?? []).flatMap(({ saved, claimName }) =>
+    saved?.claim === undefined || saved.claim.metadata.name === claimName ? [] : [saved.claim.metadata.name],
+  );
+  const copies = moved
+    .filter((each) => !(isClaim(each) && superseded.includes(nameOf(each))))
+    .map((each) => followingData(each, dataPlan?.nodes.moves ?? {}))
+    .map((each) => ({ label: labelOf(each), ...(isCopy ? withoutSharedWrites(each) : { copy: each }) }));
+  const isUsed = imageFilter(() => originals);
+  return {
+    ...{ namespace, origin, originals, dataPlan },
+    restorable: copies.flatMap(({ copy }) => copy ?? []),
+    storage: { ...storage, claims: storage.claims.filter(({ metadata }) => !superseded.includes(metadata.name)) },
+    images: data?.contents.images(isUsed).filter(({ image }) => isUsed(image)) ?? [],
+    warnings: [
+      ...copies.flatMap(({ label, warning }) => (warning === undefined ? [] : [`${label} ${warning}`])),
+      ...(isCopy ? [] : (data?.earlierPaths(original, revision) ?? [])).map(
+        ({ path, backup }) =>
+          `no workload in this backup uses ${path}, so it is not restored. Its last data is in ${backup}. To restore it, add --volume ${path}`,
+      ),
+    ],
+  };
+}
+
+async function checkOnlyWriter(
+  { client, random }: RestoreContext,
+  backup: Backup,
+  revision: number | undefined,
+  namespace: string,
+  objects: readonly BackedUpObject[],
+): Promise<void> {
+  const problem = await whySecondWriter(client, {
+    namespace,
+    saved: inventoryInputOf(objects),
+    wasSharing(other) {
+      const names = namesIn(backup, "namespaces", revision).filter((name) => name === other.workload.namespace);
+      return writersIn(savedInventoryInput(backup, names, revision, random)).some((each) => isSameWriter(each, other));
+    },
+  });
+  if (problem !== undefined) throw new BackupError(`nothing was restored: ${problem}`);
+}
+
+async function survivingClaims(client: Client, namespace: string, storage: BackedUpStorage): Promise<Set<string>> {
+  const { state, existing } = await readVolumeState(client, namespace, storage);
+  const surviving = storage.claims.filter(
+    (claim) =>
+      !existing.some(({ metadata }) => metadata.name === claim.metadata.name) &&
+      "volume" in planRestoredClaim(claim, state),
+  );
+  return new Set(surviving.map(({ metadata }) => metadata.name));
+}
+
+export function describeNamespacePlan({ origin, dataPlan, images, warnings }: NamespacePlan): string[] {
+  return [
+    origin.text,
+    ...(dataPlan === undefined ? [] : describePlan(dataPlan)),
+    ...images.map(
+      ({ image, time, backup }) =>
+        `image ${image} will be loaded from the data of ${time} (${backup}) if it is missing`,
+    ),
+    ...warnings.map((warning) => `WARNING: ${warning}`),
+  ];
+}
+
+/** The objects that would be created, and those that exist, as "PLURAL/NAME". */
+export async function previewObjects(client: Client, { namespace, restorable }: NamespacePlan) {
+  const [created, unchanged]: [string[], string[]] = [[], []];
+  for (const each of restorable) {
+    const present = await find(client, kindOf(each), { namespace, name: nameOf(each) });
+    (present === undefined ? created : unchanged).push(labelOf(each));
+  }
+  return { created, unchanged };
+}
+
+/** Creates the objects that are missing, and leaves the others as they are. Resolves to whether that is complete. */
+export async function restoreNamespace(
+  context: RestoreContext,
+  backup: Backup,
+  original: string,
+  revision: number | undefined,
+  options: NamespaceRestoreOptions = {},
+): Promise<boolean> {
+  const { data, allowEmpty = false } = options;
+  const plan = await planNamespaceRestore(context, backup, original, revision, options);
+  const { namespace, restorable, dataPlan } = plan;
+  for (const line of describeNamespacePlan(plan)) await context.warn(line);
+  const written = dataPlan?.groups.flat().filter(isWritten) ?? [];
+  const isRestored = (name: string) => written.some(({ claimName }) => claimName === name);
+  const objects = new ObjectCreator(context, written.length > 0);
+
+  // The data comes before any workload, because a StatefulSet would create its missing claim with an empty volume.
+  const [first, ...rest] = restorable;
+  if (first !== undefined && !(await objects.create(first)) && data !== undefined) return false;
+  let failed = false;
+  if (data !== undefined && dataPlan !== undefined) {
+    await runPlan(context, data, dataPlan);
+    failed = !(await restoreImages(context, data, plan.images, dataPlan));
+  }
+
+  const claims = plan.storage.claims
+    .filter(({ metadata }) => !isRestored(metadata.name))
+    .map((claim) => ({ ...claim, metadata: { ...claim.metadata, namespace } }));
+  const storage = new VolumeRestore(context, namespace);
+  await storage.reserve({ ...plan.storage, claims }, allowEmpty);
+  for (const each of rest) {
+    if (isClaim(each) && isRestored(nameOf(each))) continue;
+    const claim = isClaim(each) ? claims.find(({ metadata }) => metadata.name === nameOf(each)) : undefined;
+    const object = claim === undefined ? each.object : storage.claimToCreate(each.object, claim);
+    if (object !== undefined) await objects.create({ ...each, object });
+  }
+  await objects.restoreOwners(plan);
+  for (const line of await describeTakenEntrances(context.client, namespace)) await context.warn(`WARNING: ${line}`);
+  return (await storage.finish()) && objects.isComplete && !failed;
+}
+
+/** Resolves to false if an image could not be loaded. */
+async function restoreImages(
+  context: RestoreContext,
+  { repository }: DataRestore,
+  images: readonly SavedImage[],
+  { nodes }: DataPlan,
+): Promise<boolean> {
+  let isComplete = true;
+  for (const { snapshot, image, node } of images)
+    try {
+      const nodeName = nodes.forImage(node);
+      const { isLoaded } = await context.caller.call(nodeName, loadImage, { repository, snapshot, image });
+      if (isLoaded) await context.print(`image ${image} restored on node ${nodeName}`);
+    } catch (error) {
+      isComplete = false;
+      await context.warn(`error: image ${image} could not be restored: ${describeError(error)}`);
+    }
+  return isComplete;
+}
+
+class ObjectCreator {
+  isComplete = true;
+  readonly #context: RestoreContext;
+  readonly #hasRestoredData: boolean;
+  readonly #created: RestorableObject[] = [];
+
+  constructor(context: RestoreContext, hasRestoredData: boolean) {
+    this.#context = context;
+    this.#hasRestoredData = hasRestoredData;
+  }
+
+  /** Resolves to false if the object neither exists nor could be created. */
+  async create(each: RestorableObject): Promise<boolean> {
+    const { client, print, warn, formatError } = this.#context;
+    const label = labelOf(each);
+    try {
+      const isCreated = (await createIfMissing(client, each)) !== undefined;
+      await print(isCreated ? `${label} restored` : `${label} already exists, unchanged`);
+      if (isCreated) this.#created.push(each);
+      else if (each.plural === "secrets" && each.object.data !== undefined && this.#hasRestoredData) {
+        const present: RestorableObject["object"] = { ...(await client.get(kindOf(each), metadataOf(each.object))) };
+        if (!isDeepStrictEqual(present.data, each.object.data))
+          await warn(
+            `WARNING: ${label} has changed since the backup. If the restored data needs its old values, delete it and restore again`,
+          );
+      }
+      return true;
+    } catch (error) {
+      await warn(formatError(error, `${label} could not be restored`));
+      this.isComplete = false;
+      return false;
+    }
+  }
+
+  /** Operators refuse to update a Secret or ConfigMap that is not their own. */
+  async restoreOwners({ namespace, originals }: NamespacePlan): Promise<void> {
+    const { client, warn, formatError } = this.#context;
+    const byUid = new Map(originals.map((each) => [metadataOf(each.object).uid, each]));
+    const byKey = new Map(originals.map((each) => [keyOf(each), metadataOf(each.object)]));
+    for (const each of this.#created.filter(({ plural }) => hasGeneratedData(plural)))
+      try {
+        const ownerReferences = [];
+        for (const reference of byKey.get(keyOf(each))?.ownerReferences ?? []) {
+          const old = byUid.get(reference.uid);
+          const owner = old && (await find(client, kindOf(old), { namespace, name: reference.name }));
+          if (owner !== undefined) ownerReferences.push({ ...reference, uid: owner.metadata.uid });
+        }
+        if (ownerReferences.length === 0) continue;
+        const patch = { metadata: { ownerReferences } };
+        await client.patch(kindOf(each), metadataOf(each.object), "application/merge-patch+json", patch);
+      } catch (error) {
+        await warn(formatError(error, `the owner of ${labelOf(each)} could not be set`));
+        this.isComplete = false;
+      }
+  }
+}
+
+const isClaim = ({ plural }: RestorableObject) => plural === "persistentvolumeclaims";
+const nameOf = ({ object }: RestorableObject) => metadataOf(object).name;
+export const labelOf = (each: RestorableObject): string => `${each.plural}/${nameOf(each)}`;
+
+/** A claim that is being deleted would count as existing, and its app would be restored without a volume. */
+async function checkNotTerminating(client: Client, namespace: string, claims: ReadonlySet<string>): Promise<void> {
+  const present = await find(client, namespaceKind, { name: namespace });
+  if (present?.metadata?.deletionTimestamp !== undefined)
+    throw new BackupError(
+      `the namespace ${namespace} is still being deleted, so nothing was restored. Wait until it is gone: wherry wait --for=delete namespace/${namespace}`,
+    );
+  if (claims.size === 0) return;
+  const { items } = await client.listAll(persistentVolumeClaimKind, { namespace });
+  const name = items.find(({ metadata }) => metadata.deletionTimestamp && claims.has(metadata.name))?.metadata.name;
+  if (name !== undefined)
+    throw new BackupError(
+      `the claim ${namespace}/${name} is still being deleted, so nothing was restored. Wait until it is gone: wherry wait --for=delete pvc/${name} -n ${namespace}`,
+    );
+}

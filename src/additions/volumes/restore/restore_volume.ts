@@ -1,0 +1,273 @@
+/** Restores one PersistentVolume: stage, hold, commit, point the object at the data, release. See DESIGN.md. */
+import type { Client, ObjectName } from "../../../client/client.ts";
+import { rfc3339 } from "../../../env/clock.ts";
+import { persistentVolumeKind } from "../../../kinds/core/persistent_volume.ts";
+import type { Kind, KubeObject, Observed } from "../../../kinds/kind.ts";
+import { isConflict, isNotFound, StatusError } from "../../../kinds/meta/status_error.ts";
+import {
+  firstReplicaRecord,
+  isReplicated,
+  replicaAnnotation,
+  replicaRecordOf,
+  replicaRecordPatch,
+} from "../../../kinds/storage/replicated.ts";
+import { storageClassKind } from "../../../kinds/storage/storage_class.ts";
+import { holdOf, type VolumeHold } from "../../../kinds/storage/volume_hold.ts";
+import { imageVolumeKey, imageVolumeOf } from "../../wherry_api/storage/image_volumes.ts";
+import type { Repository } from "../backup/repository.ts";
+import type { Snapshot } from "../backup/restic.ts";
+import type { VolumeCluster } from "../cluster.ts";
+import {
+  checkStoppable,
+  type HoldRequest,
+  heldError,
+  holdAnnotations,
+  releaseHold,
+  stopPods,
+  updateHold,
+} from "../hold/hold.ts";
+import {
+  commitData,
+  describeStorage,
+  discardStage,
+  ensureDockerVolume,
+  type RestoreProgress,
+  stageData,
+} from "./operations.ts";
+import {
+  directoryName,
+  displayName,
+  manifestOfVolume,
+  nodeOfVolume,
+  relocated,
+  targetOf,
+  type Volume,
+} from "./placement.ts";
+import type { StagedMember } from "./restore_group.ts";
+
+export const restoreOperation = "restore";
+
+export interface RestoreListener {
+  readonly signal?: AbortSignal | undefined;
+  readonly onProgress?: ((progress: RestoreProgress) => void) | undefined;
+  /** Called with a line for the user, such as "stopping pod shop/db-0". */
+  readonly report?: ((line: string) => void) | undefined;
+}
+
+export interface VolumeRestore {
+  readonly repository: Repository;
+  readonly snapshot: Snapshot;
+  /** The volume as it will be. It need not exist yet. */
+  readonly volume: Volume;
+  readonly nodeName: string;
+  /** Restore only this path. The rest of an existing volume is not changed, and the rest of a new one is empty. */
+  readonly path?: string | undefined;
+  /** Resets the record of a replicated volume, so that `nodeName` holds this epoch without a standby. */
+  readonly epoch?: number | undefined;
+  /** The command that finishes this restore if it is interrupted. */
+  readonly finish: string;
+  /** Patterns of the files that backups leave out. An existing volume keeps these files. */
+  readonly excludes?: readonly string[] | undefined;
+  /** For the trash: the time of the backup, and an ID that the members of one group share. */
+  readonly backupTimeMs?: number | undefined;
+  readonly runId?: string | undefined;
+}
+
+export function find<T extends KubeObject>(
+  client: Client,
+  kind: Kind<T>,
+  name: ObjectName,
+): Promise<Observed<T> | undefined> {
+  return client.get(kind, name).catch((error: unknown) => {
+    if (isNotFound(error)) return undefined;
+    throw error;
+  });
+}
+
+/** Rejects if the volume has a hold that this restore cannot finish, or a pod that must not be stopped. */
+export async function checkRestorable(client: Client, volume: Volume, path: string | undefined): Promise<void> {
+  checkHold(volume.metadata.name, holdOf(volume), path);
+  await checkStoppable(client, volume.metadata.name);
+}
+
+/** Writes the data beside the volume, unless an interrupted restore has already committed it. */
+export async function stageVolume(
+  cluster: VolumeCluster,
+  request: VolumeRestore,
+  listener: RestoreListener,
+): Promise<StagedMember> {
+  const { client, caller, clock } = cluster;
+  const { repository, snapshot, volume, nodeName, path, epoch, backupTimeMs, runId } = request;
+  const { name } = volume.metadata;
+  const { signal, onProgress, report } = listener;
+  const target = targetOf(volume);
+  const existing = await find(client, persistentVolumeKind, { name });
+  if (existing !== undefined) await checkRestorable(client, existing, path);
+  const earlier = existing && holdOf(existing)?.data;
+  const isCommitted = earlier?.committed === `${snapshot.id}@${nodeName}` && earlier.path === path;
+  const excludes = existing === undefined || request.excludes?.length === 0 ? undefined : request.excludes;
+  const options = { ...(signal && { signal }), ...(onProgress && { onProgress }) };
+  const stage = isCommitted
+    ? undefined
+    : await caller.call(nodeName, stageData, { repository, snapshot, target, path, excludes }, options);
+  const discard = async () => {
+    if (stage !== undefined) await caller.call(nodeName, discardStage, { target, stageId: stage.stageId });
+  };
+  if (stage !== undefined && excludes !== undefined && stage.keepsExcluded !== true) {
+    await discard().catch(() => undefined);
+    throw new StatusError(
+      501,
+      "NotImplemented",
+      `node ${nodeName} runs an earlier release, which would remove the files of volume ${displayName(volume)} that backups exclude (${excludes.join(", ")}). Upgrade that node, or restore with --new-name`,
+    );
+  }
+  const bytes = stage?.bytes ?? Number(earlier?.bytes ?? 0);
+  const done = { committed: `${snapshot.id}@${nodeName}`, bytes: String(bytes) };
+  return {
+    bytes,
+    discard,
+    hold: async () => existing !== undefined && hold(cluster, request, isCommitted ? done : undefined),
+    async stop() {
+      if (existing === undefined) return;
+      await checkUnmoved(client, existing);
+      await stopPods(cluster, name, { nodeName, signal, report });
+    },
+    async commit() {
+      if (stage === undefined) return {};
+      const commit = { target, stageId: stage.stageId, path: existing && path, volume, epoch, backupTimeMs, runId };
+      const committed = await caller.call(nodeName, commitData, commit);
+      const replica = epoch === undefined ? undefined : { holder: nodeName, epoch };
+      if (existing === undefined) {
+        // A new volume is held too, so that its pods wait for the other members of its group.
+        const held = holdAnnotations(holdRequest(request, { ...done, isNew: "true" }), clock.now());
+        const metadata = { ...volume.metadata, annotations: { ...volume.metadata.annotations, ...held } };
+        await publishVolume(cluster, { ...volume, metadata }, replica);
+      } else {
+        await publishVolume(cluster, volume, replica);
+        await updateHold(client, name, (held) => held && { ...held, data: { ...held.data, ...done } });
+      }
+      return committed;
+    },
+    release: () => releaseHold(cluster, name, restoreOperation),
+  };
+}
+
+/** The hold of a restore that was interrupted, or is still running. */
+export function restoreHoldOf(volume: Volume): { readonly isNew: boolean; readonly runId?: string } | undefined {
+  const { operation, data: { isNew, runId } = {} } = holdOf(volume) ?? {};
+  return operation === restoreOperation ? { isNew: isNew !== undefined, ...(runId && { runId }) } : undefined;
+}
+
+/** A restore of the entire volume finishes any interrupted restore. A path finishes only a restore of that path. */
+function checkHold(name: string, held: VolumeHold | undefined, path: string | undefined): void {
+  if (held === undefined) return;
+  if (held.operation !== restoreOperation || (path !== undefined && held.data?.path !== path))
+    throw heldError(name, held);
+}
+
+function holdRequest({ path, finish, runId }: VolumeRestore, data: Readonly<Record<string, string>>): HoldRequest {
+  const reason = `${path ?? "its data"} is being restored from a backup`;
+  return {
+    operation: restoreOperation,
+    reason,
+    finish,
+    data: { ...data, ...(path && { path }), ...(runId && { runId }) },
+  };
+}
+
+/** Resolves to false if an earlier restore had left its hold. `done` is given if that restore's commit is relied on. */
+async function hold(
+  { client, clock }: VolumeCluster,
+  request: VolumeRestore,
+  done: { readonly committed: string } | undefined,
+): Promise<boolean> {
+  const { name } = request.volume.metadata;
+  let isNew = false;
+  await updateHold(client, name, (held) => {
+    isNew = held === undefined;
+    checkHold(name, held, request.path);
+    const { committed, path: _path, ...data } = held?.data ?? {};
+    if (done !== undefined && committed !== done.committed)
+      throw new StatusError(409, "RestoreFailed", `another restore has changed volume ${name}. Run the restore again`);
+    const own = holdRequest(request, { ...data, ...done });
+    return { version: 1, ...own, since: held?.since ?? rfc3339(clock.now()), pods: held?.pods };
+  });
+  return isNew;
+}
+
+/** Staging can take hours, during which the volume is not held. */
+async function checkUnmoved(client: Client, before: Volume): Promise<void> {
+  const { name, uid } = before.metadata;
+  const now = await client.get(persistentVolumeKind, { name });
+  if (now.metadata.uid !== uid || nodeOfVolume(now) !== nodeOfVolume(before))
+    throw new StatusError(409, "RestoreFailed", `volume ${name} was moved during the restore. Run the restore again`);
+}
+
+/**
+ * The volume as it would be on a node. A `local` volume gets a directory in that node's storage, because another
+ * node's path may hold unrelated data there.
+ */
+export async function placeVolume(
+  { client, caller }: VolumeCluster,
+  volume: Volume,
+  nodeName: string,
+): Promise<Volume> {
+  if (isReplicated(volume)) return volume;
+  const record = imageVolumeOf(volume);
+  if (record !== undefined) {
+    const { directory } = await caller.call(nodeName, ensureDockerVolume, { name: record.dockerVolume });
+    return relocated(volume, nodeName, directory);
+  }
+  const name = volume.spec.storageClassName;
+  const storageClass = name ? await find(client, storageClassKind, { name }) : undefined;
+  const base = storageClass?.parameters?.nodePath ?? (await caller.call(nodeName, describeStorage, {})).baseDirectory;
+  return relocated(volume, nodeName, `${base.replace(/\/+$/, "")}/${directoryName(volume)}`);
+}
+
+/** Makes the PersistentVolume describe data that is complete, in one write. An existing one must be held. */
+export async function publishVolume(
+  { client, clock }: VolumeCluster,
+  volume: Volume,
+  replica?: { readonly holder: string; readonly epoch: number },
+): Promise<void> {
+  const { name } = volume.metadata;
+  const record = replica && { ...firstReplicaRecord(replica.holder, clock.now()), epoch: replica.epoch };
+  if ((await find(client, persistentVolumeKind, { name })) === undefined) {
+    const manifest = manifestOfVolume(volume);
+    const annotations = {
+      ...manifest.metadata?.annotations,
+      ...(record && { [replicaAnnotation]: JSON.stringify(record) }),
+    };
+    await client.create(persistentVolumeKind, { ...manifest, metadata: { ...manifest.metadata, annotations } });
+  } else if (record !== undefined)
+    await changeVolume(client, name, (latest) => {
+      // "chosen" makes every other node keep its copy as a snapshot, rather than overwrite it.
+      const promotion = { from: nodeOfVolume(latest) ?? record.holder, at: record.since, kind: "chosen" } as const;
+      return replicaRecordPatch(latest, { ...record, promotion }, clock.now());
+    });
+  else if (!isReplicated(volume)) {
+    const { local, nodeAffinity } = volume.spec;
+    const imageVolume = volume.metadata.annotations?.[imageVolumeKey];
+    const metadata = imageVolume === undefined ? {} : { annotations: { [imageVolumeKey]: imageVolume } };
+    await changeVolume(client, name, () => structuredClone({ metadata, spec: { local, nodeAffinity } }));
+  }
+}
+
+const maxAttempts = 50;
+
+/** Sends a merge patch for the latest version of the volume, and repeats that after a conflict. */
+export async function changeVolume(client: Client, name: string, patchOf: (volume: Volume) => unknown): Promise<void> {
+  for (let attempt = 1; ; attempt++) {
+    const patch = patchOf(await client.get(persistentVolumeKind, { name }));
+    try {
+      await client.patch(persistentVolumeKind, { name }, "application/merge-patch+json", patch);
+      return;
+    } catch (error) {
+      if (!isConflict(error) || attempt === maxAttempts) throw error;
+    }
+  }
+}
+
+/** The epoch that a person's choice of a backup starts. Every other copy is then older, and is kept as a snapshot. */
+export const nextEpoch = (volume: Volume, poolEpoch = 0): number =>
+  Math.max(replicaRecordOf(volume)?.epoch ?? 0, poolEpoch) + 1;

@@ -1,0 +1,60 @@
+/** Notes the restored backup in the cluster. Its archive was written before its results, so the store lacks them. */
+
+import type { Client } from "../../../client/client.ts";
+import { configMapKind } from "../../../kinds/core/config_map.ts";
+import { persistentVolumeKind } from "../../../kinds/core/persistent_volume.ts";
+import { parseBackupName } from "../../backup/names.ts";
+import { scheduleObject } from "../../backup/schedule.ts";
+import {
+  backupStatusAnnotation,
+  backupStatusOf,
+  type VolumeBackupStatus,
+} from "../../wherry_api/storage/volume_backup.ts";
+import { updateItemStatuses } from "../backup/record_status.ts";
+import { findBackupState } from "../backup/schedule_objects.ts";
+import { lastSegment } from "../move/relocate.ts";
+import type { ClusterPlan, PendingPath, PendingVolume } from "./cluster_plan.ts";
+import { find } from "./restore_volume.ts";
+
+const mergePatch = "application/merge-patch+json";
+
+/** It can be repeated after a crash. */
+export async function recordRestoredBackup(client: Client, plan: ClusterPlan): Promise<void> {
+  for (const pending of plan.volumes) {
+    const { name } = pending.volume.metadata;
+    const volume = await find(client, persistentVolumeKind, { name });
+    const status = volume && statusOf(plan, pending, backupStatusOf(volume));
+    if (status === undefined) continue;
+    const annotations = { [backupStatusAnnotation]: JSON.stringify(status) };
+    await client.patch(persistentVolumeKind, { name }, mergePatch, { metadata: { annotations } });
+  }
+  if (plan.paths.length > 0)
+    await updateItemStatuses(client, (statuses) => {
+      const changed = plan.paths.flatMap((pending) => {
+        const status = statusOf(plan, pending, statuses[pending.id]);
+        return status === undefined ? [] : [[pending.id, { ...status, title: pending.title }] as const];
+      });
+      return { ...statuses, ...Object.fromEntries(changed) };
+    });
+  await recordInSchedule(client, plan);
+}
+
+/** Undefined if the status stays as it is. Data with a warning is inconsistent, or is from a backup that is noted. */
+function statusOf(
+  { repository }: ClusterPlan,
+  { backup, time, bytes = 0, warnings }: PendingVolume | PendingPath,
+  before: VolumeBackupStatus | undefined,
+): VolumeBackupStatus | undefined {
+  if (repository === undefined || backup === undefined || time === undefined || warnings.length > 0) return undefined;
+  if (before !== undefined && Date.parse(before.lastAttempt.time) > Date.parse(time)) return undefined;
+  return { version: 1, lastGood: { time, to: repository.to, backup, bytes }, lastAttempt: { time, result: "good" } };
+}
+
+async function recordInSchedule(client: Client, { source, repository }: ClusterPlan): Promise<void> {
+  const file = lastSegment(source);
+  const [name, state] = [parseBackupName(file), await findBackupState(client)];
+  // Without the repository, nothing shows that the backup's volume data was saved.
+  if (name?.owner === undefined || state === undefined || (state.volumes === "on" && repository === undefined)) return;
+  const data = { last: name.created, file, restored: "true", problem: null, tried: null };
+  await client.patch(configMapKind, scheduleObject, mergePatch, { data });
+}

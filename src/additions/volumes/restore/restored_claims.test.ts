@@ -1,0 +1,34 @@
+import { expect, test } from "bun:test";
+import type { PersistentVolume } from "../../../kinds/core/persistent_volume.ts";
+import type { PersistentVolumeClaim } from "../../../kinds/core/persistent_volume_claim.ts";
+import type { Observed } from "../../../kinds/kind.ts";
+import { volumeAnnotations } from "../../../kinds/storage/volume_annotations.ts";
+import { volumeOfClaim } from "../../inventory/volume_items.ts";
+import { planRestoredClaim } from "./restored_claims.ts";
+
+const stored = { resourceVersion: "1", creationTimestamp: "2026-01-01T00:00:00Z" };
+const owner = { namespace: "shop", name: "data", uid: "1" };
+const volume: Observed<PersistentVolume> = {
+  apiVersion: "v1",
+  kind: "PersistentVolume",
+  metadata: { ...stored, name: "pv", uid: "pv" },
+  spec: { claimRef: owner, persistentVolumeReclaimPolicy: "Retain", local: { path: "/data" } },
+  status: { phase: "Released" },
+};
+const claimOf = (identity: typeof owner): Observed<PersistentVolumeClaim> => ({
+  apiVersion: "v1",
+  kind: "PersistentVolumeClaim",
+  metadata: { ...stored, ...identity, annotations: { [volumeAnnotations.bindCompleted]: "yes" } },
+  spec: { volumeName: "pv" },
+  status: {},
+});
+
+test("a claim that only names a volume does not get it, even with the owner's namespace and name", () => {
+  const state = { backedUp: [volume], present: [volume], nodes: [], isSameCluster: true };
+  expect(planRestoredClaim(claimOf(owner), state)).toMatchObject({ volume });
+  expect(volumeOfClaim(claimOf(owner), [volume])).toBe(volume);
+  for (const other of [{}, { name: "other" }, { namespace: "other" }]) {
+    const claim = claimOf({ ...owner, ...other, uid: "2" });
+    expect([planRestoredClaim(claim, state), volumeOfClaim(claim, [volume])]).toEqual([{ action: "keep" }, undefined]);
+  }
+});

@@ -1,0 +1,128 @@
+/** Decides which volume a restored claim gets. Pure; namespace_volumes.ts applies the plans. */
+
+import { isDeepStrictEqual } from "node:util";
+import type { PersistentVolume } from "../../../kinds/core/persistent_volume.ts";
+import { type PersistentVolumeClaim, storageClassAnnotation } from "../../../kinds/core/persistent_volume_claim.ts";
+import type { Observed } from "../../../kinds/kind.ts";
+import { volumeAnnotations } from "../../../kinds/storage/volume_annotations.ts";
+import { isOwner, isReservedFor } from "../../inventory/volume_items.ts";
+import { imageVolumeOf } from "../../wherry_api/storage/image_volumes.ts";
+import { localPathLocation } from "../../wherry_api/storage/local_path.ts";
+
+export type Claim = Observed<PersistentVolumeClaim>;
+export type Volume = Observed<PersistentVolume>;
+
+export type ClaimPlan =
+  /** The claim had no volume, and is restored as it was. */
+  | { readonly action: "keep" }
+  /** `volume` is in the cluster. */
+  | { readonly action: "rebind"; readonly volume: Volume }
+  /** `volume` is from the backup. Its object was deleted, but its storage was retained. */
+  | { readonly action: "recreate"; readonly volume: Volume }
+  | { readonly action: "provision"; readonly why: string }
+  /** The claim gets no volume until the user decides. Without `volumeName` it is restored as Lost. */
+  | { readonly action: "hold"; readonly why: string; readonly volumeName?: string };
+
+export interface VolumeState {
+  readonly backedUp: readonly Volume[];
+  /** Undefined if the user may not list volumes. */
+  readonly present: readonly Volume[] | undefined;
+  readonly nodes: readonly string[];
+  /** Whether the backup is of the cluster that it is restored into. */
+  readonly isSameCluster: boolean;
+}
+
+const has = ({ metadata }: Claim | Volume, annotation: string) => metadata.annotations?.[annotation] !== undefined;
+const classOf = ({ metadata, spec }: Claim | Volume) =>
+  metadata.annotations?.[storageClassAnnotation] ?? spec.storageClassName ?? "";
+
+export function planRestoredClaim(claim: Claim, state: VolumeState): ClaimPlan {
+  const { backedUp, present } = state;
+  // The claim may have been bound after the backup was taken.
+  const boundLater = present?.find(({ spec }) => spec.claimRef?.uid === claim.metadata.uid);
+  const volumeName = claim.spec.volumeName || boundLater?.metadata.name;
+  if (volumeName === undefined) return { action: "keep" };
+  if (present === undefined)
+    return { action: "hold", volumeName, why: `you may not list volumes, so ${volumeName} could not be checked` };
+  const wasBound = has(claim, volumeAnnotations.bindCompleted) || boundLater !== undefined;
+  const old = backedUp.find(({ metadata }) => metadata.name === volumeName);
+  const volume = present.find(({ metadata }) => metadata.name === volumeName);
+  // Any user can write a claim's volumeName and annotations. Only the volume says whose it was.
+  const isForeign = old?.spec.claimRef !== undefined && !isOwner(claim, old) && !isReservedFor(old, claim.metadata);
+  if (isForeign && boundLater === undefined) return { action: "keep" };
+  if (!wasBound && (volume === undefined || !namesClaim(volume, claim))) return { action: "keep" };
+  if (volume === undefined) return planWithoutVolume(claim, volumeName, old, { ...state, present });
+  if (volume.metadata.deletionTimestamp !== undefined)
+    return (
+      planNewVolume(claim, volume, `its volume ${volumeName} is being deleted`, present) ?? {
+        action: "hold",
+        volumeName,
+        why: `its volume ${volumeName} is being deleted`,
+      }
+    );
+  if (old !== undefined && old.metadata.uid !== volume.metadata.uid && !isSameStorage(old, volume))
+    return { action: "hold", why: `${volumeName} is now a different volume; the original was ${locationOf(old)}` };
+  const { claimRef } = volume.spec;
+  if (claimRef !== undefined && !namesClaim(volume, claim))
+    return {
+      action: "hold",
+      volumeName,
+      why: `its volume ${volumeName} was taken by the claim ${claimRef.namespace}/${claimRef.name}`,
+    };
+  return { action: "rebind", volume };
+}
+
+function planWithoutVolume(
+  claim: Claim,
+  volumeName: string,
+  old: Volume | undefined,
+  { present, nodes, isSameCluster }: VolumeState & { readonly present: readonly Volume[] },
+): ClaimPlan {
+  const gone = `its volume ${volumeName} no longer exists`;
+  if (old === undefined) return { action: "hold", volumeName, why: gone };
+  const twin = present.find((volume) => isSameStorage(old, volume));
+  if (twin !== undefined)
+    return { action: "hold", why: `${gone}, and its storage now belongs to the volume ${twin.metadata.name}` };
+  const node = localPathLocation(old)?.nodeName ?? imageVolumeOf(old)?.node;
+  const isReachable = node === undefined || nodes.includes(node);
+  const isRetained = old.spec.persistentVolumeReclaimPolicy === "Retain";
+  // In another cluster the storage may still be in use by the original one.
+  if (isRetained && isSameCluster && isReachable) return { action: "recreate", volume: old };
+  const why = `${isSameCluster ? gone : `its volume ${volumeName} is not in this cluster`} (it was ${locationOf(old)})`;
+  return planNewVolume(claim, old, why, present) ?? { action: "hold", volumeName, why };
+}
+
+/** Returns undefined unless `old` was provisioned for the claim. */
+function planNewVolume(claim: Claim, old: Volume, why: string, present: readonly Volume[]): ClaimPlan | undefined {
+  if (imageVolumeOf(claim) !== undefined) return { action: "provision", why };
+  if (!has(old, volumeAnnotations.provisionedBy) || !has(claim, volumeAnnotations.boundByController)) return undefined;
+  // Binding prefers a free volume to a new one, and a free volume may hold other data.
+  const free = present.find((volume) => volume.spec.claimRef === undefined && classOf(volume) === classOf(claim));
+  if (free === undefined) return { action: "provision", why };
+  return { action: "hold", why: `${why}, and a new claim could bind to the unrelated volume ${free.metadata.name}` };
+}
+
+function namesClaim({ spec: { claimRef } }: Volume, { metadata }: Claim): boolean {
+  return claimRef?.namespace === metadata.namespace && claimRef?.name === metadata.name;
+}
+
+/** The fields that say where a volume's data is. */
+function storageOf({ spec }: Volume): unknown {
+  const { csi, nfs, hostPath, local, nodeAffinity } = spec;
+  if (csi !== undefined) return { driver: csi.driver, handle: csi.volumeHandle };
+  if (nfs !== undefined) return { server: nfs.server, path: nfs.path };
+  if (hostPath !== undefined || local !== undefined) return { path: (hostPath ?? local)?.path, nodeAffinity };
+  const settings = /^(claimRef|capacity|accessModes|mountOptions|persistentVolumeReclaimPolicy|\w+ClassName)$/;
+  return Object.fromEntries(Object.entries(spec).filter(([field]) => !settings.test(field)));
+}
+
+const isSameStorage = (a: Volume, b: Volume) => isDeepStrictEqual(storageOf(a), storageOf(b));
+
+export function locationOf(volume: Volume): string {
+  const { csi, nfs, hostPath, local } = volume.spec;
+  const location = localPathLocation(volume);
+  if (location !== undefined) return `${location.path} on node ${location.nodeName}`;
+  if (csi !== undefined) return `${csi.volumeHandle} of ${csi.driver}`;
+  if (nfs !== undefined) return `${nfs.server}:${nfs.path}`;
+  return (hostPath ?? local)?.path ?? "on external storage";
+}

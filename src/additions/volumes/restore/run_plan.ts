@@ -1,0 +1,222 @@
+/** Shows a plan for volumes and paths, and executes it one group at a time. */
+
+import type { Client } from "../../../client/client.ts";
+import { namespaceKind } from "../../../kinds/core/namespace.ts";
+import { StatusError } from "../../../kinds/meta/status_error.ts";
+import { formatBytes } from "../../../lib/byte_size.ts";
+import type { Backup } from "../../backup/archive.ts";
+import { isWithin } from "../../wherry_api/storage/host_paths.ts";
+import { waitForReplacements } from "../replication/wait_for_round.ts";
+import type { RestoreContext } from "./context.ts";
+import { labelOf } from "./members.ts";
+import { pathHoldOf } from "./paths/path_hold.ts";
+import { isWritten } from "./plan.ts";
+import type { DataPlan, ReadyMember } from "./plan_data.ts";
+import type { DataRestore } from "./restore_data.ts";
+import { type RestoredMember, restoreGroup, type StagedMember } from "./restore_group.ts";
+import { restoreHoldOf, restoreOperation } from "./restore_volume.ts";
+
+/** Undefined if the user may not read it. */
+export function readClusterUid(client: Client): Promise<string | undefined> {
+  return client.get(namespaceKind, { name: "kube-system" }).then(
+    ({ metadata }) => metadata.uid,
+    (error: unknown) => {
+      if (error instanceof StatusError && error.code === 403) return undefined;
+      throw error;
+    },
+  );
+}
+
+export interface BackupOrigin {
+  /** The backup's cluster, unless that is known to be the running one. */
+  readonly otherCluster: string | undefined;
+  readonly text: string;
+}
+
+export async function readOrigin(client: Client, { manifest: { clusterUid, created } }: Backup): Promise<BackupOrigin> {
+  const running = await readClusterUid(client);
+  const cluster = running === undefined ? "cluster" : running === clusterUid ? "this cluster," : "ANOTHER CLUSTER,";
+  const text = `The backup of ${created} is of ${cluster} ${clusterUid}`;
+  return { otherCluster: running === clusterUid ? undefined : clusterUid, text };
+}
+
+/** The members to report to the user. A host path that is saved only on request is not expected to be restored. */
+export function shownMembers({ groups, request }: DataPlan): ReadyMember[] {
+  return groups
+    .flat()
+    .filter(({ saved, data }) => saved !== undefined && (data !== undefined || saved.coverage.action !== "on-request"))
+    .filter((member) => request.claim === undefined || isWritten(member));
+}
+
+export function describePlan(plan: DataPlan): string[] {
+  const { request } = plan;
+  const members = shownMembers(plan);
+  const lines = members.flatMap((member) => {
+    const { action, data, missing, write, warnings, claimName } = member;
+    const label = labelOf(member);
+    if (action === "keep") return [`${label} keeps the data that it has. To replace it, add --in-place`];
+    if (data === undefined) {
+      // The outcome for a claim without data is reported when the claim is bound.
+      if (!request.inPlace && claimName !== undefined && !missing?.isElsewhere) return [];
+      return [`WARNING: the backup has NO DATA for ${label}, because ${missing?.reason}`];
+    }
+    const what = request.path === undefined ? label : `${request.path} in ${label}`;
+    const verb = action === "replace" ? "replaced with" : "created from";
+    return [
+      `${what} will be ${verb} the data of ${data.time} (${data.backup}), on node ${write?.nodeName}`,
+      ...warnings.map((warning) => `WARNING: ${label}: ${warning}`),
+    ];
+  });
+  if (request.claim === undefined || members.length < 2) return lines;
+  return [
+    ...lines,
+    `These are restored together, because one workload uses them. For only ${request.claim}, add --allow-mixed`,
+  ];
+}
+
+const quoted = (text: string) => (/^[\w./:=@-]+$/.test(text) ? text : `'${text.replaceAll("'", "'\\''")}'`);
+
+/** The command that finishes this group. If possible, it leaves the groups alone that are finished already. */
+function finishCommand({ source, nodeMap }: DataRestore, plan: DataPlan, written: readonly ReadyMember[]): string {
+  const { namespace, newName, path, revision, inPlace, allowMixed, fromOtherCluster } = plan.request;
+  const isNarrowed = inPlace && !allowMixed && plan.namespace === namespace;
+  const claim =
+    plan.request.claim ?? (isNarrowed ? (written.at(-1)?.claimName ?? written.at(-1)?.saved?.path) : undefined);
+  const values = {
+    namespace,
+    volume: claim,
+    "new-name": newName === namespace && claim ? undefined : newName,
+    path,
+    revision,
+  };
+  const switches = {
+    "in-place": inPlace,
+    "allow-mixed": allowMixed,
+    "allow-second-writer": plan.request.allowSecondWriter && claim === undefined,
+    "allow-new-users": plan.request.allowNewUsers && claim === undefined,
+    "from-other-cluster": fromOtherCluster,
+    "recover-key": source.isKeyRecovered,
+  };
+  return [
+    ...["wherry", "restore", source.path],
+    ...Object.entries(values).flatMap(([flag, value]) => (value === undefined ? [] : [`--${flag}`, String(value)])),
+    ...Object.entries(nodeMap).flatMap(([from, to]) => ["--map-node", `${from}=${to}`]),
+    ...Object.entries(switches).flatMap(([flag, isSet]) => (isSet ? [`--${flag}`] : [])),
+  ]
+    .map(quoted)
+    .join(" ");
+}
+
+/** It becomes part of the names of the snapshots that keep replaced data. */
+function newRunId({ clock, random }: RestoreContext): string {
+  const time = new Date(clock.now()).toISOString().replace(/\D/g, "").slice(0, 14);
+  return `${time}-${Buffer.from(random.bytes(2)).toString("hex")}`;
+}
+
+/** A run that finishes another one takes its ID, so that the trash keeps the data that both replaced together. */
+async function interruptedRunId({ client }: RestoreContext, group: readonly ReadyMember[]) {
+  for (const { live, saved, claimName, write } of group) {
+    const path = claimName === undefined ? saved?.path : undefined;
+    const hold = path && write ? await pathHoldOf(client, { nodeName: write.nodeName, path }) : undefined;
+    const runId = hold?.data?.runId ?? (live?.volume && restoreHoldOf(live.volume)?.runId);
+    if (runId !== undefined) return runId;
+  }
+  return undefined;
+}
+
+/** The written members of a group, and a function for each that stages it once. */
+async function prepareRun(context: RestoreContext, data: DataRestore, plan: DataPlan, group: readonly ReadyMember[]) {
+  const writes = group.flatMap((member) => (member.write === undefined ? [] : [{ ...member, ...member.write }]));
+  const finish = finishCommand(data, plan, writes);
+  const runId = (await interruptedRunId(context, group)) ?? newRunId(context);
+  const staged: StagedMember[] = [];
+  const stages = writes.map((member, index) => async () => {
+    const progress = context.progress(labelOf(member));
+    const listener = { onProgress: progress.show, report: (line: string) => void context.warn(line) };
+    const result = staged[index] ?? (await member.stage({ finish, runId }, listener).finally(progress.clear));
+    staged[index] = result;
+    return result;
+  });
+  const paths = writes.flatMap(({ claimName, saved }) => (claimName === undefined ? (saved?.path ?? []) : []));
+  return { group, writes, finish, stages, staged, paths, labels: writes.map(labelOf).join(", ") };
+}
+
+type GroupRun = Awaited<ReturnType<typeof prepareRun>>;
+
+/** A path has one stage at a time, and that stage may be inside a parent path. */
+const sharePath = (one: GroupRun, other: GroupRun) =>
+  one.paths.some((a) => other.paths.some((b) => isWithin(a, b) || isWithin(b, a)));
+
+/** Stages all groups before it commits the first, so that damaged data or a full disk changes nothing. */
+export async function runPlan(context: RestoreContext, data: DataRestore, plan: DataPlan): Promise<void> {
+  const runs: GroupRun[] = [];
+  for (const group of plan.groups.filter((members) => members.some(({ write }) => write !== undefined)))
+    runs.push(await prepareRun(context, data, plan, group));
+  let [done, begun] = [0, 0];
+  try {
+    for (const [index, run] of runs.entries())
+      if (!runs.slice(0, index).some((earlier) => sharePath(earlier, run)))
+        for (const stage of run.stages) await stage();
+    for (const { group, writes, finish, stages, labels } of runs) {
+      const restored = await restoreGroup(stages, () => {
+        begun++;
+        return context.warn(
+          `The restore of ${labels} is unfinished, and their pods stay stopped. To finish it, run: ${finish}`,
+        );
+      });
+      [done, begun] = [done + 1, begun + 1];
+      for (const [index, member] of writes.entries())
+        for (const line of describeResult(plan, member, restored[index] ?? { bytes: 0 })) await context.print(line);
+      if (plan.request.path === undefined && !isUndoneTogether(group, restored))
+        await context.print(
+          "No single command brings back all the data that the workload had. To undo this restore, stop the workload first, and add --allow-mixed to each command above",
+        );
+    }
+  } catch (error) {
+    const untouched = runs.slice(begun);
+    // If this fails, the next restore removes the stage.
+    for (const member of untouched.flatMap(({ staged }) => staged)) await member.discard().catch(() => undefined);
+    if (done > 0) {
+      const labels = runs.slice(0, done).map((run) => run.labels);
+      await context.warn(
+        `Restored before the failure: ${labels.join(", ")}. Replaced data is kept, as described above`,
+      );
+    }
+    for (const { labels, finish } of begun > 0 ? untouched : [])
+      await context.warn(`Not restored: ${labels}. To continue, run: ${finish}`);
+    throw error;
+  }
+  const replaced = plan.groups
+    .flat()
+    .flatMap(({ live, write }) =>
+      live?.volume && write ? { volumeName: live.volume.metadata.name, holder: write.nodeName } : [],
+    );
+  for (const warning of await waitForReplacements(context, restoreOperation, replaced)) await context.warn(warning);
+}
+
+/** An undelete takes only the trash's entries along, and a rollback only snapshots. True if nothing was replaced. */
+function isUndoneTogether(group: readonly ReadyMember[], restored: readonly RestoredMember[]): boolean {
+  const inTrash = restored.filter(({ trashPath }) => trashPath !== undefined).length;
+  const inPool = restored.filter(({ keptSnapshot }) => keptSnapshot !== undefined).length;
+  const members = group.filter((member) => isWritten(member) || member.live?.coverage.action === "save");
+  return inTrash + inPool === 0 || Math.max(inTrash, inPool) === members.length;
+}
+
+function describeResult({ namespace, request }: DataPlan, member: ReadyMember, restored: RestoredMember): string[] {
+  const { bytes, trashPath, keptSnapshot } = restored;
+  const { claimName, saved, write } = member;
+  const what = request.path ?? `its data (${formatBytes(bytes)})`;
+  const lines = [`${labelOf(member)} restored with ${what} on node ${write?.nodeName}`];
+  if (trashPath !== undefined) {
+    const subject = claimName === undefined ? `path ${quoted(saved?.path ?? "")}` : `pvc ${claimName}`;
+    lines.push(`The replaced data is in the trash of node ${write?.nodeName} until you purge it: ${trashPath}`);
+    if (request.path === undefined)
+      lines.push(`To get it back, run: wherry undelete ${subject} -n ${namespace} --replace`);
+  }
+  if (keptSnapshot !== undefined)
+    lines.push(
+      `The replaced data is kept as the snapshot ${keptSnapshot}`,
+      `To get it back, run: wherry volume rollback ${claimName} ${keptSnapshot} -n ${namespace}`,
+    );
+  return lines;
+}

@@ -1,0 +1,46 @@
+/** The inventory of the objects in an archive. */
+
+import type { Random } from "../../../env/random.ts";
+import { daemonSetKind } from "../../../kinds/apps/daemon_set.ts";
+import { deploymentKind } from "../../../kinds/apps/deployment.ts";
+import { statefulSetKind } from "../../../kinds/apps/stateful_set.ts";
+import { cronJobKind } from "../../../kinds/batch/cron_job.ts";
+import { namespaceKind } from "../../../kinds/core/namespace.ts";
+import { persistentVolumeKind } from "../../../kinds/core/persistent_volume.ts";
+import { persistentVolumeClaimKind } from "../../../kinds/core/persistent_volume_claim.ts";
+import { podKind } from "../../../kinds/core/pod.ts";
+import type { Kind, KubeObject, Observed } from "../../../kinds/kind.ts";
+import type { Backup } from "../../backup/archive.ts";
+import { type BackedUpObject, objectsOf } from "../../backup/objects.ts";
+import type { InventoryInput } from "../../inventory/inventory.ts";
+
+export function objectsOfKind<T extends KubeObject>(objects: readonly BackedUpObject[], kind: Kind<T>): Observed<T>[] {
+  // Safe cast: stored objects were validated against their kinds' schemas.
+  return objects.flatMap(({ plural, object }) =>
+    plural === kind.plural && object.apiVersion === kind.apiVersion ? [object as unknown as Observed<T>] : [],
+  );
+}
+
+/** The input of `takeInventory`. It has all PersistentVolumes, but only those of `namespaces` have an owner. */
+export function savedInventoryInput(
+  backup: Backup,
+  namespaces: readonly string[],
+  revision: number | undefined,
+  random: Random,
+): InventoryInput {
+  const found = namespaces.map((namespace) => objectsOf(backup, namespace, revision, random));
+  return inventoryInputOf([...(found[0]?.volumes ?? []), ...found.flatMap(({ objects }) => objects)]);
+}
+
+export function inventoryInputOf(objects: readonly BackedUpObject[]): InventoryInput {
+  return {
+    volumes: objectsOfKind(objects, persistentVolumeKind),
+    claims: objectsOfKind(objects, persistentVolumeClaimKind),
+    pods: objectsOfKind(objects, podKind),
+    deployments: objectsOfKind(objects, deploymentKind),
+    statefulSets: objectsOfKind(objects, statefulSetKind),
+    daemonSets: objectsOfKind(objects, daemonSetKind),
+    cronJobs: objectsOfKind(objects, cronJobKind),
+    namespaces: objectsOfKind(objects, namespaceKind),
+  };
+}

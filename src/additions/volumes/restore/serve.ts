@@ -1,0 +1,77 @@
+/** Registers the operations of `operations.ts` on a node. */
+import { StatusError } from "../../../kinds/meta/status_error.ts";
+import type { ContainerRuntime } from "../../../node/container/runtime.ts";
+import type { DockerVolumes } from "../../../node/image_volumes/docker_volumes.ts";
+import type { OperationHandlers } from "../../rpc/operation.ts";
+import { NodeRestore, type NodeRestoreOptions } from "./node_restore.ts";
+import {
+  commitData,
+  describeStorage,
+  discardStage,
+  downloadDump,
+  ensureDockerVolume,
+  findClaimDirectories,
+  findServiceDirectories,
+  inspectTarget,
+  listFiles,
+  listSnapshots,
+  loadImage,
+  maxListedFiles,
+  stageData,
+} from "./operations.ts";
+
+export interface ServeRestoreOptions extends NodeRestoreOptions {
+  readonly baseDirectory: string;
+  readonly docker: Pick<DockerVolumes, "ensure"> | undefined;
+  readonly runtime: Pick<ContainerRuntime, "imageStatus" | "loadImage">;
+}
+
+export function serveRestore(handlers: OperationHandlers, options: ServeRestoreOptions): void {
+  const { restic, runtime, docker, files, baseDirectory } = options;
+  const node = new NodeRestore(options);
+  handlers.handle(listSnapshots, ({ repository }, { signal }) => restic.open(repository, signal).snapshots());
+  handlers.handle(listFiles, async ({ repository, snapshot, path = "" }, { signal }) => {
+    const all = await restic.open(repository, signal).ls(snapshot, path);
+    return { entries: all.slice(0, maxListedFiles + 1), omitted: Math.max(0, all.length - maxListedFiles - 1) };
+  });
+  handlers.handle(describeStorage, async () => ({ baseDirectory }));
+  handlers.handle(ensureDockerVolume, async ({ name }) => {
+    if (docker === undefined) throw new StatusError(501, "NotImplemented", "this node has no Docker volumes");
+    return { directory: await docker.ensure(name) };
+  });
+  handlers.handle(inspectTarget, ({ target }) => node.inspect(target));
+  handlers.handle(findClaimDirectories, async ({ directory, namespace, claim }) => {
+    const found: string[] = [];
+    for (const base of new Set([directory, baseDirectory]))
+      for (const name of await files.list(base)) {
+        if (!name.startsWith("pvc-") || !name.endsWith(`_${namespace}_${claim}`)) continue;
+        if ((await files.list(`${base}/${name}`)).length > 0) found.push(`${base}/${name}`);
+      }
+    return found;
+  });
+  handlers.handle(findServiceDirectories, async ({ directory, namespace, project, service }) => {
+    const prefix = `wherry_${namespace}_${project}_${service}_`;
+    const found: string[] = [];
+    for (const name of await files.list(directory)) {
+      if (!name.startsWith(prefix) || name.slice(prefix.length).includes("_")) continue;
+      if ((await files.list(`${directory}/${name}/_data`)).length > 0) found.push(`${directory}/${name}/_data`);
+    }
+    return found;
+  });
+  handlers.handle(stageData, (request, context) => node.stage(request, context));
+  // A commit is not aborted with its caller, because it is short and half of one leaves the volume unusable.
+  handlers.handle(commitData, (request) => node.commit(request));
+  handlers.handle(discardStage, async ({ target, stageId }) => {
+    await node.discard(target, stageId);
+    return {};
+  });
+  handlers.handle(loadImage, async ({ repository, snapshot, image }, { signal }) => {
+    if ((await runtime.imageStatus(image)) !== undefined) return { isLoaded: false };
+    await runtime.loadImage(restic.open(repository, signal).dump(snapshot), signal);
+    if ((await runtime.imageStatus(image)) !== undefined) return { isLoaded: true };
+    throw new StatusError(409, "RestoreFailed", `snapshot ${snapshot.id} does not contain the image ${image}`);
+  });
+  handlers.serve(downloadDump, async ({ repository, snapshot }, signal) =>
+    restic.open(repository, signal).dump(snapshot),
+  );
+}

@@ -1,0 +1,84 @@
+/** Reads the files beside an archive: the key to its volume data, and the manifests. The CLI and the console use it. */
+
+import type { Random } from "../../../env/random.ts";
+import { secretKind } from "../../../kinds/core/secret.ts";
+import type { Backup } from "../../backup/archive.ts";
+import { BackupError } from "../../backup/backup_error.ts";
+import type { Destination } from "../../backup/destination.ts";
+import type { Decryption } from "../../backup/encryption.ts";
+import { manifestFileName, parseBackupName } from "../../backup/names.ts";
+import { objectsOf } from "../../backup/objects.ts";
+import { type DataManifest, readManifest } from "../backup/manifest.ts";
+import { passwordSecret } from "../backup/password.ts";
+import { type Repository, readKeyFile, repositoryName } from "../backup/repository.ts";
+import { lostKeyFileError, type Manifests } from "./contents.ts";
+import type { RestoreSource } from "./context.ts";
+import { objectsOfKind } from "./saved_inventory.ts";
+
+export interface SourceOptions extends Pick<Repository, "to" | "s3"> {
+  readonly destination: Destination;
+  /** The archive's file name, and its contents. */
+  readonly name: string;
+  readonly backup: Backup;
+  readonly decryption: Decryption;
+  readonly random: Random;
+  /** If the key file is lost, use the password that the archive contains. */
+  readonly recoverKey?: boolean | undefined;
+}
+
+const parallelReads = 8;
+
+/** The password of the cluster's repositories. Undefined if the cluster had never saved volume data. */
+export function passwordIn(backup: Backup, random: Random): string | undefined {
+  const secrets = objectsOfKind(objectsOf(backup, passwordSecret.namespace, undefined, random).objects, secretKind);
+  const encoded = secrets.find(({ metadata }) => metadata.name === passwordSecret.name)?.data?.password;
+  return encoded ? Buffer.from(encoded, "base64").toString() : undefined;
+}
+
+/** Rejects if the archive's manifest is damaged, or if its key file is lost. */
+export async function readSource(options: SourceOptions): Promise<RestoreSource> {
+  const { to, s3, name, backup, decryption, random, recoverKey = false } = options;
+  const files = await options.destination.list();
+  const destination = { ...options.destination, list: async () => files };
+  const path = `${to.replace(/\/+$/, "")}/${name}`;
+  const ownPassword = await readKeyFile(destination, name, decryption);
+  // A backup without volume data has no key file. Its password still opens the data of earlier backups.
+  const password = ownPassword ?? passwordIn(backup, random);
+  if (password === undefined) return { path, backup, repository: undefined };
+  const manifest = await readManifest(destination, name, password);
+  if (manifest !== undefined && manifest.clusterUid !== backup.manifest.clusterUid)
+    throw new BackupError(
+      `the manifest ${to}/${manifestFileName(name)} is of cluster ${manifest.clusterUid}, but its archive is of cluster ${backup.manifest.clusterUid}. Use another backup, or another copy of these files`,
+    );
+  const lacksKeyFile = ownPassword === undefined && !recoverKey;
+  const hasData = manifest?.items.some(({ snapshot }) => snapshot !== undefined) ?? false;
+  if (lacksKeyFile && hasData) throw lostKeyFileError(path);
+  if (ownPassword === undefined && !hasData && !(await destination.contains(`${repositoryName(password)}/config`)))
+    return { path, backup, repository: undefined };
+
+  const names = new Set(files.map((file) => file.name));
+  const earlier = [...names].filter(
+    (each) => each < name && parseBackupName(each) !== undefined && names.has(manifestFileName(each)),
+  );
+  const manifests = new Map<string, DataManifest | BackupError>(manifest && [[name, manifest]]);
+  for (let at = 0; at < earlier.length; at += parallelReads)
+    await Promise.all(
+      earlier.slice(at, at + parallelReads).map(async (each) => {
+        const found = await tryReadManifest(destination, each, password);
+        if (found !== undefined) manifests.set(each, found);
+      }),
+    );
+  return { path, backup, repository: { to, s3, password }, manifests, lacksKeyFile, isKeyRecovered: recoverKey };
+}
+
+/** The error matters only if the backup is needed. The manifests of other clusters cannot be read either. */
+export function tryReadManifest(
+  destination: Destination,
+  backup: string,
+  password: string,
+): Promise<ReturnType<Manifests["get"]>> {
+  return readManifest(destination, backup, password).catch((error: unknown) => {
+    if (error instanceof BackupError) return error;
+    throw error;
+  });
+}

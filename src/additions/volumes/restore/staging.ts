@@ -1,0 +1,53 @@
+/** Helpers that a node uses for staging both volumes and host paths. */
+import { type Clock, sleep } from "../../../env/clock.ts";
+import { StatusError } from "../../../kinds/meta/status_error.ts";
+import { abortedWith } from "../../../lib/abort.ts";
+import { formatBytes } from "../../../lib/byte_size.ts";
+import type { OperationContext } from "../../rpc/operation.ts";
+import type { RestoreFiles } from "./files.ts";
+import type { RestoreProgress } from "./operations.ts";
+import { spaceNeeded } from "./space.ts";
+
+const progressEveryMs = 1000;
+
+/** Rejects with 507 if files of this total size do not fit in `parent`, which is "" for the root directory. */
+export async function checkFreeSpace(files: RestoreFiles, nodeName: string, parent: string, bytes: number) {
+  const directory = parent || "/";
+  const free = await files.freeBytes(directory);
+  if (free >= spaceNeeded(bytes)) return;
+  throw new StatusError(
+    507,
+    "InsufficientStorage",
+    `node ${nodeName} has ${formatBytes(free)} free in ${directory}, and the restore needs ${formatBytes(spaceNeeded(bytes))}. Free some space, for example with "wherry volume purge", or choose another node`,
+  );
+}
+
+/** restic reports progress only from 0.16 on. Until it does, the space that the disk has lost is the estimate. */
+export async function withProgress(
+  { clock, files }: { readonly clock: Clock; readonly files: RestoreFiles },
+  directory: string,
+  totalBytes: number,
+  { signal, report }: OperationContext<RestoreProgress>,
+  work: (onProgress: (doneBytes: number) => void) => Promise<void>,
+): Promise<void> {
+  const [startedMs, freeBefore] = [clock.monotonicMs(), await files.freeBytes(directory)];
+  const done = abortedWith(signal);
+  let reportedBytes: number | undefined;
+  const reporting = (async () => {
+    for (let doneBytes = 0; ; ) {
+      await sleep(clock, progressEveryMs, done.signal);
+      if (done.signal.aborted) return;
+      const estimate = reportedBytes ?? freeBefore - (await files.freeBytes(directory).catch(() => freeBefore));
+      doneBytes = Math.min(totalBytes, Math.max(doneBytes, estimate));
+      report({ doneBytes, totalBytes, elapsedMs: clock.monotonicMs() - startedMs });
+    }
+  })();
+  try {
+    await work((doneBytes) => {
+      reportedBytes = doneBytes;
+    });
+  } finally {
+    done.abort();
+    await reporting;
+  }
+}

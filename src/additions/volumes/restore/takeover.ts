@@ -1,0 +1,290 @@
+/**
+ * The first start of a restored cluster, before any controller or kubelet runs: holds the volumes and host paths that
+ * have data to restore, and deals with the nodes that the backup shows as ready although they are absent.
+ */
+import type { Client } from "../../../client/client.ts";
+import { type Clock, rfc3339 } from "../../../env/clock.ts";
+import { describeError, type Log } from "../../../env/log.ts";
+import { type Node, nodeKind } from "../../../kinds/core/node.ts";
+import { persistentVolumeKind } from "../../../kinds/core/persistent_volume.ts";
+import type { PodSpec } from "../../../kinds/core/pod/spec.ts";
+import { type Pod, podKind } from "../../../kinds/core/pod.ts";
+import type { Observed } from "../../../kinds/kind.ts";
+import { isAlreadyExists, isConflict, isNotFound } from "../../../kinds/meta/status_error.ts";
+import type { DeepReadonly } from "../../../kinds/schema.ts";
+import { replicaRecordOf, replicaRecordPatch } from "../../../kinds/storage/replicated.ts";
+import { holdOf } from "../../../kinds/storage/volume_hold.ts";
+import { pinnedNodeOf, type WorkloadObjects } from "../../inventory/workloads.ts";
+import { imageVolumeOf } from "../../wherry_api/storage/image_volumes.ts";
+import { readInventoryInput } from "../groups/read_inventory.ts";
+import { updateHold } from "../hold/hold.ts";
+import { manifestOf, needsRecreating } from "../hold/volume_pods.ts";
+import { collidingPaths } from "./cluster_choice.ts";
+import { type ClusterPlan, type PendingPath, type PendingVolume, successorOf, type Takeover } from "./cluster_plan.ts";
+import { mappedNode, type NodeMap } from "./node_map.ts";
+import { pathHoldOf, releaseCommand, updatePathHold } from "./paths/path_hold.ts";
+import { applyRepin, planRepins, type Repin, repinnedFields } from "./repin.ts";
+import { changeVolume, find, restoreOperation } from "./restore_volume.ts";
+import { recordRestoredBackup } from "./restored_backup.ts";
+
+export interface TakeoverOptions {
+  readonly client: Client;
+  readonly clock: Clock;
+  readonly log: Log;
+  /** Sets the node's conditions to Unknown, as the node lifecycle controller does after its grace period. */
+  readonly markUnreachable: (node: Observed<Node>) => Promise<unknown>;
+}
+
+export interface RestoredHost {
+  readonly nodeName: string;
+  /** Whether the data directory was used by a node before the restore. */
+  readonly wasNode: boolean;
+}
+
+/** Labels that describe a host, or that Wherry sets. */
+const hostLabel = /^(beta\.kubernetes\.io|kubernetes\.io|node\.kubernetes\.io|node-role\.kubernetes\.io|wherry\.io)\//;
+
+/**
+ * If this host was one of the nodes, only the store was lost, so the other nodes are expected back with their data.
+ * On a new host, every node that the user did not map is replaced by this one. Pure.
+ */
+export function planTakeover(
+  { nodeMap: given, paths }: Pick<ClusterPlan, "nodeMap" | "paths">,
+  { nodeName, wasNode }: RestoredHost,
+  nodes: readonly Observed<Node>[],
+  objects: WorkloadObjects,
+): Takeover {
+  const names = nodes.map(({ metadata }) => metadata.name);
+  const isSameHost = wasNode && names.includes(nodeName);
+  const isExpected = (name: string) => isSameHost || Object.values(given).includes(name);
+  const nodeMap = Object.fromEntries(
+    names.map((name) => [name, mappedNode(given, name) ?? (isExpected(name) ? name : nodeName)]),
+  );
+  const replaced = replacedNodes({ nodeName, nodeMap });
+  const colliding = collidingPaths(paths, (node) => successorOf({ nodeName, nodeMap }, node));
+  const mapFor = exceptPaths(nodeMap, colliding);
+  const labels: Takeover["labels"] = {};
+  const expected: Takeover["expected"] = {};
+  const pods: Takeover["pods"] = [];
+  for (const { metadata } of nodes.filter((node) => node.metadata.name !== nodeName)) {
+    const { name } = metadata;
+    const own = Object.fromEntries(Object.entries(metadata.labels ?? {}).filter(([key]) => !hostLabel.test(key)));
+    const bare = barePodsOf(objects, name, paths);
+    const isNamed = planRepins(objects, () => ({ [name]: nodeName })).length > 0;
+    if (!replaced.includes(name)) expected[name] = { labels: own, pods: bare, isNamed };
+    else {
+      const successor = nodeMap[name] ?? nodeName;
+      if (Object.keys(own).length > 0) labels[successor] = { ...own, ...labels[successor] };
+      pods.push(...bare.map((manifest) => repinnedPod(manifest, mapFor)));
+    }
+  }
+  const [repins, collisions] = [planRepins(objects, mapFor), colliding.map(({ id }) => id)];
+  return { nodeName, isSameHost, nodeMap, labels, pods, expected, repins, collisions, isApplied: false };
+}
+
+type MapFor = (spec: DeepReadonly<PodSpec>) => NodeMap;
+type Manifest = Takeover["pods"][number];
+
+/** A workload that mounts one of `taken` would run on another workload's data, so it stays tied to its old node. */
+const exceptPaths =
+  (nodeMap: NodeMap, taken: readonly PendingPath[]): MapFor =>
+  (spec) =>
+    taken.some((each) => each.oldNode === pinnedNodeOf(spec) && mountsPath(spec, each)) ? {} : nodeMap;
+
+/** The pods of a node that no controller re-creates. One that mounts a saved path is tied to the node of that path. */
+function barePodsOf({ pods = [] }: WorkloadObjects, node: string, paths: readonly PendingPath[]): Manifest[] {
+  return pods
+    .filter((pod) => pod.spec.nodeName === node && needsRecreating(pod))
+    .filter((pod) => pod.spec.restartPolicy !== "Never" && !hasFinished(pod))
+    .map((pod) => {
+      const isTied = paths.some((each) => each.oldNode === node && mountsPath(pod.spec, each));
+      const nodeSelector = { ...pod.spec.nodeSelector, "kubernetes.io/hostname": node };
+      return manifestOf(isTied ? { ...pod, spec: { ...pod.spec, nodeSelector } } : pod);
+    });
+}
+
+function repinnedPod(manifest: Manifest, mapFor: MapFor): Manifest {
+  // `barePodsOf` wrote the manifest.
+  const spec = manifest.spec as PodSpec;
+  return { ...manifest, spec: { ...spec, ...repinnedFields(spec, mapFor(spec)) } };
+}
+
+export const mountsPath = ({ volumes = [] }: DeepReadonly<PodSpec>, { path }: PendingPath): boolean =>
+  volumes.some(({ hostPath }) => hostPath?.path.replace(/\/+$/, "") === path);
+
+const hasFinished = ({ status }: Observed<Pod>) => status.phase === "Succeeded" || status.phase === "Failed";
+
+function replacedNodes({ nodeName, nodeMap }: Pick<Takeover, "nodeName" | "nodeMap">): string[] {
+  const staying = [nodeName, ...Object.values(nodeMap)];
+  return Object.keys(nodeMap).filter((name) => !staying.includes(name));
+}
+
+/** Marks the holds of a cluster restore, which a restore of one volume may take over. */
+export const clusterHoldData = { scope: "cluster" };
+
+/**
+ * On a new host, a missing directory keeps a pod from starting by itself, but Docker would create a missing volume
+ * empty. On the original host, a volume may have moved, or be in use by a pod that the store lacks.
+ */
+export const needsHold = ({ snapshot, volume }: PendingVolume, { isSameHost }: Takeover): boolean =>
+  snapshot !== undefined || isSameHost || imageVolumeOf(volume) !== undefined;
+
+/** The command that restores the path and the rest of its group in a running cluster. */
+export const pathCommand = (source: string, { namespace, path }: PendingPath): string =>
+  `wherry restore ${source} --namespace ${namespace} --volume ${path} --in-place`;
+
+/** The same for a volume. */
+export function volumeCommand(source: string, volume: PendingVolume["volume"] | undefined): string {
+  const { namespace, name: claim } = volume?.spec.claimRef ?? {};
+  return claim ? `wherry restore ${source} --namespace ${namespace} --volume ${claim} --in-place` : "wherry up";
+}
+
+export function holdPath(
+  { client, clock }: Pick<TakeoverOptions, "client" | "clock">,
+  source: string,
+  pending: PendingPath,
+  nodeName: string,
+): Promise<void> {
+  const target = { nodeName, path: pending.path };
+  return updatePathHold(client, target, (held) => ({
+    version: 1,
+    operation: restoreOperation,
+    path: pending.path,
+    reason: "the cluster was restored, and its data is not back yet",
+    finish: pathCommand(source, pending),
+    cancel: releaseCommand(target),
+    since: rfc3339(clock.now()),
+    data: { ...clusterHoldData, from: pending.oldNode },
+    pods: held?.pods,
+  }));
+}
+
+/** It can be repeated after a crash. */
+export async function applyTakeover(options: TakeoverOptions, plan: ClusterPlan, takeover: Takeover): Promise<void> {
+  const { client, log } = options;
+  for (const pending of plan.volumes) await holdUntilRestored(options, plan, takeover, pending);
+  // A kubelet creates a missing host path empty, so a path without data is held too.
+  for (const pending of plan.paths) {
+    const nodeName = successorOf(takeover, pending.oldNode);
+    if (takeover.collisions.includes(pending.id)) continue;
+    // On a host that kept its data, a restore that was interrupted before the backup still has to be finished.
+    const isInterrupted =
+      takeover.isSameHost && (await pathHoldOf(client, { nodeName, path: pending.path })) !== undefined;
+    if (!isInterrupted) await holdPath(options, plan.source, pending, nodeName);
+  }
+  await recordRestoredBackup(client, plan);
+  await applyRepins(options, takeover.repins);
+  const replaced = replacedNodes(takeover);
+  const { items: pods } = await client.listAll(podKind);
+  for (const node of (await client.list(nodeKind)).items) {
+    const { name } = node.metadata;
+    if (name === takeover.nodeName) continue;
+    const own = pods.filter(({ spec }) => spec.nodeName === name);
+    if (replaced.includes(name)) {
+      for (const pod of own.filter((each) => !hasFinished(each))) await deletePod(client, pod, 0);
+      await client.delete(nodeKind, { name });
+      log.info("removed a node of the backup; another node takes its place", {
+        node: name,
+        by: takeover.nodeMap[name],
+      });
+    } else {
+      await options.markUnreachable(node);
+      for (const pod of own.filter(isStateless)) await deletePod(client, pod);
+      log.warn("a node of the backup is expected to join again; if it is lost, delete it", { node: name });
+    }
+  }
+  await createPods(options, takeover.pods);
+}
+
+/**
+ * Gives this server the labels, workloads and pods of an expected node that the user has deleted. `taken` are that
+ * node's paths that have other data on this server. It can be repeated after a crash.
+ */
+export async function replaceDeletedNode(
+  options: Pick<TakeoverOptions, "client" | "log">,
+  { nodeName, expected }: Takeover,
+  deleted: string,
+  taken: readonly PendingPath[],
+): Promise<void> {
+  const { client } = options;
+  const { labels = {}, pods = [] } = expected[deleted] ?? {};
+  const mapFor = exceptPaths({ [deleted]: nodeName }, taken);
+  await addLabels(client, nodeName, labels);
+  const objects = await readInventoryInput(client);
+  await applyRepins(options, planRepins(objects, mapFor));
+  for (const pod of objects.pods ?? [])
+    if (pod.spec.nodeName === deleted && !hasFinished(pod)) await deletePod(client, pod, 0);
+  await createPods(
+    options,
+    pods.map((manifest) => repinnedPod(manifest, mapFor)),
+  );
+}
+
+/** The node's own value of a label takes precedence. */
+export async function addLabels(client: Client, name: string, wanted: Readonly<Record<string, string>>): Promise<void> {
+  const { labels: present } = (await client.get(nodeKind, { name })).metadata;
+  const body = { metadata: { labels: { ...wanted, ...present } } };
+  await client.patch(nodeKind, { name }, "application/merge-patch+json", body);
+}
+
+async function applyRepins({ client, log }: Pick<TakeoverOptions, "client" | "log">, repins: readonly Repin[]) {
+  for (const repin of repins) {
+    const workload = `${repin.namespace}/${repin.name}`;
+    // An admission webhook, which may not be running yet, must not stop the restore.
+    await applyRepin(client, repin).then(
+      () => log.info("tied a workload to the node that replaces its node", { workload }),
+      (error: unknown) =>
+        log.error("a workload names a node that is gone: edit it", { workload, error: describeError(error) }),
+    );
+  }
+}
+
+async function createPods({ client, log }: Pick<TakeoverOptions, "client" | "log">, manifests: readonly Manifest[]) {
+  // The API server validates the manifest.
+  for (const manifest of manifests)
+    await client.create(podKind, structuredClone(manifest) as Pod, { restored: true }).catch((error: unknown) => {
+      if (!isAlreadyExists(error))
+        log.warn("cannot re-create a pod of a replaced node", { error: describeError(error) });
+    });
+}
+
+/** Its replacement may run while the pod itself still does. */
+const isStateless = ({ metadata, spec }: Observed<Pod>) =>
+  metadata.ownerReferences?.some(({ controller, kind }) => controller && kind === "ReplicaSet") === true &&
+  !spec.volumes?.some(({ persistentVolumeClaim, hostPath }) => (persistentVolumeClaim ?? hostPath) !== undefined);
+
+async function deletePod(client: Client, { metadata }: Observed<Pod>, gracePeriodSeconds?: number): Promise<void> {
+  const how = { gracePeriodSeconds, preconditions: { uid: metadata.uid } };
+  await client.delete(podKind, metadata, how).catch((error: unknown) => {
+    if (!isNotFound(error) && !isConflict(error)) throw error;
+  });
+}
+
+async function holdUntilRestored(
+  { client, clock }: TakeoverOptions,
+  { source }: ClusterPlan,
+  takeover: Takeover,
+  pending: PendingVolume,
+): Promise<void> {
+  const { volume } = pending;
+  const { name } = volume.metadata;
+  const current = await find(client, persistentVolumeKind, { name });
+  if (current === undefined) return;
+  // The record may be older than the pools, so it must not start an automatic failover.
+  if (replicaRecordOf(current)?.armed)
+    await changeVolume(client, name, (latest) => {
+      const record = replicaRecordOf(latest);
+      return record === undefined ? {} : replicaRecordPatch(latest, { ...record, armed: false }, clock.now());
+    });
+  // On a host that kept its data, an operation that was interrupted before the backup still has to be finished.
+  if (!needsHold(pending, takeover) || (takeover.isSameHost && holdOf(current) !== undefined)) return;
+  await updateHold(client, name, (held) => ({
+    version: 1,
+    operation: restoreOperation,
+    reason: "the cluster was restored, and its data is not back yet",
+    finish: volumeCommand(source, volume),
+    since: rfc3339(clock.now()),
+    data: clusterHoldData,
+    pods: held?.pods,
+  }));
+}

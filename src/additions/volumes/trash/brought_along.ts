@@ -1,0 +1,40 @@
+/**
+ * Supports scripts that undelete a group's claims one by one: the first command restores all of them, and the later
+ * commands succeed without changes.
+ */
+import { persistentVolumeKind } from "../../../kinds/core/persistent_volume.ts";
+import { persistentVolumeClaimKind } from "../../../kinds/core/persistent_volume_claim.ts";
+import { holdOf } from "../../../kinds/storage/volume_hold.ts";
+import { originAnnotation, originOf } from "./marks.ts";
+import { orUndefined, type UndeleteContext, type UndeleteRequest } from "./undelete_context.ts";
+import type { PlannedClaim } from "./undelete_plan.ts";
+import { annotate, volumeNameOf } from "./undelete_steps.ts";
+
+/** Call this after the undelete has succeeded. */
+export async function markBroughtAlong(
+  context: UndeleteContext,
+  claims: readonly PlannedClaim[],
+  { kind, name }: UndeleteRequest,
+): Promise<void> {
+  if (kind === "namespace") return;
+  for (const each of claims.filter(({ claim }) => claim.metadata.name !== name)) {
+    const origin = originOf(await context.client.get(persistentVolumeKind, { name: volumeNameOf(each) }));
+    if (origin === undefined) continue;
+    const marked = { ...origin, along: { name, id: each.deletion.id } };
+    await annotate(context, volumeNameOf(each), { [originAnnotation]: JSON.stringify(marked) });
+  }
+}
+
+/** Resolves to whether the requested claim already has that data, and prints so if it has. */
+export async function reportIfBroughtAlong(context: UndeleteContext, request: UndeleteRequest): Promise<boolean> {
+  const { client } = context;
+  const { kind, namespace, name, id } = request;
+  if (kind !== "pvc") return false;
+  const claim = await orUndefined(client.get(persistentVolumeClaimKind, { namespace, name }));
+  if (claim?.status.phase !== "Bound") return false;
+  const volume = await orUndefined(client.get(persistentVolumeKind, { name: claim.spec.volumeName ?? "" }));
+  const along = volume !== undefined && holdOf(volume) === undefined ? originOf(volume)?.along : undefined;
+  if (along === undefined || (id ?? along.id) !== along.id) return false;
+  await context.print(`persistentvolumeclaims/${name} was already undeleted together with ${along.name}`);
+  return true;
+}

@@ -1,0 +1,357 @@
+/** Decides how a deleted claim gets its data back. Pure; undelete_steps.ts applies the plans. */
+
+import type { PersistentVolume } from "../../../kinds/core/persistent_volume.ts";
+import { editable, type Observed } from "../../../kinds/kind.ts";
+import { compareQuantities, parseQuantity } from "../../../kinds/machinery/quantity.ts";
+import { formatTime } from "../../../kinds/meta/timestamp.ts";
+import { type ReplicaRecord, replicaAnnotation, replicaRecordOf } from "../../../kinds/storage/replicated.ts";
+import { volumeAnnotations } from "../../../kinds/storage/volume_annotations.ts";
+import { holdAnnotation, holdOf } from "../../../kinds/storage/volume_hold.ts";
+import { nodeOfVolume } from "../../inventory/volume_items.ts";
+import { composeProjectLabel, imageVolumeKey, imageVolumeOf } from "../../wherry_api/storage/image_volumes.ts";
+import { localPathLocation } from "../../wherry_api/storage/local_path.ts";
+import { parentOf } from "../paths.ts";
+import { parseCopyName, roundOf } from "../replication/snapshot_names.ts";
+import type { Deletion, NodeEntry, TrashContents } from "./deletions.ts";
+import { dataKeyOf, isPart } from "./keep.ts";
+import {
+  type Origin,
+  originAnnotation,
+  originOf,
+  type Recovery,
+  recoveryAnnotation,
+  recoveryOf,
+  replacedAnnotation,
+  undeleteOperation,
+} from "./marks.ts";
+import type { Claim } from "./undeleted_objects.ts";
+
+export type Volume = Observed<PersistentVolume>;
+
+/** A claim to bring back. */
+export interface Wanted {
+  readonly deletion: Deletion;
+  /** As it was deleted. */
+  readonly claim: Claim;
+  /** The `dataKeyOf` of its data. */
+  readonly key: string;
+  /** Its volume at the time of the deletion. */
+  readonly oldVolume: Volume | undefined;
+}
+
+/** Something that a replicated volume can continue from if its holder's data is lost. */
+export interface Spare {
+  readonly nodeName: string;
+  readonly timeMs: number;
+  /** The standby's copy to use (default: the newest). */
+  readonly copy?: string | undefined;
+  /** Set if the node has only snapshots. */
+  readonly snapshot?: string | undefined;
+  /** Absent if the node missed the deletion, and still has the copy in its pool. */
+  readonly entry?: NodeEntry | undefined;
+}
+
+export interface ClaimState extends Wanted {
+  /** The claim that has its identity now, and the volume that is bound to that claim. */
+  readonly current: Claim | undefined;
+  readonly currentVolume: Volume | undefined;
+  readonly poolCopies: readonly Spare[];
+}
+
+export interface PlanContext {
+  readonly trash: TrashContents;
+  readonly volumes: readonly Volume[];
+  readonly nowMs: number;
+  /** Allows older data in place of data that may still exist. */
+  readonly partial: boolean;
+}
+
+export type DataPlan =
+  /** `volume` is to be created, and its data to be taken out of the trash. */
+  | {
+      readonly action: "recover";
+      readonly volume: PersistentVolume & { readonly metadata: { readonly name: string } };
+      readonly recovery: Recovery | undefined;
+      /** The other nodes' copies of a replicated volume. */
+      readonly parts: readonly Recovery[];
+      readonly spare?: Spare | undefined;
+    }
+  /** The PersistentVolume exists: it was retained, or an earlier undelete created it. */
+  | { readonly action: "rebind"; readonly volume: Volume; readonly recovery: Recovery | undefined }
+  /** The current claim and volume stay, and get the data. Without `entry`, an earlier undelete has done that. */
+  | { readonly action: "swap"; readonly volume: Volume; readonly entry: NodeEntry | undefined }
+  /** The volume is on its way to the trash. */
+  | { readonly action: "wait"; readonly why: string }
+  | { readonly action: "missing"; readonly why: string };
+
+/** The node whose trash a volume goes to; undefined if it does not go to one. */
+export const nodeOf = (volume: Volume) =>
+  localPathLocation(volume)?.nodeName ?? replicaRecordOf(volume)?.holder ?? imageVolumeOf(volume)?.node;
+
+export const createdAtMsOf = (volume: Volume | undefined): number =>
+  Date.parse(volume?.metadata.creationTimestamp ?? "") || 0;
+
+const maxOriginKeys = 8;
+
+export function originFor({ key, oldVolume, deletion }: Wanted): Origin {
+  const earlier = (oldVolume && originOf(oldVolume)?.keys) ?? [];
+  const keys = [...new Set([key, ...earlier])].slice(0, maxOriginKeys);
+  return { keys, createdAtMs: createdAtMsOf(oldVolume), deletedAtMs: deletion.deletedAtMs };
+}
+
+/** Whether the volume has the wanted data. An equal name proves nothing, because a restore may use it again. */
+export function hasDataOf(volume: Volume, { key, claim, oldVolume }: Wanted): boolean {
+  if (originOf(volume)?.keys[0] === key) return true;
+  const hold = holdOf(volume);
+  if (hold?.operation === undeleteOperation && hold.data?.key === key) return true;
+  if (key === claim.metadata.uid && volume.metadata.uid === oldVolume?.metadata.uid) return true;
+  if (volume.metadata.name !== claim.spec.volumeName || originOf(volume) !== undefined) return false;
+  // An administrator has created a retained volume's object again, or an earlier release began this undelete.
+  const wasRetained = key === claim.metadata.uid && oldVolume?.spec.persistentVolumeReclaimPolicy === "Retain";
+  return (wasRetained && !volume.spec.claimRef?.uid) || recoveryOf(volume) !== undefined;
+}
+
+const because = (why: string): DataPlan => ({ action: "missing", why });
+const unreachable = (nodeName: string) => because(`its data is on node ${nodeName}, which is unreachable`);
+
+export function planData(state: ClaimState, context: PlanContext): DataPlan {
+  const { trash, volumes } = context;
+  const { key, currentVolume } = state;
+  const entries = trash.deletions.flatMap((each) => each.entries).filter((each) => dataKeyOf(each) === key);
+  const entry = entries.find((each) => !isPart(each));
+  const parts = entries.filter(isPart);
+  const present = volumes.find((volume) => hasDataOf(volume, state));
+  if (present !== undefined && !isAbandoned(present, trash)) return planPresent(state, present, entry, trash);
+  if (entry === undefined) return planSpare(state, parts, context) ?? missing(state, trash);
+  const isOwnDirectory = entry.storage === undefined && localPathLocation(entry.volume) !== undefined;
+  if (isOwnDirectory || replicaRecordOf(entry.volume) !== undefined) return recover(state, entry, parts, context);
+  const isImageVolume = imageVolumeOf(entry.volume) !== undefined && Boolean(entry.volume.spec.claimRef?.name);
+  if (currentVolume !== undefined && (isImageVolume || currentVolume.spec.local?.path === entry.originalPath))
+    return swap(currentVolume, entry, trash);
+  if (isImageVolume) return recover(state, entry, parts, context);
+  return because(`this data cannot be bound again; copy it from ${entry.path} on node ${entry.nodeName}`);
+}
+
+/** The holder was lost while it deleted the volume, so the object stays until the holder returns. */
+const isAbandoned = (volume: Volume, { retentionMs }: TrashContents) =>
+  volume.metadata.deletionTimestamp !== undefined &&
+  replicaRecordOf(volume) !== undefined &&
+  !retentionMs.has(nodeOf(volume) ?? "");
+
+function planPresent(state: ClaimState, present: Volume, entry: NodeEntry | undefined, trash: TrashContents): DataPlan {
+  const { claim, current, currentVolume, deletion } = state;
+  const { name, uid, deletionTimestamp } = present.metadata;
+  const { claimRef, persistentVolumeReclaimPolicy: policy } = present.spec;
+  const recovery = recoveryOf(present);
+  const nodeName = recovery?.nodeName ?? nodeOf(present) ?? nodeOfVolume(present) ?? "";
+  // The entry has the volume as it was before the restore, so this tells whether the wanted data went with it.
+  const restored = trash.deletions
+    .flatMap((each) => each.entries)
+    .filter(({ reason, trashedAtMs }) => reason === "restored" && trashedAtMs > deletion.deletedAtMs)
+    .find(({ volume }) => volume.metadata.uid === uid && volume.spec.claimRef?.name && hasDataOf(volume, state));
+  if (restored !== undefined)
+    return because(`a restore has replaced the data in its volume ${name}; undelete that with --id ${restored.id}`);
+  const isSwapping = holdOf(present)?.data?.swap !== undefined;
+  if (uid === currentVolume?.metadata.uid && (isSwapping || current?.metadata.name !== claim.metadata.name))
+    return trash.unreachable.has(nodeName) ? unreachable(nodeName) : { action: "swap", volume: present, entry };
+  if (
+    claimRef !== undefined &&
+    (claimRef.namespace !== claim.metadata.namespace || claimRef.name !== claim.metadata.name)
+  )
+    return because(`its volume ${name} now belongs to ${claimRef.namespace}/${claimRef.name}`);
+  const isReleased = claimRef?.uid !== undefined && claimRef.uid !== "" && claimRef.uid !== current?.metadata.uid;
+  // A lost holder has not begun to delete the volume, and checks again before it does. Its standby can be promoted.
+  const hasLostHolder = replicaRecordOf(present) !== undefined && !trash.retentionMs.has(nodeName);
+  const isDeleted = isReleased && policy === "Delete" && present.status.phase !== "Failed" && !hasLostHolder;
+  if ((isDeleted || recovery !== undefined) && trash.unreachable.has(nodeName)) return unreachable(nodeName);
+  if (isDeleted || deletionTimestamp !== undefined)
+    return { action: "wait", why: `its volume ${name} is still being deleted` };
+  if (current?.spec.volumeName === name && current.metadata.deletionTimestamp !== undefined)
+    return { action: "wait", why: "it is still being deleted, which finishes when no pod uses it" };
+  return { action: "rebind", volume: present, recovery };
+}
+
+function missing({ claim, oldVolume }: ClaimState, trash: TrashContents): DataPlan {
+  const volume = `its volume ${claim.spec.volumeName}`;
+  const nodeName = oldVolume && nodeOf(oldVolume);
+  if (oldVolume?.spec.persistentVolumeReclaimPolicy === "Retain")
+    return because(`${volume} was retained, but the PersistentVolume was deleted; create it again`);
+  if (nodeName === undefined) {
+    const down = [...trash.unreachable.keys()].join(", ");
+    return because(`${volume} is not in the trash${down === "" ? "" : ` of a reachable node (unreachable: ${down})`}`);
+  }
+  if (trash.unreachable.has(nodeName)) return unreachable(nodeName);
+  if (!trash.retentionMs.has(nodeName)) return because(`its data was on node ${nodeName}, which was removed`);
+  return because(
+    `${volume} is not in the trash of node ${nodeName}: it expired, was purged or was removed under disk pressure`,
+  );
+}
+
+function swap(volume: Volume, entry: NodeEntry, { outdated }: TrashContents): DataPlan {
+  const { nodeName } = entry;
+  const [node, claim] = [nodeOfVolume(volume), volume.spec.claimRef];
+  if (node !== nodeName)
+    return because(
+      `its data is on node ${nodeName}, but the volume that replaced it is on node ${node}. First run "wherry volume move ${claim?.name} -n ${claim?.namespace} --to ${nodeName}"`,
+    );
+  if (outdated.has(nodeName)) return because(`node ${nodeName} must be upgraded before it can replace this volume`);
+  return { action: "swap", volume, entry };
+}
+
+function recover(state: ClaimState, entry: NodeEntry, parts: readonly NodeEntry[], context: PlanContext): DataPlan {
+  const { id, nodeName, originalPath } = entry;
+  const { namespace = "", name } = state.claim.metadata;
+  const volumeName = nameFor(entry, context.volumes);
+  const { spec } = editable(entry.volume);
+  const record = replicaRecordOf(entry.volume);
+  if (record !== undefined) {
+    // The standby's copy counts again only when the holder has confirmed it.
+    const isSettled = record.state !== "Conflict" && record.state !== "Promoting";
+    const next = isSettled ? ({ state: record.standby ? "Copying" : "Alone", reason: undefined } as const) : {};
+    const volume = volumeFor(state, entry.volume, volumeName, { ...record, ...next }, context.nowMs);
+    return withRecovery(volume, entry, parts);
+  }
+  let path = originalPath;
+  if (localPathLocation(entry.volume) !== undefined) {
+    path = `${parentOf(originalPath)}/${volumeName}_${namespace}_${name}`;
+    spec.local = { ...spec.local, path };
+    // The node may have been renamed since.
+    const matchExpressions = [{ key: "kubernetes.io/hostname", operator: "In", values: [nodeName] }];
+    spec.nodeAffinity = { required: { nodeSelectorTerms: [{ matchExpressions }] } };
+  }
+  const volume = volumeFor(state, { ...entry.volume, spec }, volumeName, undefined, context.nowMs);
+  return { action: "recover", volume, recovery: { nodeName, id, path }, parts: [] };
+}
+
+/** Recovers a replicated volume from a copy on a node other than its holder. Undefined if there is no copy. */
+function planSpare(state: ClaimState, parts: readonly NodeEntry[], context: PlanContext): DataPlan | undefined {
+  const { trash, nowMs, partial } = context;
+  const old = parts[0]?.volume ?? state.oldVolume;
+  const record = old && replicaRecordOf(old);
+  const spares = parts.flatMap((entry): Spare[] => {
+    const { nodeName, trashedAtMs, pool } = entry;
+    // Earlier releases did not describe a part, and trashed only the standby's.
+    if (pool === undefined) return [{ nodeName, entry, timeMs: trashedAtMs }];
+    const copy = newestOfGroup(entry, trash);
+    if (copy !== undefined) return [{ nodeName, entry, copy, timeMs: parseCopyName(copy)?.takenAtMs ?? 0 }];
+    return pool.snapshot ? [{ nodeName, entry, timeMs: pool.snapshot.createdAtMs, snapshot: pool.snapshot.name }] : [];
+  });
+  const [spare] = [...spares, ...state.poolCopies].sort((a, b) => b.timeMs - a.timeMs);
+  if (old === undefined || record === undefined || spare === undefined) return undefined;
+  const { holder } = record;
+  const isProtected = record.state === "Protected" && record.copiedAt === undefined;
+  const isCurrent = spare.snapshot === undefined && spare.nodeName === record.standby && isProtected;
+  if (!partial && (trash.unreachable.has(holder) || !isCurrent)) {
+    const problem = trash.unreachable.has(holder)
+      ? `its data is on node ${holder}, which is unreachable. Start that node, or`
+      : `node ${holder} no longer has its data;`;
+    return because(`${problem} add --partial to continue from ${describeSpare(spare)}, which may lack later writes`);
+  }
+  const { snapshot, copy, nodeName, entry } = spare;
+  // If the holder returns, the new epoch makes it keep its data as a snapshot.
+  const promoted: ReplicaRecord = {
+    ...record,
+    ...{ epoch: record.epoch + 1, holder: nodeName, standby: undefined, state: "Promoting", reason: undefined },
+    promotion: {
+      from: holder,
+      at: formatTime(nowMs),
+      kind: snapshot === undefined ? "manual" : "chosen",
+      snapshot: snapshot ?? copy,
+    },
+  };
+  const name = entry === undefined ? old.metadata.name : nameFor(entry, context.volumes);
+  const others = parts.filter((part) => part !== entry);
+  return { ...withRecovery(volumeFor(state, old, name, promoted, nowMs), entry, others), spare };
+}
+
+/** The part's newest copy of a round that the other deleted members of its group also have, or else its newest. */
+function newestOfGroup({ nodeName, volume, pool }: NodeEntry, { deletions }: TrashContents): string | undefined {
+  const group = replicaRecordOf(volume)?.group ?? [];
+  const members = deletions
+    .flatMap(({ entries }) => entries)
+    .filter((each) => isPart(each) && each.nodeName === nodeName && group.includes(each.volume.metadata.name));
+  const isComplete = (name: string) =>
+    roundOf(name) !== undefined &&
+    members.every((each) => each.pool?.copies.some((copy) => roundOf(copy) === roundOf(name)));
+  return pool?.copies.findLast(isComplete) ?? pool?.copies.at(-1);
+}
+
+export const describeSpare = ({ nodeName, timeMs, snapshot }: Spare): string =>
+  `${snapshot === undefined ? "the copy" : `the snapshot ${snapshot}`} of ${formatTime(timeMs)} on node ${nodeName}`;
+
+type RecoverPlan = Extract<DataPlan, { action: "recover" }>;
+
+/** A pool names a volume's directory after the volume. */
+function withRecovery(
+  volume: RecoverPlan["volume"],
+  entry: NodeEntry | undefined,
+  parts: readonly NodeEntry[],
+): RecoverPlan {
+  const recoveryFor = ({ nodeName, id, originalPath }: NodeEntry) => ({
+    nodeName,
+    id,
+    path: `${parentOf(originalPath)}/${volume.metadata.name}`,
+  });
+  return { action: "recover", volume, recovery: entry && recoveryFor(entry), parts: parts.map(recoveryFor) };
+}
+
+/** A deleted volume gets its name back if that is free, because nodes that missed the deletion know it by that name. */
+function nameFor(entry: NodeEntry, volumes: readonly Volume[]): string {
+  const { name } = entry.volume.metadata;
+  const wasDeleted = entry.reason === "deleted" || isPart(entry);
+  return wasDeleted && !volumes.some(({ metadata }) => metadata.name === name) ? name : `pvc-${entry.id}`;
+}
+
+/** The PersistentVolume to create, reserved for the claim's name. */
+function volumeFor(
+  wanted: Wanted,
+  old: Volume,
+  volumeName: string,
+  record: ReplicaRecord | undefined,
+  nowMs: number,
+): RecoverPlan["volume"] {
+  const { namespace = "", name } = wanted.claim.metadata;
+  const { metadata, spec } = editable(old);
+  const stale = [holdAnnotation, recoveryAnnotation, replacedAnnotation, volumeAnnotations.boundByController];
+  const annotations = Object.fromEntries(
+    Object.entries(metadata.annotations ?? {}).filter(([key]) => !stale.includes(key)),
+  );
+  annotations[originAnnotation] = JSON.stringify(originFor({ ...wanted, oldVolume: old }));
+  if (record !== undefined && spec.csi !== undefined) {
+    // The rest described a group and a standby that may no longer exist. The leader and the holder write it again.
+    const { version, sequence, epoch, holder, standby, state, reason } = record;
+    const promotion = record.promotion && { ...record.promotion, followers: undefined };
+    const lasting = { version, sequence, epoch, holder, standby, state, reason, promotion };
+    annotations[replicaAnnotation] = JSON.stringify({ ...lasting, armed: false, since: formatTime(nowMs) });
+    spec.csi.volumeHandle = volumeName;
+  }
+  return {
+    metadata: { name: volumeName, labels: metadata.labels ?? {}, annotations, finalizers: metadata.finalizers ?? [] },
+    spec: { ...spec, claimRef: { apiVersion: "v1", kind: "PersistentVolumeClaim", namespace, name } },
+  };
+}
+
+/** The claim of a volume whose objects were not kept. */
+export function claimFor({ volume }: NodeEntry): Claim {
+  const { claimRef, accessModes, capacity, storageClassName = "", volumeMode } = volume.spec;
+  const image = imageVolumeOf(volume);
+  const marks = image && {
+    labels: { [composeProjectLabel]: image.project, [imageVolumeKey]: "true" },
+    annotations: { [imageVolumeKey]: JSON.stringify(image) },
+  };
+  const metadata = { namespace: claimRef?.namespace, name: claimRef?.name, uid: claimRef?.uid, ...marks };
+  const resources = { requests: { storage: capacity?.storage } };
+  const spec = { accessModes, resources, storageClassName, volumeMode, volumeName: volume.metadata.name };
+  // Safe cast: only these fields of the claim are used.
+  return { apiVersion: "v1", kind: "PersistentVolumeClaim", metadata, spec, status: {} } as unknown as Claim;
+}
+
+/** Whether a claim like `current`, which a StatefulSet may create again, would bind to the volume. */
+export function fits(current: Claim, { spec }: PersistentVolume | Volume): boolean {
+  const requested = parseQuantity(current.spec.resources?.requests?.storage ?? "0");
+  return (
+    compareQuantities(requested, parseQuantity(spec?.capacity?.storage ?? "0")) <= 0 &&
+    (current.spec.accessModes ?? []).every((mode) => spec?.accessModes?.includes(mode)) &&
+    (current.spec.volumeMode ?? "Filesystem") === (spec?.volumeMode ?? "Filesystem")
+  );
+}

@@ -1,0 +1,88 @@
+/** Creates the objects of an undelete that are missing, and gives them their owners back. */
+import { isDeepStrictEqual } from "node:util";
+import type { Client } from "../../../client/client.ts";
+import { describeError } from "../../../env/log.ts";
+import type { AnyKind, KubeObject } from "../../../kinds/kind.ts";
+import { isAlreadyExists, StatusError } from "../../../kinds/meta/status_error.ts";
+import { parseJson, stringifyJson } from "../../../lib/json/text.ts";
+import { withoutAllocatedAddresses } from "../../backup/restored_objects.ts";
+import { type KeptObject, keyOf, metadataOf } from "./undeleted_objects.ts";
+
+interface Context {
+  readonly client: Client;
+  print(line: string): Promise<void>;
+  warn(line: string): Promise<void>;
+}
+
+export function kindOf({ plural, object: { apiVersion, kind } }: KeptObject): AnyKind {
+  const [version, group = ""] = String(apiVersion).split("/").reverse();
+  const namespaced = !(plural === "namespaces" && group === "");
+  // Safe cast: the client needs only these fields, and custom resources have no definition here.
+  return { group, version, plural, apiVersion, kind, namespaced } as unknown as AnyKind;
+}
+
+/** Resolves to false if an object could not be created, or if a Secret or ConfigMap exists with other data. */
+export async function createObjects(
+  context: Context,
+  toCreate: readonly KeptObject[],
+  originals: readonly KeptObject[],
+): Promise<boolean> {
+  const { client } = context;
+  const byKey = new Map(originals.map((each) => [keyOf(each), metadataOf(each.object)]));
+  /** The UID that each object has now, by the UID that it had. */
+  const uids = new Map<string, string>();
+  const unowned: KeptObject[] = [];
+  let isComplete = true;
+  for (const each of toCreate) {
+    const name = `${each.plural}/${metadataOf(each.object).name}`;
+    try {
+      const created = await createIfMissing(client, each);
+      const present = created ?? { ...(await client.get(kindOf(each), metadataOf(each.object))) };
+      uids.set(byKey.get(keyOf(each))?.uid ?? "", metadataOf(present).uid);
+      if (!metadataOf(present).ownerReferences?.length) unowned.push(each);
+      if (created !== undefined) await context.print(`${name} undeleted`);
+      else if (each.object.data === undefined || isDeepStrictEqual(each.object.data, present.data))
+        await context.print(`${name} already exists, unchanged`);
+      else {
+        isComplete = false;
+        await context.warn(`error: ${name} exists with other data. For the old data, delete it and run this again`);
+      }
+    } catch (error) {
+      if (each.plural === "namespaces") throw error;
+      isComplete = false;
+      await context.warn(`error: ${name} could not be undeleted: ${describeError(error)}`);
+    }
+  }
+  for (const each of unowned) {
+    const ownerReferences = (byKey.get(keyOf(each))?.ownerReferences ?? []).flatMap((owner) => {
+      const uid = uids.get(owner.uid);
+      return uid === undefined ? [] : [{ ...owner, uid }];
+    });
+    if (ownerReferences.length === 0) continue;
+    const patch = { metadata: { ownerReferences } };
+    await client.patch(kindOf(each), metadataOf(each.object), "application/merge-patch+json", patch);
+  }
+  return isComplete;
+}
+
+/** Resolves to undefined if the object exists. */
+export async function createIfMissing(client: Client, each: KeptObject): Promise<KeptObject["object"] | undefined> {
+  const kind = kindOf(each);
+  const send = async (object: KeptObject["object"]) => {
+    try {
+      // The round trip drops undefined fields, as HTTP would.
+      return { ...(await client.create(kind, parseJson(stringifyJson(object)) as KubeObject, { restored: true })) };
+    } catch (error) {
+      if (isAlreadyExists(error)) return undefined;
+      throw error;
+    }
+  };
+  try {
+    return await send(each.object);
+  } catch (error) {
+    // Another Service may have its address or its port by now.
+    const isTaken = error instanceof StatusError && error.reason === "Invalid" && /allocated/.test(error.message);
+    if (each.plural !== "services" || !isTaken) throw error;
+    return send({ ...each.object, spec: withoutAllocatedAddresses(each.object.spec) });
+  }
+}

@@ -1,0 +1,201 @@
+/** Runs on the leader: keeps the objects of namespaces and claims before they are removed, and expires them. */
+
+import { createHash } from "node:crypto";
+import type { Client } from "../../../client/client.ts";
+import { type Clock, sleep } from "../../../env/clock.ts";
+import { describeError, type Log } from "../../../env/log.ts";
+import { type Namespace, namespaceKind } from "../../../kinds/core/namespace.ts";
+import { persistentVolumeKind } from "../../../kinds/core/persistent_volume.ts";
+import { type PersistentVolumeClaim, persistentVolumeClaimKind } from "../../../kinds/core/persistent_volume_claim.ts";
+import type { AnyKind, Observed } from "../../../kinds/kind.ts";
+import { StatusError } from "../../../kinds/meta/status_error.ts";
+import { stringifyJson } from "../../../lib/json/text.ts";
+import { KeyedMutex } from "../../../node/csi/keyed_mutex.ts";
+import { volumeOfClaim } from "../../inventory/volume_items.ts";
+import { Expiry } from "./expiry.ts";
+import { type KeptContents, type KeptSummary, listKept, packContents, removeKept, saveKept } from "./kept_objects.ts";
+import { claimsIn, type KeptObject, metadataOf, worthKeeping } from "./undeleted_objects.ts";
+
+export interface DeletionRecorderOptions {
+  /** Its writes count only in the leader's term. */
+  readonly client: Client;
+  readonly clock: Clock;
+  readonly log: Log;
+  readonly retentionMs: number;
+}
+
+/** The JSON of one deletion, before compression. */
+const maxDeletionBytes = 8 * 2 ** 20;
+/** All deletions, after compression. The store keeps them in memory. */
+const maxTotalBytes = 24 * 2 ** 20;
+const maxDeletions = 200;
+/** After failing for this long, the next try lets the deletion go on. */
+const retryForMs = 30_000;
+const expireEveryMs = 3_600_000;
+const neverKept = new Set(["events", "endpointslices", "leases", "controllerrevisions", "podcertificaterequests"]);
+
+const idOf = (uid: string) => createHash("sha256").update(uid).digest("hex").slice(0, 10);
+const hasCode = (error: unknown, ...codes: number[]) => error instanceof StatusError && codes.includes(error.code);
+
+type Subject = Pick<KeptSummary, "kind" | "namespace" | "name"> & { readonly uid: string };
+type Found = { readonly objects: readonly KeptObject[]; readonly omitted: readonly string[] };
+
+export class DeletionRecorder {
+  readonly #options: DeletionRecorderOptions;
+  readonly #expiry: Expiry;
+  readonly #mutex = new KeyedMutex();
+  /** The monotonic time of the first failure, by UID. */
+  readonly #failingSince = new Map<string, number>();
+
+  constructor(options: DeletionRecorderOptions) {
+    this.#options = options;
+    this.#expiry = new Expiry(options.clock, options.retentionMs);
+  }
+
+  /** Rejects if the namespace controller should try again before it deletes anything. */
+  async keepNamespace(namespace: Observed<Namespace>, kinds: readonly AnyKind[]): Promise<void> {
+    const { name, uid, resourceVersion } = namespace.metadata;
+    await this.#keep({ kind: "namespace", namespace: name, name, uid }, async (isLastTry) => {
+      const omitted: string[] = [];
+      const lists = kinds
+        .filter(({ plural }) => !neverKept.has(plural))
+        .map((kind) =>
+          this.#listAt(kind, name, resourceVersion).catch((error: unknown) => {
+            if (hasCode(error, 404, 405)) return [];
+            if (!isLastTry) throw error;
+            omitted.push(`all ${kind.plural} (${describeError(error)})`);
+            return [];
+          }),
+        );
+      const objects = (await Promise.all(lists)).flat();
+      return { objects: [{ plural: "namespaces", object: { ...namespace } }, ...objects], omitted };
+    });
+  }
+
+  /** Rejects if the claim should stay until another try. */
+  async keepClaim(claim: Observed<PersistentVolumeClaim>): Promise<void> {
+    const { namespace = "", name, uid } = claim.metadata;
+    if (claim.status.phase !== "Bound") return;
+    await this.#keep({ kind: "pvc", namespace, name, uid }, async () => {
+      const { metadata } = await this.#options.client.get(namespaceKind, { name: namespace });
+      const isKeptWithNamespace = metadata.deletionTimestamp !== undefined;
+      const object = { plural: persistentVolumeClaimKind.plural, object: { ...claim } };
+      return { objects: isKeptWithNamespace ? [] : [object], omitted: [] };
+    });
+  }
+
+  /** Removes expired records until `signal` is aborted. */
+  async run(signal: AbortSignal): Promise<void> {
+    const { client, clock, log, retentionMs } = this.#options;
+    await sleep(clock, 60_000, signal);
+    while (!signal.aborted) {
+      try {
+        const { summaries, incomplete } = await listKept(client);
+        this.#expiry.retain([...summaries, ...incomplete].map(({ id }) => id));
+        for (const { id, deletedAtMs } of summaries)
+          if (this.#expiry.isExpired(id, deletedAtMs)) await removeKept(client, id);
+        for (const { id, createdAtMs } of incomplete)
+          if (this.#expiry.isExpired(id, createdAtMs)) await removeKept(client, id);
+      } catch (error) {
+        log.warn("cannot remove expired objects from the trash", { error: describeError(error) });
+      }
+      await sleep(clock, retentionMs === 0 ? expireEveryMs : Math.min(retentionMs + 60_000, expireEveryMs), signal);
+    }
+  }
+
+  async #keep({ uid, ...subject }: Subject, find: (isLastTry: boolean) => Promise<Found>): Promise<void> {
+    const { client, clock, log, retentionMs } = this.#options;
+    if (retentionMs === 0) return;
+    const id = idOf(uid);
+    const since = this.#failingSince.get(uid) ?? clock.monotonicMs();
+    const isLastTry = clock.monotonicMs() - since >= retryForMs;
+    try {
+      const found = await find(isLastTry);
+      const { objects, omitted } = withinLimit({ ...found, objects: worthKeeping(found.objects) });
+      if (omitted.length > 0) log.warn("some deleted objects cannot be undeleted", { ...subject, first: omitted[0] });
+      if (objects.some(({ plural }) => plural !== "namespaces")) {
+        const claims = claimsIn(objects).flatMap(({ metadata: { name, uid }, spec: { volumeName } }) =>
+          volumeName ? [{ name, uid, volumeName }] : [],
+        );
+        const packed = packContents({ objects: [...objects], volumes: await this.#volumesOf(claimsIn(objects)) });
+        const deletedAtMs = clock.now();
+        const about = { id, ...subject, deletedAtMs, retentionMs, objectCount: objects.length, claims };
+        await this.#mutex.run("save", async () => {
+          const { summaries } = await listKept(client);
+          // An earlier leader kept this deletion, when nothing had been removed yet.
+          if (summaries.some((each) => each.id === id)) return;
+          for (const dropped of overflow(summaries, packed.length)) {
+            log.warn("dropping deleted objects early because too many are kept", { namespace: dropped.namespace });
+            await removeKept(client, dropped.id);
+          }
+          await saveKept(client, { ...about, omitted: [...omitted] }, packed);
+          this.#expiry.isExpired(id, deletedAtMs);
+        });
+      }
+    } catch (error) {
+      this.#failingSince.set(uid, since);
+      // A quota or an admission policy that denies the Secret would deny it again.
+      if (!isLastTry && !hasCode(error, 400, 403, 422)) throw error;
+      log.warn("deleting without keeping the objects for wherry undelete", { ...subject, error: describeError(error) });
+    }
+    this.#failingSince.delete(uid);
+  }
+
+  /**
+   * Lists as of the namespace's deletion, because `kubectl delete -f` goes on to delete the objects in it. If that
+   * revision was compacted, the current objects are listed.
+   */
+  async #listAt(kind: AnyKind, namespace: string, resourceVersion: string): Promise<KeptObject[]> {
+    const { client } = this.#options;
+    const { items } = await client
+      .list(kind, { namespace, resourceVersion, resourceVersionMatch: "Exact" })
+      .catch((error: unknown) => {
+        if (!hasCode(error, 410)) throw error;
+        return client.listAll(kind, { namespace });
+      });
+    return items.map((object) => ({ plural: kind.plural, object: { ...object } }));
+  }
+
+  async #volumesOf(claims: ReturnType<typeof claimsIn>): Promise<KeptContents["volumes"]> {
+    if (claims.length === 0) return [];
+    const { items } = await this.#options.client.listAll(persistentVolumeKind);
+    return claims.flatMap((claim) => volumeOfClaim(claim, items) ?? []).map((volume) => ({ ...volume }));
+  }
+}
+
+/** Leaves out the largest objects, but never a claim. */
+function withinLimit({ objects, omitted }: Found): Found {
+  const sized = objects.map((each) => ({ each, bytes: stringifyJson(each.object).length }));
+  let total = sized.reduce((sum, { bytes }) => sum + bytes, 0);
+  const dropped = new Set<KeptObject>();
+  for (const { each, bytes } of sized.sort((a, b) => b.bytes - a.bytes)) {
+    if (total <= maxDeletionBytes) break;
+    if (each.plural === "persistentvolumeclaims" || each.plural === "namespaces") continue;
+    dropped.add(each);
+    total -= bytes;
+  }
+  const names = [...dropped].map(({ plural, object }) => `${plural}/${metadataOf(object).name}`);
+  const listed = [...names.slice(0, 20), ...(names.length > 20 ? [`${names.length - 20} more`] : [])].join(", ");
+  return {
+    objects: objects.filter((each) => !dropped.has(each)),
+    omitted: names.length === 0 ? omitted : [...omitted, `${listed} (the namespace had more than 8 MiB of objects)`],
+  };
+}
+
+/**
+ * The records to drop for a new one, oldest first. A claim's record goes first, because the claim can be rebuilt from
+ * its volume. A namespace with volumes goes last.
+ */
+function overflow(summaries: readonly KeptSummary[], newBytes: number): KeptSummary[] {
+  const rank = ({ kind, claims }: KeptSummary) => (kind === "pvc" ? 0 : claims.length === 0 ? 1 : 2);
+  const left = summaries.toSorted((a, b) => rank(a) - rank(b));
+  const totalBytes = () => left.reduce((sum, { bytes }) => sum + bytes, newBytes);
+  const dropped: KeptSummary[] = [];
+  while (left.length >= maxDeletions) dropped.push(...left.splice(0, 1));
+  while (left.length > 0 && totalBytes() > maxTotalBytes) {
+    // Small records free almost nothing, so they are not dropped to make space for a large one.
+    const large = left.findIndex(({ bytes }) => bytes > maxTotalBytes / maxDeletions);
+    dropped.push(...left.splice(Math.max(large, 0), 1));
+  }
+  return dropped;
+}

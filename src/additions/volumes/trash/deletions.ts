@@ -1,0 +1,150 @@
+/** Lists the deletions that can be undone, by joining the objects that the cluster kept with each node's trash. */
+
+import { describeError } from "../../../env/log.ts";
+import { nodeKind } from "../../../kinds/core/node.ts";
+import { StatusError } from "../../../kinds/meta/status_error.ts";
+import { replicaRecordOf } from "../../../kinds/storage/replicated.ts";
+import type { KeepReason } from "../../inventory/gate.ts";
+import type { VolumeCluster } from "../cluster.ts";
+import { dataKeyOf, displacementOf, holderStateOf, isPart, whyKeepEntry } from "./keep.ts";
+import { type KeptSummary, listKept, removeKept } from "./kept_objects.ts";
+import { listTrash, purgeFromTrash, type TrashListing } from "./operations.ts";
+
+export type NodeEntry = TrashListing["entries"][number] & {
+  readonly nodeName: string;
+  /** Set if the entry neither expires nor is purged under disk pressure. */
+  readonly keptBecause?: KeepReason | undefined;
+};
+
+export interface Deletion {
+  readonly id: string;
+  /** "path" is a bind mount or a host path, and its name is the path. */
+  readonly kind: "namespace" | "pvc" | "path";
+  readonly namespace: string;
+  readonly name: string;
+  /** A TrashReason. */
+  readonly reason: string;
+  readonly deletedAtMs: number;
+  /** Does not apply to data that is kept. */
+  readonly expiresAtMs: number;
+  readonly keptBecause: KeepReason | undefined;
+  /** Shared by the deletions that one operation displaced from one group. */
+  readonly group: string | undefined;
+  /** Undefined if only data was kept. */
+  readonly kept: KeptSummary | undefined;
+  /** A replicated volume has one on each node that had a part of it. */
+  readonly entries: readonly NodeEntry[];
+}
+
+export interface TrashContents {
+  /** Newest first. */
+  readonly deletions: readonly Deletion[];
+  /** The retention of each node that responded. */
+  readonly retentionMs: ReadonlyMap<string, number>;
+  /** Those of them whose release lets all data expire. */
+  readonly outdated: ReadonlySet<string>;
+  /** The error of each node that did not. */
+  readonly unreachable: ReadonlyMap<string, string>;
+}
+
+/** A node that has not responded when `signal` is aborted counts as unreachable. */
+export async function listDeletions(
+  { client, caller }: VolumeCluster,
+  sizes = false,
+  signal?: AbortSignal,
+): Promise<TrashContents> {
+  const [{ summaries }, nodes] = await Promise.all([listKept(client), client.listAll(nodeKind)]);
+  const retentionMs = new Map<string, number>();
+  const unreachable = new Map<string, string>();
+  const outdated = new Set<string>();
+  const listings = nodes.items.map(async ({ metadata: { name: nodeName } }) => {
+    try {
+      const listing = await caller.call(nodeName, listTrash, { sizes }, signal && { signal });
+      retentionMs.set(nodeName, listing.retentionMs);
+      if (!listing.keepsData) outdated.add(nodeName);
+      return listing.entries.map((entry) => ({ ...entry, nodeName }));
+    } catch (error) {
+      if (error instanceof StatusError && error.code === 403) throw error;
+      // A node of an earlier release has no trash.
+      if (error instanceof StatusError && error.code === 501) {
+        retentionMs.set(nodeName, 0);
+        outdated.add(nodeName);
+      } else unreachable.set(nodeName, describeError(error));
+      return [];
+    }
+  });
+  const listed = (await Promise.all(listings)).flat();
+  const entries = listed.map((entry): NodeEntry => {
+    const holder = replicaRecordOf(entry.volume)?.holder ?? "";
+    const onHolder = retentionMs.has(holder) ? listed.filter(({ nodeName }) => nodeName === holder) : undefined;
+    const evidence = { isEmpty: entry.isEmpty, holder: holderStateOf(entry, onHolder) };
+    return { ...entry, keptBecause: outdated.has(entry.nodeName) ? undefined : whyKeepEntry(entry, evidence) };
+  });
+  const byKey = Map.groupBy(
+    entries.toSorted((a, b) => Number(isPart(a)) - Number(isPart(b))),
+    dataKeyOf,
+  );
+  const expiryOf = ({ trashedAtMs, nodeName }: NodeEntry) => trashedAtMs + (retentionMs.get(nodeName) ?? 0);
+  const common = (own: readonly NodeEntry[]) => ({
+    entries: own,
+    keptBecause: own.find(({ keptBecause }) => keptBecause)?.keptBecause,
+    group: own.map((entry) => displacementOf(entry).group).find((group) => group !== undefined),
+  });
+  const withObjects = summaries.map((kept): Deletion => {
+    const { id, kind, namespace, name, deletedAtMs, claims } = kept;
+    const own = [
+      ...new Set([...claims.flatMap(({ uid }) => byKey.get(uid) ?? []), ...entries.filter((each) => each.id === id)]),
+    ];
+    const expiresAtMs = Math.min(deletedAtMs + kept.retentionMs, ...own.filter((each) => !isPart(each)).map(expiryOf));
+    const { group = kept.group, ...data } = common(own);
+    return { id, kind, namespace, name, reason: "deleted", deletedAtMs, expiresAtMs, kept, group, ...data };
+  });
+  const claimed = new Set(withObjects.flatMap((deletion) => deletion.entries));
+  const dataOnly = [...byKey.values()].flatMap((all): Deletion[] => {
+    const own = all.filter((entry) => !claimed.has(entry));
+    const [entry] = own;
+    if (entry === undefined) return [];
+    const times = { deletedAtMs: entry.trashedAtMs, expiresAtMs: expiryOf(entry) };
+    const reason = isPart(entry) ? "deleted" : entry.reason;
+    return [{ id: entry.id, ...subjectOf(entry), reason, ...times, kept: undefined, ...common(own) }];
+  });
+  const deletions = [...withObjects, ...dataOnly].sort((a, b) => b.deletedAtMs - a.deletedAtMs);
+  return { deletions: deletions.map(ungroupedIfRepeated), retentionMs, outdated, unreachable };
+}
+
+/**
+ * An operation that is repeated after an interruption may displace a member twice. Only the first entry has the
+ * workload's data. Later ones have what the interrupted run put in its place. `all` is sorted newest first.
+ */
+function ungroupedIfRepeated(deletion: Deletion, index: number, all: readonly Deletion[]): Deletion {
+  const { group, namespace, name } = deletion;
+  const isSameMember = (other: Deletion) =>
+    other.group === group && other.namespace === namespace && other.name === name;
+  return group !== undefined && all.findLastIndex(isSameMember) > index ? { ...deletion, group: undefined } : deletion;
+}
+
+function subjectOf({ volume, hostPath, originalPath }: NodeEntry): Pick<Deletion, "kind" | "namespace" | "name"> {
+  if (hostPath !== undefined)
+    return { kind: "path", namespace: hostPath.namespace, name: hostPath.path ?? originalPath };
+  const { namespace = "", name = volume.metadata.name } = volume.spec.claimRef ?? {};
+  return { kind: "pvc", namespace, name };
+}
+
+/** One entry for each volume that has data in the trash. It is the holder's, if the holder has one. */
+export function volumesIn({ entries }: Pick<Deletion, "entries">): NodeEntry[] {
+  return [...Map.groupBy(entries, dataKeyOf).values()].flatMap((own) => own.slice(0, 1));
+}
+
+/** Whether the authoritative data of one of its claims is not among the entries. */
+export const lacksData = ({ kept, entries }: Deletion): boolean =>
+  entries.filter((entry) => !isPart(entry)).length < (kept?.claims.length ?? 1);
+
+/** The command that brings the deletion back. */
+export const undeleteCommand = ({ kind, namespace, name, id }: Deletion): string =>
+  `wherry undelete ${kind} ${name}${kind === "namespace" ? "" : ` -n ${namespace}`} --id ${id}`;
+
+/** Permanently removes a deletion's data, and then its objects, so that an interrupted purge can be repeated. */
+export async function purgeDeletion({ client, caller }: VolumeCluster, { entries, kept }: Deletion): Promise<void> {
+  for (const { nodeName, id } of entries) await caller.call(nodeName, purgeFromTrash, { id });
+  if (kept !== undefined) await removeKept(client, kept.id);
+}

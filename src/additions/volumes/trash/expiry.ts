@@ -1,0 +1,35 @@
+/** Decides when an item in the trash has expired, without trusting the wall clock alone. */
+import type { Clock } from "../../../env/clock.ts";
+
+/** An item that looks overdue when a process first sees it is kept this long, in case the clock is wrong. */
+const graceMs = 12 * 3_600_000;
+
+export class Expiry {
+  readonly #clock: Clock;
+  readonly #retentionMs: number;
+  readonly #seen = new Map<string, { readonly monotonicMs: number; readonly remainingMs: number }>();
+
+  constructor(clock: Clock, retentionMs: number) {
+    this.#clock = clock;
+    this.#retentionMs = retentionMs;
+  }
+
+  /**
+   * The first call for an item fixes its remaining time, which then runs on the monotonic clock. A later jump of the
+   * wall clock therefore never shortens it.
+   */
+  isExpired(id: string, trashedAtMs: number): boolean {
+    const retentionMs = this.#retentionMs;
+    const ageMs = this.#clock.now() - trashedAtMs;
+    const monotonicMs = this.#clock.monotonicMs();
+    const seen = this.#seen.get(id) ?? { monotonicMs, remainingMs: Math.max(retentionMs - ageMs, graceMs) };
+    this.#seen.set(id, seen);
+    const elapsedMs = monotonicMs - seen.monotonicMs;
+    return elapsedMs >= retentionMs || (elapsedMs >= seen.remainingMs && ageMs >= retentionMs);
+  }
+
+  /** Forgets all other items. */
+  retain(ids: readonly string[]): void {
+    for (const id of this.#seen.keys()) if (!ids.includes(id)) this.#seen.delete(id);
+  }
+}

@@ -1,0 +1,36 @@
+/** The trash for the Docker volumes behind the VOLUME paths of Compose services (node/image_volumes). */
+
+import type { Disk } from "../../../env/disk.ts";
+import type { PersistentVolume } from "../../../kinds/core/persistent_volume.ts";
+import type { Observed } from "../../../kinds/kind.ts";
+import type { DockerVolumes } from "../../../node/image_volumes/docker_volumes.ts";
+import type { StorageDirectories } from "../../../node/local_path/storage_directories.ts";
+import { imageVolumeOf } from "../../wherry_api/storage/image_volumes.ts";
+import { parentOf } from "../paths.ts";
+import { dockerStorage, type Trash } from "./trash.ts";
+
+interface Options {
+  readonly trash: Trash;
+  readonly docker: DockerVolumes;
+  readonly disk: Disk;
+  readonly directories: StorageDirectories;
+}
+
+/** Registers the storage. Returns a function that moves a volume's data to the trash, and can be repeated. */
+export function imageVolumeTrash({ trash, docker, disk, directories }: Options) {
+  trash.registerStorage(dockerStorage, {
+    remove: (path) => directories.remove(path),
+    prepareRecovery: ({ originalPath }) => disk.makeDirectory(parentOf(originalPath)),
+    async recovered({ volume }) {
+      // Docker adopts the data that it finds in a new volume's directory.
+      const record = imageVolumeOf(volume);
+      if (record !== undefined) await docker.ensure(record.dockerVolume);
+    },
+  });
+  return async (volume: Observed<PersistentVolume>): Promise<void> => {
+    const name = imageVolumeOf(volume)?.dockerVolume;
+    if (name === undefined || !(await docker.exists(name))) return;
+    // The path comes from Docker, so that an edited object cannot name another one.
+    await trash.put({ path: await docker.ensure(name), volume, reason: "deleted" });
+  };
+}

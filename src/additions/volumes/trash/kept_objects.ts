@@ -1,0 +1,128 @@
+/**
+ * The objects of a deleted namespace or claim, compressed and stored in Secrets in kube-system. They are therefore
+ * replicated, encrypted at rest and re-encrypted by a key rotation like any other Secret.
+ */
+import { gunzipSync, gzipSync } from "node:zlib";
+import { z } from "zod";
+import type { Client } from "../../../client/client.ts";
+import { type Secret, secretKind } from "../../../kinds/core/secret.ts";
+import type { Observed } from "../../../kinds/kind.ts";
+import { isAlreadyExists, isNotFound } from "../../../kinds/meta/status_error.ts";
+import { parseJson, stringifyJson } from "../../../lib/json/text.ts";
+
+const namespace = "kube-system";
+const secretType = "wherry.io/deleted";
+const idLabel = "wherry.io/deletion";
+const partBytes = 512 * 1024;
+
+const Summary = z.object({
+  version: z.literal(1),
+  id: z.string(),
+  kind: z.enum(["namespace", "pvc", "path"]),
+  namespace: z.string(),
+  name: z.string(),
+  deletedAtMs: z.number(),
+  retentionMs: z.number(),
+  objectCount: z.number(),
+  /** The claims that had a volume. */
+  claims: z.array(z.object({ name: z.string(), uid: z.string(), volumeName: z.string() })),
+  /** The objects that could not be kept, and why. */
+  omitted: z.array(z.string()),
+  /** These two are the trash entry's, if an undelete wrote this record so that it can be repeated. */
+  group: z.string().optional(),
+  nodeName: z.string().optional(),
+  parts: z.number(),
+  bytes: z.number(),
+});
+export type KeptSummary = z.infer<typeof Summary>;
+
+const AnyObject = z.record(z.string(), z.unknown());
+const Contents = z.object({
+  objects: z.array(z.object({ plural: z.string(), object: AnyObject })),
+  /** The PersistentVolumes of the claims. */
+  volumes: z.array(AnyObject),
+});
+export type KeptContents = z.infer<typeof Contents>;
+
+const secretName = (id: string, part: number) => `deleted-${id}${part === 0 ? "" : `-${part}`}`;
+const base64 = (bytes: Uint8Array | string) => Buffer.from(bytes).toString("base64");
+
+export function packContents(contents: KeptContents): Uint8Array {
+  return gzipSync(stringifyJson(contents), { level: 1 });
+}
+
+/** The first part holds the summary and is written last, so a record with a summary is complete. */
+export async function saveKept(
+  client: Client,
+  about: Omit<KeptSummary, "version" | "parts" | "bytes">,
+  packed: Uint8Array,
+): Promise<void> {
+  const parts = Math.ceil(packed.length / partBytes);
+  const summary: KeptSummary = { version: 1, ...about, parts, bytes: packed.length };
+  for (let part = parts - 1; part >= 0; part--) {
+    const contents = base64(packed.subarray(part * partBytes, (part + 1) * partBytes));
+    const secret: Secret = {
+      metadata: { namespace, name: secretName(about.id, part), labels: { [idLabel]: about.id } },
+      type: secretType,
+      data: part === 0 ? { contents, summary: base64(JSON.stringify(summary)) } : { contents },
+    };
+    await client.create(secretKind, secret).catch(async (error: unknown) => {
+      if (!isAlreadyExists(error)) throw error;
+      await client.update(secretKind, secret);
+    });
+  }
+}
+
+function summaryOf({ data }: Observed<Secret>): KeptSummary[] {
+  try {
+    return [Summary.parse(JSON.parse(Buffer.from(data?.summary ?? "", "base64").toString()))];
+  } catch {
+    return [];
+  }
+}
+
+export interface KeptListing {
+  /** Oldest first. */
+  readonly summaries: readonly KeptSummary[];
+  /** Records that were not completely written or removed. */
+  readonly incomplete: readonly { readonly id: string; readonly createdAtMs: number }[];
+}
+
+export async function listKept(client: Client): Promise<KeptListing> {
+  const { items } = await client.listAll(secretKind, { namespace, labelSelector: idLabel }, 20);
+  const records = Map.groupBy(
+    items.filter(({ type }) => type === secretType),
+    ({ metadata }) => metadata.labels?.[idLabel] ?? "",
+  );
+  return {
+    summaries: [...records.values()]
+      .flat()
+      .flatMap(summaryOf)
+      .sort((a, b) => a.deletedAtMs - b.deletedAtMs),
+    incomplete: [...records]
+      .filter(([, parts]) => parts.every(({ data }) => data?.summary === undefined))
+      .map(([id, [first]]) => ({ id, createdAtMs: Date.parse(first?.metadata.creationTimestamp ?? "") })),
+  };
+}
+
+export async function readKept(client: Client, { id, parts }: KeptSummary): Promise<KeptContents> {
+  const chunks: Uint8Array[] = [];
+  const corrupt = (cause: unknown) =>
+    new Error(`the objects of deletion ${id} are incomplete or corrupt: restore them from a backup`, { cause });
+  for (let part = 0; part < parts; part++) {
+    const { data } = await client.get(secretKind, { namespace, name: secretName(id, part) }).catch((error: unknown) => {
+      throw isNotFound(error) ? corrupt(error) : error;
+    });
+    chunks.push(Buffer.from(data?.contents ?? "", "base64"));
+  }
+  try {
+    return Contents.parse(parseJson(gunzipSync(Buffer.concat(chunks), { maxOutputLength: 2 ** 26 }).toString()));
+  } catch (error) {
+    throw corrupt(error);
+  }
+}
+
+/** The summary sorts first, so it is deleted first. */
+export function removeKept(client: Client, id: string): Promise<void> {
+  return client.deleteCollection(secretKind, { namespace, labelSelector: `${idLabel}=${id}` });
+}

@@ -1,0 +1,154 @@
+import { expect, test } from "bun:test";
+import { SimulatedDisk } from "../../../sim/devices/disk.ts";
+import { SimPodFiles } from "../../../sim/devices/host.ts";
+import { SimDiskStats } from "../../../sim/devices/kernel_files.ts";
+import { SimStorageDirectories } from "../../../sim/devices/storage_directories.ts";
+import { type Simulation, simulate } from "../../../sim/simulation.ts";
+import { NodeTrash } from "./node_trash.ts";
+import type { TrashItem } from "./trash.ts";
+
+const hourMs = 3_600_000;
+const dayMs = 24 * hourMs;
+const base = "/mnt/ssd";
+
+async function setUp({ clock, random, log, signal }: Simulation, retentionMs = 7 * dayMs) {
+  const now = <T>(work: Promise<T>) => clock.complete(work, 60_000);
+  const files = new SimPodFiles();
+  const directories = new SimStorageDirectories(files);
+  const disk = new SimulatedDisk({ random: random.fork(), clock });
+  const diskStats = new SimDiskStats();
+  await now(disk.makeDirectory("/data"));
+  const thresholds = [{ signal: "nodefs.available", minAvailable: { percent: 10 }, graceMs: 0 }] as const;
+  const paths = { dataDir: "/data", baseDirectory: "/data/storage" };
+  let stop = new AbortController();
+  signal.addEventListener("abort", () => stop.abort());
+  const start = () => {
+    stop.abort();
+    stop = new AbortController();
+    const trash = new NodeTrash({
+      clock,
+      random,
+      log,
+      disk,
+      directories,
+      diskStats,
+      retentionMs,
+      thresholds,
+      ...paths,
+    });
+    void trash.run(stop.signal);
+    return trash;
+  };
+  const put = async (trash: NodeTrash, name: string, storage?: string) => {
+    await directories.create(`${base}/${name}`);
+    await files.writeFile(`${base}/${name}/file`, new TextEncoder().encode(name), 0o644);
+    const volume = { metadata: { name }, spec: {} } as TrashItem["volume"];
+    await clock.advance(1000);
+    return now(trash.put({ path: `${base}/${name}`, reason: "deleted", volume, ...(storage ? { storage } : {}) }));
+  };
+  const names = async (trash: NodeTrash) => (await now(trash.list())).map(({ volume }) => volume.metadata.name);
+  return { clock, now, files, directories, disk, diskStats, start, put, names };
+}
+
+test("data expires after the retention, and a jump of the clock does not shorten that", () =>
+  simulate(1, async (sim) => {
+    const { clock, files, start, put, names } = await setUp(sim, dayMs);
+    const trash = start();
+    await put(trash, "a");
+    clock.jumpWallClock(400 * dayMs);
+    await clock.advance(dayMs - hourMs);
+    expect(await names(trash)).toEqual(["a"]);
+    await clock.advance(2 * hourMs);
+    expect(await files.list(`${base}/.trash`)).toEqual([]);
+  }));
+
+test("a wrong clock at startup purges nothing if it is corrected within 12 hours", () =>
+  simulate(1, async (sim) => {
+    const { clock, start, put, names } = await setUp(sim);
+    await put(start(), "a");
+    clock.jumpWallClock(400 * dayMs);
+    const trash = start();
+    await clock.advance(11 * hourMs);
+    clock.jumpWallClock(-400 * dayMs);
+    await clock.advance(3 * hourMs);
+    expect(await names(trash)).toEqual(["a"]);
+  }));
+
+test("a short disk loses its oldest entries, and only as many as needed", () =>
+  simulate(1, async (sim) => {
+    const { clock, diskStats, start, put, names } = await setUp(sim);
+    const trash = start();
+    for (const name of ["c", "a", "b"]) await put(trash, name, name === "c" ? "subvolume" : undefined);
+    const plenty = diskStats.stats;
+    const removed: string[] = [];
+    trash.registerStorage("subvolume", {
+      async remove(path) {
+        removed.push(path);
+        diskStats.stats = plenty;
+      },
+    });
+    diskStats.stats = { ...plenty, availableBytes: 0 };
+    await clock.advance(3 * 60_000);
+    expect(await names(trash)).toEqual(["a", "b"]);
+    expect(removed[0]).toEndWith("_c.purging");
+  }));
+
+test("half-purged data cannot be recovered, and is cleared up after a restart", () =>
+  simulate(1, async (sim) => {
+    const { clock, now, files, directories, disk, start, put } = await setUp(sim);
+    const trash = start();
+    const id = (await put(trash, "a"))?.id ?? "";
+    const { remove } = directories;
+    directories.remove = () => Promise.reject(new Error("I/O error"));
+    expect(await now(trash.purge(id).catch(String))).toContain("I/O error");
+    expect(await now(trash.recover(id, `${base}/a`).catch(String))).toContain("has expired or was purged");
+    directories.remove = remove;
+    start();
+    await clock.advance(2 * 60_000);
+    expect([await files.list(`${base}/.trash`), await now(disk.list(`${base}/.trash`))]).toEqual([[], []]);
+  }));
+
+test("recovery can be repeated, and neither overwrites a directory nor leaves the volume's directory", () =>
+  simulate(1, async (sim) => {
+    const { now, files, directories, start, put } = await setUp(sim);
+    const trash = start();
+    const id = (await put(trash, "a"))?.id ?? "";
+    await directories.create(`${base}/taken`);
+    expect(await now(trash.recover(id, `${base}/taken`).catch(String))).toContain("already exists");
+    expect(await now(trash.recover(id, "/other/a").catch(String))).toContain(`is not in ${base}`);
+    await now(trash.recover(id, `${base}/a`));
+    await now(trash.recover(id, `${base}/a`));
+    expect(files.text(`${base}/a/file`)).toBe("a");
+  }));
+
+test("a retention of 0 deletes data at once", () =>
+  simulate(1, async (sim) => {
+    const { files, start, put } = await setUp(sim, 0);
+    expect(await put(start(), "a")).toBeUndefined();
+    expect(await files.list(base)).toEqual([]);
+  }));
+
+test("displaced data neither expires nor yields to disk pressure, and data with another copy yields first", () =>
+  simulate(1, async (sim) => {
+    const { clock, now, files, directories, diskStats, start, names } = await setUp(sim, hourMs);
+    const trash = start();
+    const put = async (name: string, about: Omit<TrashItem, "path">, isEmpty = false) => {
+      await directories.create(`${base}/${name}`);
+      if (!isEmpty) await files.writeFile(`${base}/${name}/file`, new TextEncoder().encode(name), 0o644);
+      await clock.advance(1000);
+      const volume = { metadata: { name }, spec: {} } as TrashItem["volume"];
+      await now(trash.put({ path: `${base}/${name}`, volume, ...about }));
+    };
+    await put("restored", { reason: "restored", replacement: { timeMs: 0 } });
+    await put("legacy", { reason: "restored" });
+    await put("deleted", { reason: "deleted" });
+    await put("moved", { reason: "moved" });
+    await now(trash.purgeOldest(base));
+    expect(await names(trash)).toEqual(["restored", "legacy", "deleted"]);
+    await put("empty", { reason: "replaced", replacement: { timeMs: 0 } }, true);
+    await clock.advance(2 * hourMs);
+    diskStats.stats = { ...diskStats.stats, availableBytes: 0 };
+    await clock.advance(3 * 60_000);
+    expect(await now(trash.purgeOldest(base))).toBe(false);
+    expect(await names(trash)).toEqual(["restored", "legacy"]);
+  }));

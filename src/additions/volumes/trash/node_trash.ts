@@ -1,0 +1,377 @@
+/** The trash of this node. DESIGN.md describes its layout on disk and the order of its writes. */
+
+import { z } from "zod";
+import { type Clock, sleep } from "../../../env/clock.ts";
+import type { Disk } from "../../../env/disk.ts";
+import { describeError, type Log } from "../../../env/log.ts";
+import type { Random } from "../../../env/random.ts";
+import { StatusError } from "../../../kinds/meta/status_error.ts";
+import { replicaRecordOf } from "../../../kinds/storage/replicated.ts";
+import { isRecord } from "../../../lib/record.ts";
+import { KeyedMutex } from "../../../node/csi/keyed_mutex.ts";
+import { conditionOf, isMet } from "../../../node/eviction/pressure.ts";
+import type { Threshold } from "../../../node/eviction/thresholds.ts";
+import type { StorageDirectories } from "../../../node/local_path/storage_directories.ts";
+import type { DiskStats } from "../../../node/metrics/disk_stats.ts";
+import { imageVolumeOf } from "../../wherry_api/storage/image_volumes.ts";
+import { parentOf } from "../paths.ts";
+import { Expiry } from "./expiry.ts";
+import { dispensability, type Evidence, holderStateOf, isPart, whyKeepEntry } from "./keep.ts";
+import { dockerStorage, poolStorage, type Trash, TrashEntry, type TrashItem, type TrashStorage } from "./trash.ts";
+
+export interface NodeTrashOptions {
+  readonly clock: Clock;
+  readonly random: Random;
+  readonly log: Log;
+  readonly disk: Disk;
+  readonly directories: StorageDirectories;
+  readonly diskStats: DiskStats;
+  readonly dataDir: string;
+  /** The default directory of local volumes. Its trash is found even if the data directory was replaced. */
+  readonly baseDirectory: string;
+  /** 0 turns the trash off, except for data that must be kept. */
+  readonly retentionMs: number;
+  /** The kubelet's eviction thresholds. */
+  readonly thresholds: readonly Threshold[];
+  /** The entries of another node. Rejects if that node does not respond. */
+  readonly listOnNode?: ((nodeName: string) => Promise<readonly TrashEntry[]>) | undefined;
+  /** Called after data was deleted before its retention had passed, because its disk is short of space. */
+  readonly onPurgedEarly?: ((entry: TrashEntry, hasOtherCopy: boolean) => void) | undefined;
+}
+
+export const trashDirectoryName = ".trash";
+/** In the data directory: the other directories that have a trash. */
+export const trashIndexName = "trash.json";
+export const TrashIndex = z.object({ version: z.literal(1), baseDirectories: z.array(z.string()) });
+
+const checkEveryMs = 60_000;
+/** Applies even if eviction is turned off. */
+const lastResort: Threshold = { signal: "nodefs.available", minAvailable: { percent: 1 }, graceMs: 0 };
+
+const nameOf = (path: string) => path.slice(path.lastIndexOf("/") + 1);
+const recordOf = ({ path }: TrashEntry) => `${path}.json`;
+const purgingPathOf = ({ path }: TrashEntry) => `${path}.purging`;
+const codeOf = (error: unknown) => (isRecord(error) ? error.code : undefined);
+const encode = (value: unknown) => new TextEncoder().encode(`${JSON.stringify(value)}\n`);
+
+/** Safe cast: a host path's entry is never bound, so only the name is read. */
+const placeholderFor = (path: string) =>
+  ({ metadata: { name: nameOf(path) }, spec: {}, status: {} }) as TrashEntry["volume"];
+
+export class NodeTrash implements Trash {
+  readonly #options: NodeTrashOptions;
+  readonly #storages = new Map<string, TrashStorage>();
+  /** By entry ID, and by "index" for the index file. */
+  readonly #mutex = new KeyedMutex();
+  readonly #expiry: Expiry;
+  /** Aborted by `put`, to wake the loop, which does not poll an empty trash. */
+  #added = new AbortController();
+
+  constructor(options: NodeTrashOptions) {
+    this.#options = options;
+    this.#expiry = new Expiry(options.clock, options.retentionMs);
+  }
+
+  get retentionMs(): number {
+    return this.#options.retentionMs;
+  }
+
+  registerStorage(name: string, storage: TrashStorage): void {
+    this.#storages.set(name, storage);
+  }
+
+  /** The directory to measure for an entry's size. */
+  contentsOf({ path, storage }: TrashEntry): string {
+    return this.#storages.get(storage ?? "")?.contentsOf?.(path) ?? path;
+  }
+
+  async put(item: TrashItem): Promise<TrashEntry | undefined> {
+    const { path, volume, baseDirectory } = item;
+    const directory = parentOf(path);
+    const dockerVolume = volume && imageVolumeOf(volume)?.dockerVolume;
+    if (baseDirectory !== undefined || dockerVolume !== nameOf(directory))
+      return this.#put(item, baseDirectory ?? directory);
+    // The path is DOCKER-ROOT/volumes/NAME/_data. Docker removes NAME with the volume, and takes every directory in
+    // `volumes` for a volume, so the trash is in `volumes` only if that is a separate mount.
+    const volumes = parentOf(directory);
+    const inDocker = nameOf(path) === "_data" ? { ...item, storage: dockerStorage } : item;
+    return this.#put(inDocker, parentOf(volumes)).catch((error: unknown) => {
+      if (codeOf(error) === "EXDEV") return this.#put(inDocker, volumes);
+      throw error;
+    });
+  }
+
+  async #put(item: TrashItem, baseDirectory: string): Promise<TrashEntry | undefined> {
+    const { clock, random, disk, directories, log, retentionMs, onPurgedEarly } = this.#options;
+    const { path, volume = placeholderFor(path), baseDirectory: _base, ...about } = item;
+    if (!(await this.#exists(path))) return undefined;
+    const id = Buffer.from(random.bytes(5)).toString("hex");
+    const root = `${baseDirectory}/${trashDirectoryName}`;
+    const { managedFields: _, ...metadata } = volume.metadata;
+    const entry: TrashEntry = {
+      version: 1,
+      id,
+      ...about,
+      originalPath: path,
+      path: `${root}/${id}_${nameOf(path).slice(0, 200)}`,
+      trashedAtMs: clock.now(),
+      volume: { ...volume, metadata },
+    };
+    const mayDelete = async () => whyKeepEntry(entry, await this.#evidenceOf({ ...entry, path })) === undefined;
+    if (retentionMs === 0 && (await mayDelete())) {
+      await this.#storageOf(entry.storage).remove(path);
+      return undefined;
+    }
+    try {
+      await this.#mutex.run(id, async () => {
+        await this.#remember(baseDirectory);
+        await disk.makeDirectory(root);
+        await disk.syncDirectory(baseDirectory);
+        await disk.writeFileAtomic(recordOf(entry), encode(entry));
+        await directories.move(path, entry.path);
+      });
+    } catch (error) {
+      if (await this.#exists(path)) await disk.remove(recordOf(entry)).catch(() => undefined);
+      if (codeOf(error) !== "ENOSPC" || entry.reason !== "deleted") throw error;
+      // Deleting a volume is how a user frees a full disk, so it has to work there.
+      if (await this.purgeOldest(baseDirectory)) return this.#put(item, baseDirectory);
+      if (!(await mayDelete())) throw error;
+      log.warn("deleting a volume permanently because its disk is too full to move it to the trash", { path });
+      await this.#storageOf(entry.storage).remove(path);
+      onPurgedEarly?.(entry, false);
+      return undefined;
+    }
+    this.#expiry.isExpired(id, entry.trashedAtMs);
+    this.#added.abort();
+    log.info("moved a volume's data to the trash", { volume: metadata.name, reason: entry.reason, path: entry.path });
+    return entry;
+  }
+
+  /** Whether the entry is a directory without files, such as that of a claim that was created again and never used. */
+  async isEmpty({ path, storage, hostPath }: TrashEntry): Promise<boolean> {
+    if (storage === poolStorage || hostPath !== undefined) return false;
+    return this.#options.directories.list(path).then(
+      (names) => names.length === 0,
+      () => false,
+    );
+  }
+
+  async #evidenceOf(entry: TrashEntry): Promise<Evidence> {
+    const holder = isPart(entry) ? replicaRecordOf(entry.volume)?.holder : undefined;
+    if (holder === undefined) return { isEmpty: await this.isEmpty(entry) };
+    return { holder: holderStateOf(entry, await this.#options.listOnNode?.(holder).catch(() => undefined)) };
+  }
+
+  async list(): Promise<readonly TrashEntry[]> {
+    const entries: TrashEntry[] = [];
+    for (const entry of await this.#records()) if (await this.#exists(entry.path)) entries.push(entry);
+    return entries;
+  }
+
+  recover(id: string, path: string): Promise<void> {
+    return this.#mutex.run(id, async () => {
+      const entry = (await this.#records()).find((each) => each.id === id);
+      const isInTrash = entry !== undefined && (await this.#exists(entry.path));
+      const isInPlace = await this.#exists(path);
+      if (!isInTrash && !isInPlace)
+        throw new StatusError(410, "Gone", `the trash entry ${id} has expired or was purged`, {});
+      if (entry === undefined) return;
+      if (parentOf(path) !== parentOf(entry.originalPath))
+        throw new StatusError(400, "BadRequest", `${path} is not in ${parentOf(entry.originalPath)}`, {});
+      if (isInTrash && isInPlace)
+        throw new StatusError(409, "Conflict", `${path} already exists: move it aside and try again`, {});
+      const storage = this.#storageOf(entry.storage);
+      if (isInTrash) await storage.prepareRecovery?.(entry);
+      if (isInTrash) await this.#options.directories.move(entry.path, path);
+      await storage.recovered?.(entry);
+      await this.#options.disk.remove(recordOf(entry));
+    });
+  }
+
+  /** Moves an entry's data to `current.path`, and the data that is there into the trash. It can be repeated. */
+  swap(id: string, current: TrashItem): Promise<void> {
+    const { directories, disk } = this.#options;
+    return this.#mutex.run(id, async () => {
+      const entry = (await this.list()).find((each) => each.id === id);
+      if (entry === undefined)
+        throw new StatusError(410, "Gone", `the trash entry ${id} has expired or was purged`, {});
+      const displaced = await this.put(current);
+      await directories.move(entry.path, current.path).catch(async (error: unknown) => {
+        if (displaced !== undefined) await this.recover(displaced.id, current.path);
+        throw error;
+      });
+      await disk.remove(recordOf(entry));
+    });
+  }
+
+  /** It is not an error if the entry does not exist. */
+  async purge(id: string): Promise<void> {
+    const entry = (await this.#records()).find((each) => each.id === id);
+    if (entry !== undefined) await this.#purge(entry, "requested");
+  }
+
+  async purgeOldest(directory: string): Promise<boolean> {
+    const [first] = await this.#dispensable((await this.list()).filter(({ path }) => path.startsWith(`${directory}/`)));
+    await first?.purge();
+    return first !== undefined;
+  }
+
+  /** Purges entries, the most dispensable first, while their own file system is below the threshold. Never rejects. */
+  async relieve(threshold: Threshold): Promise<void> {
+    if (conditionOf(threshold.signal) !== "DiskPressure") return;
+    await this.#logFailure(async () => {
+      const short: TrashEntry[] = [];
+      for (const entry of await this.#records())
+        if (!(await this.#exists(entry.path))) await this.#logFailure(() => this.#purge(entry, "leftover"));
+        else if (await this.#isShort(entry, [threshold])) short.push(entry);
+      for (const { entry, purge } of await this.#dispensable(short))
+        if (await this.#isShort(entry, [threshold])) await this.#logFailure(purge);
+    });
+  }
+
+  /** The entries that may be purged early, in the order in which to purge them. */
+  async #dispensable(entries: readonly TrashEntry[]) {
+    const ranked = entries.map(async (entry) => {
+      const rank = dispensability(entry, await this.#evidenceOf(entry));
+      const purge = async () => {
+        if (await this.#purge(entry, "disk pressure")) this.#options.onPurgedEarly?.(entry, rank === 0);
+      };
+      return rank === undefined ? [] : [{ entry, rank, purge }];
+    });
+    return (await Promise.all(ranked)).flat().sort((a, b) => a.rank - b.rank);
+  }
+
+  /** Purges expired entries, and watches the disks that the kubelet does not. Runs until `signal` is aborted. */
+  async run(signal: AbortSignal): Promise<void> {
+    const { clock } = this.#options;
+    const thresholds = [...this.#options.thresholds.filter((each) => each.signal.startsWith("nodefs.")), lastResort];
+    const wake = () => this.#added.abort();
+    signal.addEventListener("abort", wake, { once: true });
+    let wasShort = false;
+    // The first check waits for the storages to be registered.
+    await sleep(clock, checkEveryMs, signal);
+    while (!signal.aborted) {
+      this.#added = new AbortController();
+      let isEmpty = false;
+      await this.#logFailure(async () => {
+        const records = await this.#records();
+        isEmpty = records.length === 0;
+        this.#expiry.retain(records.map(({ id }) => id));
+        let isShort = false;
+        for (const entry of records) {
+          if (signal.aborted) return;
+          const isExpired = this.#expiry.isExpired(entry.id, entry.trashedAtMs);
+          if (!(await this.#exists(entry.path))) await this.#logFailure(() => this.#purge(entry, "leftover"));
+          else if (isExpired && whyKeepEntry(entry, await this.#evidenceOf(entry)) === undefined)
+            await this.#logFailure(() => this.#purge(entry, "expired"));
+          else isShort ||= await this.#isShort(entry, thresholds);
+        }
+        // The first minute of a shortage is left to the kubelet, which removes unused images first.
+        if (isShort && wasShort) for (const threshold of thresholds) await this.relieve(threshold);
+        wasShort = isShort;
+      });
+      // The long pause finds a trash on a disk that was mounted late.
+      if (isEmpty) await sleep(clock, 60 * checkEveryMs, this.#added.signal);
+      await sleep(clock, checkEveryMs, signal);
+    }
+  }
+
+  /** Resolves to whether the entry had data. "leftover" only clears up after an interrupted call. */
+  #purge(entry: TrashEntry, cause: "requested" | "disk pressure" | "expired" | "leftover"): Promise<boolean> {
+    const { directories, disk, log } = this.#options;
+    return this.#mutex.run(entry.id, async () => {
+      const storage = this.#storageOf(entry.storage);
+      const hasData = await this.#exists(entry.path);
+      if (hasData) {
+        if (cause === "leftover") return true;
+        // Half-deleted data must never be undeleted, so it loses its name first. A full disk may refuse the rename.
+        await directories.move(entry.path, purgingPathOf(entry)).catch(async (error: unknown) => {
+          if (codeOf(error) !== "ENOSPC") throw error;
+          await disk.remove(recordOf(entry));
+          await disk.syncDirectory(parentOf(entry.path));
+          await storage.remove(entry.path);
+        });
+        log.info("purging a volume's data from the trash", { volume: entry.volume.metadata.name, cause });
+      }
+      await storage.remove(purgingPathOf(entry));
+      await disk.remove(recordOf(entry));
+      return hasData;
+    });
+  }
+
+  async #isShort({ path }: TrashEntry, thresholds: readonly Threshold[]): Promise<boolean> {
+    const stats = await this.#options.diskStats.fileSystem(parentOf(path));
+    if (stats === undefined) return false;
+    const bytes = { available: stats.availableBytes, capacity: stats.sizeBytes };
+    const inodes = { available: stats.freeInodes, capacity: stats.inodes };
+    return thresholds.some((threshold) =>
+      threshold.signal.endsWith(".inodesFree")
+        ? stats.inodes > 0 && isMet(threshold, inodes, true)
+        : isMet(threshold, bytes, true),
+    );
+  }
+
+  #storageOf(name: string | undefined): TrashStorage {
+    const storage = name === undefined ? this.#options.directories : this.#storages.get(name);
+    if (storage === undefined) throw new Error(`the storage "${name}" is not available on this node`);
+    return storage;
+  }
+
+  async #exists(path: string): Promise<boolean> {
+    return (await this.#options.directories.list(parentOf(path))).includes(nameOf(path));
+  }
+
+  /** All readable records, oldest first, including those whose data is not in the trash. */
+  async #records(): Promise<TrashEntry[]> {
+    const { disk, log } = this.#options;
+    const entries: TrashEntry[] = [];
+    for (const base of await this.#baseDirectories()) {
+      const root = `${base}/${trashDirectoryName}`;
+      if (!(await disk.exists(root))) continue;
+      for (const name of (await disk.list(root)).filter((each) => each.endsWith(".json")))
+        try {
+          const entry = TrashEntry.parse(JSON.parse(new TextDecoder().decode(await disk.readFile(`${root}/${name}`))));
+          // The path comes from the record's location, so a record cannot make the trash delete anything outside it.
+          if (name.startsWith(`${entry.id}_`)) entries.push({ ...entry, path: `${root}/${name.slice(0, -5)}` });
+        } catch (error) {
+          log.debug("skipping an unreadable record in the trash", { root, name, error: describeError(error) });
+        }
+    }
+    return entries.sort((a, b) => a.trashedAtMs - b.trashedAtMs);
+  }
+
+  async #baseDirectories(): Promise<string[]> {
+    return [...new Set([this.#options.baseDirectory, ...(await this.#indexed())])];
+  }
+
+  async #indexed(): Promise<string[]> {
+    const { disk, dataDir } = this.#options;
+    const path = `${dataDir}/${trashIndexName}`;
+    if (!(await disk.exists(path))) return [];
+    try {
+      return TrashIndex.parse(JSON.parse(new TextDecoder().decode(await disk.readFile(path)))).baseDirectories;
+    } catch (cause) {
+      throw new Error(`Cannot read ${path}, which lists the directories that have a trash: fix or remove it`, {
+        cause,
+      });
+    }
+  }
+
+  #remember(base: string): Promise<void> {
+    const { disk, dataDir } = this.#options;
+    return this.#mutex.run("index", async () => {
+      const known = await this.#indexed();
+      if (known.includes(base)) return;
+      const index = { version: 1, baseDirectories: [...known, base] };
+      await disk.writeFileAtomic(`${dataDir}/${trashIndexName}`, encode(index));
+    });
+  }
+
+  async #logFailure(work: () => Promise<unknown>): Promise<void> {
+    try {
+      await work();
+    } catch (error) {
+      this.#options.log.warn("cannot clean up the trash", { error: describeError(error) });
+    }
+  }
+}

@@ -1,0 +1,105 @@
+/** The operations on a node's trash, and their handlers. */
+import { z } from "zod";
+import type { Client } from "../../../client/client.ts";
+import { abortAfter, type Clock } from "../../../env/clock.ts";
+import { persistentVolumeKind } from "../../../kinds/core/persistent_volume.ts";
+import { StatusError } from "../../../kinds/meta/status_error.ts";
+import { holdOf } from "../../../kinds/storage/volume_hold.ts";
+import type { DiskStats } from "../../../node/metrics/disk_stats.ts";
+import { nodeOfVolume } from "../../inventory/volume_items.ts";
+import type { NodeCaller, Operation, OperationHandlers } from "../../rpc/operation.ts";
+import { parentOf } from "../paths.ts";
+import { undeleteOperation } from "./marks.ts";
+import type { NodeTrash } from "./node_trash.ts";
+import { Replacement, TrashEntry } from "./trash.ts";
+
+const TrashListing = z.object({
+  retentionMs: z.number(),
+  /** Absent on a node of an earlier release, which lets all data expire and cannot swap it. */
+  keepsData: z.boolean().optional(),
+  entries: z.array(
+    TrashEntry.extend({
+      bytes: z.number().optional(),
+      isEmpty: z.boolean().optional(),
+      disk: z.object({ sizeBytes: z.number(), availableBytes: z.number() }).optional(),
+    }),
+  ),
+});
+export type TrashListing = z.infer<typeof TrashListing>;
+
+export const listTrash: Operation<{ readonly sizes: boolean }, TrashListing> = {
+  name: "trash-list",
+  allowed: "admins",
+  request: z.object({ sizes: z.boolean() }),
+  result: TrashListing,
+};
+
+export const recoverFromTrash: Operation<{ readonly id: string; readonly path: string }, object> = {
+  name: "trash-recover",
+  allowed: "admins",
+  request: z.object({ id: z.string(), path: z.string().regex(/^\/.*[^/.]$/) }),
+  result: z.object({}),
+};
+
+export const purgeFromTrash: Operation<{ readonly id: string }, object> = {
+  name: "trash-purge",
+  allowed: "admins",
+  request: z.object({ id: z.string() }),
+  result: z.object({}),
+};
+
+const SwapRequest = z.object({ id: z.string(), volumeName: z.string(), group: z.string(), replacement: Replacement });
+
+/** Exchanges an entry with the directory of a volume that an undelete holds. */
+export const swapWithTrash: Operation<z.infer<typeof SwapRequest>, object> = {
+  name: "trash-swap",
+  allowed: "admins",
+  request: SwapRequest,
+  result: z.object({}),
+};
+
+const listTimeoutMs = 5000;
+
+/** Rejects if the node does not respond within a few seconds. */
+export async function readTrashOf(
+  { caller, clock }: { readonly caller: NodeCaller; readonly clock: Clock },
+  nodeName: string,
+): Promise<TrashListing["entries"]> {
+  const { signal, cancel } = abortAfter(clock, listTimeoutMs);
+  return (await caller.call(nodeName, listTrash, { sizes: false }, { signal }).finally(cancel)).entries;
+}
+
+export function serveTrash(
+  handlers: OperationHandlers,
+  trash: NodeTrash,
+  {
+    client,
+    diskStats,
+    nodeName,
+  }: { readonly client: Client; readonly diskStats: DiskStats; readonly nodeName: string },
+): void {
+  handlers.handle(listTrash, async ({ sizes }) => {
+    const entries = await trash.list();
+    const taken =
+      sizes && entries.length > 0
+        ? await diskStats.usedBytes(entries.map((entry) => trash.contentsOf(entry)))
+        : undefined;
+    const described = entries.map(async (entry) => ({
+      ...entry,
+      bytes: taken?.get(trash.contentsOf(entry)),
+      disk: sizes ? await diskStats.fileSystem(parentOf(entry.path)) : undefined,
+      isEmpty: await trash.isEmpty(entry),
+    }));
+    return { retentionMs: trash.retentionMs, keepsData: true, entries: await Promise.all(described) };
+  });
+  handlers.handle(recoverFromTrash, ({ id, path }) => trash.recover(id, path).then(() => ({})));
+  handlers.handle(purgeFromTrash, ({ id }) => trash.purge(id).then(() => ({})));
+  handlers.handle(swapWithTrash, async ({ id, volumeName, ...about }) => {
+    const volume = await client.get(persistentVolumeKind, { name: volumeName });
+    const path = volume.spec.local?.path;
+    if (path === undefined || nodeOfVolume(volume) !== nodeName || holdOf(volume)?.operation !== undeleteOperation)
+      throw new StatusError(409, "Conflict", `volume ${volumeName} is not held for an undelete on node ${nodeName}`);
+    await trash.swap(id, { path, volume, reason: "replaced", ...about });
+    return {};
+  });
+}

@@ -1,0 +1,34 @@
+/** Moves what a node's pool has of a deleted replicated volume to the trash. */
+import type { PersistentVolume } from "../../../kinds/core/persistent_volume.ts";
+import type { Observed } from "../../../kinds/kind.ts";
+import { replicaRecordOf } from "../../../kinds/storage/replicated.ts";
+import { type Pool, snapshotPrefixes } from "../pool/pool.ts";
+import { copiesOf } from "../replication/snapshot_names.ts";
+import { poolStorage, type Trash } from "./trash.ts";
+
+/** Does nothing if the pool has no part of the volume. */
+export async function trashPoolVolume(
+  { pool, trash, nodeName }: { readonly pool: Pool; readonly trash: Pick<Trash, "put">; readonly nodeName: string },
+  volume: Observed<PersistentVolume>,
+): Promise<void> {
+  const { name } = volume.metadata;
+  const { user, kept } = snapshotPrefixes;
+  // This rejects if the pool is missing, which the trash would take for a volume that is already gone.
+  if (!(await pool.volumes()).includes(name)) return;
+  const isHolder = replicaRecordOf(volume)?.holder === nodeName;
+  const snapshots = await pool.snapshots(name);
+  const newest = snapshots.findLast((each) => each.name.startsWith(user) || each.name.startsWith(kept));
+  await trash.put({
+    path: pool.directoryOf(name),
+    reason: isHolder ? "deleted" : "replaced",
+    volume,
+    storage: poolStorage,
+    baseDirectory: pool.root,
+    pool: {
+      copies: (await copiesOf(pool, name)).filter(({ isDamaged }) => !isDamaged).map((copy) => copy.name),
+      snapshot: newest && { name: newest.name, createdAtMs: newest.createdAtMs },
+      // A former holder may not have set its data aside yet.
+      hasKeptData: snapshots.some((each) => each.name.startsWith(kept)) || (!isHolder && (await pool.hasData(name))),
+    },
+  });
+}

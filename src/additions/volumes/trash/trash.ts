@@ -1,0 +1,116 @@
+/** One node's trash: the data of deleted volumes, and data that a restore, move or rollback replaced. */
+import { z } from "zod";
+import type { PersistentVolume } from "../../../kinds/core/persistent_volume.ts";
+import type { Observed } from "../../../kinds/kind.ts";
+import { isRecord } from "../../../lib/record.ts";
+
+/**
+ * "deleted" is only for the authoritative copy of a deleted volume. "replaced" is for data that an undelete replaced,
+ * and for the parts of a deleted replicated volume on other nodes than its holder.
+ */
+export type TrashReason = "deleted" | "restored" | "moved" | "replaced";
+
+/** The name of the pool's TrashStorage. */
+export const poolStorage = "pool";
+/** The name of the TrashStorage of image volumes. */
+export const dockerStorage = "docker-volume";
+
+/** The data that took an entry's place, and that did not grow from it. */
+export const Replacement = z.object({
+  /** The instant whose data it has, such as the time of a backup. */
+  timeMs: z.number(),
+  /** The claim that an undelete was given, if this entry belongs to another member of its group. */
+  along: z.string().optional(),
+});
+export type Replacement = z.infer<typeof Replacement>;
+
+/** A bind mount or a host path: its ID in the inventory, and the path that pods mount (default: `originalPath`). */
+const HostPath = z.object({
+  id: z.string(),
+  namespace: z.string(),
+  path: z.string().optional(),
+  /** The patterns and the paths that stayed in place. They stay again if the data is swapped back. */
+  excludes: z.array(z.string()).readonly().optional(),
+  keep: z.array(z.string()).readonly().optional(),
+});
+
+/** The contents of a replicated volume's directory. */
+const PoolContents = z.object({
+  /** The names of the intact standby copies, oldest first. */
+  copies: z.array(z.string()),
+  /** The newest snapshot that a user took, or that Wherry kept. */
+  snapshot: z.object({ name: z.string(), createdAtMs: z.number() }).optional(),
+  /** Whether it has data that a promotion, a rollback or a restore displaced. */
+  hasKeptData: z.boolean(),
+});
+
+export interface TrashItem {
+  /** The directory, file or subvolume. No pod may be using it. */
+  readonly path: string;
+  readonly reason: TrashReason;
+  /** The volume that the data belonged to. `wherry undelete` re-creates it with this spec and these annotations. */
+  readonly volume?: Observed<PersistentVolume> | undefined;
+  /** In place of `volume`. `wherry undelete` swaps the data back to `path`. */
+  readonly hostPath?: z.infer<typeof HostPath> | undefined;
+  readonly replacement?: Replacement | undefined;
+  /** The same text for all data that one operation displaced from one group. An undelete brings all of it back. */
+  readonly group?: string | undefined;
+  readonly pool?: z.infer<typeof PoolContents> | undefined;
+  /** The name of a TrashStorage (default: a plain directory). */
+  readonly storage?: string | undefined;
+  /** The data goes to `.trash` in this directory, which must be on its file system (default: the parent of `path`). */
+  readonly baseDirectory?: string;
+}
+
+const isVolume = (value: unknown) =>
+  isRecord(value) && isRecord(value.spec) && isRecord(value.metadata) && typeof value.metadata.name === "string";
+
+/** The record that is stored beside the data. */
+export const TrashEntry = z.object({
+  version: z.literal(1),
+  id: z.string().regex(/^[0-9a-f]+$/),
+  /** A TrashReason, or one that a later release added. */
+  reason: z.string(),
+  storage: z.string().optional(),
+  /** Where the data was. */
+  originalPath: z.string(),
+  /** Where the data is. */
+  path: z.string(),
+  trashedAtMs: z.number(),
+  /** For a host path, a placeholder without a claim, because earlier releases require this field. */
+  volume: z.custom<Observed<PersistentVolume>>(isVolume),
+  hostPath: HostPath.optional(),
+  replacement: Replacement.optional(),
+  group: z.string().optional(),
+  pool: PoolContents.optional(),
+});
+export type TrashEntry = z.infer<typeof TrashEntry>;
+
+/** Handles data that is not a plain directory, such as a btrfs subvolume. The trash moves it with rename(2). */
+export interface TrashStorage {
+  /** Deletes the data, and resolves when its space is free. It is not an error if the data is absent. */
+  remove(path: string): Promise<void>;
+  /** The directory whose size is the entry's size (default: `path`). It must not contain other subvolumes. */
+  contentsOf?(path: string): string;
+  /** Called before the data is moved back. */
+  prepareRecovery?(entry: TrashEntry): Promise<void>;
+  /** Called after the data was moved back to `entry.originalPath`. */
+  recovered?(entry: TrashEntry): Promise<void>;
+}
+
+export interface Trash {
+  /**
+   * Renames the data into the trash, durably. If the trash is turned off, data that need not be kept is deleted.
+   * Resolves to undefined in that case, and if `path` does not exist, so an interrupted call can be repeated. Rejects,
+   * and leaves the data where it is, if something is mounted at or below `path`.
+   */
+  put(item: TrashItem): Promise<TrashEntry | undefined>;
+  /** Oldest first. */
+  list(): Promise<readonly TrashEntry[]>;
+  /** Moves an entry's data to `path`, in the directory that it came from. Does nothing if that was done before. */
+  recover(id: string, path: string): Promise<void>;
+  /** Permanently deletes the most dispensable entry below `directory`. Resolves to false if all must be kept. */
+  purgeOldest(directory: string): Promise<boolean>;
+  /** Call this at startup. Entries of a storage that is not registered are kept. */
+  registerStorage(name: string, storage: TrashStorage): void;
+}

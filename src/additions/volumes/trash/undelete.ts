@@ -1,0 +1,255 @@
+/** Brings back a deletion and its group. Every step can be repeated, and nothing changes until all checks pass. */
+import { useFormat } from "../../../client/stored_formats.ts";
+import { namespaceKind } from "../../../kinds/core/namespace.ts";
+import { persistentVolumeKind } from "../../../kinds/core/persistent_volume.ts";
+import { persistentVolumeClaimKind } from "../../../kinds/core/persistent_volume_claim.ts";
+import { StatusError } from "../../../kinds/meta/status_error.ts";
+import { volumeAnnotations } from "../../../kinds/storage/volume_annotations.ts";
+import { holdOf } from "../../../kinds/storage/volume_hold.ts";
+import { isRecord } from "../../../lib/record.ts";
+import { nodeOfVolume } from "../../inventory/volume_items.ts";
+import { imageVolumeOf } from "../../wherry_api/storage/image_volumes.ts";
+import { whySecondWriter } from "../groups/second_writers.ts";
+import { releaseGroup, takeGroupHold } from "../hold/group_hold.ts";
+import { checkStoppable, type HoldRequest, stopGroupPods } from "../hold/hold.ts";
+import { waitForReplacements } from "../replication/wait_for_round.ts";
+import { releasePathHold } from "../restore/paths/path_hold.ts";
+import { stagePath } from "../restore/paths/restore_path.ts";
+import { describeTakenEntrances, whyOtherUsers } from "../restore/present_owners.ts";
+import { inventoryInputOf } from "../restore/saved_inventory.ts";
+import { markBroughtAlong, reportIfBroughtAlong } from "./brought_along.ts";
+import { createObjects } from "./create_objects.ts";
+import { undeleteCommand } from "./deletions.ts";
+import { packContents, removeKept, saveKept } from "./kept_objects.ts";
+import { type Replaced, replacedOf, undeleteOperation } from "./marks.ts";
+import { purgeFromTrash } from "./operations.ts";
+import { checkPlan, isConflict, problemsOf } from "./undelete_checks.ts";
+import { mustEnd, orUndefined, type UndeleteContext, type UndeleteRequest } from "./undelete_context.ts";
+import { NotInTrashError, type PlannedClaim, planUndelete, type Source, type UndeletePlan } from "./undelete_plan.ts";
+import {
+  awaitBinding,
+  awaitHolder,
+  removeCurrentClaims,
+  restoreVolume,
+  swapData,
+  volumeNameOf,
+} from "./undelete_steps.ts";
+import { isClaim, type KeptObject, metadataOf, objectsToCreate } from "./undeleted_objects.ts";
+
+export type { UndeleteRequest };
+
+/** Resolves to whether everything came back. Otherwise the deletion stays listed, so the command can be repeated. */
+export async function undelete(context: UndeleteContext, request: UndeleteRequest): Promise<boolean> {
+  const { client } = context;
+  await awaitDeletion(context, request);
+  const plan = await planUndelete(context, request).catch(async (error: unknown) => {
+    if (error instanceof NotInTrashError && (await reportIfBroughtAlong(context, request))) return undefined;
+    throw error;
+  });
+  if (plan === undefined) return true;
+  if (request.kind === "namespace" && !request.allowNewUsers) {
+    const otherUsers = await whyOtherUsers(client, request.namespace, plan.sources[0].objects);
+    if (otherUsers !== undefined) throw new Error(`nothing was undeleted: ${otherUsers}`);
+  }
+  const warnings = checkPlan(plan, request);
+  const { sources, claims } = plan;
+  if (request.kind === "namespace" && !request.allowSecondWriter) await checkOnlyWriter(context, sources[0]);
+  const available = claims.filter((each) => "volume" in each.plan);
+  for (const each of available) if (each.plan.action === "swap") await checkStoppable(client, volumeNameOf(each));
+  for (const { deletion, wanted } of sources.slice(1)) {
+    const name = wanted[0]?.claim.metadata.name ?? deletion.name;
+    await context.warn(`${name} comes back too, because the same pods use it`);
+  }
+  for (const warning of warnings) await context.warn(`warning: ${warning}`);
+
+  for (const source of sources) if (source.deletion.kept === undefined) await keepForRepetition(context, source);
+  const isCreated = await bringBack(context, plan, request);
+  for (const each of available) await awaitHolder(context, each, plan.trash.retentionMs);
+  const swapped = available.flatMap(({ plan }) =>
+    plan.action === "swap" ? { volumeName: plan.volume.metadata.name, holder: nodeOfVolume(plan.volume) } : [],
+  );
+  for (const warning of await waitForReplacements(context, undeleteOperation, swapped)) await context.warn(warning);
+  if (request.kind === "namespace")
+    for (const line of await describeTakenEntrances(client, request.namespace)) await context.warn(`warning: ${line}`);
+
+  const problems = problemsOf(plan);
+  for (const problem of problems) await context.warn(`error: ${problem}`);
+  if (available.length < claims.length)
+    await context.warn(
+      `A claim without its data stays Pending, and its pods wait. Run this command again if the data becomes available. To start with an empty volume instead, delete the claim (wherry delete pvc NAME -n ${request.namespace}) and create it again`,
+    );
+  if (!isCreated || problems.length > 0) return false;
+  await markBroughtAlong(context, available, request);
+  for (const { deletion, isEntireDeletion } of sources.toReversed())
+    if (isEntireDeletion) await removeKept(client, deletion.id);
+  return true;
+}
+
+async function checkOnlyWriter({ client }: UndeleteContext, { deletion, objects }: Source): Promise<void> {
+  const problem = await whySecondWriter(client, {
+    namespace: deletion.namespace,
+    saved: inventoryInputOf(objects),
+    // The trash does not know the other namespaces of that time, so the age of the other workload decides.
+    wasSharing({ workload: { namespace, name, pod } }, live) {
+      const { deployments = [], statefulSets = [], daemonSets = [], cronJobs = [] } = live;
+      const owners = [...deployments, ...statefulSets, ...daemonSets, ...cronJobs].filter(
+        ({ metadata }) =>
+          metadata.namespace === namespace && metadata.name === name.replace(/^pod\/(.*)-\d+$|^\w+\//, "$1"),
+      );
+      return [...owners, ...(pod ? [pod] : [])].some(
+        ({ metadata }) => Date.parse(metadata.creationTimestamp ?? "") < deletion.deletedAtMs,
+      );
+    },
+  });
+  if (problem !== undefined) throw new Error(`nothing was undeleted: ${problem}`);
+}
+
+/** Resolves to whether all objects were created. */
+async function bringBack(context: UndeleteContext, plan: UndeletePlan, request: UndeleteRequest): Promise<boolean> {
+  const { sources, claims } = plan;
+  const [{ deletion }] = sources;
+  const available = claims.filter((each) => "volume" in each.plan);
+  const swaps = available.filter(
+    (each) => each.plan.action === "swap" && (each.plan.entry || holdOf(each.plan.volume)),
+  );
+  const conflicts = available.filter(isConflict);
+  const { replace, partial, allowMixed, allowSecondWriter, allowNewUsers } = request;
+  const flags = [
+    replace && " --replace",
+    partial && " --partial",
+    allowMixed && " --allow-mixed",
+    allowSecondWriter && " --allow-second-writer",
+    allowNewUsers && " --allow-new-users",
+  ].filter(Boolean);
+  const finish = undeleteCommand({ ...deletion, kind: request.kind, name: request.name }) + flags.join("");
+  const holdFor = ({ key, claim, plan, deletion: { id } }: PlannedClaim): HoldRequest => ({
+    operation: undeleteOperation,
+    reason: "its data is coming back from the trash",
+    finish,
+    data: {
+      requested: deletion.id,
+      deletion: id,
+      claim: claim.metadata.name,
+      ...(plan.action === "swap" && { key, swap: "true" }),
+    },
+  });
+  const group = `undelete-${sources.map((source) => source.deletion.id).sort()[0]}`;
+  const along = sources.length > 1 || claims.length > 1 ? request.name : undefined;
+  const replacedFor = (source: Pick<Source, "deletion">): Replaced => ({
+    group,
+    replacement: { timeMs: source.deletion.deletedAtMs, along: request.kind === "namespace" ? undefined : along },
+  });
+  const report = (line: string) => void context.warn(line);
+  const paths = await stagePaths(context, sources, finish, replacedFor);
+  // A pod waits for a claim that is missing, but would start on a member that has not been replaced yet.
+  const mustHold = available.length + paths.length > 1 && swaps.length + conflicts.length + paths.length > 0;
+  if (mustHold) await useFormat(context.client, "volume-holds");
+
+  const swapped = swaps.map((each) => ({
+    volumeName: volumeNameOf(each),
+    nodeName: each.currentVolume && nodeOfVolume(each.currentVolume),
+    request: holdFor(each),
+  }));
+  await takeGroupHold(context, swapped);
+  for (const { staged } of paths) await staged?.hold();
+  // Volumes come first and workloads last, so no claim is ever provisioned with an empty volume.
+  for (const each of available) await restoreVolume(context, each, mustHold ? holdFor(each) : undefined);
+  if (swapped.length > 0) await stopGroupPods(context, swapped, { report });
+  for (const { staged } of paths) await staged?.stop();
+  await removeCurrentClaims(context, conflicts, replacedFor);
+  for (const each of swaps) await swapData(context, each, replacedFor(each));
+  for (const { staged, nodeName, id, path } of paths) {
+    await staged?.commit();
+    // The entry's files are hard links to those that are in use again.
+    await context.caller.call(nodeName, purgeFromTrash, { id });
+    await context.print(`${path} on node ${nodeName} has its old data`);
+  }
+
+  const objects = sources.flatMap((source) => source.objects);
+  const isCreated = await createObjects(context, objectsFor(objects, claims), objects);
+  for (const each of available) await awaitBinding(context, each);
+  const isHeld = (each: PlannedClaim) =>
+    (mustHold && each.plan.action === "recover") ||
+    swaps.includes(each) ||
+    (each.plan.action === "rebind" &&
+      (holdOf(each.plan.volume)?.operation ?? (mustHold && undeleteOperation)) === undeleteOperation);
+  await releaseGroup(context, available.filter(isHeld).map(volumeNameOf), undeleteOperation);
+  for (const target of paths) await releasePathHold(context, target);
+  return isCreated;
+}
+
+/** Deepest first. `staged` is absent if an interrupted undelete has already put the data in place. */
+async function stagePaths(
+  context: UndeleteContext,
+  sources: readonly Source[],
+  finish: string,
+  replacedFor: (source: Source) => Replaced,
+) {
+  const paths = sources.filter(({ deletion }) => deletion.kind === "path");
+  const targets = [];
+  for (const source of paths.sort((a, b) => b.deletion.name.length - a.deletion.name.length)) {
+    const { id, namespace, name: path, entries, kept } = source.deletion;
+    const [entry] = entries;
+    const nodeName = entry?.nodeName ?? kept?.nodeName ?? "";
+    const { id: itemId = "", excludes, keep } = entry?.hostPath ?? {};
+    const request = { nodeName, path, namespace, itemId, excludes, keep, trashId: id, finish, ...replacedFor(source) };
+    targets.push({ nodeName, path, id, staged: entry && (await stagePath(context, request, {})) });
+  }
+  return targets;
+}
+
+async function awaitDeletion(context: UndeleteContext, { kind, namespace, name }: UndeleteRequest): Promise<void> {
+  const { client } = context;
+  if (kind === "path") return;
+  await mustEnd(context, async () => {
+    const present = await orUndefined(client.get(namespaceKind, { name: namespace }));
+    if (present?.metadata.deletionTimestamp !== undefined) return `the namespace ${namespace} is still being deleted`;
+    if (kind === "namespace") return undefined;
+    if (present === undefined)
+      throw new Error(
+        `the namespace ${namespace} does not exist. Create it, or bring it back with: wherry undelete namespace ${namespace}`,
+      );
+    const claim = await orUndefined(client.get(persistentVolumeClaimKind, { namespace, name }));
+    if (claim?.metadata.deletionTimestamp === undefined) return undefined;
+    // An interrupted undelete deleted this claim, and has yet to stop its pods.
+    const { volumeName } = claim.spec;
+    const volume = volumeName ? await orUndefined(client.get(persistentVolumeKind, { name: volumeName })) : undefined;
+    if (volume !== undefined && replacedOf(volume) !== undefined) return undefined;
+    return `the claim ${name} is still being deleted, which finishes when you delete the pods that use it`;
+  });
+}
+
+/** Data leaves the list when it leaves the trash. This record keeps it listed until the undelete has finished. */
+function keepForRepetition({ client }: UndeleteContext, { deletion, objects, wanted }: Source): Promise<void> {
+  const { id, kind, namespace, name, deletedAtMs, expiresAtMs, group, entries } = deletion;
+  const claims = wanted.map(({ claim, key }) => ({ name, uid: key, volumeName: claim.spec.volumeName ?? "" }));
+  const times = { deletedAtMs, retentionMs: expiresAtMs - deletedAtMs };
+  const about = { id, kind, namespace, name, ...times, objectCount: objects.length, claims, omitted: [] };
+  const volumes = wanted.map(({ oldVolume }) => ({ ...oldVolume }));
+  const packed = packContents({ objects: [...objects], volumes });
+  return saveKept(client, { ...about, group, nodeName: entries[0]?.nodeName }, packed).catch((error: unknown) => {
+    // A policy that denies the record does not stop the undelete.
+    if (!(error instanceof StatusError && error.code < 500)) throw error;
+  });
+}
+
+function objectsFor(objects: readonly KeptObject[], claims: readonly PlannedClaim[]): KeptObject[] {
+  return objectsToCreate(objects).flatMap((each) => {
+    const name = isClaim(each) ? metadataOf(each.object).name : undefined;
+    const planned = claims.find(({ claim }) => claim.metadata.name === name);
+    if (planned === undefined) return [each];
+    // The node creates the claim of an image's volume, and no pod waits for it.
+    const isLeftToNode = "why" in planned.plan && imageVolumeOf(planned.claim) !== undefined;
+    return isLeftToNode || planned.plan.action === "swap" ? [] : [withVolume(each, planned)];
+  });
+}
+
+/** A claim that names its volume is never provisioned, and stays Pending if that volume is missing. */
+function withVolume({ plural, object }: KeptObject, planned: PlannedClaim): KeptObject {
+  const { boundByController } = volumeAnnotations;
+  const metadata = metadataOf(object);
+  const chosen = planned.claim.metadata.annotations?.[boundByController];
+  const annotations = { ...metadata.annotations, ...(chosen === undefined ? {} : { [boundByController]: chosen }) };
+  const spec = { ...(isRecord(object.spec) ? object.spec : {}), volumeName: volumeNameOf(planned) };
+  return { plural, object: { ...object, metadata: { ...metadata, annotations }, spec } };
+}

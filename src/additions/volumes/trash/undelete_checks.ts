@@ -1,0 +1,144 @@
+/** The checks that run before an undelete changes anything. Pure. */
+
+import { holdOf } from "../../../kinds/storage/volume_hold.ts";
+import { workloadsOf } from "../../inventory/workloads.ts";
+import { heldError } from "../hold/hold.ts";
+import { describeSpare, fits, nodeOf } from "./claim_plan.ts";
+import { undeleteCommand } from "./deletions.ts";
+import { undeleteOperation } from "./marks.ts";
+import type { UndeleteRequest } from "./undelete_context.ts";
+import type { PlannedClaim, UndeletePlan } from "./undelete_plan.ts";
+
+/** Whether the claim that exists now has to be deleted, or is unbound. */
+export const isConflict = ({ current, plan }: PlannedClaim): boolean =>
+  current !== undefined &&
+  (plan.action === "recover" || plan.action === "rebind") &&
+  current.spec.volumeName !== plan.volume.metadata.name;
+
+/** Describes the data and objects that cannot be restored. */
+export function problemsOf({ claims, sources: [{ deletion, isEntireDeletion }] }: UndeletePlan): string[] {
+  return [
+    ...claims.flatMap(({ claim, plan }) => ("why" in plan ? [`claim ${claim.metadata.name}: ${plan.why}`] : [])),
+    ...(isEntireDeletion ? (deletion.kept?.omitted ?? []) : []).map((what) => `not kept: ${what}`),
+  ];
+}
+
+/** Throws if the request does not allow the plan. Returns warnings. */
+export function checkPlan(plan: UndeletePlan, request: UndeleteRequest): string[] {
+  const problems = problemsOf(plan);
+  if (problems.length > 0 && !request.partial) {
+    const hint = request.kind === "namespace" ? "\nTo bring back the rest, add --partial" : "";
+    throw new Error(`nothing was undeleted:\n  ${problems.join("\n  ")}${hint}`);
+  }
+  const warnings = plan.claims.flatMap((each) => checkReplaceable(each, request, plan));
+  for (const { deletion } of plan.sources)
+    if (deletion.kind === "path" && !request.replace)
+      throw new Error(
+        `nothing was undeleted: ${deletion.name} has other data now. To restart its pods on the old data and move its data to the trash, add --replace`,
+      );
+
+  // A mount that backups skip, such as a media library, could never come back with the rest, so it is only named.
+  // So is an excluded claim if a restore is undone, because the restore has left that claim alone.
+  const isUndo = plan.sources[0].deletion.reason === "restored";
+  const skipped = plan.mixed.filter(({ volume, coverage }) => (!volume || isUndo) && coverage.action === "excluded");
+  const members = plan.mixed.filter((item) => !skipped.includes(item));
+  // A namespace brings its own workloads, whose pods wait for a missing claim.
+  const lost = request.kind === "namespace" ? [] : plan.lost.map((name) => `volume ${request.namespace}/${name}`);
+  const mixed = [...new Set([...members.map(({ title }) => title), ...lost, ...mixedWithSpares(plan)])];
+  if (mixed.length > 0 && !request.allowMixed)
+    throw new Error(
+      `nothing was undeleted: the same pods also use ${mixed.join(" and ")}, and the trash has no data of it from the same instant. A database may not start on such a mix. Restore all of them from one backup with "wherry restore", or add --allow-mixed`,
+    );
+  return [
+    ...warnings,
+    ...[...mixed, ...skipped.map(({ title }) => title)].map(
+      (title) => `the same pods also use ${title}, whose data is from another instant`,
+    ),
+    ...plan.claims.flatMap(({ claim, plan }) =>
+      plan.action === "recover" && plan.spare !== undefined
+        ? `the claim ${claim.metadata.name} continues from ${describeSpare(plan.spare)}. Any later writes are missing`
+        : [],
+    ),
+    ...plan.awaited.map(
+      ({ deletion, name }) =>
+        `the same pods also need the claim ${name}. Bring it back too: ${undeleteCommand({ ...deletion, kind: "pvc", name })}`,
+    ),
+    ...(request.kind === "pvc" ? describeUnrelated(plan.unrelated) : []),
+  ];
+}
+
+const maxNamed = 10;
+
+function describeUnrelated(names: readonly string[]): string[] {
+  if (names.length === 0) return [];
+  const list = `${names.slice(0, maxNamed).join(", ")}${names.length > maxNamed ? ", ..." : ""}`;
+  return [
+    `other claims were deleted at the same time, and stay in the trash: ${list}. If the same pods use them, undelete them before you install the application again, or it starts on empty volumes`,
+  ];
+}
+
+/** The claims that a workload uses beside one that continues from an older copy, unless they do so too. */
+function mixedWithSpares({ claims, present, sources }: UndeletePlan): string[] {
+  const objects = sources.flatMap((source) => source.objects);
+  // Safe cast: the objects came from the API.
+  const all = (plural: string) => objects.filter((each) => each.plural === plural).map(({ object }) => object as never);
+  const timeOf = (name: string) => {
+    const plan = claims.find(({ claim }) => claim.metadata.name === name)?.plan;
+    if (plan?.action === "recover") return plan.spare?.timeMs ?? "latest";
+    return present.items.some(({ claim }) => claim?.metadata.name === name) ? "latest" : undefined;
+  };
+  if (!claims.some(({ claim }) => typeof timeOf(claim.metadata.name) === "number")) return [];
+  const deleted = workloadsOf({
+    ...{ pods: all("pods"), deployments: all("deployments"), statefulSets: all("statefulsets") },
+    ...{ daemonSets: all("daemonsets"), cronJobs: all("cronjobs"), claims: all("persistentvolumeclaims") },
+  });
+  return [...present.workloads, ...deleted].flatMap(({ namespace, claims: names }) => {
+    const older = names.map(timeOf).find((time) => typeof time === "number");
+    const others = older === undefined ? [] : names.filter((name) => (timeOf(name) ?? older) !== older);
+    return others.map((name) => `volume ${namespace}/${name}`);
+  });
+}
+
+/** Throws unless the data that has the identity now can be replaced without losing anything. Returns warnings. */
+function checkReplaceable(
+  planned: PlannedClaim,
+  { replace }: UndeleteRequest,
+  { trash, present }: UndeletePlan,
+): string[] {
+  const { claim, current, currentVolume, plan } = planned;
+  const isSwap = plan.action === "swap" && plan.entry !== undefined;
+  if (current === undefined || !("volume" in plan) || !(isSwap || isConflict(planned))) return [];
+  const { name } = current.metadata;
+  const subject =
+    name === claim.metadata.name
+      ? `the claim ${name} exists again`
+      : `the claim ${name} has taken the place of ${claim.metadata.name}`;
+  const reject = (why: string) => new Error(`nothing was undeleted: ${subject}, ${why}`);
+  if (!replace && current.spec.volumeName)
+    throw reject(
+      "with another volume. To restart its pods on the old data and move its data to the trash, add --replace",
+    );
+  const hold = currentVolume && holdOf(currentVolume);
+  if (hold !== undefined && hold.operation !== undeleteOperation)
+    throw heldError(currentVolume?.metadata.name ?? "", hold);
+  if (isSwap) return [];
+  if (!fits(current, plan.volume))
+    throw reject("and requests a size or mode that the old volume does not have. Delete it and its workload first");
+  if (!current.spec.volumeName) return [];
+  const bare = present.workloads.find(
+    ({ pod, claims }) => pod && !pod.metadata.ownerReferences?.length && claims.includes(name),
+  );
+  if (bare !== undefined)
+    throw reject(`and the pod ${bare.pod?.metadata.name} would not be re-created. Delete that pod first`);
+  if (currentVolume?.spec.persistentVolumeReclaimPolicy !== "Delete") return [];
+  const nodeName = nodeOf(currentVolume) ?? "";
+  const retentionMs = trash.retentionMs.get(nodeName);
+  const isOutdated = trash.outdated.has(nodeName);
+  if (retentionMs === undefined || (isOutdated && retentionMs === 0))
+    throw reject(
+      `and its volume ${currentVolume.metadata.name} might not go to a trash. Set its reclaim policy to Retain, or delete the claim`,
+    );
+  return isOutdated
+    ? [`the replaced data of claim ${name} will expire, unless node ${nodeName} is upgraded first`]
+    : [];
+}

@@ -1,0 +1,56 @@
+/** The context that the parts of an undelete share: the request, the output, and waiting with a timeout. */
+import { sleep } from "../../../env/clock.ts";
+import { isNotFound } from "../../../kinds/meta/status_error.ts";
+import type { VolumeCluster } from "../cluster.ts";
+import type { Deletion } from "./deletions.ts";
+
+export interface UndeleteRequest extends Pick<Deletion, "kind" | "namespace" | "name"> {
+  /** Required if the name was deleted more than once. */
+  readonly id?: string | undefined;
+  /** Replaces the data that has the same identity now, and restarts its pods. That data is kept in the trash. */
+  readonly replace?: boolean | undefined;
+  /** Goes on if data or objects are missing. A claim without its data stays Pending. */
+  readonly partial?: boolean | undefined;
+  /** Goes on although a workload's volumes would be from different instants. */
+  readonly allowMixed?: boolean | undefined;
+  /** Creates a workload although another one has taken over its data. */
+  readonly allowSecondWriter?: boolean | undefined;
+  /** Allows a namespace of the same name that was created again for other users. */
+  readonly allowNewUsers?: boolean | undefined;
+}
+
+export interface UndeleteContext extends VolumeCluster {
+  print(line: string): Promise<void>;
+  warn(line: string): Promise<void>;
+}
+
+const waitLimitMs = 120_000;
+const pollMs = 500;
+
+export const orUndefined = <T>(work: Promise<T>) =>
+  work.catch((error: unknown) => {
+    if (isNotFound(error)) return undefined;
+    throw error;
+  });
+
+/** Polls until `check` returns no reason to wait. Resolves to the last reason if the time runs out. */
+export async function waitWhile(context: UndeleteContext, check: () => Promise<string | undefined>) {
+  const { clock } = context;
+  const startMs = clock.monotonicMs();
+  let isReported = false;
+  for (;;) {
+    const reason = await check();
+    const elapsedMs = clock.monotonicMs() - startMs;
+    if (reason === undefined || elapsedMs >= waitLimitMs) return reason;
+    if (!isReported && elapsedMs >= 2000) {
+      isReported = true;
+      await context.warn(`waiting: ${reason}`);
+    }
+    await sleep(clock, pollMs);
+  }
+}
+
+export async function mustEnd(context: UndeleteContext, check: () => Promise<string | undefined>): Promise<void> {
+  const reason = await waitWhile(context, check);
+  if (reason !== undefined) throw new Error(`${reason}. Run this command again when that has changed`);
+}

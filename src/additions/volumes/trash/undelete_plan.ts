@@ -1,0 +1,216 @@
+/** Finds out what an undelete has to bring back, and how. It changes nothing. */
+
+import { persistentVolumeKind } from "../../../kinds/core/persistent_volume.ts";
+import { replicaRecordOf } from "../../../kinds/storage/replicated.ts";
+import { holdOf } from "../../../kinds/storage/volume_hold.ts";
+import { humanDuration } from "../../../lib/duration.ts";
+import { volumeOfClaim } from "../../inventory/volume_items.ts";
+import { readInventoryInput } from "../groups/read_inventory.ts";
+import { readCopyStatuses } from "../replication/copy_status.ts";
+import { parseCopyName } from "../replication/snapshot_names.ts";
+import {
+  type ClaimState,
+  claimFor,
+  type DataPlan,
+  planData,
+  type Spare,
+  type Volume,
+  type Wanted,
+} from "./claim_plan.ts";
+import { type Deletion, listDeletions, type TrashContents, undeleteCommand, volumesIn } from "./deletions.ts";
+import { type GroupPlan, type Present, planGroup, presentOf, withCurrent } from "./group_plan.ts";
+import { dataKeyOf, displacementOf } from "./keep.ts";
+import { readKept } from "./kept_objects.ts";
+import { undeleteOperation } from "./marks.ts";
+import { type UndeleteContext, type UndeleteRequest, waitWhile } from "./undelete_context.ts";
+import { claimsIn, isClaim, type KeptObject, metadataOf } from "./undeleted_objects.ts";
+
+export type PlannedClaim = ClaimState & { readonly plan: DataPlan };
+
+/** A deletion, or one claim of a deleted namespace. */
+export interface Source {
+  readonly deletion: Deletion;
+  readonly isEntireDeletion: boolean;
+  readonly objects: readonly KeptObject[];
+  readonly wanted: readonly Wanted[];
+}
+
+export interface UndeletePlan extends Omit<GroupPlan, "along"> {
+  /** The first is the requested one. The others belong to its group. */
+  readonly sources: readonly [Source, ...Source[]];
+  readonly claims: readonly PlannedClaim[];
+  readonly trash: TrashContents;
+  readonly present: Present;
+}
+
+/** The trash does not have the requested data. */
+export class NotInTrashError extends Error {}
+
+export async function planUndelete(context: UndeleteContext, request: UndeleteRequest): Promise<UndeletePlan> {
+  const { namespace } = request;
+  const first = await readState(context, namespace);
+  const deletions = first.trash.deletions.filter((each) => each.namespace === namespace);
+  const deletion = choose(first.trash, first.volumes, request, context.clock.now());
+  const sources: [Source, ...Source[]] = [
+    await readSource(context, deletion, request.kind === "pvc" ? request.name : undefined),
+  ];
+  for (const other of displacedWith(deletion, deletions)) sources.push(await readSource(context, other, undefined));
+  // The data of these members has already left the trash.
+  for (const { deletion: id, claim } of heldFor(deletion, first.volumes)) {
+    const other = deletions.find((each) => each.id === id);
+    const isKnown = sources.some(({ wanted }) =>
+      wanted.some((each) => each.deletion.id === id && each.claim.metadata.name === claim),
+    );
+    if (other !== undefined && !isKnown) sources.push(await readSource(context, other, claim));
+  }
+  const groupIn = (present: Present) => {
+    const states = withCurrent(
+      sources.flatMap(({ wanted }) => wanted),
+      present,
+    );
+    const paths = sources.flatMap((source) => (source.deletion.kind === "path" ? source.deletion.name : []));
+    return { states, ...planGroup(states, paths, present, deletions) };
+  };
+  for (let [next] = groupIn(first.present).along; next !== undefined; [next] = groupIn(first.present).along) {
+    const source = await readSource(context, next.deletion, next.name);
+    if (source.wanted.length === 0) break;
+    sources.push(source);
+  }
+
+  let plan: UndeletePlan | undefined;
+  await waitWhile(context, async () => {
+    const { trash, volumes, present } = plan === undefined ? first : await readState(context, namespace);
+    const { states, awaited, mixed, lost, unrelated } = groupIn(present);
+    const planContext = { trash, volumes, nowMs: context.clock.now(), partial: request.partial === true };
+    const claims: PlannedClaim[] = [];
+    for (const each of states) {
+      const state = { ...each, poolCopies: await findPoolCopies(context, each, trash, volumes) };
+      claims.push({ ...state, plan: planData(state, planContext) });
+    }
+    plan = { sources, claims, trash, present, awaited, mixed, lost, unrelated };
+    return claims.flatMap(({ claim, plan }) =>
+      plan.action === "wait" ? `claim ${claim.metadata.name}: ${plan.why}` : [],
+    )[0];
+  });
+  // Safe cast: `waitWhile` checks at least once.
+  return plan as UndeletePlan;
+}
+
+async function readState(context: UndeleteContext, namespace: string) {
+  const present = presentOf(await readInventoryInput(context.client, namespace));
+  // Volumes are read first: the data of a volume that is gone by then is already in the trash.
+  const { items: volumes } = await context.client.listAll(persistentVolumeKind);
+  return { present, volumes, trash: await listDeletions(context) };
+}
+
+/** The `data` of the holds that an interrupted undelete of this deletion has left. */
+const heldFor = ({ id }: Deletion, volumes: readonly Volume[]) =>
+  volumes
+    .map(holdOf)
+    .flatMap((hold) => (hold?.operation === undeleteOperation && hold.data?.requested === id ? [hold.data] : []));
+
+function choose(trash: TrashContents, volumes: readonly Volume[], request: UndeleteRequest, nowMs: number): Deletion {
+  const { deletions, unreachable } = trash;
+  const { kind, namespace, name, id } = request;
+  const matches = deletions.filter(
+    (each) =>
+      each.namespace === namespace &&
+      (id === undefined || each.id === id) &&
+      ((each.kind === kind && each.name === name) ||
+        (kind === "pvc" && each.kept?.claims.some((claim) => claim.name === name))),
+  );
+  const subject =
+    kind === "namespace"
+      ? `the namespace ${name}`
+      : `the ${kind === "pvc" ? "claim" : "path"} ${name} of namespace ${namespace}`;
+  const interrupted = matches.find((each) => heldFor(each, volumes).length > 0);
+  if (interrupted !== undefined) return interrupted;
+  const [first] = matches;
+  if (first === undefined) {
+    const down = unreachable.size === 0 ? "" : ` These nodes are unreachable: ${[...unreachable.keys()].join(", ")}.`;
+    throw new NotInTrashError(
+      `${subject} is not in the trash${id === undefined ? "" : ` with the ID ${id}`}: it may have expired, or been purged or undeleted.${down} To see what is there: wherry undelete --list`,
+    );
+  }
+  if (matches.length > 1) {
+    const lines = matches.map(
+      (each) => `--id ${each.id}  ${each.reason} ${humanDuration(nowMs - each.deletedAtMs)} ago`,
+    );
+    throw new Error(`${subject} is in the trash ${matches.length} times. Choose one:\n  ${lines.join("\n  ")}`);
+  }
+  // A user who undeletes the members of a group one after the other would otherwise undo the first command.
+  const along = first.entries.map((entry) => displacementOf(entry).replacement?.along).find(Boolean);
+  if (id === undefined && along !== undefined && along !== name && first.kind === kind)
+    throw new NotInTrashError(
+      `${subject} was already undeleted together with ${along}, and the trash has only the data that was replaced then. To swap both back: ${undeleteCommand(first)} --replace`,
+    );
+  return first;
+}
+
+/** The other members of the group that the same operation displaced. */
+function displacedWith(deletion: Deletion, deletions: readonly Deletion[]): Deletion[] {
+  return deletions
+    .filter(({ group, kind }) => group !== undefined && group === deletion.group && kind !== "namespace")
+    .filter(({ name, kind, entries }) => name !== deletion.name && (kind === "path" || entries.every(hasClaim)));
+}
+
+const hasClaim = ({ volume }: { readonly volume: Volume }) => Boolean(volume.spec.claimRef?.name);
+
+/** With `claimName`, only that claim of a namespace. */
+async function readSource(
+  { client }: UndeleteContext,
+  deletion: Deletion,
+  claimName: string | undefined,
+): Promise<Source> {
+  const { kept, kind } = deletion;
+  const isEntireDeletion = kind !== "namespace" || claimName === undefined;
+  if (kind === "path") return { deletion, isEntireDeletion, objects: [], wanted: [] };
+  if (kept === undefined) {
+    const wanted = volumesIn(deletion).map((entry) => {
+      if (!hasClaim(entry))
+        throw new Error(
+          `this data is not a claim's entire volume: copy it from ${entry.path} on node ${entry.nodeName}`,
+        );
+      return { deletion, claim: claimFor(entry), key: dataKeyOf(entry), oldVolume: entry.volume };
+    });
+    const objects = wanted.map(({ claim }) => ({ plural: "persistentvolumeclaims", object: { ...claim } }));
+    return { deletion, isEntireDeletion, objects, wanted };
+  }
+  const contents = await readKept(client, kept);
+  const objects = contents.objects.filter(
+    (each) => isEntireDeletion || (isClaim(each) && metadataOf(each.object).name === claimName),
+  );
+  // Safe cast: the volumes came from the API.
+  const volumes = contents.volumes as unknown as Volume[];
+  const wanted = claimsIn(objects)
+    .filter(({ spec }) => spec.volumeName)
+    .map((claim) => {
+      // An earlier release recorded the entry's ID for a deletion without objects.
+      const entry = kind === "pvc" ? deletion.entries.find(({ id }) => id === deletion.id) : undefined;
+      const recorded = kept.claims.find(({ name }) => name === claim.metadata.name)?.uid ?? claim.metadata.uid;
+      const oldVolume = volumeOfClaim(claim, volumes) ?? entry?.volume;
+      return { deletion, claim, key: entry === undefined ? recorded : dataKeyOf(entry), oldVolume };
+    });
+  return { deletion, isEntireDeletion, objects, wanted };
+}
+
+/** The copies on standbys that were down at the deletion, and have not seen the holder's trash since. */
+async function findPoolCopies(
+  context: UndeleteContext,
+  { oldVolume, key }: Wanted,
+  { deletions, retentionMs }: TrashContents,
+  volumes: readonly Volume[],
+): Promise<Spare[]> {
+  const record = oldVolume && replicaRecordOf(oldVolume);
+  const name = oldVolume?.metadata.name ?? "";
+  const entries = deletions.flatMap((each) => each.entries).filter(({ volume }) => volume.metadata.name === name);
+  // A copy belongs to a later volume of this name, if there was one.
+  const isTaken =
+    volumes.some(({ metadata }) => metadata.name === name) || entries.some((each) => dataKeyOf(each) !== key);
+  if (record === undefined || isTaken || entries.some(({ reason }) => reason === "deleted")) return [];
+  const statuses = await readCopyStatuses(context, [...retentionMs.keys()], name);
+  return [...statuses].flatMap(([nodeName, { copies, epoch }]) => {
+    const timeMs = parseCopyName(copies.at(-1)?.name ?? "")?.takenAtMs;
+    return timeMs === undefined || epoch !== record.epoch ? [] : [{ nodeName, timeMs }];
+  });
+}

@@ -1,0 +1,158 @@
+/** The changes that an undelete makes to one claim and its volume. Each can be repeated. */
+import { describeError } from "../../../env/log.ts";
+import { persistentVolumeKind } from "../../../kinds/core/persistent_volume.ts";
+import { persistentVolumeClaimKind } from "../../../kinds/core/persistent_volume_claim.ts";
+import { podKind } from "../../../kinds/core/pod.ts";
+import { isAlreadyExists, StatusError } from "../../../kinds/meta/status_error.ts";
+import { replicaRecordOf } from "../../../kinds/storage/replicated.ts";
+import { type HoldRequest, holdAnnotations, takeHold } from "../hold/hold.ts";
+import { podsOfVolume } from "../hold/volume_pods.ts";
+import { originFor } from "./claim_plan.ts";
+import { originAnnotation, originOf, type Replaced, recoveryAnnotation, replacedAnnotation } from "./marks.ts";
+import { recoverFromTrash, swapWithTrash } from "./operations.ts";
+import { mustEnd, orUndefined, type UndeleteContext } from "./undelete_context.ts";
+import type { PlannedClaim } from "./undelete_plan.ts";
+
+const mergePatch = "application/merge-patch+json";
+
+export const annotate = ({ client }: UndeleteContext, name: string, annotations: Record<string, string | null>) =>
+  client.patch(persistentVolumeKind, { name }, mergePatch, { metadata: { annotations } });
+
+/** The volume that the claim is to be bound to. A claim without its data names one that does not exist. */
+export const volumeNameOf = ({ claim, plan }: PlannedClaim): string =>
+  "volume" in plan ? plan.volume.metadata.name : (claim.spec.volumeName ?? "");
+
+/** Leaves a volume that has the data and is reserved for the claim's name. With `hold`, no pod can start on it. */
+export async function restoreVolume(context: UndeleteContext, planned: PlannedClaim, hold: HoldRequest | undefined) {
+  const { client, caller, clock } = context;
+  const { claim, current, plan } = planned;
+  if (plan.action !== "recover" && plan.action !== "rebind") return;
+  const { name } = plan.volume.metadata;
+  if (plan.action === "recover") {
+    // This comes first, because the standby would otherwise create the directory for a new copy.
+    for (const { nodeName, id, path } of plan.parts)
+      await caller.call(nodeName, recoverFromTrash, { id, path }).catch((error: unknown) => {
+        const what = `the snapshots of claim ${claim.metadata.name} on node ${nodeName}`;
+        return context.warn(`warning: ${what} are still in the trash: ${describeError(error)}`);
+      });
+    const annotations = {
+      ...plan.volume.metadata.annotations,
+      ...(plan.recovery && { [recoveryAnnotation]: JSON.stringify(plan.recovery) }),
+      ...(hold && holdAnnotations(hold, clock.now())),
+    };
+    // The volume comes before its data, so that data outside the trash always has one. No pod starts on a missing path.
+    const volume = { ...plan.volume, metadata: { ...plan.volume.metadata, annotations } };
+    await client.create(persistentVolumeKind, volume).catch(async (error: unknown) => {
+      // The last request of a killed undelete can be committed after this one has read the volumes.
+      const present = isAlreadyExists(error) ? await client.get(persistentVolumeKind, { name }) : undefined;
+      if (present === undefined || originOf(present)?.keys[0] !== planned.key) throw error;
+    });
+  } else if (current === undefined || plan.volume.spec.claimRef?.uid !== current.metadata.uid) {
+    const { namespace, name: claimName } = claim.metadata;
+    const claimRef = { apiVersion: "v1", kind: "PersistentVolumeClaim", namespace, name: claimName, uid: null };
+    const metadata = {
+      resourceVersion: plan.volume.metadata.resourceVersion,
+      annotations: { [replacedAnnotation]: null, [originAnnotation]: JSON.stringify(originFor(planned)) },
+    };
+    if (plan.volume.spec.claimRef === undefined || plan.volume.spec.claimRef.uid || !originOf(plan.volume))
+      await client.patch(persistentVolumeKind, { name }, mergePatch, { metadata, spec: { claimRef } });
+    if (hold !== undefined) await takeHold(context, name, hold);
+  }
+  if (plan.recovery === undefined) return;
+  const { nodeName, id, path } = plan.recovery;
+  try {
+    await caller.call(nodeName, recoverFromTrash, { id, path });
+  } catch (error) {
+    if (error instanceof StatusError && error.code === 410) await client.delete(persistentVolumeKind, { name });
+    const failure = `cannot take the data of claim ${claim.metadata.name} out of the trash of node ${nodeName}`;
+    throw new Error(`${failure}: ${describeError(error)}. Run this command again to continue`);
+  }
+  await annotate(context, name, { [recoveryAnnotation]: null });
+}
+
+/** The volume must be held, and its pods stopped. */
+export async function swapData(context: UndeleteContext, planned: PlannedClaim, replaced: Replaced): Promise<void> {
+  const { plan } = planned;
+  if (plan.action !== "swap") return;
+  const { name: volumeName } = plan.volume.metadata;
+  if (plan.entry !== undefined)
+    await context.caller.call(plan.entry.nodeName, swapWithTrash, { id: plan.entry.id, volumeName, ...replaced });
+  await annotate(context, volumeName, { [originAnnotation]: JSON.stringify(originFor(planned)) });
+}
+
+/** Deletes the claims that have the names now, and then their pods. The trash keeps their data. */
+export async function removeCurrentClaims(
+  context: UndeleteContext,
+  conflicts: readonly PlannedClaim[],
+  replacedFor: (conflict: PlannedClaim) => Replaced,
+): Promise<void> {
+  const { client } = context;
+  // Once the binder has seen the reservation, it gives this volume to a claim that a StatefulSet creates first.
+  for (const conflict of conflicts)
+    await mustEnd(context, async () => {
+      const { metadata, status } = await client.get(persistentVolumeKind, { name: volumeNameOf(conflict) });
+      return status.phase === "Available" || status.phase === "Bound" ? undefined : `${metadata.name} is not available`;
+    });
+  // A claim that had no volume binds to the reserved one by itself.
+  const bound = conflicts.flatMap(({ current, ...rest }) => (current?.spec.volumeName ? [{ ...rest, current }] : []));
+  for (const conflict of bound) {
+    const { current, currentVolume } = conflict;
+    if (currentVolume !== undefined)
+      await annotate(context, currentVolume.metadata.name, {
+        [replacedAnnotation]: JSON.stringify(replacedFor(conflict)),
+      });
+    const preconditions = { uid: current.metadata.uid };
+    await orUndefined(client.delete(persistentVolumeClaimKind, current.metadata, { preconditions }));
+  }
+  for (const { current, currentVolume } of bound) {
+    const { name, uid } = current.metadata;
+    await mustEnd(context, async () => {
+      const pods = currentVolume === undefined ? [] : await podsOfVolume(client, currentVolume);
+      const latest = await orUndefined(client.get(persistentVolumeClaimKind, current.metadata));
+      if (latest?.metadata.uid !== uid) return undefined;
+      for (const { metadata } of pods)
+        if (metadata.deletionTimestamp === undefined) await orUndefined(client.delete(podKind, metadata));
+      return `the pods that use the claim ${name} are still stopping`;
+    });
+    await context.print(
+      `persistentvolumeclaims/${name} deleted; the data of its volume ${current.spec.volumeName} is kept`,
+    );
+  }
+}
+
+export async function awaitBinding(context: UndeleteContext, planned: PlannedClaim): Promise<void> {
+  const { client } = context;
+  const { metadata } = (planned.plan.action === "swap" && planned.current) || planned.claim;
+  const volumeName = volumeNameOf(planned);
+  await mustEnd(context, async () => {
+    const claim = await client.get(persistentVolumeClaimKind, metadata);
+    if (claim.spec.volumeName && claim.spec.volumeName !== volumeName)
+      throw new Error(
+        `the claim ${metadata.name} was created with another volume meanwhile. Its old data is in the volume ${volumeName}: run this command again with --replace`,
+      );
+    return claim.status.phase === "Bound" ? undefined : `the claim ${metadata.name} is not bound yet`;
+  });
+  await context.print(`persistentvolumeclaims/${metadata.name} is bound to its data in ${volumeName}`);
+}
+
+/** A replicated volume is usable only when its holder has turned a copy into the data. */
+export async function awaitHolder(
+  context: UndeleteContext,
+  planned: PlannedClaim,
+  responding: ReadonlyMap<string, unknown>,
+) {
+  const name = volumeNameOf(planned);
+  const { namespace, name: claimName } = planned.claim.metadata;
+  await mustEnd(context, async () => {
+    const record = replicaRecordOf(await context.client.get(persistentVolumeKind, { name }));
+    if (record === undefined) return undefined;
+    if (!responding.has(record.holder)) {
+      await context.warn(
+        `warning: node ${record.holder} holds the claim ${claimName}, and does not respond. Start it, or run: wherry volume promote ${claimName} -n ${namespace}`,
+      );
+      return undefined;
+    }
+    const reason = record.reason === undefined ? "" : ` (${record.reason})`;
+    return record.state === "Promoting" ? `node ${record.holder} is taking over volume ${name}${reason}` : undefined;
+  });
+}

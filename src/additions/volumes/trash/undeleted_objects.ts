@@ -1,0 +1,49 @@
+/** Decides which deleted objects are kept, and in which form they are created again. Pure. */
+
+import type { PersistentVolumeClaim } from "../../../kinds/core/persistent_volume_claim.ts";
+import type { Observed } from "../../../kinds/kind.ts";
+import { isRecord } from "../../../lib/record.ts";
+import { type RestorableObject, restorableObjects } from "../../backup/restored_objects.ts";
+
+export type KeptObject = RestorableObject;
+export type Claim = Observed<PersistentVolumeClaim>;
+
+/** Safe cast: the objects came from the API, which validated their metadata. */
+export const metadataOf = (object: KeptObject["object"]) => object.metadata as Claim["metadata"];
+
+export const isClaim = ({ plural, object }: KeptObject) =>
+  plural === "persistentvolumeclaims" && object.apiVersion === "v1";
+
+/** Safe cast: the API validated the claims. */
+export const claimsIn = (objects: readonly KeptObject[]) =>
+  objects.filter(isClaim).map(({ object }) => object as unknown as Claim);
+
+export const keyOf = ({ plural, object }: KeptObject) => `${object.apiVersion}/${plural}/${metadataOf(object).name}`;
+
+function withoutMetadata({ plural, object }: KeptObject, ...fields: readonly string[]): KeptObject {
+  const entries = Object.entries(isRecord(object.metadata) ? object.metadata : {});
+  const metadata = Object.fromEntries(entries.filter(([field]) => !fields.includes(field)));
+  return { plural, object: { ...object, metadata } };
+}
+
+/**
+ * The objects to create, in order. Unlike a restore from a backup, this includes Secrets that have an owner, because
+ * the owner would generate new passwords and certificates. It also includes claims that were terminating, because
+ * their StatefulSet would otherwise create empty ones.
+ */
+export function objectsToCreate(objects: readonly KeptObject[]): RestorableObject[] {
+  const isEphemeral = ({ object }: KeptObject) =>
+    metadataOf(object).ownerReferences?.some(({ kind, controller }) => kind === "Pod" && controller === true) === true;
+  return restorableObjects(
+    objects.flatMap((each) => {
+      if (isClaim(each)) return isEphemeral(each) ? [] : [withoutMetadata(each, "deletionTimestamp")];
+      return [each.plural === "secrets" ? withoutMetadata(each, "ownerReferences") : each];
+    }),
+  );
+}
+
+/** The originals of the objects that would be created. */
+export function worthKeeping(objects: readonly KeptObject[]): KeptObject[] {
+  const keys = new Set(objectsToCreate(objects).map(keyOf));
+  return objects.filter((each) => keys.has(keyOf(each))).map((each) => withoutMetadata(each, "managedFields"));
+}

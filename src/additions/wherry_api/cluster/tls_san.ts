@@ -1,0 +1,14 @@
+/** Additional names of the API server's certificate. */
+
+import { dnsSubdomainProblems } from "../../../kinds/machinery/names.ts";
+import { ipFamily } from "../../../lib/ip.ts";
+
+/** Each value of this ConfigMap is a name that every server adds to its certificate. `wherry connect` writes it. */
+export const tlsSanConfigMap = { namespace: "kube-system", name: "wherry-tls-san" } as const;
+
+/** Whether the text is an IP address, a lower-case DNS name or a wildcard such as *.example.com. */
+export function isCertificateName(text: string): boolean {
+  if (ipFamily(text) !== undefined) return true;
+  // A name with only digits and dots is a mistyped IP address.
+  return !/^[\d.]+$/.test(text) && dnsSubdomainProblems(text.replace(/^\*\./, "")).length === 0;
+}

@@ -1,0 +1,26 @@
+/** The Ingress that gives the web console a hostname. The CLI writes it, and the proxy and the servers read it. */
+import type { Observed } from "../../../kinds/kind.ts";
+import type { Ingress } from "../../../kinds/networking/ingress.ts";
+
+export const consoleIngress = { namespace: "kube-system", name: "wherry-console" } as const;
+
+/** Not a Service, so that a node of an earlier release responds 503 and does not publish the whole API. */
+export const consoleBackend = { apiGroup: "wherry.io", kind: "Console", name: "console" } as const;
+
+/** The proxy sets it on every request for the console's hostname. It only removes rights, so it needs no proof. */
+export const consoleHostHeader = "x-wherry-console-host";
+
+/** A query parameter with a server's IP address. The proxy sends the sign-in request to that server. */
+export const consoleServerParameter = "server";
+
+export const isConsoleIngress = ({ metadata }: Observed<Ingress>): boolean =>
+  metadata.namespace === consoleIngress.namespace && metadata.name === consoleIngress.name;
+
+/** Empty for every other Ingress, and for one with this name that does not route to the console. */
+export function consoleHosts(ingress: Observed<Ingress>): string[] {
+  if (!isConsoleIngress(ingress)) return [];
+  return (ingress.spec.rules ?? []).flatMap(({ host = "", http }) => {
+    const isConsole = http?.paths.some(({ backend }) => backend.resource?.kind === consoleBackend.kind) === true;
+    return isConsole && host !== "" && !host.startsWith("*.") ? [host.toLowerCase()] : [];
+  });
+}

@@ -1,0 +1,63 @@
+/**
+ * The ports of the nodes and of external addresses that a Service holds. The leader records them in a condition of the
+ * Service's status, which the users of a namespace cannot write, and which a re-created Service does not inherit.
+ */
+
+import type { Service } from "../../../kinds/core/service.ts";
+import type { Observed } from "../../../kinds/kind.ts";
+
+export const heldPortsCondition = "PortsHeld";
+/** False while the Service requests a node port or an external IP's port that is not available. */
+export const portConflictCondition = "PortsAvailable";
+
+/**
+ * The `kubernetes` Service. Its record lists Wherry's own ports. It is written last, which marks all records complete.
+ */
+export const apiService = { namespace: "default", name: "kubernetes" } as const;
+export const isApiService = ({ metadata }: Observed<Service>): boolean =>
+  metadata.namespace === apiService.namespace && metadata.name === apiService.name;
+
+/** "80/TCP" */
+export const portName = ({
+  port,
+  protocol = "TCP",
+}: {
+  readonly port: number;
+  readonly protocol?: string | undefined;
+}) => `${port}/${protocol}`;
+
+/** An entry of the record: "192.0.2.1:80/TCP", or "80/TCP" for the addresses of all nodes. */
+export const frontendName = (address: string | undefined, port: string): string =>
+  address === undefined ? port : `${address}:${port}`;
+
+/** Undefined if there is no record. */
+export function heldPortsOf(service: Observed<Service> | undefined): ReadonlySet<string> | undefined {
+  const record = service?.status?.conditions?.find(({ type }) => type === heldPortsCondition);
+  return record && new Set(record.message?.match(/[^\s,]+/g));
+}
+
+/** The ports that a load balancer forwards. Empty if it has no address. Ports that it does not hold are excluded. */
+export function publishedPortsOf(service: Observed<Service>) {
+  const held = heldPortsOf(service);
+  const isHeld = (name: string, address: string | undefined) =>
+    held === undefined || held.has(name) || held.has(frontendName(address, name));
+  return (service.spec.ports ?? []).filter((port) =>
+    service.status.loadBalancer?.ingress?.some(({ ip }) => ip === undefined || isHeld(portName(port), ip)),
+  );
+}
+
+/** In the record of the API's Service: the servers have an address pool, so each Gateway gets a dedicated address. */
+export const addressPoolEntry = "address-pool";
+
+export const formatHeldPorts = (held: Iterable<string>): string => [...held].sort().join(", ");
+
+/**
+ * In the record of the API's Service: Ingresses or Gateways hold the port. With a namespace: that namespace had a node
+ * port or a host port there first, and may keep using it.
+ */
+export const httpPortEntry = (port: string, namespace?: string): string =>
+  namespace === undefined ? `http:${port}` : `http:${port}@${namespace}`;
+
+/** Whether Ingresses or Gateways hold `port` against the node ports and host ports of `namespace`. */
+export const isHeldForHttp = (record: ReadonlySet<string> | undefined, port: string, namespace = ""): boolean =>
+  record?.has(httpPortEntry(port)) === true && !record.has(httpPortEntry(port, namespace));

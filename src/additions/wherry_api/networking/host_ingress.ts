@@ -1,0 +1,43 @@
+/** The Ingress that routes one hostname to one backend, as the CLI and the web console create it. Pure. */
+import { dnsSubdomainProblems } from "../../../kinds/machinery/names.ts";
+import type { Ingress, IngressBackend } from "../../../kinds/networking/ingress.ts";
+import { type TlsMode, tlsAnnotation } from "./tls_annotation.ts";
+
+/** A CA that Wherry requests the certificate from, or the user's own TLS Secret. */
+export type HostTls = TlsMode | { readonly secretName: string };
+
+export function hostIngress(name: string, host: string, backend: IngressBackend, tls: HostTls | undefined) {
+  return {
+    metadata: { name, ...(typeof tls === "string" ? { annotations: { [tlsAnnotation]: tls } } : {}) },
+    spec: {
+      rules: [{ host, http: { paths: [{ path: "/", pathType: "Prefix", backend }] } }],
+      ...(typeof tls === "object" ? { tls: [{ hosts: [host], secretName: tls.secretName }] } : {}),
+    },
+  } satisfies Ingress;
+}
+
+export const serviceBackend = (name: string, number: number): IngressBackend => ({
+  service: { name, port: { number } },
+});
+
+/** Completes the sentence `"HOST" ...`. Undefined if a browser can open the host. */
+export function hostnameProblem(host: string): string | undefined {
+  if (/^[\d.]+$/.test(host)) return "is an IP address: use a DNS name, such as app.example.com";
+  if (dnsSubdomainProblems(host).length === 0 && host.split(".").every((label) => label.length <= 63)) return undefined;
+  return "is not a hostname: use a lower-case DNS name without a scheme, port, path or wildcard, such as app.example.com";
+}
+
+export interface NamedPort {
+  readonly port: number;
+  readonly name?: string | undefined;
+  readonly protocol?: string | undefined;
+}
+
+export const tcpPortsOf = <T extends NamedPort>(ports: readonly T[]): T[] =>
+  ports.filter(({ protocol = "TCP" }) => protocol === "TCP");
+
+/** Undefined if the user must choose, because a guess could publish a database's port or a metrics port. */
+export function obviousHttpPort<T extends NamedPort>(ports: readonly T[]): T | undefined {
+  const tcp = tcpPortsOf(ports);
+  return tcp.length === 1 ? tcp[0] : (tcp.find(({ name }) => name === "http") ?? tcp.find(({ port }) => port === 80));
+}

@@ -1,0 +1,54 @@
+/**
+ * Annotations in which a node describes its host, so that load balancer addresses are assigned to nodes where they are
+ * reachable. node/status/host_report.ts writes them.
+ */
+
+import type { Node } from "../../../kinds/core/node.ts";
+import type { Observed } from "../../../kinds/kind.ts";
+
+export interface HostReport {
+  /** The ports on which host processes listen at the node's address, such as "22/TCP". */
+  readonly ports: readonly string[];
+  /** The subnets that the host is attached to, such as "192.0.2.0/24". */
+  readonly networks: readonly string[];
+  /** The host's IPv4 addresses besides the node's IP. Undefined if it has none, or runs an earlier release. */
+  readonly otherAddresses?: readonly string[];
+}
+
+const portsAnnotation = "wherry.io/taken-ports";
+const networksAnnotation = "wherry.io/networks";
+const addressesAnnotation = "wherry.io/other-addresses";
+
+const listed = (text: string) => text.split(",").filter((part) => part !== "");
+
+/** Returns undefined if the node has not reported yet. */
+export function hostReportOf({ metadata: { annotations = {} } }: Observed<Node>): HostReport | undefined {
+  const [ports, networks] = [annotations[portsAnnotation], annotations[networksAnnotation]];
+  const otherAddresses = listed(annotations[addressesAnnotation] ?? "");
+  return ports === undefined || networks === undefined
+    ? undefined
+    : { ports: listed(ports), networks: listed(networks), ...(otherAddresses.length > 0 && { otherAddresses }) };
+}
+
+/** The fixed UDP ports of the tunnels between nodes. */
+export const tunnelPorts = { vxlan: 4789, wireguard: 51_820 } as const;
+
+/**
+ * Whether the node's host listens on `port` ("4789/UDP") and that is a tunnel's port. A tunnel can start long after a
+ * Service got its port, and takes precedence because all traffic between the nodes' pods depends on it.
+ */
+export const isTunnelPort = (node: Observed<Node>, port: string): boolean =>
+  Object.values(tunnelPorts).some((one) => `${one}/UDP` === port) && hostReportOf(node)?.ports.includes(port) === true;
+
+export function reportAnnotations({ ports, networks, otherAddresses = [] }: HostReport): Record<string, string> {
+  return {
+    [portsAnnotation]: ports.join(),
+    [networksAnnotation]: networks.join(),
+    ...(otherAddresses.length > 0 && { [addressesAnnotation]: otherAddresses.join() }),
+  };
+}
+
+/** The annotations for a merge patch that replaces an earlier report. */
+export function reportPatch(report: HostReport): Record<string, string | null> {
+  return { [addressesAnnotation]: null, ...reportAnnotations(report) };
+}

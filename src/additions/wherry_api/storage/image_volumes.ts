@@ -1,0 +1,88 @@
+/**
+ * The Docker volumes behind an image's VOLUME instructions, for services of Compose projects. Each is recorded as a
+ * PersistentVolume with a claim. See node/image_volumes/DESIGN.md.
+ */
+import * as z from "zod/mini";
+import type { PersistentVolume } from "../../../kinds/core/persistent_volume.ts";
+import type { Observed } from "../../../kinds/kind.ts";
+import { composeProjectLabel, imageVolumeKey } from "../deploy/compose_label.ts";
+
+export { composeProjectLabel, imageVolumeKey };
+
+export const composeServiceLabel = "app.kubernetes.io/name";
+/** On a volume: the UID of the pod that last used it. */
+export const lastPodAnnotation = "compose.wherry.io/last-pod";
+
+/** On a volume: when a pod last acquired or released it, in milliseconds since the epoch. */
+export const lastUsedAnnotation = "compose.wherry.io/last-used";
+
+const ImageVolume = z.object({
+  namespace: z.string(),
+  project: z.string(),
+  service: z.string(),
+  /** Shared by the volumes of one replica. Slots sort by their age. */
+  slot: z.string(),
+  /** In the container. */
+  path: z.string(),
+  node: z.string(),
+  dockerVolume: z.string(),
+});
+export type ImageVolume = z.infer<typeof ImageVolume>;
+export type ComposeService = Pick<ImageVolume, "namespace" | "project" | "service">;
+
+type Texts = Readonly<Record<string, string>> | null | undefined;
+
+/** Parses the `ImageVolume` annotation of a volume or a claim. Returns undefined if it is absent or invalid. */
+export function imageVolumeOf(object: {
+  readonly metadata?: { readonly annotations?: Texts };
+}): ImageVolume | undefined {
+  const text = object.metadata?.annotations?.[imageVolumeKey];
+  if (text === undefined) return undefined;
+  try {
+    return ImageVolume.parse(JSON.parse(text));
+  } catch {
+    return undefined;
+  }
+}
+
+/** The service that a pod belongs to, or undefined if it is not part of a Compose project. */
+export function composeServiceOf(pod: {
+  readonly metadata: { readonly namespace?: string | undefined; readonly labels?: Texts };
+}): ComposeService | undefined {
+  const { namespace = "", labels } = pod.metadata;
+  const [project, service] = [labels?.[composeProjectLabel], labels?.[composeServiceLabel]];
+  return project === undefined || service === undefined ? undefined : { namespace, project, service };
+}
+
+export function isSameService(a: ComposeService | undefined, b: ComposeService): boolean {
+  return a?.namespace === b.namespace && a.project === b.project && a.service === b.service;
+}
+
+/** False once the volume's claim was deleted. */
+export function isClaimed({ metadata, spec, status }: Observed<PersistentVolume>): boolean {
+  if (metadata.deletionTimestamp !== undefined || spec.claimRef === undefined) return false;
+  return !spec.claimRef.uid || (status.phase !== "Released" && status.phase !== "Failed");
+}
+
+/**
+ * Whether the volume never got its claim, and was created for an earlier namespace of the same name. Its data is not
+ * for the present namespace. Every other volume belongs to the claim whose UID it has.
+ */
+export function isLeftBehind(
+  { metadata, spec }: Observed<PersistentVolume>,
+  namespace: { readonly metadata: { readonly creationTimestamp: string } },
+): boolean {
+  return (
+    !spec.claimRef?.uid && Date.parse(metadata.creationTimestamp) < Date.parse(namespace.metadata.creationTimestamp)
+  );
+}
+
+/** The slot that each pod has used last, by the pod's UID. */
+export function slotsByPod(volumes: readonly Observed<PersistentVolume>[]): Map<string, string> {
+  return new Map(
+    volumes.flatMap((volume) => {
+      const [slot, pod] = [imageVolumeOf(volume)?.slot, volume.metadata.annotations?.[lastPodAnnotation]];
+      return slot === undefined || pod === undefined || !isClaimed(volume) ? [] : [[pod, slot] as const];
+    }),
+  );
+}

@@ -1,0 +1,18 @@
+/** The StorageClasses of replicated volumes that Wherry creates when a claim first names them. */
+import { replicatedDriver } from "../../../kinds/storage/replicated.ts";
+import type { StorageClass } from "../../../kinds/storage/storage_class.ts";
+
+export const replicatedClassName = "replicated";
+export const failoverClassName = "replicated-failover";
+
+export function builtInReplicatedClass(name: string): StorageClass | undefined {
+  if (name !== replicatedClassName && name !== failoverClassName) return undefined;
+  return {
+    metadata: { name },
+    provisioner: replicatedDriver,
+    reclaimPolicy: "Delete",
+    volumeBindingMode: "WaitForFirstConsumer",
+    allowVolumeExpansion: true,
+    ...(name === failoverClassName ? { parameters: { failoverAfter: "30s" } } : {}),
+  };
+}
