@@ -11,6 +11,9 @@ export const argoCd: GitOpsTool = {
     await cluster.kubectl(["create", "namespace", namespace]);
     const manifest = join(sourceOf("argocd"), "manifests/core-install.yaml");
     await cluster.kubectl(["-n", namespace, "apply", "--server-side", "-f", manifest]);
+    // The controller needs this key. Only Argo CD's API server generates it, and the core installation has none.
+    const secretKey = JSON.stringify({ stringData: { "server.secretkey": "test" } });
+    await cluster.kubectl(["-n", namespace, "patch", "secret/argocd-secret", "-p", secretKey]);
     await cluster.waitForPods(namespace);
   },
 
