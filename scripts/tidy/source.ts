@@ -18,7 +18,7 @@ export interface SourceFile {
   readonly imports: readonly { readonly specifier: string; readonly line: number }[];
 }
 
-/** Replaces comments with spaces, and in `bare` also the contents of strings. Offsets and line numbers are preserved. */
+/** Replaces comments with spaces, and in `bare` also the contents of strings. Offsets and line numbers stay. */
 export function blank(text: string): { code: string; bare: string } {
   const code = text.split("");
   const bare = text.split("");

@@ -1,7 +1,7 @@
 /** Finds non-standard terms in the documentation, comments, test titles and strings that users read. */
 import { lineAt, type SourceFile, type Violation } from "./source.ts";
 
-/** Only terms that are never right here. Words such as "answer" or "end" also have correct uses, so they need a reader. */
+/** Only terms that are never right here. Words such as "answer" or "end" also have correct uses. */
 const terms: readonly (readonly [pattern: RegExp, instead: string])[] = [
   [/\banew\b/gi, '"again", "re-create" or "restart"'],
   [/\bmend(s|ed|ing)?\b/gi, '"fix" or "repair"'],

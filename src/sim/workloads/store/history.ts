@@ -198,7 +198,7 @@ function stateOfKey(history: History, key: string, revision: number): number {
 /** Checks that a watch has no gaps, repeats, reordering or invented events. It may end early. */
 function checkWatch(history: History, { watcher, from, events }: Watched): void {
   events.forEach(({ revision, changes }, at) => {
-    if (revision !== from + at) broken(`${watcher} was told of revision ${revision} where ${from + at} belongs`);
+    if (revision !== from + at) broken(`${watcher} received revision ${revision} where ${from + at} belongs`);
     const happened = history[revision - 2]?.changes;
     if (show(changes) !== show(happened))
       broken(`${watcher} was told that revision ${revision} was ${show(changes)}, it was ${show(happened)}`);

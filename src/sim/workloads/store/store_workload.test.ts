@@ -198,7 +198,7 @@ describe("an injected bug is caught", () => {
     const forgetful: typeof publish = function (this: WatchHub, revision, changes) {
       if (++count % 100 !== 0) publish.call(this, revision, changes);
     };
-    const wrong = /was told of revision/;
+    const wrong = /received revision/;
     expect(await patched(WatchHub.prototype, { publish: forgetful }, () => caught(wrong, options))).toBe("caught");
   });
 

@@ -533,14 +533,14 @@ class StoreWorkload {
       broken(`members disagree on the state at revision ${revision}: ${hashes.map(({ hash }) => hash).join(", ")}`);
     const history = this.#known.revisions;
     if (history.length !== revision - 1)
-      broken(`watchers were told of ${history.length} revisions, there are ${revision - 1}`);
+      broken(`watchers received ${history.length} revisions, there are ${revision - 1}`);
     checkHistory(history, this.#operations, this.#watched, new Set(leasedKeys));
     // The last watcher on each member must have seen every revision.
     for (const { name } of machines) {
       const newest = this.#watched.filter(({ watcher }) => watcher.endsWith(name)).at(-1);
       const lastSeen = newest === undefined ? 0 : newest.from + newest.events.length - 1;
       if (lastSeen !== revision)
-        broken(`the watcher at ${name} was told of revisions up to ${lastSeen}, there are ${revision}`);
+        broken(`the watcher at ${name} received revisions up to ${lastSeen}, there are ${revision}`);
     }
     return revision;
   }
