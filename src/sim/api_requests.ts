@@ -6,7 +6,7 @@ import type { SimulatedNode } from "./node.ts";
 
 export interface Credential {
   readonly headers?: Readonly<Record<string, string>>;
-  /** As if TLS had verified it. */
+  /** A client certificate, which the server treats as verified by TLS. */
   readonly certificate?: Peer["certificate"];
   readonly address?: string;
 }
@@ -23,7 +23,7 @@ export interface ApiRequest {
 
 export interface ApiResponse {
   readonly status: number;
-  /** Empty for a watch. */
+  /** The response body. It is empty for a watch. */
   readonly text: string;
 }
 

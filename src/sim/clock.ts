@@ -126,7 +126,7 @@ export class VirtualClock implements Clock {
   }
 }
 
-function before(a: Entry, b: Entry): boolean {
+function firesBefore(a: Entry, b: Entry): boolean {
   return a.at < b.at || (a.at === b.at && a.sequence < b.sequence);
 }
 
@@ -134,11 +134,11 @@ function push(heap: Entry[], entry: Entry): void {
   let at = heap.length;
   heap.push(entry);
   while (at > 0) {
-    const up = (at - 1) >> 1;
-    const parent = heap[up];
-    if (parent === undefined || !before(entry, parent)) break;
+    const parentIndex = (at - 1) >> 1;
+    const parent = heap[parentIndex];
+    if (parent === undefined || !firesBefore(entry, parent)) break;
     heap[at] = parent;
-    at = up;
+    at = parentIndex;
   }
   heap[at] = entry;
 }
@@ -151,11 +151,11 @@ function pop(heap: Entry[]): void {
     let child = 2 * at + 1;
     let smaller = heap[child];
     const right = heap[child + 1];
-    if (smaller !== undefined && right !== undefined && before(right, smaller)) {
+    if (smaller !== undefined && right !== undefined && firesBefore(right, smaller)) {
       child++;
       smaller = right;
     }
-    if (smaller === undefined || !before(smaller, last)) break;
+    if (smaller === undefined || !firesBefore(smaller, last)) break;
     heap[at] = smaller;
     at = child;
   }

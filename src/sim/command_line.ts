@@ -13,7 +13,7 @@ import { ProcessLifetime } from "./process_lifetime.ts";
 import type { Simulation } from "./simulation.ts";
 
 export interface CommandResult {
-  /** 137 if the command was killed. */
+  /** The exit code, which is 137 if the command was killed. */
   readonly code: number;
   readonly stdout: string;
   readonly stderr: string;
@@ -21,7 +21,7 @@ export interface CommandResult {
 
 export interface CommandOptions {
   readonly input?: string;
-  /** Added to the default, which has a kubeconfig and a backup passphrase. */
+  /** Variables that are added to the default environment, which has a kubeconfig and a backup passphrase. */
   readonly environment?: Readonly<Record<string, string>>;
   /** Sends SIGKILL after this time. */
   readonly killAfterMs?: number | undefined;
@@ -39,7 +39,10 @@ const unavailable = (): never => {
 
 const kubeconfigPath = "/root/.kube/config";
 
-/** The node's own kubeconfig is of no use, because a simulated certificate is not PEM. */
+/**
+ * Adds a kubeconfig with the admin token. The node's own kubeconfig cannot be used, because a simulated certificate is
+ * not PEM.
+ */
 function withKubeconfig({ hostDisk, config, token }: SimulatedNode): Disk {
   const kubeconfig = JSON.stringify({
     "current-context": "wherry",
@@ -58,7 +61,7 @@ function withKubeconfig({ hostDisk, config, token }: SimulatedNode): Disk {
 export type HostEffects = Pick<CliEnv, "clock" | "disk" | "random" | "pki" | "httpClient" | "environment"> &
   Partial<Omit<CliEnv, "terminal">>;
 
-/** The caller must advance the clock. */
+/** Runs a command on the node. The caller must advance the clock. */
 export async function runWherry(
   sim: Simulation,
   node: SimulatedNode,

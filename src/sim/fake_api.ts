@@ -56,7 +56,7 @@ export class FakeApi implements Transport {
   readonly #random: Random;
   readonly #objects = new Map<string, Map<string, Stored>>();
   #history: Change[] = [];
-  #oldest = 0;
+  #compactedVersion = 0;
   #version = 1;
   readonly #wakers = new Set<() => void>();
   #watchEpoch = 0;
@@ -81,7 +81,7 @@ export class FakeApi implements Transport {
   /** A fault: discards the history, so that a watch from an old version fails with 410. */
   compact(): void {
     this.#history = [];
-    this.#oldest = this.#version;
+    this.#compactedVersion = this.#version;
   }
 
   async send(call: ApiCall): Promise<unknown> {
@@ -135,18 +135,18 @@ export class FakeApi implements Transport {
     const resource = resourceKey(call.resource);
     let version = Number(call.query?.resourceVersion ?? this.#version);
     while (!signal.aborted && epoch === this.#watchEpoch) {
-      if (version < this.#oldest)
-        throw new StatusError(410, "Expired", `too old resource version: ${version} (${this.#oldest})`);
-      // Versions are consecutive.
+      if (version < this.#compactedVersion)
+        throw new StatusError(410, "Expired", `too old resource version: ${version} (${this.#compactedVersion})`);
+      // Versions are consecutive, so a version's index in the history can be computed.
       const first = this.#history[0]?.version ?? 0;
-      const due = this.#history.slice(Math.max(0, version - first + 1));
-      for (const change of due) {
+      const newChanges = this.#history.slice(Math.max(0, version - first + 1));
+      for (const change of newChanges) {
         version = change.version;
         if (change.resource !== resource || !matchesCall(change.object, call)) continue;
         yield { type: change.type, object: change.object };
         if (signal.aborted) return;
       }
-      if (due.length > 0) continue;
+      if (newChanges.length > 0) continue;
       await new Promise<void>((resolve) => {
         const wake = () => {
           this.#wakers.delete(wake);
@@ -253,7 +253,7 @@ export class FakeApi implements Transport {
     if (errors.length > 0) throw invalid(kind, name, errors);
     if (generation !== undefined && !Bun.deepEquals(next.spec, old.spec))
       next.metadata.generation = Number(generation) + 1;
-    if (next.metadata.deletionTimestamp && !next.metadata.finalizers?.length && isDone(next))
+    if (next.metadata.deletionTimestamp && !next.metadata.finalizers?.length && isGracePeriodOver(next))
       return this.#remove(call.resource, next);
     return this.#commit(call.resource, "MODIFIED", next);
   }
@@ -329,7 +329,7 @@ export class FakeApi implements Transport {
 type JsonObject = { [key: string]: unknown };
 
 /** Whether only finalizers can delay the removal. A scheduled pod also waits for a delete with a grace period of 0. */
-function isDone({ kind, spec, metadata }: Stored): boolean {
+function isGracePeriodOver({ kind, spec, metadata }: Stored): boolean {
   return kind !== "Pod" || spec?.nodeName === undefined || metadata.deletionGracePeriodSeconds === 0;
 }
 

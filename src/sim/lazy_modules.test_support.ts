@@ -2,8 +2,8 @@ import { readFileSync } from "node:fs";
 import { dirname, join } from "node:path";
 
 /**
- * Loads the modules that servers and commands import on first use. Virtual time runs on while a module is read from the
- * disk, so otherwise a seed would depend on the seeds that ran before it.
+ * Preloads the modules that servers and commands import on first use. Virtual time keeps advancing while a module is
+ * read from disk, so without this a seed's result would depend on which seeds ran before it.
  */
 export async function loadLazyModules(): Promise<void> {
   const source = join(import.meta.dirname, "..");

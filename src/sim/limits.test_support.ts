@@ -1,8 +1,8 @@
 /** Limits that the simulator's tests share. */
 
 /**
- * Simulations run in virtual time, which limits them. In CI they get only the CPU time that other tests leave, so this
- * real-time limit is only a backstop for an endless loop.
+ * The real-time limit of a simulation, which is only a backstop for an endless loop. Simulations have their own limits
+ * in virtual time, and in CI they get only the CPU time that other tests leave.
  */
 export const simulationTimeoutMs = 900_000;
 

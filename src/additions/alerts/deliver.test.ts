@@ -41,12 +41,15 @@ function send(path: string, format: WebhookTarget["format"] = "slack"): Promise<
   return deliver({ webhook, format, headers: {} }, message, { clock: realClock, httpClient: realHttpClient, mailer });
 }
 
-test.each([301, 302, 303])("the redirect %d would drop the message, and is a failure", async (status) => {
-  await expect(send(`/${status}`)).rejects.toThrow(`(HTTP status ${status}): put the final URL in alerts.yaml`);
-  expect(requestsTo(`/after-${status}`)).toEqual([]);
-});
+test.each([301, 302, 303])(
+  "a %d redirect is a failure, because following it would drop the message",
+  async (status) => {
+    await expect(send(`/${status}`)).rejects.toThrow(`(HTTP status ${status}): put the final URL in alerts.yaml`);
+    expect(requestsTo(`/after-${status}`)).toEqual([]);
+  },
+);
 
-test.each([307, 308])("the redirect %d is followed with the message", async (status) => {
+test.each([307, 308])("a %d redirect is followed, and the message is sent again", async (status) => {
   await send(`/${status}`);
   expect(requestsTo(`/after-${status}`)).toEqual([
     { request: `POST /after-${status}`, body: '{"text":"Title\\n\\none\\n\\ntwo"}' },

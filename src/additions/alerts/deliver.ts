@@ -13,7 +13,7 @@ export interface DeliveryContext {
   readonly mailer: Mailer;
 }
 
-/** A message as text and as data. */
+/** An alert message: its text for people, and its structured fields for JSON webhooks. */
 export interface AlertPayload extends MessageText {
   readonly cluster: string;
   readonly status: "firing" | "resolved" | "test";
@@ -51,8 +51,8 @@ export async function deliver(target: Target, message: AlertPayload, context: De
   if ("mail" in target) {
     const { mail, from, server, user, password, ca, plain } = target;
     const { title: subject, body: text } = message;
-    const access = user === undefined ? {} : { user, password: password ?? "" };
-    const trust = ca === undefined ? {} : { caPem: ca };
+    const credentials = user === undefined ? {} : { user, password: password ?? "" };
+    const caOption = ca === undefined ? {} : { caPem: ca };
     await context.mailer.send({
       server,
       from,
@@ -61,13 +61,13 @@ export async function deliver(target: Target, message: AlertPayload, context: De
       text,
       mustEncrypt: !plain,
       limitMs,
-      ...access,
-      ...trust,
+      ...credentials,
+      ...caOption,
     });
     return;
   }
   const [url, headers, body] = "ntfy" in target ? ntfyRequest(target, message) : webhookRequest(target, message);
-  await call(context, url, {
+  await sendRequest(context, url, {
     method: "POST",
     headers: { ...headers, "content-type": "application/json" },
     body: JSON.stringify(body),
@@ -79,10 +79,10 @@ export async function sendHeartbeat(
   url: string,
   context: Pick<DeliveryContext, "clock" | "httpClient">,
 ): Promise<void> {
-  await call(context, url, { method: "GET" });
+  await sendRequest(context, url, { method: "GET" });
 }
 
-async function call(
+async function sendRequest(
   { clock, httpClient }: Pick<DeliveryContext, "clock" | "httpClient">,
   url: string,
   init: RequestInit,
@@ -92,7 +92,7 @@ async function call(
   const retry = init.method === "GET" ? "always" : "unprocessed";
   const limits = { totalMs: limitMs, attempts: 3, maxBytes: 1 << 20, stream: true, retry } as const;
   const response = await httpClient.fetch(url, { ...init, isOutside: true, limits }).catch((error: unknown) => {
-    // The messages of other errors may contain the whole URL.
+    // Replace any other error, because its message may contain the whole URL.
     if (error instanceof OutboundError || error instanceof ResponseTooLarge) throw error;
     throw new Error(`${host} does not respond`);
   });
@@ -130,8 +130,8 @@ function webhookRequest({ webhook, format, headers }: WebhookTarget, message: Al
   if (format === "slack") return [webhook, headers, { text }];
   if (format === "discord") return [webhook, headers, { content: truncate(text, discordMaxLength) }];
   if (format === "teams") return [webhook, headers, teamsCard(message)];
-  const { isHighSeverity: _, ...all } = message;
-  return [webhook, headers, { version: 1, ...all, text }];
+  const { isHighSeverity: _, ...fields } = message;
+  return [webhook, headers, { version: 1, ...fields, text }];
 }
 
 /** Teams Workflows accept only Adaptive Cards. A TextRun, unlike a TextBlock, is not interpreted as Markdown. */

@@ -11,14 +11,14 @@ export interface MessageText {
 export interface MessageContext {
   readonly cluster: string;
   readonly nowMs: number;
-  /** "Europe/Berlin" */
+  /** An IANA time zone, such as "Europe/Berlin". */
   readonly timeZone: string;
 }
 
 /** Alerts beyond this number are only counted. */
 const maxListed = 8;
 
-const sentence = (text: string) => text.slice(0, 1).toUpperCase() + text.slice(1);
+const capitalize = (text: string) => text.slice(0, 1).toUpperCase() + text.slice(1);
 
 export function messageText(message: Message, context: MessageContext): MessageText {
   const { cluster } = context;
@@ -33,16 +33,16 @@ export function messageText(message: Message, context: MessageContext): MessageT
   return { title: `${cluster}: ${titleOf(active, resolved)}`, body };
 }
 
-function titleOf(active: readonly Alert[], over: readonly Alert[]): string {
+function titleOf(active: readonly Alert[], resolved: readonly Alert[]): string {
   const [first] = active;
   if (first !== undefined)
     return active.length === 1
       ? shortened(first.finding)
       : `${shortened(first.finding)}, and ${active.length - 1} more`;
-  const [firstResolved] = over;
-  return over.length === 1 && firstResolved
+  const [firstResolved] = resolved;
+  return resolved.length === 1 && firstResolved
     ? `resolved: ${shortened(firstResolved.finding)}`
-    : `${over.length} problems resolved`;
+    : `${resolved.length} problems resolved`;
 }
 
 /** Shortens a finding for the title, by dropping the details after the first colon. */
@@ -53,8 +53,8 @@ function shortened(text: string): string {
 
 function activeText({ finding, risk, command, sinceMs }: Alert, isReminder: boolean, context: MessageContext): string {
   return [
-    `${sentence(finding)}.`,
-    `${isReminder ? "Ongoing since" : "Since"} ${when(sinceMs, context)}.`,
+    `${capitalize(finding)}.`,
+    `${isReminder ? "Ongoing since" : "Since"} ${formatTime(sinceMs, context)}.`,
     `Impact: ${risk}.`,
     `Run on a server: ${command}`,
   ].join("\n");
@@ -62,14 +62,14 @@ function activeText({ finding, risk, command, sinceMs }: Alert, isReminder: bool
 
 function resolvedText({ finding, sinceMs, goneMs = sinceMs }: Alert, context: MessageContext): string {
   const lasted = humanDuration(Math.max(0, goneMs - sinceMs));
-  return `Resolved: ${finding}.\nIt lasted ${lasted}, until ${when(goneMs, context)}.`;
+  return `Resolved: ${finding}.\nIt lasted ${lasted}, until ${formatTime(goneMs, context)}.`;
 }
 
-/** "03:12 on Sunday, 20 December (Europe/Berlin)" */
-function when(ms: number, { timeZone, nowMs }: MessageContext): string {
-  const part = (options: Intl.DateTimeFormatOptions, of = ms) =>
-    new Intl.DateTimeFormat("en-GB", { timeZone, ...options }).format(of);
+/** Formats a time, such as "03:12 on Sunday, 20 December (Europe/Berlin)". */
+function formatTime(ms: number, { timeZone, nowMs }: MessageContext): string {
+  const format = (options: Intl.DateTimeFormatOptions, timeMs = ms) =>
+    new Intl.DateTimeFormat("en-GB", { timeZone, ...options }).format(timeMs);
   const day = { weekday: "long", day: "numeric", month: "long" } as const;
-  const time = part({ hour: "2-digit", minute: "2-digit", hourCycle: "h23" });
-  return `${time}${part(day) === part(day, nowMs) ? " today" : ` on ${part(day)}`} (${timeZone})`;
+  const time = format({ hour: "2-digit", minute: "2-digit", hourCycle: "h23" });
+  return `${time}${format(day) === format(day, nowMs) ? " today" : ` on ${format(day)}`} (${timeZone})`;
 }

@@ -20,8 +20,8 @@ function finding(id: Finding["id"], about?: string, severity: Severity = "high")
 }
 
 /**
- * The messages that a target receives, by minute. In "3 +NodeLost n1", "+" is new, "-" is resolved and "=" is a
- * reminder.
+ * Simulates alerting and returns the messages that a target receives, in `said`. Each starts with its minute: in "3
+ * +NodeLost n1", "+" marks a new alert, "-" a resolved one and "=" a reminder.
  */
 function notifications(
   minutes: number,
@@ -41,16 +41,16 @@ function notifications(
     readonly from?: number;
   } = {},
 ) {
-  const checked = AlertSettings.parse(settings);
-  const said: string[] = [];
-  let now = state;
+  const parsedSettings = AlertSettings.parse(settings);
+  const sentMessages: string[] = [];
+  let currentState = state;
   for (let minute = from; minute < from + minutes; minute++) {
     const ms = startMs + minute * minuteMs;
-    now = observed(now, findingsAt(minute), checked, ms);
-    const message = messageFor("ops", now, checked, { ms, isQuiet: isQuiet(minute) });
+    currentState = observed(currentState, findingsAt(minute), parsedSettings, ms);
+    const message = messageFor("ops", currentState, parsedSettings, { ms, isQuiet: isQuiet(minute) });
     if (message === undefined || fails(minute)) continue;
     const marked = (mark: string, alerts: readonly { readonly key: string }[]) => alerts.map(({ key }) => mark + key);
-    said.push(
+    sentMessages.push(
       [
         minute,
         ...marked("+", message.firing),
@@ -58,9 +58,9 @@ function notifications(
         ...marked("-", message.resolved),
       ].join(" "),
     );
-    now = delivered(now, "ops", message, ms);
+    currentState = delivered(currentState, "ops", message, ms);
   }
-  return { said, state: now };
+  return { said: sentMessages, state: currentState };
 }
 
 test("a lasting problem is sent once, and so is its resolution", () => {
@@ -104,8 +104,8 @@ test("an alert is sent again if its severity rises", () => {
 
 test("during quiet hours only high-severity alerts are sent, and the rest follow afterwards", () => {
   const findings = [finding("AppDown", "shop/web"), finding("AppDegraded", "shop/db", "medium")];
-  const passing = finding("AppDegraded", "shop/x", "medium");
-  const { said } = notifications(120, (minute) => [...findings, ...(minute < 30 ? [passing] : [])], {
+  const temporaryFinding = finding("AppDegraded", "shop/x", "medium");
+  const { said } = notifications(120, (minute) => [...findings, ...(minute < 30 ? [temporaryFinding] : [])], {
     isQuiet: (minute) => minute < 60,
   });
   expect(said).toEqual(["3 +AppDown shop/web", "60 +AppDegraded shop/db"]);
@@ -131,8 +131,8 @@ test("a new leader continues from the stored state", () => {
     `${-365 * 24 * 60 + 3} -AppDown shop/web`,
   ]);
   // An alert does not wait to send its resolution to a target that was removed.
-  const left = withTargets(state, ["others"]);
-  expect(observed(left, [], AlertSettings.parse({}), startMs).alerts).toEqual([]);
+  const stateWithoutTarget = withTargets(state, ["others"]);
+  expect(observed(stateWithoutTarget, [], AlertSettings.parse({}), startMs).alerts).toEqual([]);
 });
 
 test("quiet hours can span midnight", () => {

@@ -10,12 +10,14 @@ export interface Message {
   readonly resolved: readonly Alert[];
 }
 
-/** A younger alert may be transient, so it is not added even to a message that is being sent anyway. */
+/**
+ * The minimum age at which an alert is added to a message that is being sent anyway. A younger alert may be transient.
+ */
 const minGroupAgeMs = 30_000;
 
 const isMoreSevere = (one: Severity, other: Severity) => severities.indexOf(one) < severities.indexOf(other);
 
-/** A time in the future was recorded before the clock was set back, and is treated as long ago. */
+/** The time since `fromMs`. A future `fromMs` was recorded before the clock was set back, and counts as long ago. */
 const elapsedMs = (fromMs: number, nowMs: number) => (fromMs > nowMs ? Number.POSITIVE_INFINITY : nowMs - fromMs);
 
 export const keyOf = ({ id, about }: Finding) => (about === undefined ? id : `${id} ${about}`);
@@ -35,10 +37,10 @@ export function observed(
   settings: AlertSettings,
   nowMs: number,
 ): AlertState {
-  const found = new Map(findings.filter((one) => isWanted(one, settings)).map((one) => [keyOf(one), one]));
-  const present = state.alerts.flatMap((alert): Alert[] => {
-    const finding = found.get(alert.key);
-    found.delete(alert.key);
+  const unmatchedFindings = new Map(findings.filter((one) => isWanted(one, settings)).map((one) => [keyOf(one), one]));
+  const existingAlerts = state.alerts.flatMap((alert): Alert[] => {
+    const finding = unmatchedFindings.get(alert.key);
+    unmatchedFindings.delete(alert.key);
     if (finding !== undefined) {
       const { goneMs: _, ...rest } = alert;
       const { severity, finding: text, risk, command } = finding;
@@ -48,10 +50,10 @@ export function observed(
     if (Object.keys(alert.told).length === 0) return [];
     return [{ ...alert, goneMs: alert.goneMs ?? nowMs }];
   });
-  const fresh = [...found].map(([key, { severity, finding, risk, command }]): Alert => {
+  const newAlerts = [...unmatchedFindings].map(([key, { severity, finding, risk, command }]): Alert => {
     return { key, gravity: severity, finding, risk, command, sinceMs: nowMs, told: {} };
   });
-  return { ...state, alerts: [...present, ...fresh] };
+  return { ...state, alerts: [...existingAlerts, ...newAlerts] };
 }
 
 /** The message that is due for the target now, or undefined. */
@@ -64,16 +66,18 @@ export function messageFor(
   if (elapsedMs(lastMs[target] ?? 0, now.ms) < settings.minInterval) return undefined;
   const eligible = alerts.filter(({ gravity }) => !now.isQuiet || gravity === "high");
   const isNew = ({ told, gravity, goneMs }: Alert) => {
-    const before = told[target];
-    return goneMs === undefined && (before === undefined || isMoreSevere(gravity, before.gravity));
+    const lastSent = told[target];
+    return goneMs === undefined && (lastSent === undefined || isMoreSevere(gravity, lastSent.gravity));
   };
   const firing = eligible.filter((alert) => isNew(alert) && elapsedMs(alert.sinceMs, now.ms) >= settings.for);
   const resolved = eligible.filter(
     ({ told, goneMs }) => told[target] && goneMs !== undefined && elapsedMs(goneMs, now.ms) >= settings.for,
   );
   const reminders = eligible.filter(({ told, goneMs, gravity }) => {
-    const before = told[target];
-    return before && goneMs === undefined && gravity === "high" && elapsedMs(before.atMs, now.ms) >= settings.repeat;
+    const lastSent = told[target];
+    return (
+      lastSent && goneMs === undefined && gravity === "high" && elapsedMs(lastSent.atMs, now.ms) >= settings.repeat
+    );
   });
   if (firing.length + resolved.length + reminders.length === 0) return undefined;
   // Include pending alerts early, because one fault often causes several alerts within a minute or two.
@@ -110,12 +114,12 @@ export function delivered(state: AlertState, target: string, message: Message, n
 
 /** Drops the state of targets that are no longer configured. */
 export function withTargets(state: AlertState, targets: readonly string[]): AlertState {
-  const only = <T>(of: Readonly<Record<string, T>>) =>
-    Object.fromEntries(Object.entries(of).filter(([target]) => targets.includes(target)));
+  const configuredOnly = <T>(byTarget: Readonly<Record<string, T>>) =>
+    Object.fromEntries(Object.entries(byTarget).filter(([target]) => targets.includes(target)));
   return {
     ...state,
-    lastMs: only(state.lastMs),
-    alerts: state.alerts.map((one) => ({ ...one, told: only(one.told) })),
+    lastMs: configuredOnly(state.lastMs),
+    alerts: state.alerts.map((one) => ({ ...one, told: configuredOnly(one.told) })),
   };
 }
 

@@ -5,6 +5,7 @@ import { AlertState } from "./state.ts";
 /** Set on the Secret to request a test message. Its value is echoed in the report. */
 export const testAlertAnnotation = "wherry.io/alerts-trial";
 
+/** The result of a test message. `asked` is the value of the annotation that requested it. */
 export const TestAlert = z.object({
   asked: z.string(),
   results: z.array(z.object({ to: z.string(), problem: z.string().optional() })),

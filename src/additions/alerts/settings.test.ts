@@ -29,7 +29,7 @@ quiet: 22:00-07:00
   expect(read("").to).toEqual([]);
 });
 
-const invalid: readonly (readonly [text: string, says: string])[] = [
+const invalidFiles: readonly (readonly [text: string, says: string])[] = [
   ["to:\n  - ntfy: https://secret.example\n", "to[0].ntfy: must end with the topic, as in https://ntfy.sh/TOPIC"],
   ["to:\n  - {mail: secret, from: a@example.com, server: smtp://mail}", "to[0].mail[0]: must be an email address"],
   ["to:\n  - {mail: a@example.com, from: a@example.com, server: secret}", "to[0].server: must be smtp://HOST:587"],
@@ -42,7 +42,7 @@ const invalid: readonly (readonly [text: string, says: string])[] = [
 ];
 
 test("an error names the invalid key, but not its value", () => {
-  for (const [text, message] of invalid) {
+  for (const [text, message] of invalidFiles) {
     expect(() => read(text)).toThrow(message);
     expect(() => read(text)).not.toThrow("secret");
   }

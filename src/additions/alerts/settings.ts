@@ -75,15 +75,15 @@ const describeIssue = (issue: z.core.$ZodIssue) =>
     ? `unknown key${issue.keys.length === 1 ? "" : "s"} ${issue.keys.join(", ")}`
     : issue.message;
 
-const shapes = { ntfy: Ntfy, webhook: Webhook, mail: Mail };
+const targetSchemas = { ntfy: Ntfy, webhook: Webhook, mail: Mail };
 /** Selects the schema by the key ntfy, webhook or mail, so that errors refer only to that type of target. */
-const TargetOf = z.record(z.string(), z.unknown()).transform((value, context): Target => {
+const TargetSchema = z.record(z.string(), z.unknown()).transform((value, context): Target => {
   const kind = (["ntfy", "webhook", "mail"] as const).find((name) => name in value);
   if (kind === undefined) {
     context.addIssue("must have one of the keys ntfy, webhook or mail");
     return z.NEVER;
   }
-  const parsed = shapes[kind].safeParse(value);
+  const parsed = targetSchemas[kind].safeParse(value);
   if (parsed.success) return parsed.data;
   for (const issue of parsed.error.issues)
     context.addIssue({ code: "custom", path: issue.path, message: describeIssue(issue) });
@@ -98,7 +98,7 @@ const severity = z.enum(["high", "medium", "low"], { error: "must be high, mediu
 const AlertsFile = z.strictObject({
   /** The cluster's name in messages. */
   name: z.string().min(1).max(60).default("Wherry"),
-  to: z.array(TargetOf).max(20).default([]),
+  to: z.array(TargetSchema).max(20).default([]),
   /** A URL that is called periodically, so that an external monitor notices when the cluster is down. */
   heartbeat: Heartbeat.optional(),
   minSeverity: severity.optional(),
@@ -146,9 +146,11 @@ export function readSettings(data: Readonly<Record<string, string>> | undefined)
   try {
     value = parse(text, { prettyErrors: false });
   } catch (error) {
-    const at = (error as { readonly pos?: readonly number[] }).pos?.[0];
-    const line = text.slice(0, at ?? 0).split("\n").length;
-    throw new InvalidSettingsError(`${settingsKey} is not valid YAML${at === undefined ? "" : ` (line ${line})`}`);
+    const errorOffset = (error as { readonly pos?: readonly number[] }).pos?.[0];
+    const line = text.slice(0, errorOffset ?? 0).split("\n").length;
+    throw new InvalidSettingsError(
+      `${settingsKey} is not valid YAML${errorOffset === undefined ? "" : ` (line ${line})`}`,
+    );
   }
   const parsed = AlertSettings.safeParse(value ?? {});
   if (parsed.success) return parsed.data;

@@ -48,7 +48,7 @@ export async function containerOf(
     ...(check === undefined ? {} : healthProbes(check, timingOf(service, spec.healthcheck), gatesStart)),
     ...fieldIfSet(
       "lifecycle",
-      spec.stop_signal === undefined ? undefined : { stopSignal: signalName(spec.stop_signal) },
+      spec.stop_signal === undefined ? undefined : { stopSignal: normalizedSignal(spec.stop_signal) },
     ),
     ...fieldIfSet("volumeMounts", mounts),
     ...fieldIfSet("securityContext", securityOf(context, service, spec)),
@@ -57,7 +57,8 @@ export async function containerOf(
   };
 }
 
-const signalName = (signal: string) => (/^\d+$/.test(signal) ? signal : signal.toUpperCase().replace(/^(SIG)?/, "SIG"));
+const normalizedSignal = (signal: string) =>
+  /^\d+$/.test(signal) ? signal : signal.toUpperCase().replace(/^(SIG)?/, "SIG");
 const isNumber = (text: string | undefined): text is string => text !== undefined && /^\d+$/.test(text);
 
 /**
@@ -65,8 +66,8 @@ const isNumber = (text: string | undefined): text is string => text !== undefine
  * pod has no other service.
  */
 export function settingsOf(service: string, spec: ServiceSpec, isAlone: boolean): ContainerSettings {
-  const { user = "", group_add: added = [], healthcheck } = spec;
-  const groups = added.filter((group) => !isAlone || !isNumber(group));
+  const { user = "", group_add: addedGroups = [], healthcheck } = spec;
+  const groups = addedGroups.filter((group) => !isAlone || !isNumber(group));
   const pidsLimit = spec.deploy?.resources?.limits?.pids ?? spec.pids_limit ?? 0;
   const usesImageCheck = healthcheck?.disable !== true && (healthcheck?.test ?? []).length === 0;
   return {
@@ -84,7 +85,10 @@ export function settingsOf(service: string, spec: ServiceSpec, isAlone: boolean)
   };
 }
 
-/** Undefined if only the image can resolve the user. */
+/**
+ * Converts a numeric or root `user` to runAsUser and runAsGroup. Undefined for a name, which only the image can
+ * resolve.
+ */
 function numericUser(user: string): Fields | undefined {
   const [uid, gid] = user.split(":").map((part) => (part === "root" ? "0" : part));
   if (!isNumber(uid) || (gid !== undefined && !isNumber(gid))) return undefined;
@@ -93,10 +97,10 @@ function numericUser(user: string): Fields | undefined {
 
 function containerPorts({ ports = [] }: ServiceSpec, hostPorts: readonly PortSpec[]): Fields[] {
   const keyOf = ({ target, protocol }: PortSpec) => `${target}/${protocol}`;
-  const plain = ports.filter((port) => !hostPorts.some((other) => keyOf(other) === keyOf(port)));
+  const portsWithoutHostPort = ports.filter((port) => !hostPorts.some((other) => keyOf(other) === keyOf(port)));
   const fieldsOf = ({ target, protocol }: PortSpec) => ({ containerPort: target, protocol: protocol.toUpperCase() });
   return [
-    ...new Map(plain.map((port) => [keyOf(port), fieldsOf(port)])).values(),
+    ...new Map(portsWithoutHostPort.map((port) => [keyOf(port), fieldsOf(port)])).values(),
     ...hostPorts.map((port) => ({
       ...fieldsOf(port),
       hostPort: port.published,
@@ -105,14 +109,14 @@ function containerPorts({ ports = [] }: ServiceSpec, hostPorts: readonly PortSpe
   ];
 }
 
-/** A built image gets the name that Compose would give it. */
+/** The service's image. An image that is built gets the name that Compose would give it. */
 export function imageOf({ project }: Pick<Context, "project">, service: string, { image, build }: ServiceSpec): string {
   if (image !== undefined) return image;
   if (build === undefined) throw new ComposeError(`services.${service} has neither image nor build`);
   return `${project.name}-${service}`.toLowerCase();
 }
 
-/** Always explicit, because Kubernetes would pull `:latest` at every start. */
+/** The image pull policy. It is always set, because by default Kubernetes would pull `:latest` at every start. */
 function pullPolicy({ note }: Context, service: string, { pull_policy: policy = "missing" }: ServiceSpec): string {
   if (policy === "never") return "Never";
   if (!/^(always|daily|weekly|every_.*)$/.test(policy)) return "IfNotPresent";
@@ -174,30 +178,30 @@ function timingOf(service: string, check: HealthCheck = {}) {
 function securityOf({ note, reject }: Context, service: string, spec: ServiceSpec): Fields | undefined {
   const { user = "", privileged, read_only: readOnly, cap_add: add, cap_drop: drop, security_opt: options = [] } = spec;
   const capabilities = { ...fieldIfSet("add", add?.map(capability)), ...fieldIfSet("drop", drop?.map(capability)) };
-  const found: Record<string, unknown> = {
+  const securityContext: Record<string, unknown> = {
     ...numericUser(user),
     ...(privileged === true ? { privileged } : {}),
     ...(readOnly === true ? { readOnlyRootFilesystem: true } : {}),
     ...(Object.keys(capabilities).length > 0 ? { capabilities } : {}),
   };
-  const label: Record<string, string> = {};
+  const seLinuxOptions: Record<string, string> = {};
   for (const option of options) {
     const [, key = "", value = "true"] = /^([^:=]*)(?:[:=](.*))?$/s.exec(option) ?? [];
     const [, part, text = ""] = /^(user|role|type|level):(.+)$/.exec(value) ?? [];
     const where = `services.${service}.security_opt: ${option}`;
     if (key === "no-new-privileges") {
-      if (value !== "false" && privileged !== true) found.allowPrivilegeEscalation = false;
-    } else if (key === "seccomp" && value === "unconfined") found.seccompProfile = { type: "Unconfined" };
-    else if (key === "apparmor" && value === "unconfined") found.appArmorProfile = { type: "Unconfined" };
+      if (value !== "false" && privileged !== true) securityContext.allowPrivilegeEscalation = false;
+    } else if (key === "seccomp" && value === "unconfined") securityContext.seccompProfile = { type: "Unconfined" };
+    else if (key === "apparmor" && value === "unconfined") securityContext.appArmorProfile = { type: "Unconfined" };
     else if (key === "apparmor") {
-      if (value !== "docker-default") found.appArmorProfile = { type: "Localhost", localhostProfile: value };
-    } else if (key === "label" && part !== undefined) label[part] = text;
+      if (value !== "docker-default") securityContext.appArmorProfile = { type: "Localhost", localhostProfile: value };
+    } else if (key === "label" && part !== undefined) seLinuxOptions[part] = text;
     else if (key !== "seccomp") note(`${where} is not supported and is ignored: Docker's default applies`);
     else if (value !== "builtin")
       reject(`${where} is not supported, and the default profile may allow more. Remove it to use the default profile`);
   }
-  if (Object.keys(label).length > 0) found.seLinuxOptions = label;
-  return Object.keys(found).length > 0 ? found : undefined;
+  if (Object.keys(seLinuxOptions).length > 0) securityContext.seLinuxOptions = seLinuxOptions;
+  return Object.keys(securityContext).length > 0 ? securityContext : undefined;
 }
 
 const capability = (name: string) => name.toUpperCase().replace(/^CAP_/, "");

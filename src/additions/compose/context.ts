@@ -44,16 +44,16 @@ export interface Context {
   /** The Compose name that each claim, Secret and ConfigMap was named after, by "KIND/NAME". It detects collisions. */
   readonly origins: Map<string, string>;
   readonly note: (text: string) => void;
-  /** For a difference from Compose that nearly every project has. */
+  /** Adds a note about a difference from Compose that nearly every project has. */
   readonly generalNote: (text: string) => void;
   /** Reports a difference that would lose data or remove a protection, so the project must not be applied. */
   readonly reject: (text: string) => void;
 }
 
 export const projectLabel = composeProjectLabel;
-/** On a workload: the service's dependencies, such as {"db":"service_healthy"}. */
+/** A workload annotation with the service's dependencies, such as {"db":"service_healthy"}. */
 export const dependsOnAnnotation = "compose.wherry.io/depends-on";
-/** On pods, so that they are re-created when the files copied for them change. */
+/** A pod annotation with a digest of the pod's files, so that the pod is re-created when they change. */
 export const filesAnnotation = "compose.wherry.io/files";
 export { environmentLabel } from "../wherry_api/deploy/compose_label.ts";
 

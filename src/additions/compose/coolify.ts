@@ -28,11 +28,11 @@ export function generatorOf(variable: string): Generator | undefined {
   return encoding === undefined ? undefined : { type: "secret", encoding, length: Number(length) };
 }
 
-const domainName = /^SERVICE_(FQDN|URL)_([\w-]+?)(?:_([1-9]\d{1,4}))?$/;
+const domainVariable = /^SERVICE_(FQDN|URL)_([\w-]+?)(?:_([1-9]\d{1,4}))?$/;
 const namesIn = (text: string) => text.match(/\bSERVICE_\w+/g) ?? [];
 
 /** Maps SERVICE_FQDN_APP, SERVICE_URL_APP and SERVICE_URL_APP_3000 to one ID. Other names are returned unchanged. */
-export const domainId = (variable: string) => variable.replace(domainName, "domain $2");
+export const domainId = (variable: string) => variable.replace(domainVariable, "domain $2");
 
 /** Whether the text has a generated secret, or an entry of `environment` that is only a domain variable. */
 export function isCoolifyTemplate(text: string): boolean {
@@ -44,7 +44,7 @@ export function isCoolifyTemplate(text: string): boolean {
 
 /** The route that an entry of a service's `environment` declares. `value` is null if the entry is only a name. */
 export function declaredDomain(service: string, variable: string, value: string | null, isCoolify: boolean) {
-  const [, form, id = "", port] = domainName.exec(variable) ?? [];
+  const [, form, id = "", port] = domainVariable.exec(variable) ?? [];
   if (form === undefined || (value !== null && !value.startsWith("/"))) return undefined;
   const letters = (text: string) => text.toUpperCase().replaceAll(/[^A-Z0-9]/g, "");
   // Other projects pass on variables such as SERVICE_URL_PAYMENTS, which must not publish the service.
@@ -60,16 +60,19 @@ export interface Domain {
   readonly isPlain: boolean;
 }
 
-/** The domain of `variable`, from its own value or from another form. A value is a list of hostnames or URLs. */
+/**
+ * The domain that `variable` refers to. If it is unset, a related variable is used, such as SERVICE_FQDN_APP for
+ * SERVICE_URL_APP. A value is a comma-separated list of hostnames or URLs.
+ */
 export function domainOf(variable: string, values: Values): Domain | undefined {
-  const [, , id, port] = domainName.exec(variable) ?? [];
+  const [, , id, port] = domainVariable.exec(variable) ?? [];
   if (id === undefined) return undefined;
-  const forms = [port === undefined ? id : `${id}_${port}`, id].flatMap((rest) => [
+  const relatedNames = [port === undefined ? id : `${id}_${port}`, id].flatMap((rest) => [
     `SERVICE_URL_${rest}`,
     `SERVICE_FQDN_${rest}`,
   ]);
   const others = Object.keys(values).filter((name) => domainId(name) === domainId(variable));
-  const value = [variable, ...forms, ...others.sort()].map((name) => values[name]?.trim()).find(Boolean);
+  const value = [variable, ...relatedNames, ...others.sort()].map((name) => values[name]?.trim()).find(Boolean);
   if (value === undefined) return undefined;
   const urls = value
     .split(/\s*,\s*/)
@@ -78,12 +81,13 @@ export function domainOf(variable: string, values: Values): Domain | undefined {
   return {
     hosts: urls.map(([, , name = ""]) => name.toLowerCase()),
     path: path.replace(/\/+$/, ""),
-    // These names usually have a private address, for which no certificate is issued.
+    // Without a scheme, these domains use plain HTTP, because they usually resolve to a private address and cannot get
+    // a certificate.
     isPlain: scheme === undefined ? /(^|\.)(sslip\.io|nip\.io|localhost)$/.test(host) : scheme.toLowerCase() === "http",
   };
 }
 
-/** Values for the domain variables in `text` that have none, if another form of the same domain has one. */
+/** Fills in unset domain variables from related ones, such as SERVICE_URL_APP from SERVICE_FQDN_APP. */
 export function derivedDomains(text: string, values: Values): Record<string, string> {
   const missing = [...new Set(namesIn(text))].filter((name) => !values[name]);
   return Object.fromEntries(
@@ -113,12 +117,12 @@ export function withCoolifyExtensions<T extends Template>(project: T): T {
   );
   if (project.isCoolify !== true && !declaresDomain) return project;
   const volumesOf = ({ volumes }: Tree) => (Array.isArray(volumes) ? volumes : []).filter(isRecord);
-  const implicit = entries
+  const implicitVolumes = entries
     .flatMap(([, service]) => volumesOf(service))
     .flatMap(({ type, source }) => (type === "volume" && typeof source === "string" ? [[source, {}] as const] : []));
   return {
     ...project,
     services: Object.fromEntries(entries.map(([name, { exclude_from_hc: _, ...service }]) => [name, service])),
-    volumes: { ...Object.fromEntries(implicit), ...project.volumes },
+    volumes: { ...Object.fromEntries(implicitVolumes), ...project.volumes },
   };
 }

@@ -1,4 +1,4 @@
-/** Notes a reference to Docker's DNS server in a file or a setting. */
+/** Warns if a file or a setting refers to Docker's DNS server, which pods do not have. */
 import type { Context } from "./context.ts";
 
 export function noteDockerDns({ note }: Context, where: string, content: string | Uint8Array): void {

@@ -12,22 +12,25 @@ export interface EnvFileOptions {
 }
 
 const blank = "[^\\S\\n]*";
-const skipped = /(?:\s|#[^\n]*)*/y;
-const head = new RegExp(`(?:export[^\\S\\n]+)?([\\p{L}\\p{N}_.\\[\\]-]+)${blank}(?:([=:])${blank}|\\n|$)`, "uy");
-const quoted = /'((?:[^'\\]|\\[\s\S])*)'|"((?:[^"\\]|\\[\s\S])*)"/y;
+const spaceAndComments = /(?:\s|#[^\n]*)*/y;
+const nameAndSeparator = new RegExp(
+  `(?:export[^\\S\\n]+)?([\\p{L}\\p{N}_.\\[\\]-]+)${blank}(?:([=:])${blank}|\\n|$)`,
+  "uy",
+);
+const quotedValue = /'((?:[^'\\]|\\[\s\S])*)'|"((?:[^"\\]|\\[\s\S])*)"/y;
 const restOfLine = /[^\n]*/y;
 
 /**
- * Quoted values may span lines. Variables are substituted except in single quotes, and `outer` takes precedence over
- * the file's own. A name without a value is taken from `outer`.
+ * Parses an env file. Quoted values may span lines. Variables are substituted except in single quotes, and those in
+ * `outer` take precedence over the file's own. A name without a value gets its value from `outer`.
  */
 export function parseEnvFile(
-  written: string,
+  rawText: string,
   path: string,
   outer: Values,
   { earlier = {}, unset = () => undefined, used }: EnvFileOptions = {},
 ): Record<string, string> {
-  const text = normalized(written, path);
+  const text = normalized(rawText, path);
   const values = new Map<string, string>();
   let at = 0;
   const take = (pattern: RegExp) => {
@@ -44,35 +47,35 @@ export function parseEnvFile(
       const [value = ""] = take(restOfLine)?.[0].split(" #") ?? [];
       return substituted(value.trimEnd());
     }
-    const [, single, double] = take(quoted) ?? [];
+    const [, single, double] = take(quotedValue) ?? [];
     if (single !== undefined) return single.replace(/\\[\s\S]/g, (pair) => (pair === "\\'" ? "'" : pair));
     if (double !== undefined) return substituted(unescaped(double));
     throw new ComposeError(`${path}: the value of ${name} has no closing ${text[at]} (line ${line()})`);
   };
 
-  for (take(skipped); at < text.length; take(skipped)) {
-    const [, name, separator] = take(head) ?? [];
+  for (take(spaceAndComments); at < text.length; take(spaceAndComments)) {
+    const [, name, separator] = take(nameAndSeparator) ?? [];
     if (name === undefined)
       throw new ComposeError(
         `${path}: "${take(restOfLine)?.[0].trim()}" is not of the form NAME=VALUE (line ${line()})`,
       );
     const value = separator === undefined ? lookUp(outer, name) : takeValue(name);
-    if (value !== undefined) values.set(name, checked(value, name, path));
+    if (value !== undefined) values.set(name, requireUtf8(value, name, path));
   }
   return Object.fromEntries(values);
 }
 
 /** With `format: raw`, the value is everything after the equals sign, unchanged. */
-export function parseRawEnvFile(written: string, path: string, outer: Values): Record<string, string> {
+export function parseRawEnvFile(rawText: string, path: string, outer: Values): Record<string, string> {
   const values = new Map<string, string>();
-  for (const [index, raw] of normalized(written, path).split("\n").entries()) {
+  for (const [index, raw] of normalized(rawText, path).split("\n").entries()) {
     const line = raw.trimStart();
     if (line === "" || line.startsWith("#")) continue;
     const [, name, given] = /^([^=\s]+)(?:=(.*))?$/s.exec(line) ?? [];
     if (name === undefined)
       throw new ComposeError(`${path}: "${line}" is not of the form NAME=VALUE (line ${index + 1})`);
     const value = given ?? lookUp(outer, name);
-    if (value !== undefined) values.set(name, checked(value, name, path));
+    if (value !== undefined) values.set(name, requireUtf8(value, name, path));
   }
   return Object.fromEntries(values);
 }
@@ -83,19 +86,22 @@ function normalized(text: string, path: string): string {
   return text.replaceAll(/\r\n?/g, "\n").replace(/^\uFEFF/, "");
 }
 
-/** Decoding has replaced the bytes that are not UTF-8. That is harmless in a comment, but not in a password. */
-function checked(value: string, name: string, path: string): string {
+/**
+ * Rejects a value with invalid UTF-8, which decoding has replaced with U+FFFD. The replacement is harmless in a
+ * comment, but would corrupt a password.
+ */
+function requireUtf8(value: string, name: string, path: string): string {
   if (value.includes("\uFFFD")) throw new ComposeError(`${path}: the value of ${name} is not UTF-8: save it as UTF-8`);
   return value;
 }
 
-/** "$$" is how interpolation writes a dollar sign. */
+/** The escapes in double quotes. An escaped dollar sign becomes "$$", which interpolation turns back into "$". */
 const escapes: Readonly<Record<string, string>> = {
   ...{ a: "\x07", b: "\b", f: "\f", n: "\n", r: "\r", t: "\t", v: "\v" },
   ...{ '"': '"', "\\": "\\", $: "$$" },
 };
 
-/** An unknown escape, such as the \d of a regular expression, keeps its backslash. */
+/** Resolves backslash escapes. An unknown escape, such as the \d of a regular expression, keeps its backslash. */
 function unescaped(text: string): string {
   return text.replace(/\\(?:0([0-3][0-7]{2})|([\s\S]))/g, (raw, octal?: string, character?: string) =>
     octal === undefined ? (escapes[character ?? ""] ?? raw) : String.fromCharCode(Number.parseInt(octal, 8)),

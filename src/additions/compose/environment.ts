@@ -1,5 +1,5 @@
 /** A service's environment. Values from `.env`, `env_file` and the shell go into a Secret, not into the workload. */
-// The simulator replaces scrypt, which is possible only on the default export.
+// Use the default import, because the simulator can replace scrypt only on the default export.
 import crypto from "node:crypto";
 import { ComposeError } from "./compose_error.ts";
 import { type Context, environmentLabel, hiddenArgumentPrefix } from "./context.ts";
@@ -11,7 +11,10 @@ import type { ServiceSpec } from "./service_spec.ts";
 
 type Fields = Readonly<Record<string, unknown>>;
 
-/** Kubernetes expands $(NAME), and reads "$$" as "$". Compose's own variables are already substituted. */
+/**
+ * Escapes text so that Kubernetes does not expand $(NAME) or turn "$$" into "$". Compose's own variables are already
+ * substituted.
+ */
 export const literal = (text: string) => text.replaceAll(/\$(?=[$(])/g, () => "$$");
 
 export const hasCredential = ({ project }: Context, text: string) =>
@@ -30,7 +33,7 @@ export function slowDigest(input: string | Uint8Array, salt: string): Promise<st
 }
 
 export class Environment {
-  /** For `ServiceInfo.fromEnvFiles`. */
+  /** The variables that get their value from an `env_file`. See `ServiceInfo.fromEnvFiles`. */
   fromEnvFiles: readonly string[] | undefined;
   readonly #context: Context;
   readonly #service: string;
@@ -45,35 +48,41 @@ export class Environment {
 
   static async read(context: Context, files: ProjectFiles, service: string, spec: ServiceSpec): Promise<Environment> {
     const { project, note } = context;
-    const own = Object.entries(spec.environment ?? {}).map(
+    const inlineEntries = Object.entries(spec.environment ?? {}).map(
       ([name, value]) => [name, value ?? lookUp(project.environment, name)] as const,
     );
-    const outer = { ...Object.fromEntries(own.filter(([, value]) => value !== undefined)), ...project.environment };
+    const outer = {
+      ...Object.fromEntries(inlineEntries.filter(([, value]) => value !== undefined)),
+      ...project.environment,
+    };
     const unset = (variable: string) => note(`the variable ${variable} is not set, so an empty string is used`);
     const environment = new Environment(context, service);
     const uses = environment.#uses;
     uses.addAll(project.uses?.get(`services.${service}`));
     for (const { source } of spec.configs ?? []) uses.addAll(project.uses?.get(`configs.${source}`));
-    const passedOn = [
-      ...own.flatMap(([name]) => (typeof spec.environment?.[name] === "string" ? [] : name)),
+    const passedThroughNames = [
+      ...inlineEntries.flatMap(([name]) => (typeof spec.environment?.[name] === "string" ? [] : name)),
       ...(spec.configs ?? []).map(({ source }) => project.configs[source]?.environment),
       ...(spec.secrets ?? []).map(({ source }) => project.secrets[source]?.environment),
     ];
-    for (const name of passedOn)
+    for (const name of passedThroughNames)
       if (typeof name === "string") uses.add(name, lookUp(project.environment, name) ? "value" : "blank");
-    let earlier: Record<string, string> = {};
+    let envFileValues: Record<string, string> = {};
     for (const { path, required, format } of spec.env_file ?? []) {
       const text = await files.readText(path);
       if (text === undefined && required) throw new ComposeError(`env_file ${path} does not exist`);
       const parse = format === "raw" ? parseRawEnvFile : parseEnvFile;
-      earlier = { ...earlier, ...parse(text ?? "", path, outer, { earlier, unset, used: uses.add }) };
+      envFileValues = {
+        ...envFileValues,
+        ...parse(text ?? "", path, outer, { earlier: envFileValues, unset, used: uses.add }),
+      };
     }
     if (spec.env_file?.length)
-      environment.fromEnvFiles = Object.keys(earlier).filter(
-        (name) => earlier[name] !== "" && !Object.hasOwn(spec.environment ?? {}, name),
+      environment.fromEnvFiles = Object.keys(envFileValues).filter(
+        (name) => envFileValues[name] !== "" && !Object.hasOwn(spec.environment ?? {}, name),
       );
     // A name that has no value in `environment` or in the shell is unset, even if an env_file has it.
-    for (const [name, value] of Object.entries({ ...earlier, ...Object.fromEntries(own) })) {
+    for (const [name, value] of Object.entries({ ...envFileValues, ...Object.fromEntries(inlineEntries) })) {
       if (value === undefined) continue;
       const isInFile = typeof spec.environment?.[name] === "string";
       const isSubstituted = project.substituted?.has(value) || project.substituted?.has(`${name}=${value}`);
@@ -87,7 +96,7 @@ export class Environment {
     return environment;
   }
 
-  /** For `ServiceInfo.variables`. */
+  /** Whether each variable that the service uses has a value. See `ServiceInfo.variables`. */
   get variables(): Record<string, boolean> {
     return Object.fromEntries(
       [...this.#uses]
@@ -96,7 +105,7 @@ export class Environment {
     );
   }
 
-  /** The values, which may refer to the ports of other services. */
+  /** All values as one text, which is searched for references to the ports of other services. */
   get text(): string {
     return [...this.#values.values()].map(({ value }) => value).join("\n");
   }
@@ -108,7 +117,10 @@ export class Environment {
     return name;
   }
 
-  /** An argument for the container's spec. One that contains a credential refers to the Secret. */
+  /**
+   * Converts an argument for the container's spec. If it contains a credential, it is replaced by a reference to a
+   * variable from the Secret.
+   */
   argument(word: string): string {
     return hasCredential(this.#context, word) ? `$(${this.hide(word)})` : literal(word);
   }

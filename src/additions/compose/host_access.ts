@@ -3,10 +3,13 @@ import type { ContainerSettings, DeviceRequest } from "../wherry_api/deploy/comp
 import { ComposeError } from "./compose_error.ts";
 import type { DeviceRequestSpec, ServiceSpec } from "./service_spec.ts";
 
-/** Never mounted. Its only purpose is that Pod Security denies the pod if the settings need access to the host. */
+/**
+ * A volume that is never mounted. It is added if the settings need access to the host, so that Pod Security can deny
+ * the pod.
+ */
 export const hostAccessVolume = { name: "raised-ulimits-or-devices", hostPath: { path: "/dev/null" } };
 
-/** "nvidia.com/gpu=all", as opposed to a path. */
+/** Whether the device is a CDI name, such as "nvidia.com/gpu=all", rather than a path. */
 export const isCdiDevice = (source: string) => /^[\w.-]+\/[\w.-]+=\S+$/.test(source);
 
 export function hostSettingsOf(service: string, spec: ServiceSpec): ContainerSettings {
@@ -39,6 +42,6 @@ function requestOf({
   capabilities,
   options,
 }: DeviceRequestSpec): DeviceRequest {
-  const which = ids === undefined ? { count: count === "all" ? -1 : count } : { ids };
-  return { driver, ...which, capabilities, options };
+  const selection = ids === undefined ? { count: count === "all" ? -1 : count } : { ids };
+  return { driver, ...selection, capabilities, options };
 }

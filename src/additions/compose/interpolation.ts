@@ -5,7 +5,10 @@ import { YamlNumber } from "./yaml_scalars.ts";
 export type Use = "value" | "default" | "blank";
 const byStrength: readonly Use[] = ["blank", "default", "value"];
 
-/** The weakest use of each variable. */
+/**
+ * Records how each variable was resolved. If it is used several times, "blank" wins over "default", and that over
+ * "value".
+ */
 export class Uses extends Map<string, Use> {
   readonly add = (name: string, use: Use): void => {
     if (byStrength.indexOf(use) <= byStrength.indexOf(this.get(name) ?? "value")) this.set(name, use);
@@ -28,11 +31,11 @@ export interface Variables {
   readonly rewritten?: (where: string, number: YamlNumber) => void;
 }
 
-/** `$constructor` is a variable like any other. */
+/** Reads only own properties, so that `$constructor` is a variable like any other. */
 export const lookUp = (values: Variables["values"], name: string) =>
   Object.hasOwn(values, name) ? values[name] : undefined;
 
-const name = /^[A-Za-z_][A-Za-z0-9_]*/;
+const namePattern = /^[A-Za-z_][A-Za-z0-9_]*/;
 
 /** Expands $NAME, ${NAME}, ${NAME:-default}, ${NAME:?message} and ${NAME:+other} (":" is optional). "$$" is "$". */
 export function interpolate(text: string, variables: Variables, where: string): string {
@@ -42,7 +45,7 @@ export function interpolate(text: string, variables: Variables, where: string): 
     if (dollar < 0) return out + text.slice(at);
     out += text.slice(at, dollar);
     const rest = text.slice(dollar + 1);
-    const plain = name.exec(rest)?.[0];
+    const plain = namePattern.exec(rest)?.[0];
     if (rest.startsWith("$")) {
       out += "$";
       at = dollar + 2;
@@ -52,7 +55,7 @@ export function interpolate(text: string, variables: Variables, where: string): 
     } else if (rest.startsWith("{")) {
       const end = closingBraceIndex(text, dollar + 2);
       if (end < 0) throw new ComposeError(`${where}: "${text}" has an unclosed "\${"`);
-      out += braced(text.slice(dollar + 2, end), variables, where);
+      out += expandBraced(text.slice(dollar + 2, end), variables, where);
       at = end + 1;
     } else {
       // A "$" that does not start a variable is literal, as in a password or at the end of a regular expression.
@@ -63,7 +66,10 @@ export function interpolate(text: string, variables: Variables, where: string): 
   return out;
 }
 
-/** The brace that ends an expression. A default may contain braces; if they are unbalanced, the last one ends it. */
+/**
+ * Finds the brace that closes an expression. A default may contain braces. If they are unbalanced, the last one is
+ * used.
+ */
 function closingBraceIndex(text: string, from: number): number {
   let depth = 1;
   for (let at = from; at < text.length; at++) {
@@ -81,8 +87,8 @@ function valueNamed(variable: string, { values, unset, used }: Variables): strin
   return value ?? "";
 }
 
-function braced(inner: string, variables: Variables, where: string): string {
-  const variable = name.exec(inner)?.[0];
+function expandBraced(inner: string, variables: Variables, where: string): string {
+  const variable = namePattern.exec(inner)?.[0];
   const [, colon, operator, operand = ""] =
     /^(:?)([-?+])([\s\S]*)$/.exec(inner.slice(variable?.length)) ?? ([undefined, "", "", ""] as const);
   if (variable === undefined || (inner.length > variable.length && operator === ""))

@@ -2,7 +2,7 @@ import { isRecord } from "../../lib/record.ts";
 import type { Tree } from "./short_syntax.ts";
 
 /** Lists that a later file replaces instead of extending. */
-const replaced = new Set(["command", "entrypoint", "test"]);
+const replacedLists = new Set(["command", "entrypoint", "test"]);
 
 /** The merge key of each list. Entries with the same key are merged, and other entries are appended. */
 const mergeKeys: Readonly<Record<string, (entry: Tree) => string>> = {
@@ -23,21 +23,21 @@ export interface Directive {
 /** Merges two Compose files. If they conflict, the later file wins. */
 export function merged(earlier: Tree, later: Tree, directives: readonly Directive[] = []): Tree {
   const out: Record<string, unknown> = { ...earlier };
-  const inner = (key: string) =>
+  const directivesUnder = (key: string) =>
     directives.filter(({ path }) => path[0] === key).map((one) => ({ ...one, path: one.path.slice(1) }));
   for (const [key, value] of Object.entries(later)) {
-    const below = inner(key);
-    const own = below.find(({ path }) => path.length === 0)?.kind;
-    if (own === "reset") delete out[key];
-    else out[key] = own === "override" ? value : mergedValue(key, out[key], value, below);
+    const nestedDirectives = directivesUnder(key);
+    const directiveKind = nestedDirectives.find(({ path }) => path.length === 0)?.kind;
+    if (directiveKind === "reset") delete out[key];
+    else out[key] = directiveKind === "override" ? value : mergedValue(key, out[key], value, nestedDirectives);
   }
   return out;
 }
 
-function mergedValue(key: string, earlier: unknown, later: unknown, below: readonly Directive[]): unknown {
+function mergedValue(key: string, earlier: unknown, later: unknown, nestedDirectives: readonly Directive[]): unknown {
   if (later === null || later === undefined) return earlier ?? later;
-  if (isRecord(earlier) && isRecord(later)) return merged(earlier, later, below);
-  if (!Array.isArray(earlier) || !Array.isArray(later) || replaced.has(key)) return later;
+  if (isRecord(earlier) && isRecord(later)) return merged(earlier, later, nestedDirectives);
+  if (!Array.isArray(earlier) || !Array.isArray(later) || replacedLists.has(key)) return later;
   const mergeKey = mergeKeys[key];
   const nameOf = (entry: unknown) =>
     mergeKey !== undefined && isRecord(entry) ? mergeKey(entry) : JSON.stringify(entry);

@@ -30,12 +30,12 @@ async function convert(text: string, host: Host = {}) {
   return { ...composed, workload, mounts: composed.services.flatMap(({ mounts }) => mounts) };
 }
 
-const db = (volumes: string, rest = "") => `{services: {db: {image: a, volumes: [${volumes}]}}, ${rest}}`;
+const dbFile = (volumes: string, rest = "") => `{services: {db: {image: a, volumes: [${volumes}]}}, ${rest}}`;
 const withPod = (spec: object) => ({ spec: { template: { spec } } });
 
-test("a volume has Docker's name, whatever its key and claim are", async () => {
+test("a volume is identified by its Docker name, regardless of its key and its claim's name", async () => {
   const volumes = "volumes: {a: {}, b: {name: shop_c}, c_d: {external: true}, e: {external: {name: old}}}";
-  const { mounts } = await convert(db("'a:/a/', 'b:/b:ro', 'c_d:/c', 'e:/e', /f/, /dev/x:/x", volumes));
+  const { mounts } = await convert(dbFile("'a:/a/', 'b:/b:ro', 'c_d:/c', 'e:/e', /f/, /dev/x:/x", volumes));
   expect(mounts).toMatchObject([
     { path: "/a", isWritable: true, identity: { name: "shop_a" }, backing: { type: "claim", name: "a" } },
     { isWritable: false, identity: { name: "shop_c" }, backing: { name: "shop-c" } },
@@ -46,7 +46,7 @@ test("a volume has Docker's name, whatever its key and claim are", async () => {
 });
 
 test("a path has the same identity on a node and in any checkout", async () => {
-  const file = db("./data/:/a, ../shared:/b, .:/c, /mnt/disk:/d");
+  const file = dbFile("./data/:/a, ../shared:/b, .:/c, /mnt/disk:/d");
   const [onNode, onLaptop] = [await convert(file, { node: "n1" }), await convert(file, { directory: "/home/me/x" })];
   for (const { mounts } of [onNode, onLaptop])
     expect(mounts.map(({ identity }) => identity)).toEqual(
@@ -56,9 +56,12 @@ test("a path has the same identity on a node and in any checkout", async () => {
   expect(onLaptop.mounts[0]?.backing).toEqual({ type: "claim", name: "db-a" });
 });
 
-test("copies and files that are left out are reported", async () => {
+test("reports which mounts are copied, and which leave out files that are too large", async () => {
   const large = { "/srv/shop/html": "directory", "/srv/shop/big": "file" } as const;
-  const { mounts } = await convert(db("./conf:/a, ./html:/b, ./big:/c"), { texts: { "/srv/shop/conf": "x" }, large });
+  const { mounts } = await convert(dbFile("./conf:/a, ./html:/b, ./big:/c"), {
+    texts: { "/srv/shop/conf": "x" },
+    large,
+  });
   expect(mounts.map(({ backing, omitsFiles, isWritable }) => [backing.type, omitsFiles, isWritable])).toEqual([
     ["copy", undefined, false],
     ["claim", true, true],
@@ -69,46 +72,49 @@ test("copies and files that are left out are reported", async () => {
 test("services that mount one directory share its claim", async () => {
   const shared = await convert("services: {a: {image: a, volumes: [./d:/x]}, b: {image: b, volumes: ['./d:/y:ro']}}");
   expect(shared.mounts.map(({ backing }) => backing)).toEqual(Array(2).fill({ type: "claim", name: "a-x" }));
-  const twice = await convert(db("./d:/x, ./d:/y"));
+  const twice = await convert(dbFile("./d:/x, ./d:/y"));
   expect(twice.mounts).toMatchObject([
     { identity: { type: "path" }, backing: { name: "db-x" } },
     { identity: { type: "anonymous" }, backing: { name: "db-y" } },
   ]);
 });
 
-const bound = (device: string, service = "") =>
+const bindOptionsFile = (device: string, service = "") =>
   `{services: {db: {image: a, scale: 2, volumes: ['d:/d'], ${service}}}, volumes: {d: {driver_opts: {o: bind, device: ${device}}}}}`;
 const server = { node: "n1", large: { "/srv/shop/disk": "directory" } } as const;
 const pinned = { nodeSelector: { "kubernetes.io/hostname": "n1" } };
 
 test("a volume with bind options needs its directory, stays on its node and has one writer", async () => {
-  const { workload } = await convert(bound("./disk"), server);
+  const { workload } = await convert(bindOptionsFile("./disk"), server);
   const volumes = [{ hostPath: { path: "/srv/shop/disk", type: "Directory" } }];
   expect(workload).toMatchObject({
     spec: { strategy: { type: "Recreate" }, template: { spec: { ...pinned, volumes } } },
   });
-  await expect(convert(bound("/mnt/gone"), server)).rejects.toThrow("/mnt/gone does not exist on n1");
-  await expect(convert(bound("./disk"))).rejects.toThrow("is relative");
+  await expect(convert(bindOptionsFile("/mnt/gone"), server)).rejects.toThrow("/mnt/gone does not exist on n1");
+  await expect(convert(bindOptionsFile("./disk"))).rejects.toThrow("is relative");
 });
 
-test("a running template with bind options is kept until it changes, and keeps its node", async () => {
+test("a running template with bind options is kept until the service changes, and stays on its node", async () => {
   const adjusted = async (text: string, host: Host, applied: string) => {
     const { workload, mounts } = await convert(text, host);
     return withRunningTemplate(workload, JSON.parse(applied), mounts);
   };
-  const file = bound("/srv/shop/disk");
+  const file = bindOptionsFile("/srv/shop/disk");
   const earlier = JSON.stringify((await convert(file)).workload).replace('"Directory"', '"DirectoryOrCreate"');
   expect(await adjusted(file, server, earlier)).toEqual(JSON.parse(earlier));
-  expect(await adjusted(bound("/srv/shop/disk", "tty: true"), server, earlier)).toMatchObject(
+  expect(await adjusted(bindOptionsFile("/srv/shop/disk", "tty: true"), server, earlier)).toMatchObject(
     withPod({ ...pinned, volumes: [{ hostPath: { type: "Directory" } }] }),
   );
-  const placed = bound("/srv/shop/disk", "deploy: {placement: {constraints: [node.hostname==n1]}}");
-  expect(await adjusted(placed, server, earlier)).toMatchObject(withPod(pinned));
+  const fileWithPlacement = bindOptionsFile(
+    "/srv/shop/disk",
+    "deploy: {placement: {constraints: [node.hostname==n1]}}",
+  );
+  expect(await adjusted(fileWithPlacement, server, earlier)).toMatchObject(withPod(pinned));
   const current = (await convert(file, server)).workload;
   expect(await adjusted(file, {}, JSON.stringify(current))).toEqual(current);
 });
 
-test("a service reports the variables of everything that defines it", async () => {
+test("a service reports the variables from anchors, extends, env files, secrets and configs", async () => {
   const text = `
 x-common: &common {environment: {A: $A, PASSED: null}}
 services:
@@ -130,10 +136,10 @@ configs: {c: {content: $C}}`;
   ]);
 });
 
-test("a guest of an inactive profile is declared, and can be enabled without changing its pod", async () => {
+test("a service of an inactive profile that shares a pod gives the same pod if it is enabled by name", async () => {
   const guest = (name: string, more = "") => `${name}: {image: b, network_mode: 'service:app', ${more}}`;
   const text = `services: {${guest("my_debug", "profiles: [x]")}, app: {image: a}, ${guest("log")}}`;
   expect((await convert(text)).declared).toEqual(["app", "log", "my-debug"]);
-  const kept = await convert(text, { change: (project) => withServices(project, ["my_debug"]) });
-  expect(kept.objects).toEqual((await convert(text, { profiles: ["x"] })).objects);
+  const withGuestEnabled = await convert(text, { change: (project) => withServices(project, ["my_debug"]) });
+  expect(withGuestEnabled.objects).toEqual((await convert(text, { profiles: ["x"] })).objects);
 });

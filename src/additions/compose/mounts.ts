@@ -1,9 +1,12 @@
 /** A service's mounts, in the form that the conversion reports and a deployment's record stores. */
 import * as z from "zod/mini";
 
-/** Data, as Docker identifies it. It does not depend on generated names, or on the host where a command runs. */
+/**
+ * Identifies a mount's data as Docker would. It does not depend on generated names, or on the host where a command
+ * runs.
+ */
 export const DataIdentity = z.union([
-  /** `name` is Docker's: PROJECT_KEY, unless the volume has a `name` or is external. */
+  /** A named volume. `name` is Docker's name for it: PROJECT_KEY, unless the volume has a `name` or is external. */
   z.object({ type: z.literal("volume"), name: z.string() }),
   /** A bind mount. `source` is "./data" for a path that the file gives relative to the project, or else absolute. */
   z.object({ type: z.literal("path"), source: z.string() }),
@@ -27,14 +30,14 @@ export const Backing = z.union([
 export type Backing = z.infer<typeof Backing>;
 
 export const Mount = z.object({
-  /** In the container, without a trailing slash. */
+  /** The mount path in the container, without a trailing slash. */
   path: z.string(),
   subPath: z.optional(z.string()),
   isWritable: z.boolean(),
   /** Undefined only in a record that was derived from running objects, if those do not reveal it. */
   identity: z.optional(DataIdentity),
   backing: Backing,
-  /** The source has files that the backing does not get, because they are too large to copy. */
+  /** True if the source directory or file is too large to copy, so its content is missing in the cluster. */
   omitsFiles: z.optional(z.boolean()),
 });
 export type Mount = z.infer<typeof Mount>;
@@ -45,7 +48,7 @@ export interface ServiceInfo {
   readonly name: string;
   /** The Deployment, DaemonSet or Job that runs it. */
   readonly workload: string;
-  /** Everything except tmpfs mounts, devices and system paths such as /etc/localtime. */
+  /** All mounts except tmpfs mounts, devices and system paths such as /etc/localtime. */
   readonly mounts: readonly Mount[];
   /**
    * The variables that its definition interpolates or passes on, and whether each one has a value that is not empty. A

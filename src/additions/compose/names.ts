@@ -2,15 +2,16 @@ import { ComposeError } from "./compose_error.ts";
 
 /** The closest valid Kubernetes object name: lower case, hyphens, at most 63 characters. */
 export function objectName(name: string): string {
-  const found = name
+  const converted = name
     .toLowerCase()
     .replaceAll(/[^a-z0-9-]+/g, "-")
     .replace(/^-+/, "")
     .replace(/^(?=\d)/, "s")
     .slice(0, 63)
     .replace(/-+$/, "");
-  if (found === "") throw new ComposeError(`"${name}" cannot be converted to a Kubernetes name: use letters or digits`);
-  return found;
+  if (converted === "")
+    throw new ComposeError(`"${name}" cannot be converted to a Kubernetes name: use letters or digits`);
+  return converted;
 }
 
 /** The object name of each service. Throws ComposeError if two services would get the same name. */

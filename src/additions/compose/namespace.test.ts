@@ -10,7 +10,7 @@ test.each([
   ["kube_system", "compose-kube-system"],
   ["wherry-system", "compose-wherry-system"],
   [`kube-${"a".repeat(70)}`, `compose-kube-${"a".repeat(50)}`],
-])("the project %s gets the namespace %s, also by the value of its label", (project, namespace) => {
+])("the project %s gets the namespace %s, whether its name or its label value is given", (project, namespace) => {
   expect(projectNamespace(project)).toBe(namespace);
   expect(projectNamespace(objectName(project))).toBe(namespace);
 });

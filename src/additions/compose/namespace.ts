@@ -2,7 +2,10 @@
 import { projectLabel } from "./context.ts";
 import { objectName } from "./names.ts";
 
-/** On a namespace that was created for a project: its exact name, because `my_app` and `my-app` share one label. */
+/**
+ * An annotation on a project's namespace with the exact project name. The label is ambiguous, because `my_app` and
+ * `my-app` have the same label value.
+ */
 export const projectNameAnnotation = "compose.wherry.io/project-name";
 
 const reserved = /^(default$|kube-|wherry-|wherry$)/;
@@ -16,15 +19,19 @@ export function normalisedProjectName(text: string): string {
 }
 
 /**
- * `shop` for shop, `my-app` for my_app, and `compose-default` for a name that the cluster reserves. The project's name
- * and the value of its label give the same result. Throws ComposeError if the name has no letter or digit.
+ * The project's namespace: `shop` for shop, `my-app` for my_app, and `compose-default` for default, which the cluster
+ * reserves. Passing the project's label value gives the same result as passing its name. Throws ComposeError if the
+ * name has no letter or digit.
  */
 export function projectNamespace(project: string): string {
   const name = objectName(project);
   return reserved.test(name) ? objectName(`compose-${name}`) : name;
 }
 
-/** The Namespace to create if it does not exist. Never apply it to an existing namespace, which it would claim. */
+/**
+ * The Namespace to create if it does not exist. Never apply it to an existing namespace, because that would mark the
+ * namespace as the project's.
+ */
 export function projectNamespaceObject(project: string) {
   return {
     apiVersion: "v1",

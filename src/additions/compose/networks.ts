@@ -6,11 +6,16 @@ import { ComposeError } from "./compose_error.ts";
 import type { ComposedObject, Context } from "./context.ts";
 import type { ServiceSpec } from "./service_spec.ts";
 
-/** On every pod whose networks are known. Pods without it are admitted, as Docker admits the host. */
+/**
+ * Labels every pod whose Compose networks are known. The policies allow traffic from pods without this label, just as
+ * Docker allows traffic from the host.
+ */
 const memberLabel = "compose.wherry.io/networks";
-/** The network belongs to a project in the pod's namespace. */
+/** The label prefix for a network that belongs to a project in the pod's namespace. */
 const ownPrefix = "network.compose.wherry.io/";
-/** The network is external or has an explicit name, so it is the same one in all namespaces. */
+/**
+ * The label prefix for a network that is external or has an explicit name, and is therefore shared by all namespaces.
+ */
 const sharedPrefix = "shared-network.compose.wherry.io/";
 
 interface Network {
@@ -38,21 +43,21 @@ function networksOf({ project, reject }: Context, service: string, spec: Service
   if (spec.network_mode === "none" || spec.network_mode === "host") return [];
   const keys = Object.keys(spec.networks ?? {});
   return (keys.length === 0 ? ["default"] : keys).map((key) => {
-    const described = project.networks[key] ?? (key === "default" ? {} : undefined);
-    if (described === undefined)
+    const definition = project.networks[key] ?? (key === "default" ? {} : undefined);
+    if (definition === undefined)
       throw new ComposeError(`services.${service}.networks: ${key} is not declared in the top-level networks`);
-    const { external, internal, driver_opts: options } = described;
-    const name = isRecord(external) ? (external.name ?? described.name) : described.name;
+    const { external, internal, driver_opts: options } = definition;
+    const name = isRecord(external) ? (external.name ?? definition.name) : definition.name;
     for (const [option, value] of Object.entries(isRecord(options) ? options : {}))
       if (Object.hasOwn(restrictions, option) && restrictions[option]?.(String(value)))
         reject(
           `networks.${key}.driver_opts: ${option} is not supported, so its restriction would not apply. Use separate or internal networks, or a host IP in ports, and remove the option`,
         );
     const isExternal = external !== undefined && external !== null && String(external) !== "false";
-    const given = typeof name === "string" ? name : isExternal ? key : undefined;
+    const explicitName = typeof name === "string" ? name : isExternal ? key : undefined;
     return {
-      name: labelName(given ?? `${project.name}_${key}`),
-      isShared: given !== undefined,
+      name: labelName(explicitName ?? `${project.name}_${key}`),
+      isShared: explicitName !== undefined,
       isInternal: isTrue(internal),
     };
   });
@@ -63,7 +68,7 @@ export function isIsolated(context: Context, service: string, spec: ServiceSpec)
   return spec.network_mode !== "host" && networksOf(context, service, spec).every(({ isInternal }) => isInternal);
 }
 
-/** For the cluster's DNS server, which resolves short names within these networks. */
+/** The service's networks, for the cluster's DNS server, which resolves short names within these networks. */
 export function networkNames(context: Context, service: string, spec: ServiceSpec): string[] {
   return networksOf(context, service, spec).map(({ name, isShared }) => (isShared ? `shared:${name}` : name));
 }
@@ -76,15 +81,18 @@ export function networkLabels(context: Context, service: string, spec: ServiceSp
 }
 
 function peersIn({ name, isShared }: Network) {
-  const having = (key: string) => ({ podSelector: { matchLabels: { [key]: "true" } } });
+  const podsWithLabel = (key: string) => ({ podSelector: { matchLabels: { [key]: "true" } } });
   const anywhere = { namespaceSelector: {} };
   return [
-    { ...having(ownPrefix + name), ...(isShared ? anywhere : {}) },
-    { ...having(sharedPrefix + name), ...anywhere },
+    { ...podsWithLabel(ownPrefix + name), ...(isShared ? anywhere : {}) },
+    { ...podsWithLabel(sharedPrefix + name), ...anywhere },
   ];
 }
 
-/** `selector` selects the service's pods. `published` are the container ports that any client may reach. */
+/**
+ * The service's NetworkPolicy. `selector` selects its pods, and any client may reach the container ports in
+ * `published`.
+ */
 export function policyOf(
   context: Context,
   service: string,
@@ -94,7 +102,7 @@ export function policyOf(
 ): ComposedObject[] {
   if (spec.network_mode === "host") return [];
   const peers = networksOf(context, service, spec).flatMap(peersIn);
-  const others = {
+  const podsWithoutNetworks = {
     namespaceSelector: {},
     podSelector: { matchExpressions: [{ key: memberLabel, operator: "DoesNotExist" }] },
   };
@@ -112,7 +120,10 @@ export function policyOf(
     context.note(
       `services.${service}.networks: an internal network blocks other hosts, but not DNS queries or connections to the service's own node`,
     );
-  const ingress = [{ from: [...peers, others] }, ...(published.length === 0 ? [] : [{ ports: published }])];
+  const ingress = [
+    { from: [...peers, podsWithoutNetworks] },
+    ...(published.length === 0 ? [] : [{ ports: published }]),
+  ];
   return [
     {
       apiVersion: "networking.k8s.io/v1",

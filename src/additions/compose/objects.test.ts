@@ -6,14 +6,14 @@ import { composedObjects } from "./objects.ts";
 import { readProject } from "./project.ts";
 import type { Tree } from "./short_syntax.ts";
 
-interface Given {
+interface ConvertOptions {
   readonly files?: Readonly<Record<string, string>>;
   readonly node?: string;
   readonly mode?: number;
 }
 
 /** Converts a Compose file in /app. `files` maps absolute paths to their content, and implies their directories. */
-async function composed(text: string, { files = {}, node, mode = 0o644 }: Given = {}) {
+async function convertFile(text: string, { files = {}, node, mode = 0o644 }: ConvertOptions = {}) {
   const reader = { readText: async (path: string) => files[path] };
   const project = await readProject([{ path: "/app/compose.yaml", text }], {
     environment: {},
@@ -21,15 +21,15 @@ async function composed(text: string, { files = {}, node, mode = 0o644 }: Given 
     files: reader,
   });
   const read = async (path: string) => {
-    const of = (name: string, content: string): LocalFile => ({
+    const localFile = (name: string, content: string): LocalFile => ({
       path: name,
       mode,
       bytes: new TextEncoder().encode(content),
     });
-    const one = files[path];
-    if (one !== undefined) return { kind: "file" as const, files: [of("", one)] };
+    const fileContent = files[path];
+    if (fileContent !== undefined) return { kind: "file" as const, files: [localFile("", fileContent)] };
     const inside = Object.entries(files).filter(([name]) => name.startsWith(`${path}/`));
-    const found = inside.map(([name, content]) => of(name.slice(path.length + 1), content));
+    const found = inside.map(([name, content]) => localFile(name.slice(path.length + 1), content));
     return found.length === 0 ? undefined : { kind: "directory" as const, files: found };
   };
   const { objects, notes, generalNotes } = await composedObjects(project, {
@@ -56,14 +56,14 @@ async function composed(text: string, { files = {}, node, mode = 0o644 }: Given 
   return { objects, notes, generalNotes, find, pod, container, settings };
 }
 
-const fails = (text: string) =>
-  composed(text).then(
+const errorOf = (text: string) =>
+  convertFile(text).then(
     () => "no error",
     (error: unknown) => String(error),
   );
 
 test("a service becomes a Deployment, a ClusterIP Service and a LoadBalancer Service", async () => {
-  const { find, container, pod } = await composed(`
+  const { find, container, pod } = await convertFile(`
 services:
   web:
     image: shop:1
@@ -128,7 +128,7 @@ describe("a service's ClusterIP Service", () => {
     return isRecord(spec) && Array.isArray(spec.ports) ? spec.ports.map(({ port }: { port: number }) => port) : spec;
   };
   test("lists the ports that are declared, or mentioned in other services' settings and mounted files", async () => {
-    const { find } = await composed(
+    const { find } = await convertFile(
       `
 services:
   proxy: {image: nginx, volumes: ["./nginx.conf:/etc/nginx/nginx.conf:ro"]}
@@ -141,12 +141,12 @@ services:
     expect(ports(find("Service", "queue"))).toEqual([5672, 15672]);
   });
   test("forwards all ports even if no port is known", async () => {
-    const { find } = await composed("services: {app: {image: 'app:16'}}");
+    const { find } = await convertFile("services: {app: {image: 'app:16'}}");
     expect(find("Service", "app").spec).toEqual({ selector: expect.anything() });
     expect(find("Service", "app").metadata.annotations).toMatchObject({ "wherry.io/all-ports": "true" });
   });
   test("is also created for each alias", async () => {
-    const { find } = await composed(`
+    const { find } = await convertFile(`
 services:
   web: {image: a, links: ["db:database"]}
   db: {image: b, container_name: shop_db, networks: {back: {aliases: [store]}}}
@@ -170,8 +170,8 @@ secrets: {password: {file: ./password.txt}}
   const files = { "/app/conf/a/b.conf": "x", "/app/init.sql": "select 1", "/app/password.txt": "swordfish" };
   const sources = (pod: Tree) => (pod.volumes as Tree[]).map(({ name: _, ...source }) => source);
 
-  test("become claims and copied files if the host is not a node", async () => {
-    const { pod, find, container } = await composed(text, { files });
+  test("volumes become claims and copied files if the host is not a node", async () => {
+    const { pod, find, container } = await convertFile(text, { files });
     expect(sources(pod("db"))).toEqual([
       { persistentVolumeClaim: { claimName: "data" } },
       {
@@ -200,20 +200,20 @@ secrets: {password: {file: ./password.txt}}
       readOnly: true,
     });
   });
-  test("mount existing directories in place if the host is a node", async () => {
-    const { pod } = await composed(text, { files, node: "n1" });
+  test("existing directories are mounted in place if the host is a node", async () => {
+    const { pod } = await convertFile(text, { files, node: "n1" });
     expect(sources(pod("db"))[4]).toEqual({ hostPath: { path: "/app/state", type: "DirectoryOrCreate" } });
     expect(pod("db").nodeSelector).toEqual({ "kubernetes.io/hostname": "n1" });
   });
-  test("change the pod template if a copied file changes", async () => {
-    const one = await composed(text, { files });
-    const other = await composed(text, { files: { ...files, "/app/init.sql": "select 2" } });
+  test("the pod template changes if a copied file changes", async () => {
+    const one = await convertFile(text, { files });
+    const other = await convertFile(text, { files: { ...files, "/app/init.sql": "select 2" } });
     expect(one.find("Deployment", "db").spec).not.toEqual(other.find("Deployment", "db").spec);
   });
 });
 
 test("a one-off service becomes a Job, and workloads are in dependency order", async () => {
-  const { objects, find } = await composed(`
+  const { objects, find } = await convertFile(`
 services:
   web: {image: a, depends_on: {db: {condition: service_healthy}, migrate: {condition: service_completed_successfully}}}
   migrate: {image: b, depends_on: [db]}
@@ -229,7 +229,7 @@ services:
 });
 
 test("unsupported keys are reported with a reason, and keys outside the specification are rejected", async () => {
-  const { notes, generalNotes } = await composed(`
+  const { notes, generalNotes } = await convertFile(`
 services:
   my_web: {image: a, logging: {driver: syslog}, cpuset: '0', ports: ["127.0.0.1:80:80"], x-own: 1}
 `);
@@ -242,17 +242,17 @@ services:
     expect.stringContaining("services.my_web.restart is not set"),
     expect.stringContaining("files outside volumes are also lost"),
   ]);
-  expect(await fails("services: {web: {image: a, prots: []}}")).toContain(
+  expect(await errorOf("services: {web: {image: a, prots: []}}")).toContain(
     "services.web.prots: the Compose specification has no",
   );
-  expect(await fails("services: {web: {}}")).toContain("services.web has neither image nor build");
-  expect(await fails("services: {a: {image: a, depends_on: [b]}, b: {image: b, depends_on: [a]}}")).toContain(
+  expect(await errorOf("services: {web: {}}")).toContain("services.web has neither image nor build");
+  expect(await errorOf("services: {a: {image: a, depends_on: [b]}, b: {image: b, depends_on: [a]}}")).toContain(
     "services have a dependency cycle: a, b, a",
   );
 });
 
-test("a service keeps the names that Kubernetes does not allow, so no setting has to change", async () => {
-  const { container, find } = await composed(`
+test("names that Kubernetes does not allow become DNS aliases, so no setting has to change", async () => {
+  const { container, find } = await convertFile(`
 services:
   web: {image: a, command: [wait, "my_db:5432"]}
   my_db: {image: b, hostname: Warehouse, networks: {default: {aliases: [db.shop]}}}
@@ -275,7 +275,7 @@ services:
     labels: {auth: $PASSWORD}
 `;
   const convert = (word: string) =>
-    composed(text, { files: { "/app/.env": `PASSWORD=${word}`, "/app/db.env": "A=hidden" } });
+    convertFile(text, { files: { "/app/.env": `PASSWORD=${word}`, "/app/db.env": "A=hidden" } });
   const [one, other] = [await convert("swordfish"), await convert("marlin")];
   expect(JSON.stringify(one.find("Deployment", "db"))).not.toMatch(/swordfish|hidden/);
   expect(one.container("db").env).toContainEqual({ name: "PLAIN", value: "visible" });
@@ -301,13 +301,13 @@ test("a difference that would lose data or a protection is rejected", async () =
       "host_binding_ipv4",
     ],
   ] as const)
-    expect(await fails(`services: {a: {image: a, ${service}}}\n${rest}`)).toMatch(
+    expect(await errorOf(`services: {a: {image: a, ${service}}}\n${rest}`)).toMatch(
       new RegExp(`nothing was changed[^]*${key}`),
     );
 });
 
 test("a service without a network, or with only internal ones, cannot connect out", async () => {
-  const { find, objects } = await composed(`
+  const { find, objects } = await convertFile(`
 services:
   alone: {image: a, network_mode: none}
   db: {image: a, networks: [back], ports: ["5432:5432"]}
@@ -320,7 +320,7 @@ networks: {back: {internal: true}}
 });
 
 test("routing labels become an Ingress, unless that would leave out a restriction", async () => {
-  const { find, objects, notes } = await composed(`
+  const { find, objects, notes } = await convertFile(`
 services:
   page:
     image: a
@@ -349,7 +349,7 @@ services:
 });
 
 test("unsupported nested and top-level keys are reported too", async () => {
-  const { notes } = await composed(`
+  const { notes } = await convertFile(`
 volume: {}
 services:
   web:
@@ -376,7 +376,7 @@ networks: {back: {driver: bridge, ipam: {}}}
 });
 
 test("a container gets the values that Docker would give it, and no others", async () => {
-  const { container, pod, objects } = await composed(
+  const { container, pod, objects } = await convertFile(
     `
 name: shop
 services:
@@ -402,12 +402,14 @@ services:
 });
 
 test("a port that is listed for several addresses is published once", async () => {
-  const { find } = await composed(`services: {web: {image: a, ports: ["0.0.0.0:80:80", "[::]:80:80", "::1:81:81"]}}`);
+  const { find } = await convertFile(
+    `services: {web: {image: a, ports: ["0.0.0.0:80:80", "[::]:80:80", "::1:81:81"]}}`,
+  );
   expect(find("Service", "web-published").spec).toMatchObject({ ports: [{ port: 80 }] });
 });
 
 test("a health check that is infrequent, or uses the service's own name, does not block traffic", async () => {
-  const { container, find } = await composed(`
+  const { container, find } = await convertFile(`
 services:
   my_web: {image: a, healthcheck: {test: "curl http://my_web/", interval: 5m}}
   pg: {image: a, healthcheck: {test: [CMD, pg, ready], interval: 2s}}
@@ -421,13 +423,14 @@ services:
 });
 
 test("an invalid value is reported with its path", async () => {
-  const deploying = (replicas: string) => fails(`services: {web: {image: a, deploy: {replicas: ${replicas}}}}`);
-  expect(await deploying("")).toContain("services.web.deploy.replicas is empty: give it a value");
-  expect(await deploying("two")).toContain('services.web.deploy.replicas cannot be "two"');
+  const errorForReplicas = (replicas: string) =>
+    errorOf(`services: {web: {image: a, deploy: {replicas: ${replicas}}}}`);
+  expect(await errorForReplicas("")).toContain("services.web.deploy.replicas is empty: give it a value");
+  expect(await errorForReplicas("two")).toContain('services.web.deploy.replicas cannot be "two"');
 });
 
-test("ulimits and GPUs are passed on, and Pod Security sees a hostPath if they exceed a container's rights", async () => {
-  const { settings, pod } = await composed(`
+test("ulimits and GPUs are passed on, with a hostPath volume for Pod Security if they need host access", async () => {
+  const { settings, pod } = await convertFile(`
 services:
   web: {image: a, ulimits: {nofile: {soft: 20000, hard: 65536}, nproc: 9}}
   search: {image: a, ulimits: {memlock: -1}}
@@ -445,19 +448,19 @@ services:
   expect(settings("video")?.deviceRequests).toEqual([{ driver: "nvidia", count: 1, capabilities: ["gpu"] }]);
   expect(pod("web").volumes).toBeUndefined();
   for (const name of ["search", "model", "video"]) expect(pod(name).volumes).toMatchObject([{ hostPath: {} }]);
-  expect(await fails("services: {a: {image: a, ulimits: {nofile: {soft: 2, hard: 1}}}}")).toContain("above the hard");
-  expect(await fails("services: {a: {image: a, ulimits: {files: 1}}}")).toContain("services.a.ulimits.files");
+  expect(await errorOf("services: {a: {image: a, ulimits: {nofile: {soft: 2, hard: 1}}}}")).toContain("above the hard");
+  expect(await errorOf("services: {a: {image: a, ulimits: {files: 1}}}")).toContain("services.a.ulimits.files");
 });
 
-test("a privileged service keeps no-new-privileges, which its spec may not have", async () => {
-  const { container, settings } = await composed(
+test("a privileged service gets no-new-privileges from its settings annotation, not its pod spec", async () => {
+  const { container, settings } = await convertFile(
     "services: {a: {image: a, privileged: true, security_opt: ['no-new-privileges:true']}}",
   );
   expect([container("a").securityContext, settings("a")?.noNewPrivileges]).toEqual([{ privileged: true }, true]);
 });
 
 test("an external volume is never created, however the file marks it", async () => {
-  const { objects, pod } = await composed(`
+  const { objects, pod } = await convertFile(`
 services: {db: {image: a, volumes: ["one:/one", "two:/two"]}}
 volumes: {one: {external: {name: old_data}}, two: {external: "true"}}
 `);
@@ -470,7 +473,7 @@ volumes: {one: {external: {name: old_data}}, two: {external: "true"}}
 test("a private secret file keeps its owner on a server, and a note reports a copy that all users can read", async () => {
   const text = "services: {db: {image: a, secrets: [key]}}\nsecrets: {key: {file: key}}";
   const given = { files: { "/app/key": "oar" }, mode: 0o600 };
-  const onServer = await composed(text, { ...given, node: "n1" });
+  const onServer = await convertFile(text, { ...given, node: "n1" });
   expect(onServer.pod("db").volumes).toMatchObject([{ hostPath: { path: "/app/key" } }]);
-  expect((await composed(text, given)).notes.join()).toContain("key is owned by root and readable by all users");
+  expect((await convertFile(text, given)).notes.join()).toContain("key is owned by root and readable by all users");
 });

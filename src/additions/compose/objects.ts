@@ -36,11 +36,11 @@ export interface Composed {
  * protection that the file asks for. `isLenient` allows that, for callers that do not apply the objects.
  */
 export async function composedObjects(
-  given: Project,
+  originalProject: Project,
   effects: { readonly files: ProjectFiles; readonly directories: LocalDirectories },
   { isLenient = false }: { readonly isLenient?: boolean | undefined } = {},
 ): Promise<Composed> {
-  const project = withCoolifyExtensions(given);
+  const project = withCoolifyExtensions(originalProject);
   const generalNotes = new Set<string>();
   const notes = new Set([...project.notes, ...ignoredProjectKeyNotes(project)]);
   const note = (text: string) => void notes.add(text);
@@ -83,8 +83,8 @@ export async function composedObjects(
     objects: [...supporting.values(), ...network, ...workloads.map(([, , { object }]) => object)],
     services: workloads.flatMap(([, , { services }]) => services),
     declared: [...names.values(), ...Object.keys(project.inactive ?? {}).map(objectName)],
-    notes: grouped([...notes]),
-    generalNotes: grouped([...generalNotes]),
+    notes: mergeSimilarNotes([...notes]),
+    generalNotes: mergeSimilarNotes([...generalNotes]),
     builds: [...specs].flatMap(([service, spec]) =>
       spec.build === undefined ? [] : [{ image: imageOf(context, service, spec), build: spec.build }],
     ),
@@ -102,7 +102,7 @@ async function withLabelFiles(files: ProjectFiles, spec: ServiceSpec): Promise<S
 }
 
 /** Merges identical notes about several services into one note. */
-function grouped(notes: readonly string[]): string[] {
+function mergeSimilarNotes(notes: readonly string[]): string[] {
   const counts = new Map<string, { readonly first: string; count: number }>();
   for (const note of notes) {
     const rest = note.replace(/^services\.[^.]+\./, "");
@@ -122,18 +122,18 @@ function textIn(object: ComposedObject): string {
 
 /** The services that have a pod, in dependency order. Throws ComposeError for a dependency cycle. */
 function inDependencyOrder(specs: ReadonlyMap<string, ServiceSpec>): [string, ServiceSpec][] {
-  const done = new Map<string, ServiceSpec>();
+  const ordered = new Map<string, ServiceSpec>();
   const visit = (name: string, path: readonly string[]) => {
     const spec = specs.get(name);
-    if (spec === undefined || done.has(name)) return;
+    if (spec === undefined || ordered.has(name)) return;
     if (path.includes(name)) throw new ComposeError(`services have a dependency cycle: ${[...path, name].join(", ")}`);
     for (const other of Object.keys(spec.depends_on ?? {})) visit(other, [...path, name]);
-    done.set(name, spec);
+    ordered.set(name, spec);
   };
   for (const name of specs.keys()) visit(name, []);
-  // A pod is ordered by the last of its services.
-  const owners = [...done.keys()].map((service) => ownerOf(specs, service));
-  return [...done]
+  // A pod with several services takes the position of the service that comes last.
+  const owners = [...ordered.keys()].map((service) => ownerOf(specs, service));
+  return [...ordered]
     .filter(([service]) => owners.includes(service))
     .sort(([a], [b]) => owners.lastIndexOf(a) - owners.lastIndexOf(b));
 }

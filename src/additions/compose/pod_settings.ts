@@ -12,11 +12,11 @@ import { seconds } from "./units.ts";
 type Fields = Readonly<Record<string, unknown>>;
 type Members = readonly (readonly [string, ServiceSpec])[];
 
-/** Docker's default. */
+/** Docker's default stop grace period. */
 const graceSeconds = 10;
 const plainModes = ["", "host", "none", "bridge", "default"];
 
-/** `members` are the services in the pod, starting with `service`. */
+/** The pod-level fields and the /etc/hosts settings. `members` are the services in the pod, starting with `service`. */
 export function podSettings(
   context: Context,
   service: string,
@@ -24,9 +24,10 @@ export function podSettings(
 ): { readonly fields: Fields; readonly hosts: Omit<ComposeSettings, "containers"> } {
   const specs = members.map(([, spec]) => spec);
   const [spec = {}] = specs;
-  for (const [member, own] of members) checkNamespaces(context, member, own, spec);
+  for (const [member, memberSpec] of members) checkNamespaces(context, member, memberSpec, spec);
   const sysctls = Object.entries(Object.assign({}, ...specs.map((own) => own.sysctls)));
-  // These apply to all containers, so services that share a pod have their groups in the settings annotation.
+  // supplementalGroups applies to all containers, so if services share a pod, their groups go in the settings
+  // annotation instead.
   const groups = members.length > 1 ? [] : (spec.group_add ?? []).filter((group) => /^\d+$/.test(group)).map(Number);
   const security = {
     seccompProfile: { type: "RuntimeDefault" },
@@ -37,15 +38,17 @@ export function podSettings(
     ...fieldIfSet("supplementalGroups", [...new Set(groups)]),
   };
   const graces = members.map(([member, own]) => seconds(own.stop_grace_period, `services.${member}.stop_grace_period`));
-  const extra = Object.entries(spec.extra_hosts ?? {});
-  const nodeHosts = extra.flatMap(([name, ip]) => (ip === "host-gateway" && /^[\w.-]+$/.test(name) ? [name] : []));
-  const entries = extra.flatMap(([name, ip]) => {
+  const extraHosts = Object.entries(spec.extra_hosts ?? {});
+  const nodeHosts = extraHosts.flatMap(([name, ip]) => (ip === "host-gateway" && /^[\w.-]+$/.test(name) ? [name] : []));
+  const entries = extraHosts.flatMap(([name, ip]) => {
     if (nodeHosts.includes(name)) return [];
     if (ip !== null && /^[\d.]+$|^[\da-f.]*:[\da-f.:]+$/i.test(ip)) return [[name, ip] as const];
     throw new ComposeError(`services.${service}.extra_hosts: ${name} is "${ip}", which is not an IP address`);
   });
-  const others = entries.filter(([name]) => /^[\w.-]+$/.test(name) && /[A-Z_]/.test(name));
-  const aliases = entries.filter((one) => !others.includes(one)).map(([name, ip]) => ({ ip, hostnames: [name] }));
+  const invalidAliasEntries = entries.filter(([name]) => /^[\w.-]+$/.test(name) && /[A-Z_]/.test(name));
+  const aliases = entries
+    .filter((one) => !invalidAliasEntries.includes(one))
+    .map(([name, ip]) => ({ ip, hostnames: [name] }));
   const hasOwnDns = (spec.dns ?? []).length > 0;
   const serviceHosts = hasOwnDns
     ? [...context.specs].flatMap(([other, own]) => serviceNamesOf(context, other, own))
@@ -72,13 +75,16 @@ export function podSettings(
       "ownHosts",
       ownHostsOf(context, service, spec).filter((name) => !(name in (spec.extra_hosts ?? {}))),
     ),
-    ...fieldIfSet("otherHosts", others.length === 0 ? undefined : Object.fromEntries(others)),
+    ...fieldIfSet("otherHosts", invalidAliasEntries.length === 0 ? undefined : Object.fromEntries(invalidAliasEntries)),
     ...fieldIfSet("serviceHosts", serviceHosts),
   };
   return { fields, hosts };
 }
 
-/** In Docker, a single container's names resolve to its own address, and servers such as Kafka bind to them. */
+/**
+ * The names that /etc/hosts resolves to the pod itself. In Docker, the names of a single container resolve to its own
+ * address, and servers such as Kafka bind to them.
+ */
 function ownHostsOf(context: Context, service: string, spec: ServiceSpec): string[] {
   const { deploy, scale, network_mode: mode } = spec;
   if (mode === "host" || mode === "none" || deploy?.mode === "global" || (deploy?.replicas ?? scale ?? 1) > 1)
@@ -87,10 +93,10 @@ function ownHostsOf(context: Context, service: string, spec: ServiceSpec): strin
   return [...new Set(names.filter(isDnsAlias))];
 }
 
-/** `owner` is the service whose pod it is. */
+/** Reports Linux namespace settings that cannot be applied. `owner` is the service whose pod `service` runs in. */
 function checkNamespaces({ note, reject }: Context, service: string, spec: ServiceSpec, owner: ServiceSpec): void {
   const where = `services.${service}`;
-  const { network_mode: mode = "", userns_mode: users = "" } = spec;
+  const { network_mode: mode = "", userns_mode: userNamespaceMode = "" } = spec;
   const isGuest = spec !== owner;
   if (!isGuest && !plainModes.includes(mode))
     reject(
@@ -108,7 +114,7 @@ function checkNamespaces({ note, reject }: Context, service: string, spec: Servi
     note(
       `${where}.network_mode: other services and the DNS server are outside the pod's subnet, in the Service CIDR (default: 10.43.0.0/16). If a VPN routes or filters all traffic, exempt that range`,
     );
-  if (users !== "" && users !== "host")
+  if (userNamespaceMode !== "" && userNamespaceMode !== "host")
     reject(`${where}.userns_mode: user namespaces are not supported. Remove the key`);
   if (isGuest && spec.runtime !== undefined && spec.runtime !== owner.runtime)
     reject(`${where}.runtime: services that share a network need the same runtime`);
@@ -133,8 +139,8 @@ function hostnameOf({ note }: Context, service: string, { hostname, domainname }
   return valid.includes(".") ? { hostnameOverride: valid } : { hostname: valid };
 }
 
-function dnsConfigOf({ dns, dns_search: searches, dns_opt: given }: ServiceSpec): Fields {
-  const options = given?.map((option) => {
+function dnsConfigOf({ dns, dns_search: searches, dns_opt: dnsOptions }: ServiceSpec): Fields {
+  const options = dnsOptions?.map((option) => {
     const [name, value] = option.split(":");
     return { name, ...fieldIfSet("value", value) };
   });

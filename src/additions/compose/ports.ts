@@ -4,9 +4,9 @@ import { isIsolated } from "./networks.ts";
 import type { PortSpec, ServiceSpec } from "./service_spec.ts";
 
 export interface Ports {
-  /** Through a LoadBalancer Service. */
+  /** The ports that are published through a LoadBalancer Service. */
   readonly balanced: readonly PortSpec[];
-  /** Through host ports, on the pod's node only. */
+  /** The ports that are published as host ports, on the pod's node only. */
   readonly onHost: readonly PortSpec[];
 }
 
@@ -26,7 +26,7 @@ export function portsOf(context: Context, service: string, spec: ServiceSpec): P
     note("they are not published, as in Docker, because the service has no network that is not internal");
     return none;
   }
-  const wanted = ports.filter((port) => {
+  const publishable = ports.filter((port) => {
     const { published, target, host_ip: ip = "" } = port;
     const isIpv6 = hasHostIp(port) && ip.includes(":");
     if (published === undefined || published === 0)
@@ -36,7 +36,7 @@ export function portsOf(context: Context, service: string, spec: ServiceSpec): P
   });
   // A port that is listed for both IPv4 and IPv6 is published once.
   const keyOf = (port: PortSpec) => `${port.protocol} ${port.published} ${hasHostIp(port) ? port.host_ip : ""}`;
-  const unique = [...new Map(wanted.map((port) => [keyOf(port), port])).values()];
+  const unique = [...new Map(publishable.map((port) => [keyOf(port), port])).values()];
   const onHost = unique.filter((port) => port.mode === "host" || hasHostIp(port));
   const balanced = unique.filter((port) => !onHost.includes(port));
   if (balanced.length > 0)

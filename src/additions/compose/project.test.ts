@@ -17,7 +17,7 @@ async function project(
     { environment, profiles, files: { readText: async (path) => files[path.replace("/app/", "")] } },
   );
 }
-const fails = (files: Readonly<Record<string, string>>) =>
+const errorOf = (files: Readonly<Record<string, string>>) =>
   project(files).then(
     () => "no error",
     (error: unknown) => String(error),
@@ -29,19 +29,19 @@ describe("several files are merged by the specification's rules", () => {
     return (await project({ "compose.yaml": text(one), "compose.override.yaml": text(other) })).services.foo;
   };
   test("maps are merged by key, and lists are concatenated", async () => {
-    const found = await merged("labels: {a: '1', b: '2'}\ndns: [1.1.1.1]", "labels: [b=3]\ndns: 8.8.8.8");
-    expect(found).toMatchObject({ labels: { a: "1", b: "3" }, dns: ["1.1.1.1", "8.8.8.8"] });
+    const service = await merged("labels: {a: '1', b: '2'}\ndns: [1.1.1.1]", "labels: [b=3]\ndns: 8.8.8.8");
+    expect(service).toMatchObject({ labels: { a: "1", b: "3" }, dns: ["1.1.1.1", "8.8.8.8"] });
   });
   test("a later command replaces the earlier one, also in string form", async () => {
     expect(await merged("command: [echo, foo]", "command: echo 'b a r'")).toMatchObject({ command: ["echo", "b a r"] });
   });
   test("volumes are merged by target, and ports by the full mapping", async () => {
-    const found = await merged(
+    const service = await merged(
       "volumes: [foo:/work]\nports: ['80:80']",
       "volumes: [bar:/work]\nports: ['80:80', '81:80']",
     );
-    expect(found?.volumes).toEqual([{ type: "volume", source: "bar", target: "/work" }]);
-    expect(found?.ports).toEqual([
+    expect(service?.volumes).toEqual([{ type: "volume", source: "bar", target: "/work" }]);
+    expect(service?.ports).toEqual([
       { target: 80, published: 80 },
       { target: 80, published: 81 },
     ]);
@@ -69,7 +69,7 @@ test("variables come from the shell, then from .env; defaults may be nested", as
   expect((await project({ "compose.yaml": "services: {web: {image: $GONE}}" })).notes).toEqual([
     "the variable GONE is not set, so an empty string is used",
   ]);
-  expect(await fails({ "compose.yaml": "services: {web: {image: '${TAG:?set a tag}'}}" })).toContain(
+  expect(await errorOf({ "compose.yaml": "services: {web: {image: '${TAG:?set a tag}'}}" })).toContain(
     "services.web.image: the variable TAG is not set: set a tag",
   );
   const variables = { values: {}, unset: () => undefined };
@@ -92,8 +92,8 @@ test("a profile enables its services, and depending on a disabled service is an 
   const text = "services: {web: {image: a}, debug: {image: b, profiles: [tools]}}";
   expect(Object.keys((await project({ "compose.yaml": text })).services)).toEqual(["web"]);
   expect(Object.keys((await project({ "compose.yaml": text }, {}, ["tools"])).services)).toEqual(["web", "debug"]);
-  const needing = "services: {web: {image: a, depends_on: [debug]}, debug: {image: b, profiles: [tools]}}";
-  expect(await fails({ "compose.yaml": needing })).toContain("enabled only with --profile tools");
+  const withDependency = "services: {web: {image: a, depends_on: [debug]}, debug: {image: b, profiles: [tools]}}";
+  expect(await errorOf({ "compose.yaml": withDependency })).toContain("enabled only with --profile tools");
 });
 
 test("an env file supports quotes, comments, escaped newlines and literal dollar signs", () => {

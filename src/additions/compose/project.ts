@@ -63,7 +63,7 @@ export interface Project {
 }
 
 export const credentialName = /PASS|SECRET|TOKEN|KEY|AUTH|CREDENTIAL|_PWD?$|DSN|(DATABASE|DB|REDIS)_UR[LI]/i;
-const parts = ["services", "volumes", "configs", "secrets", "networks"] as const;
+const sectionNames = ["services", "volumes", "configs", "secrets", "networks"] as const;
 
 /** Reads and merges the files that were given with -f. Rejects with ComposeError. */
 export async function readProject(sources: readonly Source[], options: ProjectOptions): Promise<Project> {
@@ -82,43 +82,43 @@ export async function readProject(sources: readonly Source[], options: ProjectOp
       throw new ComposeError(`the environment file ${path} does not exist`);
     Object.assign(dotEnv, parseEnvFile(text ?? "", path, shell, { earlier: dotEnv, unset }));
   }
-  const given = { ...dotEnv, ...shell };
-  const nameInFile = await nameIn(sources, { values: given, unset });
-  const name = given.COMPOSE_PROJECT_NAME || nameInFile || directory.slice(directory.lastIndexOf("/") + 1);
+  const inputVariables = { ...dotEnv, ...shell };
+  const nameInFile = await nameIn(sources, { values: inputVariables, unset });
+  const name = inputVariables.COMPOSE_PROJECT_NAME || nameInFile || directory.slice(directory.lastIndexOf("/") + 1);
   const allText = sources.map(({ text }) => text).join("\n");
-  const domains = derivedDomains(allText, given);
-  const environment: Readonly<Record<string, string>> = { ...given, ...domains, COMPOSE_PROJECT_NAME: name };
-  const texts = new Set<string>();
+  const domains = derivedDomains(allText, inputVariables);
+  const environment: Readonly<Record<string, string>> = { ...inputVariables, ...domains, COMPOSE_PROJECT_NAME: name };
+  const substitutedTexts = new Set<string>();
   const credentials = new Set<string>();
   const substituted = (text: string, variables: readonly string[]) => {
-    texts.add(text);
+    substitutedTexts.add(text);
     for (const variable of variables) {
       const value = environment[variable] ?? "";
       if (credentialName.test(variable) && value.length >= 4) credentials.add(value);
     }
   };
-  const found: Findings = { uses: new Map(), relativePaths: new Set() };
-  const reader = new Reader(options.files, { values: environment, unset, rewritten, substituted }, found);
+  const references: References = { uses: new Map(), relativePaths: new Set() };
+  const reader = new Reader(options.files, { values: environment, unset, rewritten, substituted }, references);
   let combined: Tree = {};
   for (const source of sources) {
     const { tree, directives } = await reader.read(source, directory);
     combined = merged(combined, tree, directives);
   }
   const profiles = [...options.profiles, ...(environment.COMPOSE_PROFILES ?? "").split(",")];
-  const sections = Object.fromEntries(parts.map((part) => [part, section(combined, part)])) as Pick<
+  const sections = Object.fromEntries(sectionNames.map((part) => [part, section(combined, part)])) as Pick<
     Project,
-    (typeof parts)[number]
+    (typeof sectionNames)[number]
   >;
   // Earlier releases had no --env-file, and read COMPOSE_PROJECT_NAME only from the shell.
   const isNamedByDotEnv = !shell.COMPOSE_PROJECT_NAME && !options.envFiles?.length;
-  const services = active(sections.services, profiles);
+  const services = activeServices(sections.services, profiles);
   return {
     ...sections,
-    ...found,
+    ...references,
     name,
     formerName: isNamedByDotEnv && nameInFile !== name ? nameInFile || undefined : undefined,
     otherKeys: Object.keys(combined).filter(
-      (key) => !key.startsWith("x-") && ![...parts, "name", "version"].includes(key),
+      (key) => !key.startsWith("x-") && ![...sectionNames, "name", "version"].includes(key),
     ),
     directory,
     services,
@@ -126,7 +126,7 @@ export async function readProject(sources: readonly Source[], options: ProjectOp
     inactive: Object.fromEntries(Object.entries(sections.services).filter(([service]) => !(service in services))),
     isCoolify: isCoolifyTemplate(allText),
     environment,
-    substituted: texts,
+    substituted: substitutedTexts,
     credentials: [...credentials],
     notes: [...notes],
   };
@@ -148,10 +148,10 @@ function withoutUndefined(values: Readonly<Record<string, string | undefined>>):
 }
 
 function section(combined: Tree, part: string): Readonly<Record<string, Tree>> {
-  const found = combined[part] ?? {};
-  if (!isRecord(found)) throw new ComposeError(`${part} must be a map of names`);
+  const entries = combined[part] ?? {};
+  if (!isRecord(entries)) throw new ComposeError(`${part} must be a map of names`);
   return Object.fromEntries(
-    Object.entries(found).map(([name, entry]) => {
+    Object.entries(entries).map(([name, entry]) => {
       if (entry !== null && !isRecord(entry)) throw new ComposeError(`${part}.${name} must be a map`);
       return [name, entry ?? {}];
     }),
@@ -159,25 +159,28 @@ function section(combined: Tree, part: string): Readonly<Record<string, Tree>> {
 }
 
 /** The services that have no profile, or an enabled profile. */
-function active(services: Readonly<Record<string, Tree>>, profiles: readonly string[]): Readonly<Record<string, Tree>> {
-  const isActive = ({ profiles: own }: Tree) =>
-    !Array.isArray(own) ||
-    own.length === 0 ||
-    own.some((one) => profiles.includes(String(one)) || profiles.includes("*"));
-  const found = Object.fromEntries(Object.entries(services).filter(([, service]) => isActive(service)));
-  for (const [name, service] of Object.entries(found)) {
-    const needs = isRecord(service.depends_on) ? service.depends_on : {};
-    for (const [other, how] of Object.entries(needs)) {
-      if (found[other] !== undefined || (isRecord(how) && how.required === false)) continue;
-      const left = services[other]?.profiles;
+function activeServices(
+  services: Readonly<Record<string, Tree>>,
+  profiles: readonly string[],
+): Readonly<Record<string, Tree>> {
+  const isActive = ({ profiles: serviceProfiles }: Tree) =>
+    !Array.isArray(serviceProfiles) ||
+    serviceProfiles.length === 0 ||
+    serviceProfiles.some((one) => profiles.includes(String(one)) || profiles.includes("*"));
+  const enabled = Object.fromEntries(Object.entries(services).filter(([, service]) => isActive(service)));
+  for (const [name, service] of Object.entries(enabled)) {
+    const dependencies = isRecord(service.depends_on) ? service.depends_on : {};
+    for (const [other, dependency] of Object.entries(dependencies)) {
+      if (enabled[other] !== undefined || (isRecord(dependency) && dependency.required === false)) continue;
+      const requiredProfiles = services[other]?.profiles;
       throw new ComposeError(
-        left === undefined
+        requiredProfiles === undefined
           ? `services.${name}.depends_on: there is no service ${other}`
-          : `services.${name} depends on ${other}, which is enabled only with --profile ${[left].flat().join(" or ")}`,
+          : `services.${name} depends on ${other}, which is enabled only with --profile ${[requiredProfiles].flat().join(" or ")}`,
       );
     }
   }
-  return found;
+  return enabled;
 }
 
 const directoryOf = (path: string) => path.slice(0, Math.max(1, path.lastIndexOf("/")));
@@ -197,7 +200,7 @@ export function resolvePath(directory: string, path: string, home: string | unde
   return `/${out.join("/")}`;
 }
 
-/** The `device` of a volume with bind options may be relative. */
+/** Resolves the `device` of each volume with bind options, because it may be a relative path. */
 function withResolvedDevices(volumes: Tree, resolve: (path: string) => string): Tree {
   return Object.fromEntries(
     Object.entries(volumes).map(([name, entry]) => {
@@ -210,12 +213,12 @@ function withResolvedDevices(volumes: Tree, resolve: (path: string) => string): 
   );
 }
 
-interface Read {
+interface ReadResult {
   readonly tree: Tree;
   readonly directives: readonly Directive[];
 }
 
-interface Findings {
+interface References {
   readonly uses: Map<string, Uses>;
   readonly relativePaths: Set<string>;
 }
@@ -225,70 +228,72 @@ class Reader {
   readonly #files: ProjectFiles;
   readonly #variables: Variables;
   readonly #home: string | undefined;
-  readonly #open: string[];
-  readonly #found: Findings;
+  readonly #includeStack: string[];
+  readonly #references: References;
   /** The variables of each service and config, by its tree after interpolation. */
   readonly #usesOf = new Map<unknown, Uses>();
 
-  constructor(files: ProjectFiles, variables: Variables, found: Findings, open: string[] = []) {
-    this.#found = found;
-    this.#open = open;
+  constructor(files: ProjectFiles, variables: Variables, references: References, includeStack: string[] = []) {
+    this.#references = references;
+    this.#includeStack = includeStack;
     this.#files = files;
     this.#variables = variables;
     this.#home = variables.values.HOME;
   }
 
-  async read({ path, text }: Source, directory: string): Promise<Read> {
-    if (this.#open.includes(path))
-      throw new ComposeError(`${path} includes itself: ${[...this.#open, path].join(", ")}`);
-    this.#open.push(path);
+  async read({ path, text }: Source, directory: string): Promise<ReadResult> {
+    if (this.#includeStack.includes(path))
+      throw new ComposeError(`${path} includes itself: ${[...this.#includeStack, path].join(", ")}`);
+    this.#includeStack.push(path);
     const { value, directives } = await parse(path, text);
-    const filled = this.#interpolated(value);
-    if (!isRecord(filled) || !isRecord(filled.services ?? {}))
+    const interpolated = this.#interpolated(value);
+    if (!isRecord(interpolated) || !isRecord(interpolated.services ?? {}))
       throw new ComposeError(`${path} is not a map with services`);
     const resolve = (name: string) => this.#resolve(directory, name);
     const services: Record<string, unknown> = {};
-    for (const [name, service] of Object.entries(isRecord(filled.services) ? filled.services : {})) {
+    for (const [name, service] of Object.entries(isRecord(interpolated.services) ? interpolated.services : {})) {
       if (service !== null && !isRecord(service)) throw new ComposeError(`${path}: services.${name} must be a map`);
       const uses = this.#usesIn(`services.${name}`, service);
       services[name] = await this.#extended(
         longForm(service ?? {}, `services.${name}`, resolve),
         name,
-        filled,
+        interpolated,
         directory,
         uses,
       );
     }
-    for (const [name, config] of Object.entries(isRecord(filled.configs) ? filled.configs : {}))
+    for (const [name, config] of Object.entries(isRecord(interpolated.configs) ? interpolated.configs : {}))
       this.#usesIn(`configs.${name}`, config);
     const files = (part: string) =>
       Object.fromEntries(
-        Object.entries(isRecord(filled[part]) ? filled[part] : {}).map(([name, entry]) => [
+        Object.entries(isRecord(interpolated[part]) ? interpolated[part] : {}).map(([name, entry]) => [
           name,
           isRecord(entry) && typeof entry.file === "string" ? { ...entry, file: resolve(entry.file) } : entry,
         ]),
       );
     const resolved = { services, configs: files("configs"), secrets: files("secrets") };
-    const volumes = isRecord(filled.volumes) ? { volumes: withResolvedDevices(filled.volumes, resolve) } : {};
-    const { include, ...own } = { ...filled, ...resolved, ...volumes } as Tree;
+    const volumes = isRecord(interpolated.volumes)
+      ? { volumes: withResolvedDevices(interpolated.volumes, resolve) }
+      : {};
+    const { include, ...own } = { ...interpolated, ...resolved, ...volumes } as Tree;
     let tree: Tree = {};
     for (const one of include === undefined ? [] : [include].flat())
       tree = merged(tree, await this.#included(one, directory));
-    this.#open.pop();
+    this.#includeStack.pop();
     return { tree: merged(tree, own), directives };
   }
 
   #resolve(directory: string, path: string): string {
     const resolved = resolvePath(directory, path, this.#home);
-    if (!/^[/~]/.test(path)) this.#found.relativePaths.add(resolved);
+    if (!/^[/~]/.test(path)) this.#references.relativePaths.add(resolved);
     return resolved;
   }
 
   #interpolated(file: unknown): unknown {
-    const filled = interpolateAll(file, this.#variables, "");
-    if (!isRecord(file) || !isRecord(filled)) return filled;
+    const interpolated = interpolateAll(file, this.#variables, "");
+    if (!isRecord(file) || !isRecord(interpolated)) return interpolated;
     for (const part of ["services", "configs"]) {
-      const [before, after] = [file[part], filled[part]];
+      const [before, after] = [file[part], interpolated[part]];
       if (!isRecord(before) || !isRecord(after)) continue;
       for (const [name, entry] of Object.entries(before)) {
         const uses = new Uses();
@@ -296,13 +301,13 @@ class Reader {
         this.#usesOf.set(after[name], uses);
       }
     }
-    return filled;
+    return interpolated;
   }
 
-  /** Adds the variables of `entry` to those that other files have given to `key`. */
+  /** Records the variables that `entry` uses under `key`, in addition to those from other files. */
   #usesIn(key: string, entry: unknown): Uses {
-    const uses = this.#found.uses.get(key) ?? new Uses();
-    this.#found.uses.set(key, uses);
+    const uses = this.#references.uses.get(key) ?? new Uses();
+    this.#references.uses.set(key, uses);
     uses.addAll(this.#usesOf.get(entry));
     return uses;
   }
@@ -318,21 +323,28 @@ class Reader {
    * variables that the including project does not set.
    */
   async #included(entry: unknown, directory: string): Promise<Tree> {
-    const { path, project_directory: other, env_file: envFiles }: Tree = isRecord(entry) ? entry : { path: entry };
+    const {
+      path,
+      project_directory: projectDirectory,
+      env_file: envFiles,
+    }: Tree = isRecord(entry) ? entry : { path: entry };
     const resolve = (one: unknown) => resolvePath(directory, String(one), this.#home);
     const paths = [path].flat().map(resolve);
-    const base = other === undefined ? directoryOf(paths[0] ?? directory) : resolve(other);
+    const base = projectDirectory === undefined ? directoryOf(paths[0] ?? directory) : resolve(projectDirectory);
     const { values: outer } = this.#variables;
-    const own: Record<string, string> = {};
+    const envFileValues: Record<string, string> = {};
     for (const file of envFiles === undefined ? [`${base}/.env`] : [envFiles].flat().map(resolve)) {
       const text =
         envFiles === undefined
           ? await this.#files.readText(file)
           : (await this.#source(file, "referenced by include")).text;
-      Object.assign(own, parseEnvFile(text ?? "", file, outer, { earlier: own, unset: this.#variables.unset }));
+      Object.assign(
+        envFileValues,
+        parseEnvFile(text ?? "", file, outer, { earlier: envFileValues, unset: this.#variables.unset }),
+      );
     }
-    const variables = { ...this.#variables, values: { ...own, ...outer } };
-    const reader = new Reader(this.#files, variables, this.#found, this.#open);
+    const variables = { ...this.#variables, values: { ...envFileValues, ...outer } };
+    const reader = new Reader(this.#files, variables, this.#references, this.#includeStack);
     let tree: Tree = {};
     for (const one of paths) {
       const read = await reader.read(await this.#source(one, "referenced by include"), base);
@@ -345,20 +357,20 @@ class Reader {
   async #extended(service: Tree, name: string, file: Tree, directory: string, uses: Uses): Promise<Tree> {
     const { extends: from, ...own } = service;
     if (from === undefined) return service;
-    const { file: other, service: base = name } = isRecord(from) ? from : { file: undefined, service: from };
+    const { file: baseFile, service: base = name } = isRecord(from) ? from : { file: undefined, service: from };
     const where = `services.${name}.extends`;
     let tree = file;
     let origin = directory;
-    if (typeof other === "string") {
-      const source = await this.#source(resolvePath(directory, other, this.#home), `referenced by ${where}`);
+    if (typeof baseFile === "string") {
+      const source = await this.#source(resolvePath(directory, baseFile, this.#home), `referenced by ${where}`);
       origin = directoryOf(source.path);
       tree = this.#interpolated((await parse(source.path, source.text)).value) as Tree;
     } else if (base === name) throw new ComposeError(`${where}: it extends itself`);
-    const found = isRecord(tree.services) ? tree.services[String(base)] : undefined;
-    if (!isRecord(found)) throw new ComposeError(`${where}: there is no service ${String(base)}`);
-    uses.addAll(this.#usesOf.get(found));
+    const baseService = isRecord(tree.services) ? tree.services[String(base)] : undefined;
+    if (!isRecord(baseService)) throw new ComposeError(`${where}: there is no service ${String(base)}`);
+    uses.addAll(this.#usesOf.get(baseService));
     const resolve = (path: string) => this.#resolve(origin, path);
-    const long = longForm(found, `services.${String(base)}`, resolve);
+    const long = longForm(baseService, `services.${String(base)}`, resolve);
     return merged(await this.#extended(long, String(base), tree, origin, uses), own);
   }
 }

@@ -11,10 +11,10 @@ type Labels = ReadonlyMap<string, string>;
 export interface Route {
   readonly hosts: readonly string[];
   readonly path: string;
-  /** Undefined: the lowest port that the image exposes. */
+  /** If undefined, the lowest port that the image exposes is used. */
   readonly port: number | undefined;
   readonly tls: TlsMode | undefined;
-  /** Why it cannot become an Ingress. */
+  /** Why the route cannot become an Ingress. */
   readonly obstacle: string | undefined;
 }
 
@@ -29,16 +29,23 @@ function labelsOf({ labels, deploy }: ServiceSpec): Labels {
   );
 }
 
-function traefikRoutes(labels: Labels, all: readonly Labels[]): Route[] {
+function traefikRoutes(labels: Labels, labelsOfAllServices: readonly Labels[]): Route[] {
   if (labels.get("traefik.enable") === "false") return [];
   const keys = [...labels.keys()];
   const routers = keys.flatMap((key) => /^traefik\.http\.routers\.([^.]+)\.rule$/.exec(key)?.[1] ?? []);
   const services = new Set(keys.flatMap((key) => /^traefik\.http\.services\.([^.]+)\./.exec(key)?.[1] ?? []));
-  /** The ingress proxy redirects to HTTPS by itself, and compression changes no behaviour. */
+  /**
+   * Whether a middleware can be ignored. The ingress proxy redirects to HTTPS by itself, and compression is optional.
+   */
   const isHarmless = (middleware: string) => {
     const prefix = `traefik.http.middlewares.${middleware.replace(/@docker$/, "")}.`;
-    const own = all.flatMap((each) => [...each.keys()].filter((key) => key.startsWith(prefix)));
-    return own.length > 0 && own.every((key) => /^(compress|redirectscheme)\b/.test(key.slice(prefix.length)));
+    const middlewareKeys = labelsOfAllServices.flatMap((each) =>
+      [...each.keys()].filter((key) => key.startsWith(prefix)),
+    );
+    return (
+      middlewareKeys.length > 0 &&
+      middlewareKeys.every((key) => /^(compress|redirectscheme)\b/.test(key.slice(prefix.length)))
+    );
   };
   const routes = routers.map((router): Route => {
     const option = (name: string) => labels.get(`traefik.http.routers.${router}.${name}`);
@@ -48,9 +55,9 @@ function traefikRoutes(labels: Labels, all: readonly Labels[]): Route[] {
       /^\s*(Host\([^()]*\))\s*&&\s*PathPrefix\([`"](\/[\w./~-]*)[`"]\)\s*$/.exec(rule) ??
       [];
     const hosts = [...hostPart.matchAll(/[`"]([^`"]*)[`"]/g)].map(([, host = ""]) => host.toLowerCase());
-    const named = option("service")?.toLowerCase();
+    const serviceName = option("service")?.toLowerCase();
     const backend = (name: string) =>
-      labels.get(`traefik.http.services.${named ?? [...services][0]}.loadbalancer.${name}`);
+      labels.get(`traefik.http.services.${serviceName ?? [...services][0]}.loadbalancer.${name}`);
     const entryPoints = listOf(option("entrypoints"));
     const isSecure = option("tls") === "true" || entryPoints.some((name) => /^(websecure|https)$/.test(name));
     const middleware = listOf(option("middlewares")?.toLowerCase()).find((name) => !isHarmless(name));
@@ -60,17 +67,19 @@ function traefikRoutes(labels: Labels, all: readonly Labels[]): Route[] {
       middleware !== undefined && `the middleware ${middleware} is not supported, and it may restrict access`,
       entryPoint !== undefined && `the entry point ${entryPoint} may not be public`,
       option("tls.options") !== undefined && "tls.options is not supported, and it may require client certificates",
-      named !== undefined && !services.has(named) && `the Traefik service ${named} is defined elsewhere`,
+      serviceName !== undefined &&
+        !services.has(serviceName) &&
+        `the Traefik service ${serviceName} is defined elsewhere`,
       (backend("server.scheme") ?? "http") !== "http" && "the backend does not use plain HTTP",
     ];
     const tls = option("tls.certresolver") ? "auto" : isSecure ? "internal" : undefined;
     const port = Number(backend("server.port")) || undefined;
     return { hosts, path, port, tls, obstacle: obstacles.find((text) => text !== false) };
   });
-  const other = keys.find((key) => /^traefik\.(tcp|udp)\.routers\.|^traefik\.(.+\.)?frontend\./.test(key));
+  const unsupportedKey = keys.find((key) => /^traefik\.(tcp|udp)\.routers\.|^traefik\.(.+\.)?frontend\./.test(key));
   const isDefault = routes.length === 0 && labels.get("traefik.enable") === "true";
-  if (other === undefined && !isDefault) return routes;
-  const obstacle = other === undefined ? "no router has a rule" : `${other} is not supported`;
+  if (unsupportedKey === undefined && !isDefault) return routes;
+  const obstacle = unsupportedKey === undefined ? "no router has a rule" : `${unsupportedKey} is not supported`;
   return [...routes, { hosts: [], path: "/", port: undefined, tls: undefined, obstacle }];
 }
 
@@ -82,11 +91,11 @@ function caddyRoutes(labels: Labels): Route[] {
       labels.get(`${site}.reverse_proxy`) ?? "",
     );
     const issuer = labels.get(`${site}.tls`);
-    const other = [...labels.keys()].find(
+    const unsupportedKey = [...labels.keys()].find(
       (key) => key.startsWith(`${site}.`) && !/^(reverse_proxy|encode|tls)$/.test(key.slice(site.length + 1)),
     );
     const obstacles = [
-      other !== undefined && `${other} is not supported, and it may restrict access`,
+      unsupportedKey !== undefined && `${unsupportedKey} is not supported, and it may restrict access`,
       (hosts.length === 0 || !hosts.every(isHost)) && `the address of ${site} is not a hostname`,
       upstream === null && `${site}.reverse_proxy is not {{upstreams PORT}}`,
     ];
@@ -134,15 +143,15 @@ export function routesOf(context: Context, service: string, spec: ServiceSpec): 
   const canUseImagePort = ownerOf(specs, service) === service;
   const routes = all.map((route) => {
     const port = route.port ?? (declared.size > 0 ? Math.min(...declared) : undefined);
-    const taken =
+    const proxyConflict =
       proxy && `the service ${proxy} publishes port 80 or 443, and it cannot see the labels of pods. Remove it`;
     return {
       ...route,
       port,
-      obstacle: route.obstacle ?? taken ?? (port || canUseImagePort ? undefined : "no port is given"),
+      obstacle: route.obstacle ?? proxyConflict ?? (port || canUseImagePort ? undefined : "no port is given"),
     };
   });
-  // Another route to the same host would bypass the restriction of one that is left out.
+  // If any route is unsupported, create none, because another route to the same host would bypass its restriction.
   const blocked = routes.filter(({ obstacle }) => obstacle !== undefined);
   if (blocked.length === 0) return routes;
   const name = names.get(ownerOf(specs, service));

@@ -24,26 +24,26 @@ function withTemplate<T extends object>(workload: T, template: Template): T {
 }
 
 /**
- * For a workload that mounts a volume with bind options. It stays on its node if it is applied from a laptop.
- * A template that was applied with DirectoryOrCreate and without a node is kept until something else in it changes, so
- * that an unchanged project does not restart. `applied` is the last applied workload, and `mounts` are those of its
- * services.
+ * Adjusts a workload that mounts a volume with bind options, so that it stays on its node even if it is applied from a
+ * laptop. A template that was applied with DirectoryOrCreate and without a node is kept until something else in it
+ * changes, so that an unchanged project does not restart. `applied` is the last applied workload, and `mounts` are the
+ * mounts of its services.
  */
 export function withRunningTemplate<T extends object>(workload: T, applied: unknown, mounts: readonly Mount[]): T {
   const next = templateOf(workload);
-  const mustExist = (template: Template) =>
+  const requiredDirectories = (template: Template) =>
     template.spec.volumes?.flatMap(({ hostPath }) =>
       hostPath?.type === "Directory" && !hostPath.path.startsWith("/dev/") ? [hostPath] : [],
     ) ?? [];
   const running = templateOf(applied);
-  if (next === undefined || running === undefined || mustExist(next).length === 0) return workload;
+  if (next === undefined || running === undefined || requiredDirectories(next).length === 0) return workload;
   const node = running.spec.nodeSelector?.[hostname];
   const isMounted = ({ path }: { readonly path: string }) =>
     running.spec.volumes?.some(({ hostPath }) => hostPath?.path === path);
-  if (node !== undefined && mustExist(next).some(isMounted)) next.spec.nodeSelector ??= { [hostname]: node };
-  const relaxed = structuredClone(next);
-  for (const hostPath of mustExist(relaxed)) hostPath.type = "DirectoryOrCreate";
+  if (node !== undefined && requiredDirectories(next).some(isMounted)) next.spec.nodeSelector ??= { [hostname]: node };
+  const legacyTemplate = structuredClone(next);
+  for (const hostPath of requiredDirectories(legacyTemplate)) hostPath.type = "DirectoryOrCreate";
   const isPinnedByMount = mounts.some(({ backing }) => backing.type === "hostPath" && backing.node !== undefined);
-  if (isPinnedByMount && running.spec.nodeSelector === undefined) delete relaxed.spec.nodeSelector;
-  return withTemplate(workload, goJson(relaxed) === goJson(running) ? relaxed : next);
+  if (isPinnedByMount && running.spec.nodeSelector === undefined) delete legacyTemplate.spec.nodeSelector;
+  return withTemplate(workload, goJson(legacyTemplate) === goJson(running) ? legacyTemplate : next);
 }

@@ -20,14 +20,14 @@ export function withDependencies({ services }: Pick<Project, "services">, wanted
   return [...ordered];
 }
 
-/** The guests of inactive profiles. A guest is a service that runs in another service's pod. */
+/** The services of inactive profiles that are guests, which means that they run in another service's pod. */
 export function inactiveGuests({ inactive = {} }: Project): string[] {
   return Object.keys(inactive).filter((name) => String(inactive[name]?.network_mode).startsWith("service:"));
 }
 
 /**
- * Enables the inactive guests that are among the `running` containers. Compose leaves them alone, but their pod would
- * be replaced without them.
+ * Enables the inactive guests that are among the `running` containers. Compose would leave them running, but here their
+ * pod would otherwise be replaced by one without them.
  */
 export function withRunningGuests(project: Project, running: readonly string[]): Project {
   const guests = inactiveGuests(project).filter((name) => running.includes(objectName(name)));
@@ -41,7 +41,7 @@ export function withServices(project: Project, names: readonly string[]): Projec
   const all = { ...project.services, ...Object.fromEntries(entries.filter(([name]) => names.includes(name))) };
   return {
     ...project,
-    // In the order of the files, which is the order of a pod's containers.
+    // Keep the order of the files, because it determines the order of a pod's containers.
     services: Object.fromEntries(
       Object.entries(all).toSorted(([a], [b]) => (project.order?.indexOf(a) ?? 0) - (project.order?.indexOf(b) ?? 0)),
     ),

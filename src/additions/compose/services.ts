@@ -49,11 +49,13 @@ export function networkObjectsOf(
   const selector = selectorOf(context, service);
   const members = membersOf(specs, service);
   const routes = members.map(([member, own]) => [member, routesOf(context, member, own)] as const);
-  const routed = routes.flatMap(([, own]) => own.flatMap(({ port }) => port ?? []));
-  const known = knownNames(context, service, spec);
-  const exposedPorts = exposedPortsOf(service, spec, known, configText, routed);
+  const routedPorts = routes.flatMap(([, own]) => own.flatMap(({ port }) => port ?? []));
+  const dockerNames = knownNames(context, service, spec);
+  const exposedPorts = exposedPortsOf(service, spec, dockerNames, configText, routedPorts);
   const serviceNames = serviceNamesOf(context, service, spec);
-  const aliases = [...new Set(known.map((one) => one.toLowerCase()))].filter((one) => !serviceNames.includes(one));
+  const aliases = [...new Set(dockerNames.map((one) => one.toLowerCase()))].filter(
+    (one) => !serviceNames.includes(one),
+  );
   for (const alias of aliases.filter((one) => !isDnsAlias(one)))
     note(`services.${service}: ${alias} is not a valid DNS name, so other services must use ${name}`);
   const networks = networkNames(context, service, spec);
@@ -103,12 +105,12 @@ export function networkObjectsOf(
   const usesImagePort = routes.some(([, own]) => own.some(({ port }) => port === undefined));
   if (usesImagePort)
     note(`services.${service}.labels: no port is given, so requests go to the lowest port that the image exposes`);
-  const open = [...balanced, ...onHost.filter((port) => !isLoopback(port))].map(({ target, protocol }) => ({
+  const publicPorts = [...balanced, ...onHost.filter((port) => !isLoopback(port))].map(({ target, protocol }) => ({
     port: target,
     protocol: protocol.toUpperCase(),
   }));
   return [
-    ...policyOf(context, service, spec, selector, open),
+    ...policyOf(context, service, spec, selector, publicPorts),
     ...serviceNames.map(clusterIpService),
     ...(balanced.length === 0 ? [] : [published]),
     ...(usesImagePort ? [toImagePort] : []),
@@ -139,13 +141,13 @@ export function serviceNamesOf(context: Context, service: string, spec: ServiceS
   if (spec.network_mode === "none" || ownerOf(specs, service) !== service) return [];
   const asNames = (owner: string, own: ServiceSpec) =>
     aliasesOf(context, owner, own).flatMap((alias) => (/^[A-Za-z][\w-]*$/.test(alias) ? [objectName(alias)] : []));
-  const own = asNames(service, spec);
-  const others =
-    own.length === 0
+  const ownAliases = asNames(service, spec);
+  const otherAliases =
+    ownAliases.length === 0
       ? []
       : [...specs].flatMap(([other, otherSpec]) => (other === service ? [] : asNames(other, otherSpec)));
-  const taken = new Set([...names.values(), ...others]);
-  return [...new Set([names.get(service) ?? service, ...own.filter((alias) => !taken.has(alias))])];
+  const taken = new Set([...names.values(), ...otherAliases]);
+  return [...new Set([names.get(service) ?? service, ...ownAliases.filter((alias) => !taken.has(alias))])];
 }
 
 /** All names that Docker's DNS server would resolve to the service. */

@@ -9,31 +9,31 @@ export type Tree = Readonly<Record<string, unknown>>;
 /** `where` is the location for messages, such as "services.web". `resolve` makes a relative path absolute. */
 export function longForm(service: Tree, where: string, resolve: (path: string) => string): Tree {
   const out: Record<string, unknown> = { ...service };
-  const change = (key: string, to: (value: unknown, at: string) => unknown) => {
-    if (service[key] !== undefined && service[key] !== null) out[key] = to(service[key], `${where}.${key}`);
+  const convertKey = (key: string, convert: (value: unknown, at: string) => unknown) => {
+    if (service[key] !== undefined && service[key] !== null) out[key] = convert(service[key], `${where}.${key}`);
   };
-  for (const key of ["environment", "labels", "annotations", "sysctls"]) change(key, pairs("="));
-  change("extra_hosts", hosts);
-  for (const key of ["depends_on", "networks"]) change(key, names);
+  for (const key of ["environment", "labels", "annotations", "sysctls"]) convertKey(key, pairs("="));
+  convertKey("extra_hosts", hosts);
+  for (const key of ["depends_on", "networks"]) convertKey(key, names);
   for (const key of ["command", "entrypoint"])
-    change(key, (value) => (typeof value === "string" ? shellSplit(value) : value));
-  for (const key of ["dns", "dns_opt", "dns_search", "tmpfs", "profiles"]) change(key, (value) => [value].flat());
-  change("ports", (value, at) => list(value, at).flatMap((one) => port(one, at)));
-  change("volumes", (value, at) => list(value, at).map((one) => volume(one, at, resolve)));
+    convertKey(key, (value) => (typeof value === "string" ? shellSplit(value) : value));
+  for (const key of ["dns", "dns_opt", "dns_search", "tmpfs", "profiles"]) convertKey(key, (value) => [value].flat());
+  convertKey("ports", (value, at) => list(value, at).flatMap((one) => port(one, at)));
+  convertKey("volumes", (value, at) => list(value, at).map((one) => volume(one, at, resolve)));
   for (const key of ["secrets", "configs"])
-    change(key, (value, at) => list(value, at).map((one) => (typeof one === "string" ? { source: one } : one)));
-  change("devices", (value, at) => list(value, at).map(device));
-  change("deploy", (value, at) =>
+    convertKey(key, (value, at) => list(value, at).map((one) => (typeof one === "string" ? { source: one } : one)));
+  convertKey("devices", (value, at) => list(value, at).map(device));
+  convertKey("deploy", (value, at) =>
     isRecord(value) && value.labels ? { ...value, labels: pairs("=")(value.labels, `${at}.labels`) } : value,
   );
-  change("label_file", (value) => [value].flat().map((path) => resolve(String(path))));
-  change("env_file", (value) =>
+  convertKey("label_file", (value) => [value].flat().map((path) => resolve(String(path))));
+  convertKey("env_file", (value) =>
     [value].flat().map((one) => {
       const entry = isRecord(one) ? one : { path: one };
       return { ...entry, path: resolve(String(entry.path)) };
     }),
   );
-  change("build", (value) => {
+  convertKey("build", (value) => {
     const build = typeof value === "string" ? { context: value } : (value as Tree);
     const context = String(build.context ?? ".");
     const args = build.args === undefined ? {} : { args: pairs("=")(build.args, `${where}.build.args`) };
@@ -73,7 +73,7 @@ function hosts(value: unknown, where: string): Tree {
   );
 }
 
-/** "/dev/ttyUSB0:/dev/zigbee:rw". The target and the permissions are optional. */
+/** Parses a device such as "/dev/ttyUSB0:/dev/zigbee:rw". The target and the permissions are optional. */
 function device(value: unknown): unknown {
   if (typeof value !== "string") return value;
   const [source = "", ...rest] = value.split(":");
@@ -119,7 +119,7 @@ export function range(text: string, where: string): number[] {
   return Array.from({ length: last - first + 1 }, (_, at) => first + at);
 }
 
-/** "./site:/usr/share/nginx/html:ro", "data:/var/lib/data", "/var/cache". */
+/** Parses a volume such as "./site:/usr/share/nginx/html:ro", "data:/var/lib/data" or "/var/cache". */
 function volume(value: unknown, where: string, resolve: (path: string) => string): Tree {
   if (isRecord(value)) {
     const isPath = value.type === "bind" && typeof value.source === "string";

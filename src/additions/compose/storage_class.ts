@@ -2,7 +2,7 @@
 import { failoverClassName, replicatedClassName } from "../wherry_api/storage/replicated_classes.ts";
 import { ComposeError } from "./compose_error.ts";
 
-/** Undefined selects the cluster's default class. */
+/** Returns the name of the StorageClass, or undefined for the cluster's default class. */
 export function storageClassOf(volume: string, options: Readonly<Record<string, unknown>>): string | undefined {
   const where = `volumes.${volume}.driver_opts`;
   const { class: name, failover = false } = options;

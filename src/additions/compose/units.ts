@@ -25,10 +25,10 @@ const unitBytes: readonly (readonly [RegExp, string])[] = [
 /** Converts "512m" to 512Mi, because Compose uses powers of 1024. */
 export function bytes(text: string | number, where: string): string {
   const [, amount, unit = ""] = /^(\d+(?:\.\d+)?)\s*([a-z]*)$/i.exec(String(text).trim()) ?? [];
-  const ours = unitBytes.find(([pattern]) => pattern.test(unit.toLowerCase()))?.[1];
-  if (amount === undefined || ours === undefined)
+  const suffix = unitBytes.find(([pattern]) => pattern.test(unit.toLowerCase()))?.[1];
+  if (amount === undefined || suffix === undefined)
     throw new ComposeError(`${where}: "${text}" is not a size such as 512m or 1gb`);
-  return `${amount}${ours}`;
+  return `${amount}${suffix}`;
 }
 
 /** Converts "0.5" CPUs to 500m. */

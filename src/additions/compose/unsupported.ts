@@ -4,7 +4,7 @@ import { isRecord } from "../../lib/record.ts";
 import type { Project } from "./project.ts";
 import type { Tree } from "./short_syntax.ts";
 
-/** Keys of a service. */
+/** The unsupported keys of a service, with the advice for each. */
 export const unsupportedKeys: Readonly<Record<string, string>> = {
   attach: "use wherry logs -f to follow the output",
   blkio_config: "disk I/O cannot be limited",
@@ -66,17 +66,17 @@ const nestedKeys: readonly (readonly [RegExp, string])[] = [
 const unknown = "the key is unknown";
 const isSet = (key: string, value: unknown) => value !== null && value !== undefined && !key.startsWith("x-");
 
-/** Notes for nested keys that are in `given` but not in `read`: "deploy.update_config is not supported ...". */
-export function ignoredKeyNotes(given: unknown, read: unknown, path: readonly string[] = []): string[] {
-  if (Array.isArray(given) && Array.isArray(read))
-    return given.flatMap((one, at) => ignoredKeyNotes(one, read[at], path));
-  if (!isRecord(given) || !isRecord(read)) return [];
-  return Object.entries(given).flatMap(([key, value]) => {
-    if (key in read) return ignoredKeyNotes(value, read[key], [...path, key]);
+/** Returns a note for each nested key that is in the file (`original`), but that the schema dropped from `parsed`. */
+export function ignoredKeyNotes(original: unknown, parsed: unknown, path: readonly string[] = []): string[] {
+  if (Array.isArray(original) && Array.isArray(parsed))
+    return original.flatMap((one, at) => ignoredKeyNotes(one, parsed[at], path));
+  if (!isRecord(original) || !isRecord(parsed)) return [];
+  return Object.entries(original).flatMap(([key, value]) => {
+    if (key in parsed) return ignoredKeyNotes(value, parsed[key], [...path, key]);
     if (path.length === 0 || !isSet(key, value)) return [];
     const [first = ""] = path;
-    const general = ["depends_on", "networks"].includes(first) ? `${first}.${key}` : [...path, key].join(".");
-    const why = nestedKeys.find(([pattern]) => pattern.test(general))?.[1] ?? unknown;
+    const pathWithoutNames = ["depends_on", "networks"].includes(first) ? `${first}.${key}` : [...path, key].join(".");
+    const why = nestedKeys.find(([pattern]) => pattern.test(pathWithoutNames))?.[1] ?? unknown;
     return [`${[...path, key].join(".")} is not supported and is ignored: ${why}`];
   });
 }
@@ -96,7 +96,7 @@ const sections = {
 export function ignoredProjectKeyNotes(project: Project): string[] {
   const isDefaultDriver = (key: string, value: unknown) =>
     key === "driver" && ["local", "default", "bridge", "overlay"].includes(String(value));
-  const of = (part: keyof typeof sections, name: string, entry: Tree) => {
+  const notesFor = (part: keyof typeof sections, name: string, entry: Tree) => {
     const [known, why]: readonly [readonly string[], string] = sections[part];
     return Object.entries(entry)
       .filter(([key, value]) => isSet(key, value) && !known.includes(key) && !isDefaultDriver(key, value))
@@ -104,7 +104,7 @@ export function ignoredProjectKeyNotes(project: Project): string[] {
   };
   return [
     ...(["volumes", "configs", "secrets", "networks"] as const).flatMap((part) =>
-      Object.entries(project[part]).flatMap(([name, entry]) => of(part, name, entry)),
+      Object.entries(project[part]).flatMap(([name, entry]) => notesFor(part, name, entry)),
     ),
     ...Object.entries(project.networks)
       .filter(([, { external }]) => Boolean(external) && external !== "false")

@@ -29,8 +29,8 @@ export interface Workload {
 }
 
 /**
- * A Deployment; a Job for a service that runs to completion; a DaemonSet for one that runs on every node. It includes
- * the services that share the network of `service`.
+ * Builds a service's workload: a Job if it runs to completion, a DaemonSet if it runs on every node, or else a
+ * Deployment. The pod includes the services that share the network of `service`.
  */
 export async function workloadOf(
   context: Context,
@@ -43,17 +43,18 @@ export async function workloadOf(
   const isJob = members.length === 1 && runsToCompletion(context, service, spec);
   const volumes = new PodVolumes();
   const { onHost } = portsOf(context, service, spec);
-  // The node starts containers in order, but waits for the health of a sidecar only.
+  // If another service in the pod waits for this one to be healthy, run it as a sidecar. The node starts containers in
+  // order, but waits only for a sidecar to become healthy.
   const isSidecar = members.some(([, own]) => own.depends_on?.[service]?.condition === "service_healthy");
   const containers: Fields[] = [];
   const settings: ComposeSettings["containers"] = {};
   const configText: string[] = [];
   const services: ServiceInfo[] = [];
   const replicas = spec.deploy?.replicas ?? spec.scale ?? 1;
-  for (const [member, own] of members) {
+  for (const [member, memberSpec] of members) {
     const isOwner = member === service;
-    const environment = await Environment.read(context, files, member, own);
-    const { mounts, settings: mountSettings, data } = await mountsOf(context, volumes, member, own);
+    const environment = await Environment.read(context, files, member, memberSpec);
+    const { mounts, settings: mountSettings, data } = await mountsOf(context, volumes, member, memberSpec);
     const { variables, fromEnvFiles } = environment;
     services.push({
       name: context.names.get(member) ?? member,
@@ -63,36 +64,38 @@ export async function workloadOf(
       ...(fromEnvFiles && { fromEnvFiles }),
     });
     const parts = { environment, mounts, hostPorts: isOwner ? onHost : [], gatesStart: isOwner && isSidecar };
-    containers.push(await containerOf(context, member, own, parts));
+    containers.push(await containerOf(context, member, memberSpec, parts));
     settings[context.names.get(member) ?? member] = {
-      ...settingsOf(member, own, members.length === 1),
+      ...settingsOf(member, memberSpec, members.length === 1),
       ...mountSettings,
-      ...(isJob ? {} : exitPolicy(context, member, own)),
+      ...(isJob ? {} : exitPolicy(context, member, memberSpec)),
     };
-    const text = [environment.text, ...(own.entrypoint ?? []), ...(own.command ?? [])].join("\n");
+    const text = [environment.text, ...(memberSpec.entrypoint ?? []), ...(memberSpec.command ?? [])].join("\n");
     noteDockerDns(context, `services.${member}.environment or command`, text);
-    noteRestarts(context, member, own, isJob);
+    noteRestarts(context, member, memberSpec, isJob);
     configText.push(text);
   }
   if (Object.values(settings).some(needsHostAccess) && !volumes.volumes.some(({ hostPath }) => hostPath))
     volumes.volumes.push(hostAccessVolume);
   const labels = selectorOf(context, service);
-  const needs = dependenciesOf(context, service, members);
+  const dependencies = dependenciesOf(context, service, members);
   const metadata = {
     name,
     labels,
-    ...(needs.size > 0 ? { annotations: { [dependsOnAnnotation]: JSON.stringify(Object.fromEntries(needs)) } } : {}),
+    ...(dependencies.size > 0
+      ? { annotations: { [dependsOnAnnotation]: JSON.stringify(Object.fromEntries(dependencies)) } }
+      : {}),
   };
   const { fields, hosts } = podSettings(context, service, members);
-  const texts = Object.entries({ ...annotationsOf(spec.labels), ...annotationsOf(spec.annotations) });
+  const labelEntries = Object.entries({ ...annotationsOf(spec.labels), ...annotationsOf(spec.annotations) });
   const annotations = {
-    ...Object.fromEntries(texts.filter(([, value]) => !hasCredential(context, value))),
+    ...Object.fromEntries(labelEntries.filter(([, value]) => !hasCredential(context, value))),
     ...(members.length > 1 ? { "kubectl.kubernetes.io/default-container": name } : {}),
     ...(volumes.digests.length > 0 ? { [filesAnnotation]: volumes.digests.join("-") } : {}),
     [composeSettingsAnnotation]: JSON.stringify({ containers: settings, ...hosts } satisfies ComposeSettings),
   };
   const isPlaced = spec.deploy?.mode === "global" || spec.deploy?.placement !== undefined;
-  // An address in `ports` and a GPU belong to the host on which the file is applied.
+  // A host IP in `ports` or a GPU pins the pod to the host on which the file is applied.
   const needsHost = onHost.some(hasHostIp) || Object.values(settings).some(({ deviceRequests }) => deviceRequests);
   const node = volumes.node ?? (needsHost && !isPlaced ? await context.directories.node() : undefined);
   if (node === undefined && onHost.some(hasHostIp))
@@ -104,7 +107,7 @@ export async function workloadOf(
       ...(isJob ? { restartPolicy: spec.restart?.startsWith("on-failure") ? "OnFailure" : "Never" } : {}),
       // Otherwise a service "db" gives every container DB_PORT=tcp://..., which applications misread as a setting.
       enableServiceLinks: false,
-      // It would be mounted in /run/secrets, where the file's secrets are.
+      // The token would be mounted below /run/secrets, where the Compose file's secrets are.
       automountServiceAccountToken: false,
       ...fields,
       ...(Object.keys(nodeSelector).length > 0 ? { nodeSelector } : {}),
@@ -119,9 +122,12 @@ export async function workloadOf(
     services,
   });
   if (isJob) {
-    const tries = /^on-failure(?::(\d+))?$/.exec(spec.restart ?? "");
-    const copies = replicas === 1 ? {} : { completions: replicas, parallelism: replicas };
-    return workload("batch/v1", "Job", { backoffLimit: tries === null ? 0 : Number(tries[1] ?? 6), ...copies });
+    const onFailure = /^on-failure(?::(\d+))?$/.exec(spec.restart ?? "");
+    const parallelism = replicas === 1 ? {} : { completions: replicas, parallelism: replicas };
+    return workload("batch/v1", "Job", {
+      backoffLimit: onFailure === null ? 0 : Number(onFailure[1] ?? 6),
+      ...parallelism,
+    });
   }
   const selector = { matchLabels: labels };
   if (spec.deploy?.mode === "global") return workload("apps/v1", "DaemonSet", { selector });
@@ -140,21 +146,21 @@ export async function workloadOf(
 /** Maps each workload that this one depends on to its `depends_on` condition. */
 function dependenciesOf(context: Context, owner: string, members: readonly [string, ServiceSpec][]) {
   const { specs, names, reject, note } = context;
-  const needs = new Map<string | undefined, string>();
+  const conditions = new Map<string | undefined, string>();
   for (const [member, { depends_on: all = {} }] of members)
     for (const [other, { condition }] of Object.entries(all).filter(([name]) => specs.has(name))) {
-      const theirs = ownerOf(specs, other);
+      const dependencyOwner = ownerOf(specs, other);
       const where = `services.${member}.depends_on.${other}`;
-      if (condition === "service_completed_successfully" && membersOf(specs, theirs).length > 1)
+      if (condition === "service_completed_successfully" && membersOf(specs, dependencyOwner).length > 1)
         reject(
           `${where}: a service that shares a network cannot be waited for until it completes. Give it its own network`,
         );
-      else if (theirs === owner && other !== owner && condition === "service_healthy")
+      else if (dependencyOwner === owner && other !== owner && condition === "service_healthy")
         note(`${where}: both run in the pod of ${owner}, so they start together`);
-      const isStricter = condition !== "service_started" || !needs.has(names.get(theirs));
-      if (theirs !== owner && isStricter) needs.set(names.get(theirs), condition);
+      const isStricter = condition !== "service_started" || !conditions.has(names.get(dependencyOwner));
+      if (dependencyOwner !== owner && isStricter) conditions.set(names.get(dependencyOwner), condition);
     }
-  return needs;
+  return conditions;
 }
 
 function noteRestarts({ note, generalNote }: Context, service: string, spec: ServiceSpec, isJob: boolean): void {

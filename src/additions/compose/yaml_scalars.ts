@@ -35,7 +35,7 @@ export function yamlNumber(source: string): YamlNumber | undefined {
   return Number.isFinite(value) ? new YamlNumber(source, goFloat(value)) : undefined;
 }
 
-/** Go's default format: the shortest digits, with an exponent below 0.0001 and from a million up. */
+/** Formats a float as Go does: with the fewest digits, and with an exponent below 0.0001 and from a million up. */
 function goFloat(value: number): string {
   if (Object.is(value, -0)) return "-0";
   const [digits = "", exponent = ""] = value.toExponential().split("e");

@@ -23,7 +23,7 @@ export function clientCredentials({ clientId, clientSecret }: OAuthClient, metho
   return Object.entries(byMethod).flatMap(([method, credentials]) => (methods.includes(method) ? [credentials] : []));
 }
 
-/** For the log, because an issuer's error may quote the request. */
+/** Redacts the client secret before text is logged, because an issuer's error may quote the request. */
 export function withoutSecret(text: string, { clientId, clientSecret }: OAuthClient): string {
   if (clientSecret === undefined) return text;
   const forms = [

@@ -78,23 +78,25 @@ test("the API receives neither the cookie nor the key", async () => {
 
 test("a link signs in once, and not after two minutes", async () => {
   const instance = server();
-  const code = async () => {
+  const createCode = async () => {
     const response = await instance.send("POST", "/console/code", { authorization: "Bearer good" });
     const given: { code: string; address: string } = await response.json();
     expect(given.address).toBe(host);
     return given.code;
   };
-  const enter = async (body: unknown) => (await instance.send("POST", "/console/session", origin, body)).status;
-  const first = await code();
-  expect(await enter({ code: first })).toBe(200);
-  expect(await enter({ code: first })).toBe(401);
+  const signInStatus = async (body: unknown) => (await instance.send("POST", "/console/session", origin, body)).status;
+  const first = await createCode();
+  expect(await signInStatus({ code: first })).toBe(200);
+  expect(await signInStatus({ code: first })).toBe(401);
   // The same page may reuse its code, because the first response may have been lost.
-  const [second, page] = [await code(), "a page"];
-  expect([await enter({ code: second, page }), await enter({ code: second, page })]).toEqual([200, 200]);
-  expect([await enter({ code: second, page: "another" }), await enter({ code: second })]).toEqual([401, 401]);
-  const late = await code();
+  const [second, page] = [await createCode(), "a page"];
+  expect([await signInStatus({ code: second, page }), await signInStatus({ code: second, page })]).toEqual([200, 200]);
+  expect([await signInStatus({ code: second, page: "another" }), await signInStatus({ code: second })]).toEqual([
+    401, 401,
+  ]);
+  const expiredCode = await createCode();
   await instance.clock.advance(120_000);
-  expect(await enter({ code: late })).toBe(401);
+  expect(await signInStatus({ code: expiredCode })).toBe(401);
   expect((await instance.send("POST", "/console/code", { authorization: "Bearer bad" })).status).toBe(401);
   expect((await instance.send("POST", "/console/code")).status).toBe(400);
 });
@@ -132,13 +134,13 @@ test("scripts cannot read the cookie, and a modified cookie is ignored", async (
 
 test("signing in requires a valid token and a same-origin request", async () => {
   const instance = server();
-  const enter = async (headers: Record<string, string>, body: unknown) =>
+  const signInStatus = async (headers: Record<string, string>, body: unknown) =>
     (await instance.send("POST", "/console/session", headers, body)).status;
-  expect(await enter(origin, { token: "bad" })).toBe(401);
-  expect(await enter({ origin: "https://elsewhere.example" }, { token: "good" })).toBe(403);
-  expect(await enter({}, { token: "good" })).toBe(403);
-  expect(await enter(origin, { token: "" })).toBe(400);
-  expect(await enter(origin, "text")).toBe(400);
+  expect(await signInStatus(origin, { token: "bad" })).toBe(401);
+  expect(await signInStatus({ origin: "https://elsewhere.example" }, { token: "good" })).toBe(403);
+  expect(await signInStatus({}, { token: "good" })).toBe(403);
+  expect(await signInStatus(origin, { token: "" })).toBe(400);
+  expect(await signInStatus(origin, "text")).toBe(400);
 });
 
 test("the page has a strict content security policy, and other paths go to the API", async () => {

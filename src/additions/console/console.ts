@@ -135,7 +135,8 @@ class ConsoleRoutes {
     const { address, publicHost } = this.#options;
     const host = await publicHost?.();
     const code = this.#codes.create(token);
-    // The page passes the suffix on to the proxy, which then chooses this server.
+    // The code's suffix is this server's address. The page passes it on to the proxy, which then routes the sign-in
+    // here.
     const link = host && `https://${host}/console/#code=${code}_${address.replace(/:\d+$/, "").replaceAll(".", "_")}`;
     return Response.json({ code, address, link });
   }

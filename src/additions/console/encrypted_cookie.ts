@@ -55,9 +55,9 @@ export class EncryptedCookie<T extends object> {
   read(request: Request): T | undefined {
     const { name, content } = this.#spec;
     const header = request.headers.get("cookie") ?? "";
-    const own = header.split(/; */).find((cookie) => cookie.startsWith(`${name}=`));
-    if (own === undefined) return undefined;
-    const bytes = Buffer.from(own.slice(name.length + 1), "base64url");
+    const ownCookie = header.split(/; */).find((cookie) => cookie.startsWith(`${name}=`));
+    if (ownCookie === undefined) return undefined;
+    const bytes = Buffer.from(ownCookie.slice(name.length + 1), "base64url");
     if (bytes.length <= nonceBytes + tagBytes) return undefined;
     try {
       const decipher = createDecipheriv("aes-256-gcm", this.#key, bytes.subarray(0, nonceBytes));

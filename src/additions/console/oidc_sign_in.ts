@@ -29,7 +29,7 @@ export interface OidcOptions extends CookieKeyOptions {
   readonly isValidToken: (token: string) => Promise<boolean>;
 }
 
-/** The page has a fixed message for each reason, so it never displays text from the URL. */
+/** Why a sign-in failed. The page has a fixed message for each reason, so it never displays text from the URL. */
 export type OidcFailure = "unreachable" | "stale" | "denied" | "client" | "refused" | "unknown" | "long";
 
 export const callbackPath = "/console/oidc/callback";
@@ -46,7 +46,9 @@ const Tokens = z.object({ id_token: z.string() });
 const Claims = z.object({ nonce: z.string() });
 const Attempt = z.object({ state: z.string(), nonce: z.string(), verifier: z.string(), redirectUri: z.string() });
 
-/** A browser is waiting. The POST that redeems a code is never resent. */
+/**
+ * Requests to the issuer have short limits, because a browser is waiting. The POST that redeems a code is never resent.
+ */
 const limits = { totalMs: 10_000, attempts: 2, maxBytes: 1 << 20 };
 /**
  * The discovery document is cached, so that unauthenticated clients cannot trigger a request to the issuer each time.
@@ -112,7 +114,10 @@ export class OidcSignIn {
     return fitsBrowsers(cookie) ? redirectTo(`/console/#key=${key}`, cookie, cleared) : failed("long", cleared);
   }
 
-  /** An issuer may list both methods but accept only the registered one. A rejected client does not use up the code. */
+  /**
+   * Exchanges the code for tokens. Each client authentication method is tried in turn, because an issuer may list both
+   * but accept only the registered one. A rejected attempt does not use up the code.
+   */
   async #redeem(discovery: z.infer<typeof Discovery>, grant: Readonly<Record<string, string>>) {
     const { issuer } = this.#options;
     const methods = discovery.token_endpoint_auth_methods_supported;
@@ -126,7 +131,7 @@ export class OidcSignIn {
         method: "POST",
         headers: { "content-type": "application/x-www-form-urlencoded", ...headers },
         body: new URLSearchParams({ ...grant, ...fields }).toString(),
-        // A redirect would send the secret to another URL.
+        // Do not follow redirects, which would send the client secret to another URL.
         ...(issuer.clientSecret === undefined ? {} : { redirect: "manual" }),
       });
       if (tokens !== "client") return tokens;
@@ -138,20 +143,23 @@ export class OidcSignIn {
     const { clock, issuer } = this.#options;
     const atMs = clock.monotonicMs();
     if (this.#discovery === undefined || atMs - this.#discovery.atMs > discoveryCacheMs) {
-      const own = Discovery.refine(
+      const MatchingDiscovery = Discovery.refine(
         (document) => document.issuer === issuer.issuerUrl,
         "the discovery document's issuer does not match --oidc-issuer-url",
       );
       const url = `${issuer.issuerUrl.replace(/\/$/, "")}/.well-known/openid-configuration`;
       this.#discovery = {
         atMs,
-        found: this.#request(url, own).then((found) => (typeof found === "string" ? undefined : found)),
+        found: this.#request(url, MatchingDiscovery).then((found) => (typeof found === "string" ? undefined : found)),
       };
     }
     return this.#discovery.found;
   }
 
-  /** Logs the cause of a failure. */
+  /**
+   * Sends a request to the issuer. On failure, logs the cause and returns "client" if the client was rejected, or else
+   * "refused".
+   */
   async #request<T extends object>(
     url: string,
     schema: z.ZodType<T>,

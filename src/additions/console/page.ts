@@ -7,7 +7,10 @@ import { strings } from "./app/strings.ts";
  */
 const reloader = `addEventListener("error", ({ target }) => target === window || setTimeout(() => location.reload(), 1000), true)`;
 
-/** Saves a round trip: the data downloads together with the scripts. app/early_responses.ts takes the responses. */
+/**
+ * A script that starts the overview's requests, so that the data downloads together with the app's scripts.
+ * app/early_responses.ts hands the responses to the app.
+ */
 const prefetcher = () => `globalThis.earlyRequests = new Map(${JSON.stringify(firstRequests())}.map((path) => {
   const controller = new AbortController();
   const headers = { accept: "application/json", "${keyHeader}": localStorage.getItem("${keyItem}") ?? "" };
@@ -17,7 +20,7 @@ const prefetcher = () => `globalThis.earlyRequests = new Map(${JSON.stringify(fi
 }))`;
 
 export interface PageOptions {
-  /** Unique for each response. */
+  /** The content security policy's nonce, which is unique for each response. */
   readonly nonce: string;
   /** The host of the OIDC issuer, or "" if there is none. */
   readonly issuerHost: string;
@@ -25,7 +28,7 @@ export interface PageOptions {
   readonly hasSession: boolean;
   /** The imports of app.js, which are preloaded in parallel with it. */
   readonly parts: readonly string[];
-  /** Inlined, so that the browser can paint before it has loaded anything else. */
+  /** The stylesheet. It is inlined, so that the browser can paint before it has loaded anything else. */
   readonly style: string;
 }
 
@@ -73,7 +76,7 @@ export function pageHeaders(type: string, nonce = "none"): Readonly<Record<strin
     "x-content-type-options": "nosniff",
     "referrer-policy": "no-referrer",
     "cross-origin-opener-policy": "same-origin",
-    // After an upgrade, the page must match the server.
+    // Always revalidate, so that the page matches the server after an upgrade.
     "cache-control": "no-cache",
   };
 }

@@ -5,10 +5,10 @@ import { consoleHostHeader } from "../wherry_api/networking/console_ingress.ts";
 import { isConsolePath, messageResponse, pathOf, requestKey, socketKey } from "./requests.ts";
 import type { SessionCookie } from "./session_cookie.ts";
 
-/** Routes for nodes. A join token can sign in, so a session alone does not exclude them. */
+/** The routes that nodes use. They are blocked explicitly, because a join token can sign in and so get a session. */
 const nodeRoutes = /\/wherry\/+v1\/+(join|agent)\b/;
 
-/** Must be the port's outermost handler. Other requests pass through unchanged. */
+/** Wraps the port's handler, and must be the outermost one. Requests for other hostnames pass through unchanged. */
 export function withPublicHost(inner: HttpHandler, cookie: SessionCookie): HttpHandler {
   const rejection = (request: Request, key: string | undefined): Response | undefined => {
     request.headers.delete("authorization");
@@ -34,7 +34,9 @@ export function withPublicHost(inner: HttpHandler, cookie: SessionCookie): HttpH
   };
 }
 
-/** Omits any client certificate, because it would be the proxy's and not the user's. */
+/**
+ * The peer of a proxied request. Any client certificate is omitted, because it would be the proxy's and not the user's.
+ */
 function proxied({ headers }: Request, { address }: Peer): Peer {
   const client = headers.get("x-real-ip") ?? "";
   return parseIp(client) === undefined ? { address } : { address, forwardedFor: client };

@@ -11,18 +11,18 @@ export function socketKey(request: Request): string | undefined {
   return isSameOrigin(request) ? offered?.slice(keyProtocol.length) : undefined;
 }
 
-/** The API forwards some requests to pods and extension servers, which must not receive the session. */
+/** Strips the cookie and the session key, because the API forwards some requests to pods and extension servers. */
 export function removeSession(request: Request): void {
   const { headers } = request;
   headers.delete("cookie");
-  // The API compresses more responses for requests that have this header.
+  // Keep the header with a dummy value, because the API compresses more responses for requests that have it.
   if (headers.has(keyHeader)) headers.set(keyHeader, "1");
   const protocols = protocolsOf(request).filter((protocol) => !protocol.startsWith(keyProtocol));
   if (protocols.length === 0) headers.delete(protocolsHeader);
   else headers.set(protocolsHeader, protocols.join(", "));
 }
 
-/** Avoids parsing a URL for every request. */
+/** Extracts a URL's path without the cost of parsing the whole URL. */
 export function pathOf(url: string): string {
   const start = url.indexOf("/", url.indexOf("://") + 3);
   const end = url.search(/[?#]/);
@@ -31,7 +31,7 @@ export function pathOf(url: string): string {
 
 export const isConsolePath = (path: string): boolean => path === "/console" || path.startsWith("/console/");
 
-/** SameSite cookies are not enough, because an app on a sibling subdomain is same-site. */
+/** Checks the Origin header. SameSite cookies are not enough, because an app on a sibling subdomain is same-site. */
 export function isSameOrigin({ headers, url }: Request): boolean {
   const origin = URL.parse(headers.get("origin") ?? "");
   return origin?.protocol === "https:" && origin.host === (headers.get("host") ?? new URL(url).host);

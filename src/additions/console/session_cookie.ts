@@ -14,13 +14,13 @@ export class SessionCookie {
   readonly #random: Random;
 
   constructor(options: CookieKeyOptions) {
-    // Releases that accept a cookie without its key use another purpose, so they cannot decrypt this one.
+    // Earlier releases accept a cookie without its key. They use another purpose, so they cannot decrypt this cookie.
     const spec = { purpose: "wherry console session 2", maxAgeSeconds: 12 * 3600, content: Session };
     this.#cookie = new EncryptedCookie({ ...spec, name: "__Host-wherry", sameSite: "Strict" }, options);
     this.#random = options.random;
   }
 
-  /** `cookie` is the value of Set-Cookie. */
+  /** Creates a session. Returns the Set-Cookie value, and the key that the page must send with it. */
   create(token: string): { readonly cookie: string; readonly key: string } {
     const key = this.#random.bytes(16).toHex();
     return { cookie: this.#cookie.create({ token, key }), key };
@@ -48,5 +48,5 @@ export class SessionCookie {
 
 export const sessionCookie = (options: CookieKeyOptions): SessionCookie => new SessionCookie(options);
 
-/** Browsers silently drop a longer cookie (RFC 6265, 6.1). */
+/** Whether browsers accept the cookie. They silently drop one that is longer than 4096 bytes (RFC 6265, 6.1). */
 export const fitsBrowsers = (setCookie: string) => setCookie.length <= 4096;

@@ -12,7 +12,9 @@ interface IssuedCode {
   readonly page?: string;
 }
 
-/** One-time codes that are exchanged for a token, so that no URL contains one. Each is valid only on this server. */
+/**
+ * One-time codes that are exchanged for a token, so that no URL contains a token. Each is valid only on this server.
+ */
 export class SignInCodes {
   readonly #clock: Clock;
   readonly #random: Random;
@@ -37,11 +39,11 @@ export class SignInCodes {
    */
   redeem(code: string, page?: string): string | undefined {
     this.#dropExpired();
-    const found = this.#tokens.get(code);
-    if (found === undefined || (found.page !== undefined && found.page !== page)) return undefined;
+    const issued = this.#tokens.get(code);
+    if (issued === undefined || (issued.page !== undefined && issued.page !== page)) return undefined;
     if (page === undefined) this.#tokens.delete(code);
-    else this.#tokens.set(code, { ...found, page });
-    return found.token;
+    else this.#tokens.set(code, { ...issued, page });
+    return issued.token;
   }
 
   #dropExpired(): void {

@@ -6,13 +6,13 @@ import { healthFindings, readyAppFindings } from "./findings/health_findings.ts"
 import type { RouteChecks } from "./reachability.ts";
 
 const nowMs = Date.parse("2026-11-23T03:00:00Z");
-const at = (minutesAgo: number) => new Date(nowMs - minutesAgo * 60_000).toISOString().replace(".000", "");
+const timeAgo = (minutesAgo: number) => new Date(nowMs - minutesAgo * 60_000).toISOString().replace(".000", "");
 const labels = { app: "web" };
 const meta = (name: string, more: object = {}) => ({
   namespace: "shop",
   name,
   uid: name,
-  creationTimestamp: at(60),
+  creationTimestamp: timeAgo(60),
   ...more,
 });
 const ownedBy = (kind: string, uid: string) => ({ ownerReferences: [{ kind, uid, name: uid, controller: true }] });
@@ -21,7 +21,7 @@ const template = { metadata: { labels }, spec: { containers } };
 const deployment = (replicas: number, more?: object) => [{ metadata: meta("web", more), spec: { replicas, template } }];
 
 function pod(status: object = {}, metadata: object = {}, container: object = {}) {
-  const running = { name: "app", ready: true, restartCount: 0, state: { running: { startedAt: at(60) } } };
+  const running = { name: "app", ready: true, restartCount: 0, state: { running: { startedAt: timeAgo(60) } } };
   return {
     metadata: meta("web-1-a", { labels, ...ownedBy("ReplicaSet", "web-1"), ...metadata }),
     spec: { nodeName: "n1", containers },
@@ -35,12 +35,12 @@ function pod(status: object = {}, metadata: object = {}, container: object = {})
 }
 const unready = (state: object, metadata?: object, more?: object) =>
   pod({ conditions: [] }, metadata, { ready: false, state, ...more });
-const ended = (status: object, metadata?: object) =>
+const terminatedPod = (status: object, metadata?: object) =>
   pod({ conditions: [], containerStatuses: [], ...status }, metadata);
-const young = { creationTimestamp: at(1) };
-const crashing = unready({ waiting: { reason: "CrashLoopBackOff" } }, young, {
+const createdJustNow = { creationTimestamp: timeAgo(1) };
+const crashing = unready({ waiting: { reason: "CrashLoopBackOff" } }, createdJustNow, {
   restartCount: 2,
-  lastState: { terminated: { exitCode: 1, finishedAt: at(0) } },
+  lastState: { terminated: { exitCode: 1, finishedAt: timeAgo(0) } },
 });
 const service = (spec: object = {}, status: object = {}, metadata: object = {}) => ({
   metadata: meta("web", metadata),
@@ -51,12 +51,12 @@ function ingress(annotations: object = {}, number = 80) {
   const paths = [{ backend: { service: { name: "web", port: { number } } } }];
   return { metadata: meta("web", { uid: "i", annotations }), spec: { rules: [{ host: "a.test", http: { paths } }] } };
 }
-const closed = (port: number) => [{ namespace: "shop", pod: "web-1-a", port }];
+const closedPort = (port: number) => [{ namespace: "shop", pod: "web-1-a", port }];
 const twoPorts = { ports: [{ port: 80 }, { port: 9090 }] };
 const withTls = [ingress({ "wherry.io/tls": "auto" })];
 const issued = [{ metadata: meta("web-tls") }];
 const event = (reason: string, minutesAgo: number) => ({
-  metadata: meta(reason, { creationTimestamp: at(minutesAgo) }),
+  metadata: meta(reason, { creationTimestamp: timeAgo(minutesAgo) }),
   involvedObject: { kind: "Ingress", name: "web", uid: "i" },
   reason,
   message: "a.test has no DNS record",
@@ -67,16 +67,18 @@ const cronJob = {
   replicaSets: [],
   services: [],
   cronJobs: [{ metadata: meta("web"), spec: { jobTemplate: { spec: { template } } } }],
-  pods: [ended({ phase: "Failed" }, ownedBy("Job", "web-50"))],
+  pods: [terminatedPod({ phase: "Failed" }, ownedBy("Job", "web-50"))],
 };
 const job = (type: string, minutesAgo: number) => ({
-  metadata: meta(`web-${minutesAgo}`, { creationTimestamp: at(minutesAgo), ...ownedBy("CronJob", "web") }),
+  metadata: meta(`web-${minutesAgo}`, { creationTimestamp: timeAgo(minutesAgo), ...ownedBy("CronJob", "web") }),
   spec: { template },
-  status: { conditions: [{ type, status: "True", lastTransitionTime: at(minutesAgo), reason: "DeadlineExceeded" }] },
+  status: {
+    conditions: [{ type, status: "True", lastTransitionTime: timeAgo(minutesAgo), reason: "DeadlineExceeded" }],
+  },
 });
 
-/** A healthy Deployment with one pod and a Service, except for what is given. */
-function cluster(given: object) {
+/** A healthy Deployment with one pod and a Service, with the given overrides. */
+function cluster(overrides: object) {
   // The cast is safe, because no other fields are read.
   const objects = {
     ...{ statefulSets: [], daemonSets: [], jobs: [], cronJobs: [], ingresses: [] },
@@ -84,14 +86,14 @@ function cluster(given: object) {
     replicaSets: [{ metadata: meta("web-1", ownedBy("Deployment", "web")), spec: { template } }],
     pods: [pod()],
     services: [service()],
-    ...given,
+    ...overrides,
   } as unknown as ClusterObjects & RouteChecks;
   const apps = clusterApps(objects, nowMs, objects);
   return { objects, apps, findings: healthFindings(apps, objects, nowMs) };
 }
 
 /** The old pod is ready, and no new pod is. */
-const rolling = (condition: object, spec: object = {}) => ({
+const midRollout = (condition: object, spec: object = {}) => ({
   deployments: [
     {
       metadata: meta("web", { generation: 2 }),
@@ -100,20 +102,20 @@ const rolling = (condition: object, spec: object = {}) => ({
     },
   ],
 });
-const rejected = (minutesAgo: number) => ({
+const replicaFailure = (minutesAgo: number) => ({
   type: "ReplicaFailure",
   status: "True",
-  lastTransitionTime: at(minutesAgo),
+  lastTransitionTime: timeAgo(minutesAgo),
   message: 'pods "web-2-" is forbidden: serviceaccount "missing" not found',
 });
-const overdue = { type: "Progressing", status: "False", reason: "ProgressDeadlineExceeded" };
+const deadlineExceeded = { type: "Progressing", status: "False", reason: "ProgressDeadlineExceeded" };
 const rollingDaemonSet = (type: string, minutesAgo: number) => ({
   deployments: [],
   replicaSets: [],
   pods: [pod({}, ownedBy("DaemonSet", "web"))],
   daemonSets: [
     {
-      metadata: meta("web", { generation: 2, managedFields: [{ time: at(minutesAgo) }] }),
+      metadata: meta("web", { generation: 2, managedFields: [{ time: timeAgo(minutesAgo) }] }),
       spec: { template, updateStrategy: { type } },
       status: { observedGeneration: 2, desiredNumberScheduled: 1, currentNumberScheduled: 1 },
     },
@@ -122,67 +124,88 @@ const rollingDaemonSet = (type: string, minutesAgo: number) => ({
 
 const cases: readonly (readonly [name: string, given: object, state: HealthState, cause?: string])[] = [
   ["ready pods behind a Service", {}, "healthy"],
-  ["a rollout whose pods are rejected", rolling(rejected(1)), "degraded", "RolloutStalled"],
-  ["a rollout whose pods were rejected a moment ago", rolling(rejected(0)), "healthy"],
-  ["a rollout past its deadline", rolling(overdue), "degraded", "RolloutStalled"],
-  ["a paused rollout", rolling(overdue, { paused: true }), "healthy"],
+  ["a rollout whose pods are rejected", midRollout(replicaFailure(1)), "degraded", "RolloutStalled"],
+  ["a rollout whose pods were rejected a moment ago", midRollout(replicaFailure(0)), "healthy"],
+  ["a rollout past its deadline", midRollout(deadlineExceeded), "degraded", "RolloutStalled"],
+  ["a paused rollout", midRollout(deadlineExceeded, { paused: true }), "healthy"],
   ["a DaemonSet that keeps its old pod", rollingDaemonSet("RollingUpdate", 5), "degraded", "RolloutStalled"],
   ["a DaemonSet that was just changed", rollingDaemonSet("RollingUpdate", 1), "healthy"],
   ["a DaemonSet that is updated by hand", rollingDaemonSet("OnDelete", 5), "healthy"],
   ["no replicas", { deployments: deployment(0), pods: [] }, "stopped"],
-  ["a one-shot service that has finished", { pods: [ended({ phase: "Succeeded" })] }, "completed"],
-  ["a pod that was shut down", { pods: [ended({ phase: "Succeeded", reason: "Terminated" })] }, "down", "Unknown"],
-  ["a new pod", { pods: [unready({ waiting: { reason: "ContainerCreating" } }, young)] }, "starting", "Unknown"],
-  ["a new workload without pods", { deployments: deployment(1, young), pods: [] }, "starting", "Unknown"],
-  ["a pod that is being re-created", { pods: [pod({}, { deletionTimestamp: at(0) })] }, "starting", "Unknown"],
+  ["a one-shot service that has finished", { pods: [terminatedPod({ phase: "Succeeded" })] }, "completed"],
+  [
+    "a pod that was shut down",
+    { pods: [terminatedPod({ phase: "Succeeded", reason: "Terminated" })] },
+    "down",
+    "Unknown",
+  ],
+  [
+    "a new pod",
+    { pods: [unready({ waiting: { reason: "ContainerCreating" } }, createdJustNow)] },
+    "starting",
+    "Unknown",
+  ],
+  ["a new workload without pods", { deployments: deployment(1, createdJustNow), pods: [] }, "starting", "Unknown"],
+  ["a pod that is being re-created", { pods: [pod({}, { deletionTimestamp: timeAgo(0) })] }, "starting", "Unknown"],
   [
     "a slow startup probe",
-    { pods: [unready({ running: { startedAt: at(5) } }, {}, { started: false })] },
+    { pods: [unready({ running: { startedAt: timeAgo(5) } }, {}, { started: false })] },
     "starting",
     "Unknown",
   ],
   ["an old workload without pods", { pods: [] }, "down", "Unknown"],
   ["a crash loop, however new", { pods: [crashing] }, "down", "Crash"],
   ["one of two pods crashing", { deployments: deployment(2), pods: [pod(), crashing] }, "degraded", "Crash"],
-  ["an evicted pod that was replaced", { pods: [pod(), ended({ phase: "Failed", reason: "Evicted" })] }, "healthy"],
+  [
+    "an evicted pod that was replaced",
+    { pods: [pod(), terminatedPod({ phase: "Failed", reason: "Evicted" })] },
+    "healthy",
+  ],
   [
     "a rejected pod",
-    { pods: [ended({ phase: "Failed", reason: "SysctlForbidden", message: "Pod was rejected: a sysctl" }, young)] },
+    {
+      pods: [
+        terminatedPod(
+          { phase: "Failed", reason: "SysctlForbidden", message: "Pod was rejected: a sysctl" },
+          createdJustNow,
+        ),
+      ],
+    },
     "down",
     "PodRejected",
   ],
   [
     "a registry's rate limit",
-    { pods: [unready({ waiting: { reason: "ErrImagePull", message: "toomanyrequests" } }, young)] },
+    { pods: [unready({ waiting: { reason: "ErrImagePull", message: "toomanyrequests" } }, createdJustNow)] },
     "down",
     "RegistryRateLimit",
   ],
   ["a Service without endpoints", { services: [service({ selector: { app: "wbe" } })] }, "down", "NoEndpoints"],
   ["an unknown port name", { services: [service({ ports: [{ port: 80, targetPort: "x" }] })] }, "down", "WrongPort"],
-  ["a closed target port", { closedPorts: closed(80) }, "down", "WrongPort"],
+  ["a closed target port", { closedPorts: closedPort(80) }, "down", "WrongPort"],
   [
     "a port that is not open yet",
-    { pods: [pod({}, young, { state: { running: { startedAt: at(0) } } })], closedPorts: closed(80) },
+    { pods: [pod({}, createdJustNow, { state: { running: { startedAt: timeAgo(0) } } })], closedPorts: closedPort(80) },
     "starting",
     "WrongPort",
   ],
-  ["one closed port of two", { services: [service(twoPorts)], closedPorts: closed(9090) }, "degraded", "WrongPort"],
+  ["one closed port of two", { services: [service(twoPorts)], closedPorts: closedPort(9090) }, "degraded", "WrongPort"],
   [
     "a closed port behind an Ingress",
-    { services: [service(twoPorts)], ingresses: [ingress()], closedPorts: closed(80) },
+    { services: [service(twoPorts)], ingresses: [ingress()], closedPorts: closedPort(80) },
     "down",
     "WrongPort",
   ],
   [
     "an unused port of a Compose image",
-    { services: [service({}, {}, { annotations: { "wherry.io/all-ports": "true" } })], closedPorts: closed(80) },
+    { services: [service({}, {}, { annotations: { "wherry.io/all-ports": "true" } })], closedPorts: closedPort(80) },
     "healthy",
   ],
   [
     "a failing health check that does not cut traffic",
     {
       services: [service({}, {}, { annotations: { "wherry.io/serve-unready": "true" } })],
-      pods: [unready({ running: { startedAt: at(60) } })],
+      pods: [unready({ running: { startedAt: timeAgo(60) } })],
     },
     "degraded",
     "Unknown",
@@ -235,7 +258,7 @@ const cases: readonly (readonly [name: string, given: object, state: HealthState
   ["a good run after a failed one", { ...cronJob, jobs: [job("Failed", 50), job("Complete", 5)] }, "completed"],
 ];
 
-describe("the findings and the diagnosis agree about an app with", () => {
+describe("the findings and the diagnosis agree about an app's health", () => {
   for (const [name, given, state, cause] of cases)
     test(name, () => {
       const { objects, apps, findings } = cluster(given);
@@ -258,7 +281,7 @@ describe("the findings and the diagnosis agree about an app with", () => {
     });
 });
 
-test("an app alerts as unreachable only if its pods are ready, because other alerts cover the rest", () => {
+test("the AppUnreachable alert fires only if the app's pods are ready, because other alerts cover the rest", () => {
   const alerts = (given: object) => readyAppFindings(cluster(given).apps).map(({ id, severity }) => [id, severity]);
   const wrongPort = { ingresses: [ingress({}, 81)] };
   const failedRenewal = { ingresses: withTls, events: [event("CertificateFailed", 1)], tlsSecrets: issued };
@@ -270,14 +293,16 @@ test("an app alerts as unreachable only if its pods are ready, because other ale
   expect(alerts({ ...wrongPort, deployments: deployment(0), pods: [] })).toEqual([]);
 });
 
-test("a new version that does not start alerts, although the old pods are ready", () => {
+test("an alert fires if a new version does not start, although the old pods are ready", () => {
   const alerts = (given: object) => readyAppFindings(cluster(given).apps).map(({ finding }) => finding);
-  expect(alerts(rolling(rejected(1)))).toEqual([expect.stringContaining('serviceaccount "missing" not found')]);
-  expect(alerts({ ...rolling({}), pods: [pod(), crashing] })).toEqual([expect.stringContaining("CrashLoopBackOff")]);
-  expect(alerts(rolling({}))).toEqual([]);
+  expect(alerts(midRollout(replicaFailure(1)))).toEqual([
+    expect.stringContaining('serviceaccount "missing" not found'),
+  ]);
+  expect(alerts({ ...midRollout({}), pods: [pod(), crashing] })).toEqual([expect.stringContaining("CrashLoopBackOff")]);
+  expect(alerts(midRollout({}))).toEqual([]);
 });
 
-test("a Service with an app's name that selects another app is not held against it", () => {
+test("an app stays healthy if a Service with its name selects another app", () => {
   const green = pod({}, { name: "green", uid: "green", labels: { app: "green" }, ownerReferences: [] });
   const { findings } = cluster({ pods: [pod(), green], services: [service({ selector: { app: "green" } })] });
   expect(findings).toEqual([]);
@@ -294,7 +319,9 @@ test.each([
   [0, {}, "starting"],
   [5, { suspend: true }, "stopped"],
 ])("a Job without pods after %d minutes, with %j, is %s", (minutes, spec, state) => {
-  const jobs = [{ metadata: meta("web", { creationTimestamp: at(minutes) }), spec: { template, ...spec }, status: {} }];
+  const jobs = [
+    { metadata: meta("web", { creationTimestamp: timeAgo(minutes) }), spec: { template, ...spec }, status: {} },
+  ];
   const { apps } = cluster({ ...cronJob, cronJobs: [], pods: [], jobs });
   expect(apps.map(({ status }): string => status.state)).toEqual([state]);
 });

@@ -25,10 +25,10 @@ import {
 import type { Problem, Reachability } from "./reachability.ts";
 
 export interface HealthInput extends Reachability {
-  /** "Deployment", "Pod". */
+  /** The app's kind, such as "Deployment" or "Pod". */
   readonly kind: string;
   readonly createdAt?: string | undefined;
-  /** The desired number of pods. Undefined: those that exist. */
+  /** The desired number of pods. If undefined, the number of existing pods is used. */
   readonly replicas: number | undefined;
   /** The app itself if it is a Job, or the Jobs of a CronJob. */
   readonly jobs?: readonly Observed<Job>[] | undefined;
@@ -47,7 +47,7 @@ export interface Health {
   readonly failingPods: readonly Observed<Pod>[];
   /** The problems that prevent clients from reaching the pods. */
   readonly unreachable: readonly Cause[];
-  /** Undefined if all pods have the current template. */
+  /** The state of an unfinished rollout. Undefined if all pods have the current template. */
   readonly rollout?: RolloutStatus | undefined;
 }
 
@@ -83,15 +83,19 @@ export function appHealth(input: HealthInput): Health {
   });
 
   const worst = failingPods.find((pod) => !hasFailed(pod)) ?? failingPods[0];
-  const stall = rollout?.state === "stalled" ? rollout.reason : undefined;
-  const cause = worst === undefined ? stall : podProblem(worst);
+  const stallReason = rollout?.state === "stalled" ? rollout.reason : undefined;
+  const cause = worst === undefined ? stallReason : podProblem(worst);
   const podsReason = `${ready} of ${wanted} pods ready${cause === undefined ? "" : `: ${cause}`}`;
   if (job?.failure !== undefined) return result("failed", job.failure);
   if (isBatch && worst !== undefined)
     return result(kind === "Pod" && hasFailed(worst) ? "failed" : "degraded", podProblem(worst));
-  const waiting = active.length === 0 && replicas !== 0 ? input.jobs?.find(hasNoPodYet) : undefined;
-  if (waiting !== undefined) {
-    const isNew = isWithinGrace(waiting.status.startTime ?? waiting.metadata.creationTimestamp, nowMs, firstPodMs);
+  const jobWithoutPods = active.length === 0 && replicas !== 0 ? input.jobs?.find(hasNoPodYet) : undefined;
+  if (jobWithoutPods !== undefined) {
+    const isNew = isWithinGrace(
+      jobWithoutPods.status.startTime ?? jobWithoutPods.metadata.creationTimestamp,
+      nowMs,
+      firstPodMs,
+    );
     return { ...(isNew ? result("starting") : result("degraded", "its pods are not created")), wanted: 1 };
   }
   if (wanted === 0) return result(finished > 0 || job !== undefined ? "completed" : "stopped");
@@ -101,11 +105,12 @@ export function appHealth(input: HealthInput): Health {
     isWithinGrace(input.createdAt, nowMs) ||
     input.pods.some(({ metadata }) => isWithinGrace(metadata.deletionTimestamp, nowMs));
   const hasPodProblem = cause !== undefined || (active.length < wanted && !awaitsPods && unhealthy.length === 0);
-  // An operator's pod is one of several, and whether the others serve is unknown.
-  const isPart = kind === "Pod" && input.pods.some(({ metadata }) => metadata.ownerReferences?.some(isController));
+  // A pod that an operator manages may be one of several. The others may still serve, so it is only degraded.
+  const isOperatorPod =
+    kind === "Pod" && input.pods.some(({ metadata }) => metadata.ownerReferences?.some(isController));
   const isRunning = ({ status }: Observed<Pod>) => status.containerStatuses?.every(({ state }) => state?.running);
   const isServing = ready > 0 || (input.services.some(servesUnready) && active.some(isRunning));
-  if (hasPodProblem && !isServing) return result(isPart ? "degraded" : "down", podsReason);
+  if (hasPodProblem && !isServing) return result(isOperatorPod ? "degraded" : "down", podsReason);
   const outage = problems.find(({ impact }) => impact === "down");
   if (outage !== undefined) return result("down", outage.cause.summary);
   if (hasPodProblem) return result("degraded", podsReason);
@@ -132,7 +137,10 @@ function failedMs(pod: Observed<Pod>): number {
   return Math.max(createdMs(pod), ...changes);
 }
 
-/** A startup probe declares that the start is slow. It is still limited, because its threshold may be huge. */
+/**
+ * The start-up time allowed while a startup probe is pending. The probe's own threshold is not used, because it may be
+ * huge.
+ */
 const slowStartMs = 10 * 60_000;
 
 function isStarting(pod: Observed<Pod>, nowMs: number): boolean {
@@ -156,7 +164,7 @@ function podProblem(pod: Observed<Pod>): string {
 
 const firstPodMs = 60_000;
 
-/** A Job has no condition for pods that the API server rejects. */
+/** Whether the Job should have a pod, but has none. No Job condition reports that the API server rejects its pods. */
 function hasNoPodYet({ spec, status }: Observed<Job>): boolean {
   const isHeld = spec.suspend === true || spec.parallelism === 0 || spec.managedBy !== undefined;
   const hasEnded = status.conditions?.some(({ status }) => status === "True");

@@ -62,7 +62,7 @@ interface Workload {
   readonly replicas?: number | undefined;
   /** The number of nodes that should run a DaemonSet's pod. */
   readonly nodes?: number | undefined;
-  /** Set for the kinds that have a rollout. */
+  /** The API object itself. It is set only for the kinds that have a rollout. */
   readonly object?: object | undefined;
 }
 
@@ -71,22 +71,24 @@ const controllerOf = ({ ownerReferences }: Metadata) => ownerReferences?.find(({
 const byNamespace = <T extends { readonly metadata: Metadata }>(all: readonly T[]) =>
   Map.groupBy(all, ({ metadata }) => metadata.namespace ?? "default");
 
-/** Sorted by namespace and name. An object that a workload controls is part of that workload's app. */
+/**
+ * Returns all apps, sorted by namespace and name. An object that a workload controls is part of that workload's app.
+ */
 export function clusterApps(objects: ClusterObjects, nowMs: number, checks: RouteChecks = {}): ClusterApp[] {
-  const parts = [...objects.replicaSets, ...objects.jobs];
-  const owners = new Map(parts.map(({ metadata }) => [metadata.uid, controllerOf(metadata)?.uid]));
+  const dependents = [...objects.replicaSets, ...objects.jobs];
+  const owners = new Map(dependents.map(({ metadata }) => [metadata.uid, controllerOf(metadata)?.uid]));
   const workloads = workloadsOf(objects);
-  const known = new Set(workloads.map(({ metadata }) => metadata.uid));
+  const workloadUids = new Set(workloads.map(({ metadata }) => metadata.uid));
   /** The uid of the app that an object belongs to. */
   const appOf = ({ metadata }: { readonly metadata: Metadata }) => {
     const owner = controllerOf(metadata);
-    if (owner === undefined || !(known.has(owner.uid) || workloadKinds.has(owner.kind))) return metadata.uid;
+    if (owner === undefined || !(workloadUids.has(owner.uid) || workloadKinds.has(owner.kind))) return metadata.uid;
     const grandparent = owners.get(owner.uid);
-    return grandparent !== undefined && known.has(grandparent) ? grandparent : owner.uid;
+    return grandparent !== undefined && workloadUids.has(grandparent) ? grandparent : owner.uid;
   };
   const [podsOf, partsOf, jobsOf] = [
     Map.groupBy(objects.pods, appOf),
-    Map.groupBy(parts, appOf),
+    Map.groupBy(dependents, appOf),
     Map.groupBy(objects.jobs, appOf),
   ];
   const [podsIn, servicesIn] = [byNamespace(objects.pods), byNamespace(objects.services)];
@@ -104,10 +106,10 @@ export function clusterApps(objects: ClusterObjects, nowMs: number, checks: Rout
         podsIn.get(namespace) ?? [],
       );
       const ingresses = ingressesTo(services, ingressesIn.get(namespace) ?? []);
-      const own = { kind, createdAt, pods, jobs, services, ingresses };
+      const appFields = { kind, createdAt, pods, jobs, services, ingresses };
       const status = appHealth({
         ...checks,
-        ...own,
+        ...appFields,
         nowMs,
         replicas: metadata.deletionTimestamp === undefined ? (replicas ?? nodes) : 0,
         rollout: object && rolloutOf(kind, object, pods, nowMs),
@@ -118,7 +120,7 @@ export function clusterApps(objects: ClusterObjects, nowMs: number, checks: Rout
         ),
       });
       return {
-        ...own,
+        ...appFields,
         typeName: kind.toLowerCase(),
         namespace,
         name,
@@ -137,7 +139,7 @@ export function clusterApps(objects: ClusterObjects, nowMs: number, checks: Rout
 }
 
 function workloadsOf(objects: ClusterObjects): Workload[] {
-  const scaled = (
+  const withReplicaCount = (
     kind: string,
     all: readonly (Observed<Deployment> | Observed<StatefulSet> | Observed<ReplicaSet>)[],
   ) =>
@@ -149,9 +151,9 @@ function workloadsOf(objects: ClusterObjects): Workload[] {
       replicas: Number(object.spec?.replicas ?? 1),
     }));
   return [
-    ...scaled("Deployment", objects.deployments),
-    ...scaled("StatefulSet", objects.statefulSets),
-    ...scaled("ReplicaSet", objects.replicaSets),
+    ...withReplicaCount("Deployment", objects.deployments),
+    ...withReplicaCount("StatefulSet", objects.statefulSets),
+    ...withReplicaCount("ReplicaSet", objects.replicaSets),
     ...objects.daemonSets.map((object) => ({
       kind: "DaemonSet",
       object,

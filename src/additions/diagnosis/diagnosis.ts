@@ -4,10 +4,10 @@ import type { LastLogLines } from "./observation.ts";
 export interface Diagnosis {
   readonly subject: string;
   readonly namespace: string | undefined;
-  /** "0 of 2 pods ready". */
+  /** A summary such as "0 of 2 pods ready". */
   readonly state: string;
   readonly healthy: boolean;
-  /** As `status`, `doctor` and the console report it. Absent for a node or a deleted object. */
+  /** The same state that `status`, `doctor` and the console report. Absent for a node or a deleted object. */
   readonly health?: HealthState | undefined;
   /** The root cause is first. Later causes may be its consequences. */
   readonly causes: readonly Cause[];
@@ -18,7 +18,9 @@ export interface Diagnosis {
   readonly lastLogLines: readonly LastLogLines[];
 }
 
-/** Only "down" makes the cluster's overall health fail. "failed" is for work that runs to completion. */
+/**
+ * Only "down" makes the cluster's overall health fail. "failed" applies to Jobs and other work that runs to completion.
+ */
 export type HealthState = "healthy" | "starting" | "degraded" | "down" | "failed" | "completed" | "stopped";
 
 export type CauseId =

@@ -13,7 +13,7 @@ const meanings: ReadonlyMap<number, string> = new Map([
   [143, "it received SIGTERM"],
 ]);
 
-/** "exit code 137, killed for lack of memory". */
+/** Describes a container's exit, such as "exit code 137, killed for lack of memory". */
 export function terminationText({ exitCode, reason }: Termination): string {
   const meaning = reason === "OOMKilled" ? "killed for lack of memory" : meanings.get(exitCode);
   return `exit code ${exitCode}${meaning === undefined ? "" : `, ${meaning}`}`;

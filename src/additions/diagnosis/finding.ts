@@ -1,12 +1,15 @@
 import type { FindingId } from "./findings/finding_catalog.ts";
 
-/** high: data loss or an outage, now or soon. medium: one more failure would cause that. low: informational. */
+/**
+ * "high" means data loss or an outage, now or soon. "medium" means that one more failure would cause that. "low" is
+ * informational.
+ */
 export type Severity = "high" | "medium" | "low";
 
 export const severities: readonly Severity[] = ["high", "medium", "low"];
 
 export interface Finding {
-  /** Stable, for scripts: "DiskFull". */
+  /** A stable ID that scripts can match, such as "DiskFull". */
   readonly id: FindingId;
   /** The affected object, if several can have this finding: "n2", "shop/web". */
   readonly about?: string;

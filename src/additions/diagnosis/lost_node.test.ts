@@ -3,7 +3,7 @@ import { diagnose } from "./causes/diagnose.ts";
 import { type ClusterSnapshot, clusterFindings } from "./findings/cluster_findings.ts";
 import type { Observation } from "./observation.ts";
 
-const at = (minute: number) => `2026-12-19T03:0${minute}:00Z`;
+const atMinute = (minute: number) => `2026-12-19T03:0${minute}:00Z`;
 const node = (name: string, status: string) => ({
   metadata: { name, labels: { "kubernetes.io/hostname": name } },
   spec: {},
@@ -11,12 +11,12 @@ const node = (name: string, status: string) => ({
 });
 const [n1, n2, lostN2] = [node("n1", "True"), node("n2", "True"), node("n2", "Unknown")];
 const pod = (name: string, spec: object, metadata: object = {}, status: object = {}) => ({
-  metadata: { name, namespace: "shop", uid: name, creationTimestamp: at(0), ...metadata },
+  metadata: { name, namespace: "shop", uid: name, creationTimestamp: atMinute(0), ...metadata },
   spec: { containers: [{ name: "app" }], ...spec },
   status: { phase: "Pending", conditions: [{ type: "PodScheduled", status: "False" }], ...status },
 });
-const stuck = (kind: string, spec: object = {}) =>
-  pod("db-0", { nodeName: "n2", ...spec }, { deletionTimestamp: at(1), ownerReferences: [{ kind }] });
+const stuckPod = (kind: string, spec: object = {}) =>
+  pod("db-0", { nodeName: "n2", ...spec }, { deletionTimestamp: atMinute(1), ownerReferences: [{ kind }] });
 const mounts = { volumes: [{ name: "data", persistentVolumeClaim: { claimName: "ledger" } }] };
 const volume = (phase = "Bound") => ({
   metadata: { name: "pv1" },
@@ -35,7 +35,7 @@ const volume = (phase = "Bound") => ({
 function examine(given: object) {
   const subject = { kind: "Deployment", typeName: "deployment", name: "db", namespace: "shop" };
   const state = {
-    nowMs: Date.parse(at(9)),
+    nowMs: Date.parse(atMinute(9)),
     subject,
     workload: { ...subject, replicas: 1, parts: [], revisions: [], labels: {}, template: { containers: [] } },
     claims: [{ metadata: { namespace: "shop", name: "ledger" }, spec: {}, status: { phase: "Bound" } }],
@@ -52,33 +52,33 @@ function examine(given: object) {
 }
 
 test("a StatefulSet's pod that is stuck on a lost node is named, with a warning about two writers", () => {
-  const { cause, findings } = examine({ pods: [stuck("StatefulSet")] });
+  const { cause, findings } = examine({ pods: [stuckPod("StatefulSet")] });
   expect(cause?.summary).toBe("the pod shop/db-0 is stuck in Terminating on the node n2, which is unreachable");
   expect(cause?.remedy.command).toBe("wherry taint node n2 node.kubernetes.io/out-of-service=nodeshutdown:NoExecute");
   expect(cause?.remedy.text).toContain("powered off");
   expect(findings).toMatchObject([{ id: "PodStuckOnLostNode", severity: "high", autoFixable: false }]);
   expect(findings[0]?.command).toContain("only if n2 is powered off");
-  expect(examine({ pods: [stuck("StatefulSet")], nodes: [n1, n2] }).findings).toEqual([]);
+  expect(examine({ pods: [stuckPod("StatefulSet")], nodes: [n1, n2] }).findings).toEqual([]);
 });
 
-test("a stuck pod whose nodeSelector fits no other node is reported as such", () => {
-  const pinned = stuck("StatefulSet", { nodeSelector: { "kubernetes.io/hostname": "n2" } });
+test("the diagnosis mentions it if no other node matches a stuck pod's nodeSelector", () => {
+  const pinned = stuckPod("StatefulSet", { nodeSelector: { "kubernetes.io/hostname": "n2" } });
   expect(examine({ pods: [pinned] }).cause?.evidence).toContain("No other node matches");
 });
 
 test("a stuck pod is not blamed for a Deployment that has replaced it", () => {
   const ready = pod("db-1", { nodeName: "n1" }, {}, { conditions: [{ type: "Ready", status: "True" }] });
-  const { ids, findings } = examine({ pods: [stuck("ReplicaSet"), ready] });
+  const { ids, findings } = examine({ pods: [stuckPod("ReplicaSet"), ready] });
   expect(ids).toEqual([]);
   expect(findings).toMatchObject([{ id: "PodStuckOnLostNode", severity: "medium" }]);
-  expect(examine({ pods: [stuck("ReplicaSet"), pod("db-1", {})] }).ids).toEqual([
+  expect(examine({ pods: [stuckPod("ReplicaSet"), pod("db-1", {})] }).ids).toEqual([
     "Unschedulable",
     "PodStuckOnLostNode",
   ]);
 });
 
 test("a volume on a lost node explains both the stuck pod and its replacement", () => {
-  const [old, replacement] = [stuck("ReplicaSet", mounts), pod("db-1", mounts)];
+  const [old, replacement] = [stuckPod("ReplicaSet", mounts), pod("db-1", mounts)];
   for (const pods of [[old], [replacement], [old, replacement]]) {
     const { ids, cause, findings } = examine({ pods, volumes: [volume()] });
     expect(ids).toEqual(["VolumeOnLostNode"]);
@@ -104,7 +104,7 @@ test("a volume on a removed node is named, with a warning that a new volume is e
 
 test("a missing volume directory is named, unless the event is outdated or about another pod", () => {
   const event = (uid: string) => ({
-    metadata: { name: "db-0.1", creationTimestamp: at(2) },
+    metadata: { name: "db-0.1", creationTimestamp: atMinute(2) },
     involvedObject: { kind: "Pod", namespace: "shop", name: "db-0", uid },
     reason: "FailedMount",
     message: 'MountVolume.NewMounter initialization failed for volume "pv1" : path "/srv/db" does not exist',
@@ -121,19 +121,21 @@ test("a missing volume directory is named, unless the event is outdated or about
   expect(cause?.summary).toBe("the directory /srv/db of the PVC shop/ledger is missing on the node n2");
   expect(cause?.remedy.text).toContain("empty volume");
   expect(findings).toMatchObject([{ id: "VolumeDirectoryMissing", about: "shop/ledger" }]);
-  expect(withState({ running: { startedAt: at(3) } }).findings).toEqual([]);
+  expect(withState({ running: { startedAt: atMinute(3) } }).findings).toEqual([]);
   expect(withState(creating, "earlier").findings).toEqual([]);
 });
 
-const annotated = (name: string, value: object, spec: object = volume().spec) => ({
+const annotatedVolume = (name: string, value: object, spec: object = volume().spec) => ({
   ...volume(),
   metadata: { name: "pv1", annotations: { [name]: JSON.stringify({ version: 1, ...value }) } },
   spec,
 });
 
 test("a lost volume's remedy restores from the destination of its last good backup", () => {
-  const lastGood = { time: at(0), to: "s3://backups/shop", backup: "b", bytes: 1 };
-  const volumes = [annotated("wherry.io/backup-status", { lastGood, lastAttempt: { time: at(0), result: "good" } })];
+  const lastGood = { time: atMinute(0), to: "s3://backups/shop", backup: "b", bytes: 1 };
+  const volumes = [
+    annotatedVolume("wherry.io/backup-status", { lastGood, lastAttempt: { time: atMinute(0), result: "good" } }),
+  ];
   for (const nodes of [[n1], [n1, lostN2]])
     expect(examine({ pods: [pod("db-0", mounts)], nodes, volumes }).cause?.remedy.text).toContain(
       '"wherry restore s3://backups/shop --volume ledger --in-place -n shop"',
@@ -142,13 +144,13 @@ test("a lost volume's remedy restores from the destination of its last good back
 
 test("a replicated volume with a lost holder is promoted if it has a copy, and restored otherwise", () => {
   const spec = { claimRef: volume().spec.claimRef, csi: { driver: "replicated.wherry.io" } };
-  const record = { sequence: 1, epoch: 1, holder: "n2", standby: "n1", since: at(0), armed: false };
+  const record = { sequence: 1, epoch: 1, holder: "n2", standby: "n1", since: atMinute(0), armed: false };
   const inState = (state: object) =>
     examine({
-      pods: [stuck("StatefulSet", mounts)],
-      volumes: [annotated("wherry.io/replica", { ...record, ...state }, spec)],
+      pods: [stuckPod("StatefulSet", mounts)],
+      volumes: [annotatedVolume("wherry.io/replica", { ...record, ...state }, spec)],
     });
-  const { cause, findings } = inState({ state: "Protected", copiedAt: at(4) });
+  const { cause, findings } = inState({ state: "Protected", copiedAt: atMinute(4) });
   expect(cause).toMatchObject({
     evidence: "n1 has a copy that is 5m old",
     remedy: { command: "wherry volume promote ledger -n shop" },
@@ -157,7 +159,7 @@ test("a replicated volume with a lost holder is promoted if it has a copy, and r
   expect(inState({ state: "Copying" }).cause?.remedy.command).toStartWith("wherry restore SOURCE");
   expect(inState({ state: "Fencing" }).cause?.remedy.text).toContain("automatically");
   for (const state of ["Protected", "Fencing"]) {
-    const blocked = inState({ state, armed: true, copiedAt: at(4), failoverBlocked: "the standby is cordoned" });
+    const blocked = inState({ state, armed: true, copiedAt: atMinute(4), failoverBlocked: "the standby is cordoned" });
     expect(blocked.findings[0]?.finding).toEndWith("failover is blocked: the standby is cordoned");
     expect(blocked.cause?.remedy.command).toBe("wherry volume promote ledger -n shop");
   }
@@ -169,13 +171,13 @@ test("a hold explains a waiting pod at once, and becomes a finding after ten min
     reason: "it is moving",
     finish: "wherry finish",
     cancel: "wherry cancel",
-    since: at(0),
+    since: atMinute(0),
   };
-  const given = { nodes: [n1, n2], pods: [pod("db-0", mounts)], volumes: [annotated("wherry.io/hold", hold)] };
+  const given = { nodes: [n1, n2], pods: [pod("db-0", mounts)], volumes: [annotatedVolume("wherry.io/hold", hold)] };
   const { ids, cause, findings } = examine(given);
   expect([ids, findings]).toEqual([["VolumeHeld"], []]);
   expect(cause?.remedy).toEqual({ text: expect.stringContaining('"wherry cancel"'), command: "wherry finish" });
-  expect(examine({ ...given, nowMs: Date.parse(at(9)) + 60_000 }).findings).toMatchObject([
+  expect(examine({ ...given, nowMs: Date.parse(atMinute(9)) + 60_000 }).findings).toMatchObject([
     { id: "VolumeHeld", severity: "high" },
   ]);
 });

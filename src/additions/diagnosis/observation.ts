@@ -74,9 +74,9 @@ export interface WorkloadView extends Subject {
 }
 
 export interface RolloutStatus {
-  /** "held": the workload's own settings keep the old pods. */
+  /** "held" means that the workload's own settings, such as a pause, keep the old pods running. */
   readonly state: "progressing" | "stalled" | "held";
-  /** It quotes no settings, like a health's reason. */
+  /** Like `Health.reason`, this never quotes settings, which may hold secrets. */
   readonly reason: string;
   /** The controller's message. */
   readonly evidence?: string | undefined;

@@ -26,12 +26,12 @@ export interface Reachability extends RouteChecks {
   readonly pods: readonly Observed<Pod>[];
   /** See `servicesOfApp`. */
   readonly services: readonly Observed<Service>[];
-  /** Those that route to `services`. */
+  /** The Ingresses that route to `services`. */
   readonly ingresses?: readonly Observed<Ingress>[] | undefined;
 }
 
 export interface Problem {
   readonly cause: Cause;
-  /** "starting": the problem is normal for an object of this age. */
+  /** "starting" means that the problem is normal for an object that was just created. */
   readonly impact: "down" | "degraded" | "starting";
 }

@@ -9,12 +9,15 @@ import type { Cause } from "./diagnosis.ts";
 import type { RolloutStatus, Subject } from "./observation.ts";
 import { isReady, isWithinGrace } from "./pod_view.ts";
 
-/** A new namespace has no ServiceAccount for a moment, and a quota is freed when the old pod is gone. */
+/**
+ * How long a failure to create pods is ignored. A new namespace briefly has no ServiceAccount, and a quota may be freed
+ * when the old pod is gone.
+ */
 const transientMs = 15_000;
 const idleMs = 120_000;
 const progressing: RolloutStatus = { state: "progressing", reason: "its pods are being replaced" };
 
-/** Undefined if the rollout is complete, or if objects of this kind have none. */
+/** The state of the workload's rollout. Undefined if it is complete, or if objects of this kind have no rollout. */
 export function rolloutOf(
   kind: string,
   object: object,
@@ -36,21 +39,28 @@ function deploymentRollout({ spec, status }: Observed<Deployment>, nowMs: number
   const { replicas = 0, updatedReplicas = 0, conditions = [] } = status;
   if (updatedReplicas >= (spec.replicas ?? 1) && replicas <= updatedReplicas) return undefined;
   if (spec.paused === true) return { state: "held", reason: "its rollout is paused" };
-  // A pod that has finished is not counted, and is not replaced.
+  // A finished pod is neither counted nor replaced, so a rollout can be complete with fewer replicas than desired.
   const isSettled = conditions.some(({ reason }) => reason === "NewReplicaSetAvailable") && replicas <= updatedReplicas;
   const failure = conditions.find(({ type, status }) => type === "ReplicaFailure" && status === "True");
   if (failure !== undefined && !isWithinGrace(failure.lastTransitionTime, nowMs, transientMs)) {
     const cause = /serviceaccount "[\w.-]+" not found|exceeded quota: [\w.-]+|violates PodSecurity "[\w:.]+"/i;
-    const [known] = cause.exec(failure.message ?? "") ?? [];
-    const reason = `its new pods cannot be created${known === undefined ? "" : `: ${known}`}`;
+    const [safeDetail] = cause.exec(failure.message ?? "") ?? [];
+    const reason = `its new pods cannot be created${safeDetail === undefined ? "" : `: ${safeDetail}`}`;
     return { state: "stalled", reason, evidence: failure.message };
   }
-  const stop = conditions.find(({ type, status }) => type === "Progressing" && status === "False");
-  if (stop === undefined) return isSettled ? undefined : progressing;
-  return { state: "stalled", reason: `its rollout has stopped (${stop.reason})`, evidence: stop.message };
+  const stalledCondition = conditions.find(({ type, status }) => type === "Progressing" && status === "False");
+  if (stalledCondition === undefined) return isSettled ? undefined : progressing;
+  return {
+    state: "stalled",
+    reason: `its rollout has stopped (${stalledCondition.reason})`,
+    evidence: stalledCondition.message,
+  };
 }
 
-/** These kinds have no progress deadline. Their rollout has stalled if all pods are ready and nothing happens. */
+/**
+ * StatefulSets and DaemonSets have no progress deadline. Their rollout counts as stalled if all pods are ready and
+ * nothing has changed recently.
+ */
 function setRollout(
   { metadata, spec, status }: Observed<StatefulSet & DaemonSet>,
   kind: string,

@@ -1,4 +1,4 @@
-/** Which Services and Ingresses route to an app. All arguments are of one namespace. */
+/** Which Services and Ingresses route to an app. All arguments of a call must belong to the same namespace. */
 
 import type { Pod } from "../../kinds/core/pod.ts";
 import { hasAllPorts } from "../../kinds/core/service/annotations.ts";

@@ -50,7 +50,10 @@ export function stuckPodFindings(state: StorageState): Finding[] {
   }));
 }
 
-/** Omits pods whose data is on the lost node: releasing them does not help, and volume_problems.ts reports them. */
+/**
+ * The stuck pods of each unreachable node. Pods whose data is on that node are omitted, because releasing them does not
+ * help, and volume_problems.ts reports them.
+ */
 function stuckPods(state: StorageState) {
   const { nodes, pods: all, volumes = [] } = state;
   const needPromotion = lostHolders(state).flatMap(({ pods }) => pods);

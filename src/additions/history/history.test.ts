@@ -174,9 +174,9 @@ test("expired entries are deleted, and so are the oldest if the size limit is ex
     small.record(day);
     await small.clock.advance(24 * hourMs);
   }
-  const left = await small.read();
-  expect(left.at(-1)).toBe("Thursday 1");
-  expect(left.length).toBeLessThan(4);
+  const remaining = await small.read();
+  expect(remaining.at(-1)).toBe("Thursday 1");
+  expect(remaining.length).toBeLessThan(4);
 });
 
 test("a corrupt file loses only its own entries", async () => {
@@ -191,7 +191,7 @@ test("a corrupt file loses only its own entries", async () => {
   expect(await world.read()).toEqual(["Tuesday 1"]);
 });
 
-test("a store with a lower revision is read from the beginning", async () => {
+test("a replaced store, whose revision is lower, is read from the beginning", async () => {
   const world = new World();
   world.revision = 1_000_000;
   world.start();
@@ -214,7 +214,7 @@ test("one namespace cannot push out the entries of another", async () => {
     for (let count = 0; count < 100; count++) world.record(random.bytes(600).toBase64(), { namespace: "noisy" });
     await world.clock.advance(hourMs);
   }
-  const left = await world.read();
-  expect(left[0]).toBe("Monday 1");
-  expect(left.length).toBeLessThan(200);
+  const remaining = await world.read();
+  expect(remaining[0]).toBe("Monday 1");
+  expect(remaining.length).toBeLessThan(200);
 });

@@ -17,9 +17,11 @@ export interface HistoryOptions extends HistoryFilesOptions, Pick<Env, "clock" |
   readonly recent: (afterRevision: number) => Promise<Recent>;
 }
 
-/** Short, because deleting a namespace also deletes its Events before they expire. */
+/** The store is polled often, because deleting a namespace also deletes its Events before they expire. */
 const pollIntervalMs = 5 * 60_000;
-/** Half of the hour for which the store retains events, so that a power failure loses nothing. */
+/**
+ * How long events are buffered. It is half of the store's retention, so they can be read again after a power failure.
+ */
 const writeAfterMs = 30 * 60_000;
 /** A buffer of this many events is written immediately, to limit memory use. */
 const maxBuffered = 4000;
@@ -29,9 +31,9 @@ export class History {
   readonly #files: HistoryFiles;
   /** Events that have been read but not yet written. */
   readonly #buffer = new Map<string, HistoryEvent>();
-  #oldestMs = 0;
+  #bufferedSinceMs = 0;
   #revision: number | undefined;
-  #last: Promise<unknown> = Promise.resolve();
+  #lastOperation: Promise<unknown> = Promise.resolve();
 
   constructor(options: HistoryOptions) {
     this.#options = options;
@@ -41,51 +43,52 @@ export class History {
   /** Copies events from the store to disk until `signal` is aborted. */
   async run(signal: AbortSignal): Promise<void> {
     const { clock, log } = this.#options;
-    let failure = "";
+    let lastFailure = "";
     while (!signal.aborted) {
       try {
         await this.#serialize(() => this.#poll());
-        failure = "";
+        lastFailure = "";
       } catch (error) {
-        const why = describeError(error);
-        if (why !== failure) log.warn("cannot write the event history; retrying", { error: why });
-        failure = why;
+        const reason = describeError(error);
+        if (reason !== lastFailure) log.warn("cannot write the event history; retrying", { error: reason });
+        lastFailure = reason;
       }
       await sleep(clock, pollIntervalMs, signal);
     }
   }
 
   /** Returns the matching events from `sinceMs` until now, deduplicated and oldest first. */
-  async read(sinceMs: number, wanted: (event: HistoryEvent) => boolean): Promise<readonly HistoryEvent[]> {
+  async read(sinceMs: number, matches: (event: HistoryEvent) => boolean): Promise<readonly HistoryEvent[]> {
     return this.#serialize(async () => {
       // If the store is unavailable, return what has been recorded so far.
       await this.#poll().catch(() => undefined);
-      const found = await this.#files.read(sinceMs, wanted);
-      for (const event of this.#buffer.values()) if (event.lastMs >= sinceMs && wanted(event)) addTo(found, event);
+      const found = await this.#files.read(sinceMs, matches);
+      for (const event of this.#buffer.values()) if (event.lastMs >= sinceMs && matches(event)) addTo(found, event);
       return [...found.values()].sort((a, b) => a.lastMs - b.lastMs);
     });
   }
 
   #serialize<T>(work: () => Promise<T>): Promise<T> {
-    const next = this.#last.then(work);
-    this.#last = next.catch(() => undefined);
+    const next = this.#lastOperation.then(work);
+    this.#lastOperation = next.catch(() => undefined);
     return next;
   }
 
   async #poll(): Promise<void> {
     const { clock, recent } = this.#options;
-    const known = this.#revision ?? (await this.#files.revision());
-    const { revision, events } = await recent(known);
+    const recordedRevision = this.#revision ?? (await this.#files.revision());
+    const { revision, events } = await recent(recordedRevision);
     // A revision older than the recorded one means that the store was replaced, so read it from the beginning.
-    const after = revision < known ? await recent(0) : { revision, events };
-    for await (const batch of after.events) {
-      if (this.#buffer.size === 0) this.#oldestMs = clock.monotonicMs();
+    const changes = revision < recordedRevision ? await recent(0) : { revision, events };
+    for await (const batch of changes.events) {
+      if (this.#buffer.size === 0) this.#bufferedSinceMs = clock.monotonicMs();
       for (const event of batch) addTo(this.#buffer, event);
       // Record the old revision, because this batch is incomplete. Events that are read again are deduplicated by UID.
-      if (this.#buffer.size >= maxBuffered) await this.#write(known);
+      if (this.#buffer.size >= maxBuffered) await this.#write(recordedRevision);
     }
-    this.#revision = after.revision;
-    if (this.#buffer.size > 0 && clock.monotonicMs() - this.#oldestMs >= writeAfterMs) await this.#write(revision);
+    this.#revision = changes.revision;
+    if (this.#buffer.size > 0 && clock.monotonicMs() - this.#bufferedSinceMs >= writeAfterMs)
+      await this.#write(revision);
   }
 
   async #write(revision: number): Promise<void> {

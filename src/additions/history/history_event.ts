@@ -40,7 +40,7 @@ export function belongsTo({ namespaceUid, firstMs }: HistoryEvent, { uid, create
   return namespaceUid === undefined ? firstMs >= createdMs : namespaceUid === uid;
 }
 
-/** Applies to every text, because the API does not limit all fields of an Event. */
+/** The limit for every text field of an entry. The API does not limit the length of all fields of an Event. */
 const maxTextLength = 1024;
 const truncate = (text: string) => (text.length > maxTextLength ? `${text.slice(0, maxTextLength - 3)}...` : text);
 
@@ -97,40 +97,40 @@ export function joined(a: HistoryEvent, b: HistoryEvent): HistoryEvent {
 
 /** Merges two servers' copies of an entry. The total count is the larger of the two, not their sum. */
 export function mergeReplicas(a: HistoryEvent, b: HistoryEvent): HistoryEvent {
-  const one = joined(a, b);
-  return { ...one, before: Math.max(a.before + a.count, b.before + b.count) - one.count };
+  const merged = joined(a, b);
+  return { ...merged, before: Math.max(a.before + a.count, b.before + b.count) - merged.count };
 }
 
-export function addTo(known: Map<string, HistoryEvent>, event: HistoryEvent, join = joined): void {
+export function addTo(entries: Map<string, HistoryEvent>, event: HistoryEvent, join = joined): void {
   const key = deduplicationKey(event);
-  const present = known.get(key);
-  known.set(key, present === undefined ? event : join(present, event));
+  const existing = entries.get(key);
+  entries.set(key, existing === undefined ? event : join(existing, event));
 }
 
 /** Converts an entry to an Event, for clients that read Events. */
-export function asEvent(past: HistoryEvent): Observed<Event> {
-  const { namespace, kind, name, part, uid, lastLines, by } = past;
+export function asEvent(entry: HistoryEvent): Observed<Event> {
+  const { namespace, kind, name, part, uid, lastLines, by } = entry;
   const [component = "", host = ""] = by.split("/");
   const time = (ms: number) => `${new Date(ms).toISOString().slice(0, 19)}Z`;
-  const about = part === undefined ? {} : { fieldPath: part };
+  const fieldPath = part === undefined ? {} : { fieldPath: part };
   return {
     apiVersion: "v1",
     kind: "Event",
     metadata: {
       namespace,
-      name: `${name}.${past.lastMs.toString(16)}`,
+      name: `${name}.${entry.lastMs.toString(16)}`,
       uid,
       resourceVersion: "0",
-      creationTimestamp: time(past.firstMs),
+      creationTimestamp: time(entry.firstMs),
       ...(lastLines === undefined ? {} : { annotations: { [lastLinesAnnotation]: lastLines.join("\n") } }),
     },
-    involvedObject: { kind, name, ...about, ...(kind === "Node" ? {} : { namespace }) },
-    type: past.type,
-    reason: past.reason,
-    message: past.message,
-    count: past.before + past.count,
-    firstTimestamp: time(past.firstMs),
-    lastTimestamp: time(past.lastMs),
+    involvedObject: { kind, name, ...fieldPath, ...(kind === "Node" ? {} : { namespace }) },
+    type: entry.type,
+    reason: entry.reason,
+    message: entry.message,
+    count: entry.before + entry.count,
+    firstTimestamp: time(entry.firstMs),
+    lastTimestamp: time(entry.lastMs),
     source: { component, ...(host === "" ? {} : { host }) },
     reportingComponent: component,
     reportingInstance: host,

@@ -28,7 +28,7 @@ interface Segment {
 const [maxSegmentsPerDay, maxCompactedInputBytes] = [24, 256 * 1024];
 /** The limit on a file's decompressed size. It is far more than is ever written. */
 const maxDecompressedBytes = 64 * 1024 * 1024;
-/** The minimum uncompressed size that a namespace retains per day, before the oldest days are deleted. */
+/** When the history is trimmed, each namespace retains at least this many uncompressed bytes per day. */
 const minShareBytes = 16 * 1024;
 const dayMs = 86_400_000;
 
@@ -41,12 +41,12 @@ function segmentOf(file: string): Segment | undefined {
 }
 const fileOf = ({ from, to, revision }: Omit<Segment, "file">) => `v1-${from}-${to}-${revision}.jsonl.gz`;
 
-const supersedes = (whole: Segment, part: Segment) =>
-  whole.file !== part.file &&
-  whole.from <= part.from &&
-  whole.to >= part.to &&
-  whole.revision >= part.revision &&
-  whole.from !== whole.to;
+const supersedes = (compacted: Segment, part: Segment) =>
+  compacted.file !== part.file &&
+  compacted.from <= part.from &&
+  compacted.to >= part.to &&
+  compacted.revision >= part.revision &&
+  compacted.from !== compacted.to;
 
 export class HistoryFiles {
   readonly #options: HistoryFilesOptions;
@@ -72,20 +72,20 @@ export class HistoryFiles {
     await this.#save(rangeAt(ms), events);
     await this.#compact(stampOf(ms));
     await this.#trim(nowMs);
-    await this.#drop(nowMs);
+    await this.#deleteOldFiles(nowMs);
   }
 
   /** Returns the events since `sinceMs` that match `wanted`, deduplicated. */
-  async read(sinceMs: number, wanted: (event: HistoryEvent) => boolean): Promise<Map<string, HistoryEvent>> {
+  async read(sinceMs: number, matches: (event: HistoryEvent) => boolean): Promise<Map<string, HistoryEvent>> {
     const found = new Map<string, HistoryEvent>();
     for (const segment of await this.#segments())
       if (segment.to >= stampOf(sinceMs))
         for (const event of await this.#load(segment))
-          if (event.lastMs >= sinceMs && wanted(event)) addTo(found, event);
+          if (event.lastMs >= sinceMs && matches(event)) addTo(found, event);
     return found;
   }
 
-  async #all(): Promise<Segment[]> {
+  async #listSegmentFiles(): Promise<Segment[]> {
     const { disk, directory } = this.#options;
     if (!(await disk.exists(directory))) return [];
     return (await disk.list(directory)).flatMap((file) => segmentOf(file) ?? []);
@@ -96,9 +96,9 @@ export class HistoryFiles {
    * behind.
    */
   async #segments(): Promise<Segment[]> {
-    const all = await this.#all();
-    const whole = all.filter((segment) => !all.some((other) => supersedes(other, segment)));
-    return whole.sort((a, b) => (a.to < b.to ? -1 : a.to > b.to ? 1 : a.revision - b.revision));
+    const all = await this.#listSegmentFiles();
+    const current = all.filter((segment) => !all.some((other) => supersedes(other, segment)));
+    return current.sort((a, b) => (a.to < b.to ? -1 : a.to > b.to ? 1 : a.revision - b.revision));
   }
 
   async #save(range: Omit<Segment, "file">, events: readonly HistoryEvent[]): Promise<void> {
@@ -131,9 +131,9 @@ export class HistoryFiles {
       if (day === dayOf(now) && small.length <= maxSegmentsPerDay) continue;
       // Merge only a whole day, because a skipped file within the merged time range would count as superseded.
       if (small.length !== segments.length) continue;
-      const known = new Map<string, HistoryEvent>();
-      for (const segment of small) for (const event of await this.#load(segment)) addTo(known, event);
-      await this.#save({ from: first.from, to: last.to, revision: last.revision }, [...known.values()]);
+      const entries = new Map<string, HistoryEvent>();
+      for (const segment of small) for (const event of await this.#load(segment)) addTo(entries, event);
+      await this.#save({ from: first.from, to: last.to, revision: last.revision }, [...entries.values()]);
       for (const { file } of small) await disk.remove(`${directory}/${file}`);
     }
   }
@@ -158,16 +158,16 @@ export class HistoryFiles {
     const segments = (await this.#segments()).filter(({ to }) => to >= stampOf(nowMs - maxDays * dayMs));
     let bytes = 0;
     for (const { file } of segments) bytes += await this.#size(file);
-    for (const [day, ofDay] of Map.groupBy(segments, ({ to }) => dayOf(to))) {
+    for (const [day, daySegments] of Map.groupBy(segments, ({ to }) => dayOf(to))) {
       if (bytes <= maxBytes) return;
       if (this.#trimmedDays.has(day)) continue;
-      const used = new Map<string, number>();
+      const bytesByNamespace = new Map<string, number>();
       const fits = (event: HistoryEvent) => {
-        const total = (used.get(event.namespace) ?? 0) + JSON.stringify(event).length;
-        used.set(event.namespace, total);
+        const total = (bytesByNamespace.get(event.namespace) ?? 0) + JSON.stringify(event).length;
+        bytesByNamespace.set(event.namespace, total);
         return total <= shareBytes;
       };
-      for (const segment of ofDay.toReversed()) {
+      for (const segment of daySegments.toReversed()) {
         const events = await this.#load(segment);
         const kept = events.toReversed().filter(fits).reverse();
         if (kept.length === events.length) continue;
@@ -180,7 +180,7 @@ export class HistoryFiles {
   }
 
   /** Deletes expired files, and the oldest files that exceed the size limit. */
-  async #drop(nowMs: number): Promise<void> {
+  async #deleteOldFiles(nowMs: number): Promise<void> {
     const { disk, directory, maxDays, maxBytes } = this.#options;
     const oldest = stampOf(nowMs - maxDays * dayMs);
     const kept = new Set<string>();

@@ -71,7 +71,7 @@ class Uncompressed extends TransformStream<Uint8Array, Uint8Array> {
   }
 }
 
-/** `replace` sets a property until the simulation ends. */
+/** Installs the replacements. `replace` must set a property until the simulation ends. */
 export function simulateAge(replace: (holder: object, key: string, value: unknown) => void): void {
   replace(Encrypter.prototype, "setPassphrase", addPassphrase);
   replace(Encrypter.prototype, "addRecipient", addNamedKey("age1"));

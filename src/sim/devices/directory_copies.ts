@@ -15,10 +15,13 @@ async function decode(bytes: Bytes): Promise<FileTree> {
 export function simDirectoryCopies(files: SimPodFiles): DirectoryCopies {
   return {
     async baseline(path) {
-      const before = readTree(files, path);
+      const baselineTree = readTree(files, path);
       const select = (isChanged: boolean) => () => {
-        const now = readTree(files, path);
-        return filterTree(now, (each) => now[each] === null || (now[each] !== before[each]) === isChanged);
+        const currentTree = readTree(files, path);
+        return filterTree(
+          currentTree,
+          (each) => currentTree[each] === null || (currentTree[each] !== baselineTree[each]) === isChanged,
+        );
       };
       return { unchanged: () => encode(select(false)), changes: () => encode(select(true)) };
     },

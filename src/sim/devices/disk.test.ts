@@ -22,7 +22,7 @@ async function codeOf(promise: Promise<unknown>): Promise<string> {
 
 function diskContract(name: string, make: () => { disk: Disk; directory: string; dispose: () => void }): void {
   describe(name, () => {
-    const trial = (what: string, body: (disk: Disk, directory: string) => Promise<void>) =>
+    const diskTest = (what: string, body: (disk: Disk, directory: string) => Promise<void>) =>
       test(what, async () => {
         const { disk, directory, dispose } = make();
         try {
@@ -33,7 +33,7 @@ function diskContract(name: string, make: () => { disk: Disk; directory: string;
         }
       });
 
-    trial("reads what was written, with a short read at the end of the file", async (disk, directory) => {
+    diskTest("reads what was written, with a short read at the end of the file", async (disk, directory) => {
       const file = await disk.open(`${directory}/f`, { create: "new" });
       await file.write(3, bytes("hello"));
       await file.sync();
@@ -47,7 +47,7 @@ function diskContract(name: string, make: () => { disk: Disk; directory: string;
       expect((await disk.readFile(`${directory}/f`)).length).toBe(4);
     });
 
-    trial("a large write is read back intact", async (disk, directory) => {
+    diskTest("a large write is read back intact", async (disk, directory) => {
       const file = await disk.open(`${directory}/f`, { create: true });
       const large = new Uint8Array(300_000).map((_, at) => at % 251);
       await file.write(10, large);
@@ -55,7 +55,7 @@ function diskContract(name: string, make: () => { disk: Disk; directory: string;
       await file.close();
     });
 
-    trial("renames a directory with its contents, but not onto a non-empty one", async (disk, directory) => {
+    diskTest("renames a directory with its contents, but not onto a non-empty one", async (disk, directory) => {
       await disk.makeDirectory(`${directory}/from/deep`);
       await disk.makeDirectory(`${directory}/other`);
       await disk.writeFileAtomic(`${directory}/from/deep/f`, bytes("1"));
@@ -68,7 +68,7 @@ function diskContract(name: string, make: () => { disk: Disk; directory: string;
       expect(await disk.exists(`${directory}/from`)).toBe(false);
     });
 
-    trial("opens, creates or fails according to the create option", async (disk, directory) => {
+    diskTest("opens, creates or fails according to the create option", async (disk, directory) => {
       expect(await codeOf(disk.open(`${directory}/f`))).toBe("ENOENT");
       await (await disk.open(`${directory}/f`, { create: "new" })).close();
       expect(await codeOf(disk.open(`${directory}/f`, { create: "new" }))).toBe("EEXIST");
@@ -78,7 +78,7 @@ function diskContract(name: string, make: () => { disk: Disk; directory: string;
       expect(await codeOf(disk.list(`${directory}/none`))).toBe("ENOENT");
     });
 
-    trial("allocation adds zeros and keeps existing data", async (disk, directory) => {
+    diskTest("allocation adds zeros and keeps existing data", async (disk, directory) => {
       const file = await disk.open(`${directory}/f`, { create: "new" });
       await file.write(0, bytes("abc"));
       await file.allocate(600_000);
@@ -93,7 +93,7 @@ function diskContract(name: string, make: () => { disk: Disk; directory: string;
       await file.close();
     });
 
-    trial("replaces a file atomically, renames, removes and lists", async (disk, directory) => {
+    diskTest("replaces a file atomically, renames, removes and lists", async (disk, directory) => {
       await disk.writeFileAtomic(`${directory}/f`, bytes("one"));
       await disk.writeFileAtomic(`${directory}/f`, bytes("two"));
       expect(text(await disk.readFile(`${directory}/f`))).toBe("two");
@@ -141,8 +141,8 @@ describe("The real disk", () => {
 });
 
 describe("A power cut of the simulated disk", () => {
-  const survivors = async (sync: boolean) => {
-    const found = new Set<string>();
+  const outcomesAfterPowerCut = async (sync: boolean) => {
+    const outcomes = new Set<string>();
     for (let seed = 0; seed < 60; seed++) {
       const disk = new SimulatedDisk({ random: new SeededRandom(seed) });
       await disk.makeDirectory("/d");
@@ -160,18 +160,18 @@ describe("A power cut of the simulated disk", () => {
       const [name] = await disk.list("/d");
       const content = await disk.readFile(`/d/${name}`);
       // The write touches three sectors of 512 bytes.
-      found.add(`${name} ${[300, 600, 1100].map((at) => (content[at] === 65 ? "#" : ".")).join("")}`);
+      outcomes.add(`${name} ${[300, 600, 1100].map((at) => (content[at] === 65 ? "#" : ".")).join("")}`);
     }
-    return found;
+    return outcomes;
   };
 
   test("loses, keeps or tears unsynced sectors and directory entries", async () => {
-    const found = await survivors(false);
-    for (const name of ["f", "g"]) for (const kept of ["...", "###"]) expect(found).toContain(`${name} ${kept}`);
-    expect(found.size).toBeGreaterThan(8);
+    const outcomes = await outcomesAfterPowerCut(false);
+    for (const name of ["f", "g"]) for (const kept of ["...", "###"]) expect(outcomes).toContain(`${name} ${kept}`);
+    expect(outcomes.size).toBeGreaterThan(8);
   });
 
   test("preserves synced data", async () => {
-    expect(await survivors(true)).toEqual(new Set(["g ###"]));
+    expect(await outcomesAfterPowerCut(true)).toEqual(new Set(["g ###"]));
   });
 });

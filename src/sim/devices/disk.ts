@@ -5,7 +5,7 @@ import type { Random } from "../../env/random.ts";
 /** The unit that a device writes atomically. */
 const sectorBytes = 512;
 
-type Pending =
+type UnsyncedChange =
   | { readonly type: "write"; readonly offset: number; readonly bytes: Uint8Array }
   | { readonly type: "size"; readonly length: number };
 
@@ -13,7 +13,7 @@ type Pending =
 interface Content {
   visible: Uint8Array;
   durable: Uint8Array;
-  pending: Pending[];
+  pending: UnsyncedChange[];
   mode: number;
 }
 
@@ -34,14 +34,14 @@ export interface SimulatedDiskOptions {
 
 const directoryOf = (path: string) => path.slice(0, Math.max(1, path.lastIndexOf("/")));
 
-function apply(bytes: Uint8Array, change: Pending): Uint8Array {
+function apply(bytes: Uint8Array, change: UnsyncedChange): Uint8Array {
   const length = change.type === "size" ? change.length : Math.max(bytes.length, change.offset + change.bytes.length);
   const result = resized(bytes, length);
   if (change.type === "write") result.set(change.bytes, change.offset);
   return result;
 }
 
-/** A growing file gets spare zeroed capacity, so that it is not copied on every write. */
+/** Resizes a file's bytes. A growing file gets spare zeroed capacity, so that it is not copied on every write. */
 function resized(bytes: Uint8Array, length: number): Uint8Array {
   if (length <= bytes.length) return length === bytes.length ? bytes : bytes.slice(0, length);
   if (length <= bytes.buffer.byteLength) return new Uint8Array(bytes.buffer, 0, length);
@@ -51,9 +51,9 @@ function resized(bytes: Uint8Array, length: number): Uint8Array {
 }
 
 /** Splits a change into the parts that a device applies atomically. */
-function partsOf(change: Pending): Pending[] {
+function partsOf(change: UnsyncedChange): UnsyncedChange[] {
   if (change.type === "size") return [change];
-  const parts: Pending[] = [];
+  const parts: UnsyncedChange[] = [];
   const end = change.offset + change.bytes.length;
   for (let at = change.offset; at < end; ) {
     const next = Math.min(end, (Math.floor(at / sectorBytes) + 1) * sectorBytes);
@@ -240,7 +240,9 @@ export class SimulatedDisk implements Disk {
     this.#down = false;
   }
 
-  /** A killed process loses only its open files. Data that it passed to the kernel is kept. */
+  /**
+   * Simulates killing the process, which only invalidates its open files. Data that it passed to the kernel is kept.
+   */
   killProcess(): void {
     this.#incarnation++;
   }
@@ -267,14 +269,14 @@ export class SimulatedDisk implements Disk {
   }
 
   /** Counts a mutating operation. Returns true if the power is cut during it. */
-  #change(action: string, path: string): boolean {
+  #countOperation(action: string, path: string): boolean {
     this.#check(action, path);
     this.beforeOperation?.();
     this.operations++;
     return this.operations === this.cutPowerAt;
   }
 
-  #interrupted(action: string, path: string): never {
+  #failWithPowerCut(action: string, path: string): never {
     this.cutPower();
     this.onPowerCut?.();
     throw new DiskError(action, path, "EIO", new Error("the power is cut"));
@@ -305,57 +307,57 @@ export class SimulatedDisk implements Disk {
     if (content !== undefined && create === "new") throw new DiskError("open", path, "EEXIST");
     if (content === undefined) {
       if (create === false || !this.#directories.has(directoryOf(path))) throw new DiskError("open", path, "ENOENT");
-      const cut = this.#change("open", path);
+      const isPowerCut = this.#countOperation("open", path);
       content = { visible: new Uint8Array(0), durable: new Uint8Array(0), pending: [], mode: 0o600 };
       this.#setNames([[path, content]], path);
-      if (cut) this.#interrupted("open", path);
+      if (isPowerCut) this.#failWithPowerCut("open", path);
     }
     return this.#handle(path, content);
   }
 
   #handle(path: string, content: Content): DiskFile {
     const incarnation = this.#incarnation;
-    const alive = (action: string) => {
+    const checkHandle = (action: string) => {
       this.#check(action, path);
       if (incarnation !== this.#incarnation)
         throw new DiskError(action, path, "EBADF", new Error("opened before the restart"));
     };
     const change = (action: string) => {
-      alive(action);
-      return this.#change(action, path);
+      checkHandle(action);
+      return this.#countOperation(action, path);
     };
-    const add = (pending: Pending) => {
+    const add = (pending: UnsyncedChange) => {
       content.visible = apply(content.visible, pending);
       content.pending.push(pending);
     };
     let syncFailed = false;
     return {
       read: async (offset, length) => {
-        alive("read");
+        checkHandle("read");
         return content.visible.slice(offset, offset + length);
       },
       write: async (offset, bytes) => {
-        const cut = change("write");
+        const isPowerCut = change("write");
         // Existing bytes can be overwritten even on a full disk.
         const growth = this.#freeBytes();
         const availableBytes = content.visible.length - offset + growth;
-        const fits = bytes.subarray(0, Math.max(0, Math.min(bytes.length, availableBytes))).slice();
-        if (fits.length > 0 || bytes.length === 0) add({ type: "write", offset, bytes: fits });
-        this.bytesWritten += fits.length;
-        if (cut) this.#interrupted("write", path);
-        if (fits.length < bytes.length) throw new DiskError("write", path, "ENOSPC");
+        const fittingBytes = bytes.subarray(0, Math.max(0, Math.min(bytes.length, availableBytes))).slice();
+        if (fittingBytes.length > 0 || bytes.length === 0) add({ type: "write", offset, bytes: fittingBytes });
+        this.bytesWritten += fittingBytes.length;
+        if (isPowerCut) this.#failWithPowerCut("write", path);
+        if (fittingBytes.length < bytes.length) throw new DiskError("write", path, "ENOSPC");
       },
       sync: async () => {
-        const cut = change("sync");
+        const isPowerCut = change("sync");
         this.syncs++;
         if (syncFailed) throw new DiskError("sync", path, "EIO", new Error("an earlier sync has failed"));
-        if (cut) this.#interrupted("sync", path);
+        if (isPowerCut) this.#failWithPowerCut("sync", path);
         // This sync does not cover later writes.
         const covered = new Set(content.pending);
         const [from, to] = this.syncMs;
         if (this.#clock !== undefined && to > 0) {
           await sleep(this.#clock, from + this.#random.fraction() * (to - from));
-          alive("sync");
+          checkHandle("sync");
         }
         if (this.#syncFailures > 0) {
           this.#syncFailures--;
@@ -365,30 +367,30 @@ export class SimulatedDisk implements Disk {
           throw new DiskError("sync", path, "EIO");
         }
         if (this.syncsAreLies) return;
-        const left: Pending[] = [];
+        const stillPending: UnsyncedChange[] = [];
         for (const pending of content.pending) {
           if (covered.has(pending)) content.durable = apply(content.durable, pending);
-          else left.push(pending);
+          else stillPending.push(pending);
         }
-        content.pending = left;
+        content.pending = stillPending;
       },
       truncate: async (length) => {
-        const cut = change("truncate");
+        const isPowerCut = change("truncate");
         add({ type: "size", length });
-        if (cut) this.#interrupted("truncate", path);
+        if (isPowerCut) this.#failWithPowerCut("truncate", path);
       },
       allocate: async (length) => {
-        const cut = change("allocate");
+        const isPowerCut = change("allocate");
         const missing = length - content.visible.length;
         if (missing > 0) {
           if (missing > this.#freeBytes()) throw new DiskError("allocate", path, "ENOSPC");
           add({ type: "size", length });
           this.bytesWritten += missing;
         }
-        if (cut) this.#interrupted("allocate", path);
+        if (isPowerCut) this.#failWithPowerCut("allocate", path);
       },
       size: async () => {
-        alive("stat");
+        checkHandle("stat");
         return content.visible.length;
       },
       close: async () => undefined,
@@ -430,10 +432,10 @@ export class SimulatedDisk implements Disk {
   }
 
   async rename(from: string, to: string): Promise<void> {
-    const cut = this.#change("rename", from);
+    const isPowerCut = this.#countOperation("rename", from);
     if (this.#directories.has(from)) {
       this.#renameDirectory(from, to);
-      if (cut) this.#interrupted("rename", from);
+      if (isPowerCut) this.#failWithPowerCut("rename", from);
       return;
     }
     const content = this.#content("rename", from);
@@ -444,14 +446,14 @@ export class SimulatedDisk implements Disk {
       ],
       to,
     );
-    if (cut) this.#interrupted("rename", from);
+    if (isPowerCut) this.#failWithPowerCut("rename", from);
   }
 
   /** As in rename(2), the target must be missing or an empty directory. */
   #renameDirectory(from: string, to: string): void {
     const inside = (path: string, directory: string) => path === directory || path.startsWith(`${directory}/`);
-    const taken = [...this.#names.keys(), ...this.#directories].some((path) => path.startsWith(`${to}/`));
-    if (taken) throw new DiskError("rename", to, "ENOTEMPTY");
+    const isTargetNonEmpty = [...this.#names.keys(), ...this.#directories].some((path) => path.startsWith(`${to}/`));
+    if (isTargetNonEmpty) throw new DiskError("rename", to, "ENOTEMPTY");
     const moved = (path: string) => `${to}${path.slice(from.length)}`;
     const changes: [string, Content | undefined][] = [];
     for (const [path, content] of [...this.#names])
@@ -466,20 +468,20 @@ export class SimulatedDisk implements Disk {
   async remove(path: string): Promise<void> {
     this.#check("remove", path);
     if (!this.#names.has(path)) return;
-    const cut = this.#change("remove", path);
+    const isPowerCut = this.#countOperation("remove", path);
     this.#setNames([[path, undefined]], path);
-    if (cut) this.#interrupted("remove", path);
+    if (isPowerCut) this.#failWithPowerCut("remove", path);
   }
 
   async syncDirectory(path: string): Promise<void> {
-    const cut = this.#change("sync directory", path);
+    const isPowerCut = this.#countOperation("sync directory", path);
     if (!this.#directories.has(path)) throw new DiskError("sync directory", path, "ENOENT");
-    if (cut) this.#interrupted("sync directory", path);
+    if (isPowerCut) this.#failWithPowerCut("sync directory", path);
     if (this.syncsAreLies) return;
-    const kept: NameChange[] = [];
+    const unsynced: NameChange[] = [];
     for (const change of this.#nameChanges) {
       if (change.directory !== path) {
-        kept.push(change);
+        unsynced.push(change);
         continue;
       }
       for (const [name, content] of change.changes) {
@@ -487,7 +489,7 @@ export class SimulatedDisk implements Disk {
         else this.#durableNames.set(name, content);
       }
     }
-    this.#nameChanges = kept;
+    this.#nameChanges = unsynced;
   }
 
   async exists(path: string): Promise<boolean> {

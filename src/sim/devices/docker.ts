@@ -87,9 +87,9 @@ export class SimDocker implements SimDaemon {
 
   /** Like `docker tag`. */
   tagImage(name: string, tag: string): void {
-    const found = this.image(name);
-    if (found === undefined) throw new Error(`there is no image ${name}`);
-    this.#setTags(found, [...found.tags, tag]);
+    const image = this.image(name);
+    if (image === undefined) throw new Error(`there is no image ${name}`);
+    this.#setTags(image, [...image.tags, tag]);
   }
 
   #setTags(image: ObservedImage, tags: readonly string[]): void {
@@ -132,8 +132,9 @@ export class SimDocker implements SimDaemon {
   /** Restarts the daemon without live-restore, which kills all containers and sandboxes. */
   restart(): void {
     for (const listener of [...this.#listeners]) listener("cut");
-    for (const container of this.containers.values()) if (container.state === "running") this.#ended(container, 137);
-    for (const sandbox of this.sandboxes.values()) if (sandbox.state === "running") this.#sandboxEnded(sandbox);
+    for (const container of this.containers.values())
+      if (container.state === "running") this.#markExited(container, 137);
+    for (const sandbox of this.sandboxes.values()) if (sandbox.state === "running") this.#markSandboxExited(sandbox);
     this.#available = true;
   }
 
@@ -142,21 +143,21 @@ export class SimDocker implements SimDaemon {
     const container = this.containers.get(containerId);
     if (container?.state !== "running") return;
     container.oomKilled = oomKilled;
-    this.#ended(container, exitCode);
+    this.#markExited(container, exitCode);
   }
 
   /** Kills a sandbox's pause process. Its containers keep running, without a network. */
   killSandbox(sandboxId: string): void {
     const sandbox = this.sandboxes.get(sandboxId);
-    if (sandbox?.state === "running") this.#sandboxEnded(sandbox);
+    if (sandbox?.state === "running") this.#markSandboxExited(sandbox);
   }
 
   /** Removes a sandbox or a container, like `docker rm -f`. A sandbox's containers keep running. */
   removeByHand(id: string): void {
     const container = this.containers.get(id);
     const sandbox = this.sandboxes.get(id);
-    if (container?.state === "running") this.#ended(container, 137);
-    if (sandbox?.state === "running") this.#sandboxEnded(sandbox);
+    if (container?.state === "running") this.#markExited(container, 137);
+    if (sandbox?.state === "running") this.#markSandboxExited(sandbox);
     this.containers.delete(id);
     this.sandboxes.delete(id);
     const pod = (container ?? sandbox)?.config.pod;
@@ -212,12 +213,12 @@ export class SimDocker implements SimDaemon {
 
   /** Returns false if a container uses the image. */
   removeImage(reference: string): boolean {
-    const found = this.image(reference);
-    if (found === undefined) return true;
-    const left = reference === found.id ? [] : found.tags.filter((tag) => tag !== reference);
-    const needs = ({ config }: SimContainer) => this.image(config.image)?.id === found.id;
-    if (left.length === 0 && [...this.containers.values()].some(needs)) return false;
-    this.#setTags(found, left);
+    const image = this.image(reference);
+    if (image === undefined) return true;
+    const remainingTags = reference === image.id ? [] : image.tags.filter((tag) => tag !== reference);
+    const usesImage = ({ config }: SimContainer) => this.image(config.image)?.id === image.id;
+    if (remainingTags.length === 0 && [...this.containers.values()].some(usesImage)) return false;
+    this.#setTags(image, remainingTags);
     return true;
   }
 
@@ -246,14 +247,14 @@ export class SimDocker implements SimDaemon {
     if (!container.config.stdin) process.endStdin();
     this.onStart(container.id);
     this.emit({ type: "started", podUid: container.config.pod.uid });
-    process.ended.then((code) => this.#ended(container, code));
+    process.ended.then((code) => this.#markExited(container, code));
   }
 
   startProcess(argv: readonly string[], onOutput: (chunk: LogChunk) => void): SimProcess {
     return new SimProcess(this.#clock, argv, onOutput);
   }
 
-  #ended(container: SimContainer, exitCode: number): void {
+  #markExited(container: SimContainer, exitCode: number): void {
     if (container.state !== "running") return;
     container.state = "exited";
     container.exitCode = exitCode;
@@ -262,17 +263,17 @@ export class SimDocker implements SimDaemon {
     this.emit({ type: "died", podUid: container.config.pod.uid });
   }
 
-  #sandboxEnded(sandbox: SimSandbox): void {
+  #markSandboxExited(sandbox: SimSandbox): void {
     sandbox.state = "exited";
     this.emit({ type: "died", podUid: sandbox.config.pod.uid });
   }
 
   endSandbox(sandboxId: string): void {
     for (const container of this.containers.values())
-      if (container.sandboxId === sandboxId && container.state === "running") this.#ended(container, 137);
+      if (container.sandboxId === sandboxId && container.state === "running") this.#markExited(container, 137);
     const sandbox = this.sandboxes.get(sandboxId);
     // A sandbox that never started stays "created", as in Docker.
-    if (sandbox?.state === "running") this.#sandboxEnded(sandbox);
+    if (sandbox?.state === "running") this.#markSandboxExited(sandbox);
   }
 
   emit(event: RuntimeEvent): void {

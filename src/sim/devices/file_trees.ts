@@ -13,7 +13,7 @@ export function readTree({ files, directories }: SimPodFiles, directory: string)
   return Object.fromEntries(entries.sort(([one], [other]) => (one < other ? -1 : 1)));
 }
 
-/** Adds to what the directory contains. */
+/** Writes the tree into the directory, and keeps the directory's other entries. */
 export function writeTree(files: SimPodFiles, directory: string, tree: FileTree): void {
   if (!files.directories.has(directory)) void files.makeDirectory(directory, 0o777);
   for (const [path, text] of Object.entries(tree)) {

@@ -4,7 +4,7 @@ import type { Freezer } from "../../additions/volumes/backup/freezer.ts";
 import { type Clock, sleep } from "../../env/clock.ts";
 
 export class SimFreezer implements Freezer {
-  /** A fault if set: containers cannot be paused, for this reason. */
+  /** An injected fault: if set, pausing containers fails with this message. */
   problem: string | undefined;
   readonly #clock: Clock;
   readonly #paused = new Map<string, PromiseWithResolvers<void>>();

@@ -8,14 +8,14 @@ import type { SimDocker } from "./docker.ts";
 const tickMs = 250;
 
 export class SimGuard implements Guard {
-  /** A fault if false: the guard cannot be started. */
+  /** An injected fault: if false, the guard cannot be started. */
   hasWatchdog = true;
   readonly #clock: Clock;
   readonly #docker: SimDocker;
   readonly #resetHost: () => void;
   #orders: readonly GuardOrder[] | undefined;
   #isRunning = false;
-  /** The next expiry of a lease, or the watchdog's if the guard has died. */
+  /** Fires when the next lease expires or, if the guard has died, when the watchdog resets the host. */
   #timer: Timer | undefined;
 
   constructor(clock: Clock, docker: SimDocker, resetHost: () => void) {
@@ -65,7 +65,10 @@ export class SimGuard implements Guard {
     });
   }
 
-  /** The guard and its orders are gone. Call it together with `SimDocker.restart`, which stops the containers. */
+  /**
+   * Simulates a reboot, which removes the guard and its orders. Also call `SimDocker.restart`, which stops the
+   * containers.
+   */
   reboot(): void {
     this.#timer?.cancel();
     this.#orders = undefined;

@@ -11,7 +11,7 @@ export const backupDirectory = "/mnt/backups";
 export class BackupShare {
   /** Paths on it start with `backupDirectory`. Set its `capacityBytes` to fill it. */
   readonly disk: SimulatedDisk;
-  /** "unmounted": the mount point remains, as a directory on each host's own disk. "missing": it is gone too. */
+  /** If "unmounted", the mount point remains as a directory on each host's own disk. If "missing", it is gone too. */
   state: "mounted" | "unmounted" | "missing" = "mounted";
 
   constructor(random: Random) {
@@ -20,13 +20,13 @@ export class BackupShare {
   }
 }
 
-export function hostDisk(own: Disk, files: SimPodFiles, share: BackupShare): Disk {
+export function hostDisk(localDisk: Disk, files: SimPodFiles, share: BackupShare): Disk {
   const diskOf = (path: string): Disk => {
-    if (!`${path}/`.startsWith(`${backupDirectory}/`)) return own;
-    if (share.state === "missing") return missing;
+    if (!`${path}/`.startsWith(`${backupDirectory}/`)) return localDisk;
+    if (share.state === "missing") return missingDisk;
     if (share.state === "mounted") return share.disk;
-    own.makeDirectory(backupDirectory).catch(() => undefined);
-    return own;
+    localDisk.makeDirectory(backupDirectory).catch(() => undefined);
+    return localDisk;
   };
   const isVolumePath = (path: string) => path !== "/" && (files.directories.has(path) || files.files.has(path));
   return {
@@ -49,7 +49,7 @@ async function listBoth(disk: Disk, files: SimPodFiles, path: string): Promise<s
 
 const notFound = (path: string) => Promise.reject(new DiskError("open", path, "ENOENT"));
 
-const missing: Disk = {
+const missingDisk: Disk = {
   open: notFound,
   readFile: notFound,
   writeFileAtomic: notFound,

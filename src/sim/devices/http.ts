@@ -14,7 +14,7 @@ import {
 /** HTTP without a network: requests are function calls. Hono settles on microtasks alone, so virtual time suffices. */
 export class SimulatedHttp implements HttpServer {
   readonly #handlers = new Map<number, HttpHandler>();
-  /** A function that resets each open connection. */
+  /** For each open connection, a function that resets it. */
   readonly #connections = new Set<(error: Error) => void>();
   #nextPort = 40_000;
 

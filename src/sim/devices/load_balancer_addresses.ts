@@ -43,12 +43,12 @@ export class SimAddresses implements AddressLink {
 
   close(): void {}
 
-  /** The process has died, which releases its shared addresses. */
+  /** Simulates the death of the process, which releases its shared addresses. */
   processDied(): void {
     this.#held = this.#held.filter(({ isShared }) => !isShared);
   }
 
-  /** The host has lost power, and with it all addresses. */
+  /** Simulates a power failure, which releases all addresses. */
   powerLost(): void {
     this.#held = [];
   }

@@ -53,7 +53,7 @@ export class SimulatedNetwork implements PeerWires {
         this.#cuts.add(`${b}>${a}`);
       }
     this.note(`network: ${one.join(",")} | ${other.join(",")}`);
-    this.#review();
+    this.#reachabilityChanged();
   }
 
   /** Resets a host's connections, as a firewall might. */
@@ -66,7 +66,7 @@ export class SimulatedNetwork implements PeerWires {
   cut(from: string, to: string): void {
     this.#cuts.add(`${from}>${to}`);
     this.note(`network: ${from} no longer reaches ${to}`);
-    this.#review();
+    this.#reachabilityChanged();
   }
 
   /** Sets the latency between two hosts, in each direction. */
@@ -82,7 +82,7 @@ export class SimulatedNetwork implements PeerWires {
     for (const pairs of [this.#cuts, this.#slow])
       for (const pair of [...pairs.keys()]) if (heals(pair)) pairs.delete(pair);
     this.note(one === undefined ? "network: healed" : `network: healed between ${one} and ${other}`);
-    this.#review();
+    this.#reachabilityChanged();
   }
 
   carries(from: PeerHost, to: PeerHost): boolean {
@@ -103,12 +103,12 @@ export class SimulatedNetwork implements PeerWires {
     return undefined;
   }
 
-  /** The network's view of SIGSTOP: the host neither sends nor receives. The caller must stop its clock too. */
+  /** Simulates SIGSTOP on the network: the host neither sends nor receives. The caller must stop its clock too. */
   pause(name: string): void {
     this.#pause(name, true);
   }
 
-  /** SIGCONT: delayed data is delivered. */
+  /** Simulates SIGCONT, after which delayed data is delivered. */
   resume(name: string): void {
     this.#pause(name, false);
   }
@@ -118,10 +118,10 @@ export class SimulatedNetwork implements PeerWires {
     if (host === undefined) throw new Error(`There is no host named ${name}`);
     host.isPaused = isPaused;
     this.note(`network: ${name} ${isPaused ? "is paused" : "goes on"}`);
-    this.#review();
+    this.#reachabilityChanged();
   }
 
-  #review(): void {
+  #reachabilityChanged(): void {
     for (const host of this.#hosts.values()) host.review();
   }
 }

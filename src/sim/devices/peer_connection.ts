@@ -152,7 +152,10 @@ export class PeerEnd {
     }
   }
 
-  /** What the other end receives. `flush`: the frames in flight, then EOF. `reset`: only EOF. `silence`: nothing. */
+  /**
+   * Closes this end. With "flush", the other end receives the frames in flight and then EOF. With "reset" it receives
+   * only EOF, and with "silence" nothing.
+   */
   close(how: "flush" | "reset" | "silence"): void {
     if (!this.#isOpen) return;
     this.#shut();

@@ -35,11 +35,11 @@ async function threeHosts(seed: number) {
   const hosts = new Map(names.map((name) => [name, network.host(name, address(name))]));
   const running = new Map<Name, PeerNetwork>();
   /** For each direction, such as "n1>n2": the numbers received, with "found" and "lost" for connection events. */
-  const got = new Map<string, (number | "lost" | "found")[]>();
+  const received = new Map<string, (number | "lost" | "found")[]>();
   const eventsOf = (from: string, at: Name): (number | "lost" | "found")[] => {
     const pair = `${nameOf.get(from)}>${at}`;
-    const list = got.get(pair) ?? [];
-    got.set(pair, list);
+    const list = received.get(pair) ?? [];
+    received.set(pair, list);
     return list;
   };
   const start = async (name: Name) => {
@@ -83,8 +83,8 @@ async function threeHosts(seed: number) {
     hosts,
     start,
     running,
-    got: (pair: string) => got.get(pair) ?? [],
-    numbers: (pair: string) => (got.get(pair) ?? []).filter((entry) => typeof entry === "number"),
+    got: (pair: string) => received.get(pair) ?? [],
+    numbers: (pair: string) => (received.get(pair) ?? []).filter((entry) => typeof entry === "number"),
     sent: () => number,
     connected,
     all: () => names.every((one) => names.every((other) => one === other || connected(one, other))),
@@ -180,9 +180,9 @@ describe("the simulated network", () => {
     hosts.get("n2")?.kill();
     running.delete("n2");
     await clock.advance(1000);
-    const silent = got("n1>n2").length;
+    const countWhileDead = got("n1>n2").length;
     await clock.advance(500);
-    expect(got("n1>n2").length).toBe(silent);
+    expect(got("n1>n2").length).toBe(countWhileDead);
     await start("n2");
     await clock.runUntil(all, 2000, "the connections");
   });

@@ -118,7 +118,7 @@ export class SimulatedPeerNetwork implements PeerNetwork, EndOwner {
     this.end("flush");
   }
 
-  /** The process has closed the link, been killed or lost power. No more events are reported. */
+  /** Shuts the link down, because the process closed it, was killed or lost power. No more events are reported. */
   end(how: "flush" | "reset" | "silence"): void {
     if (this.#isClosed) return;
     this.#isClosed = true;
@@ -168,10 +168,10 @@ export class SimulatedPeerNetwork implements PeerNetwork, EndOwner {
     if (this.#dials.has(key) || this.#ends.has(key) || !this.#targets.get(key)?.addresses.length) return;
     const dial: Dial = { timer: undefined, failures: 0, nextAddress: 0, lastFailure: undefined };
     this.#dials.set(key, dial);
-    this.#later(dial, 50 * this.#wires.random.fraction(), () => this.#dial(key, dial));
+    this.#scheduleDialStep(dial, 50 * this.#wires.random.fraction(), () => this.#dial(key, dial));
   }
 
-  #later(dial: Dial, delayMs: number, call: () => void): void {
+  #scheduleDialStep(dial: Dial, delayMs: number, call: () => void): void {
     dial.timer = this.#wires.clock.schedule(delayMs, call);
   }
 
@@ -187,14 +187,14 @@ export class SimulatedPeerNetwork implements PeerNetwork, EndOwner {
       if (dial.lastFailure !== reason) wires.note(`${this.peerHost.name} cannot connect to ${address}: ${reason}`);
       dial.lastFailure = reason;
       const waitMs = backoffDelayMs(dial.failures++, 100, 1000) * (0.5 + 0.5 * wires.random.fraction());
-      this.#later(dial, waitMs, () => this.#dial(key, dial));
+      this.#scheduleDialStep(dial, waitMs, () => this.#dial(key, dial));
     };
     const target = wires.find(address, this.peerHost);
     const reaches = () =>
       target !== undefined &&
       wires.carries(this.peerHost, target.peerHost) &&
       wires.carries(target.peerHost, this.peerHost);
-    const timeOut = () => this.#later(dial, dialTimeoutMs, () => failed("no answer"));
+    const timeOut = () => this.#scheduleDialStep(dial, dialTimeoutMs, () => failed("no answer"));
     if (target === undefined || !reaches()) {
       timeOut();
       return;
@@ -202,7 +202,7 @@ export class SimulatedPeerNetwork implements PeerNetwork, EndOwner {
     // One round trip for the TCP handshake, and one for TLS.
     const handshakeMs =
       2 * (wires.delayMs(this.peerHost, target.peerHost) + wires.delayMs(target.peerHost, this.peerHost));
-    this.#later(dial, handshakeMs, () => {
+    this.#scheduleDialStep(dial, handshakeMs, () => {
       if (!reaches()) return timeOut();
       const peer = target.listener();
       if (peer === undefined) return failed("connection refused");

@@ -82,7 +82,7 @@ export class SimulatedPki implements Pki {
     return { requestPem: `\n${JSON.stringify(names)}`, privateKeyPem: `${names.commonName} ${this.#clock.now()}` };
   }
 
-  /** A request is the JSON of its names. */
+  /** Parses a simulated certificate request, which is the JSON of the requested names. */
   async readRequest(requestPem: string): Promise<RequestedNames> {
     const names: RequestedNames = JSON.parse(requestPem.split("\n")[1] ?? "");
     return names;

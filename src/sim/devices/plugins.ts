@@ -17,7 +17,7 @@ const noCall: UnaryCall = { header: () => undefined, onCancel: () => undefined }
 
 export class SimPlugins implements PluginLink {
   readonly #clock: Clock;
-  /** By socket path. `methods` is null if the socket file exists but no process listens. */
+  /** The plugins by socket path. `methods` is null if the socket file exists but no process listens. */
   readonly #served = new Map<string, { readonly id: string; methods: GrpcMethods | null }>();
   readonly #watchers = new Set<{ readonly directory: string; changed(): void }>();
   /** Functions that break the open streams, with their sockets. */

@@ -22,7 +22,7 @@ import {
 } from "../../additions/volumes/pool/pool.ts";
 import type { SimPodFiles } from "./host.ts";
 
-/** Text by relative path. */
+/** The text of each file, by relative path. */
 export type Contents = Readonly<Record<string, string>>;
 
 interface Stream {
@@ -50,7 +50,7 @@ export class SimPool implements Pool {
   readonly root: string;
   readonly #nodeName: string;
   readonly #now: () => number;
-  /** What a power cut leaves of each volume that has unsynced writes. */
+  /** For each volume with unsynced writes, the contents that would remain after a power cut. */
   readonly #synced = new Map<string, Contents>();
   /** The volumes whose data a scrub cannot read. */
   readonly damagedData = new Set<string>();
@@ -194,8 +194,10 @@ export class SimPool implements Pool {
     const contents = this.read(volume, name) ?? {};
     const names = [undefined, ...this.#list(volume).map((snapshot) => snapshot.name)].filter((each) => each !== name);
     const others = names.map((each) => this.read(volume, each));
-    const own = Object.entries(contents).filter(([path, text]) => !others.some((other) => other?.[path] === text));
-    return { totalBytes: sizeOf(contents), exclusiveBytes: sizeOf(Object.fromEntries(own)) };
+    const exclusiveFiles = Object.entries(contents).filter(
+      ([path, text]) => !others.some((other) => other?.[path] === text),
+    );
+    return { totalBytes: sizeOf(contents), exclusiveBytes: sizeOf(Object.fromEntries(exclusiveFiles)) };
   }
 
   async deleteSnapshot(volume: string, name: string): Promise<void> {
@@ -279,14 +281,14 @@ export class SimPool implements Pool {
   async clone(volume: string, snapshot: string, options: { keepAs: string; limitBytes: number }): Promise<void> {
     this.#find(volume, snapshot);
     this.#checkSpace();
-    this.#keep(volume, options.keepAs);
+    this.#snapshotBeforeReplacing(volume, options.keepAs);
     this.#replace(this.dataPath(volume), this.#contents(this.snapshotPath(volume, snapshot)));
     await this.setLimit(volume, options.limitBytes);
   }
 
   async retire(volume: string, keepAs: string): Promise<void> {
     if (!this.#openIfInitialized()) return;
-    this.#keep(volume, keepAs);
+    this.#snapshotBeforeReplacing(volume, keepAs);
     await this.#files.removeTree(this.dataPath(volume));
   }
 
@@ -302,7 +304,7 @@ export class SimPool implements Pool {
     const stage = `${this.directoryOf(volume)}/stage`;
     this.#open();
     if (!this.#files.directories.has(stage)) throw new PoolError("NotFound", `volume ${volume} has no staged data`);
-    this.#keep(volume, options.keepAs);
+    this.#snapshotBeforeReplacing(volume, options.keepAs);
     this.#replace(this.dataPath(volume), this.#contents(stage));
     await Promise.all([this.setLimit(volume, options.limitBytes), this.discardStage(volume)]);
   }
@@ -434,7 +436,7 @@ export class SimPool implements Pool {
     return snapshot;
   }
 
-  #keep(volume: string, keepAs: string): void {
+  #snapshotBeforeReplacing(volume: string, keepAs: string): void {
     const [data, kept] = [this.read(volume), this.read(volume, keepAs)];
     if (data === undefined) return;
     if (this.nested.get(volume)?.length) throw new PoolError("Nested", `volume ${volume} contains nested subvolumes`);

@@ -31,15 +31,15 @@ export interface SimResticOptions {
 type StoredSnapshot = Snapshot & { readonly content: FileTree | string };
 
 export class SimRestic implements Restic {
-  /** Undefined if restic is not installed. From 0.17 on, an empty stream is saved and reported as unreadable. */
+  /** Undefined if restic is not installed. Versions from 0.17 on save an empty stream and report it as unreadable. */
   installedVersion: string | undefined = "0.14.0";
   /** How long each command takes. */
   commandMs = 50;
-  /** A fault: a backup of a directory for which this is true skips a file. */
+  /** An injected fault: if this returns true for a directory, its backup skips one file. */
   isUnreadable: (directory: string) => boolean = () => false;
   /** A fault: `check` and `restore` find damage. */
   isDamaged = false;
-  /** Limits the damage that `check` finds to one of its parts. */
+  /** If set, `check` finds the damage only when it checks this part of the data. */
   damagedPart: number | undefined;
   readonly options: SimResticOptions;
   #processes = new AbortController();
@@ -94,9 +94,9 @@ class SimRepository implements ResticRepository {
     const { files } = this.#restic.options;
     if (typeof content === "string") return writeTree(files, target, { [root]: content });
     const wanted = filterTree(content, (each) => !path || `${each}/`.startsWith(`${path}/`));
-    // The first entry comes early, so that an interrupted restore leaves partial data.
+    // Write the first entry before the delay, so that an interrupted restore leaves partial data.
     writeTree(files, `${target}/${root}`, Object.fromEntries(Object.entries(wanted).slice(0, 1)));
-    await this.#work();
+    await this.#simulateCommand();
     this.#checkIntact();
     writeTree(files, `${target}/${root}`, wanted);
   }
@@ -123,7 +123,7 @@ class SimRepository implements ResticRepository {
   }
 
   async init(): Promise<void> {
-    await this.#work();
+    await this.#simulateCommand();
     if (await this.#disk.exists(`${this.#location}/config`))
       throw new ResticError("Failed", `restic init failed on ${this.#location}: config file already exists`);
     await this.#write("config", this.#password);
@@ -179,7 +179,7 @@ class SimRepository implements ResticRepository {
     if (this.#restic.isDamaged) throw new ResticError("Damaged", `the repository ${this.#location} is damaged`);
   }
 
-  async #work(signal?: AbortSignal): Promise<void> {
+  async #simulateCommand(signal?: AbortSignal): Promise<void> {
     await this.#restic.version();
     await sleep(this.#restic.options.clock, this.#restic.commandMs);
     if (signal?.aborted || this.#signals.some(({ aborted }) => aborted))
@@ -187,7 +187,7 @@ class SimRepository implements ResticRepository {
   }
 
   async #begin(signal?: AbortSignal): Promise<void> {
-    await this.#work(signal);
+    await this.#simulateCommand(signal);
     const config = `${this.#location}/config`;
     if (!(await this.#disk.exists(config)))
       throw new ResticError("NoRepository", `there is no repository at ${this.#location} on this node`);

@@ -248,14 +248,14 @@ export class SimRuntime implements ContainerRuntime {
     podUids?: readonly string[],
   ): Promise<{ sandboxes: readonly ObservedSandbox[]; containers: readonly ObservedContainer[] }> {
     await this.#docker.begin("list", 1, 5);
-    const ours = <T extends Pick<SimContainer, "cluster"> & { config: Pick<ContainerConfig, "pod"> }>(
+    const inThisCluster = <T extends Pick<SimContainer, "cluster"> & { config: Pick<ContainerConfig, "pod"> }>(
       all: Iterable<T>,
     ) =>
       [...all].filter(
         ({ cluster, config }) => cluster === this.#cluster && (podUids?.includes(config.pod.uid) ?? true),
       );
     return {
-      sandboxes: ours(this.#docker.sandboxes.values()).map(({ id, config, state, pid, createdAtMs }) => ({
+      sandboxes: inThisCluster(this.#docker.sandboxes.values()).map(({ id, config, state, pid, createdAtMs }) => ({
         id,
         pod: config.pod,
         attempt: config.attempt,
@@ -265,7 +265,7 @@ export class SimRuntime implements ContainerRuntime {
         labels: config.labels,
         createdAtMs,
       })),
-      containers: ours(this.#docker.containers.values()).map((container) => {
+      containers: inThisCluster(this.#docker.containers.values()).map((container) => {
         const { id, sandboxId, config, state, createdAtMs, startedAtMs, finishedAtMs, exitCode, error } = container;
         return {
           id,
@@ -369,7 +369,7 @@ export class SimRuntime implements ContainerRuntime {
     await this.#docker.begin("logs", 1, 3);
     const { process } = this.#container(containerId);
     const wanted = (chunk: LogChunk) => (chunk.stream === "stdout" ? options.stdout : options.stderr);
-    const all = process?.read(0, options.follow, signal) ?? none();
+    const all = process?.read(0, options.follow, signal) ?? noOutput();
     const skip = options.tailLines === undefined ? 0 : Math.max(0, (process?.written ?? 0) - options.tailLines);
     return (async function* () {
       let index = 0;
@@ -390,10 +390,10 @@ export class SimRuntime implements ContainerRuntime {
     const exitCode = (async () => {
       if (timeoutMs === undefined) return process.ended;
       const cancelTimeout = new AbortController();
-      const late = sleep(this.#docker.clock, timeoutMs, cancelTimeout.signal).then((): "late" => "late");
-      const first = await Promise.race([process.ended, late]);
+      const timeout = sleep(this.#docker.clock, timeoutMs, cancelTimeout.signal).then((): "late" => "late");
+      const outcome = await Promise.race([process.ended, timeout]);
       cancelTimeout.abort();
-      if (first !== "late") return first;
+      if (outcome !== "late") return outcome;
       process.kill();
       throw new RuntimeError("Timeout", `${options.command.join(" ")} timed out`);
     })();
@@ -429,4 +429,4 @@ function streamOf(
   };
 }
 
-async function* none(): AsyncGenerator<LogChunk> {}
+async function* noOutput(): AsyncGenerator<LogChunk> {}

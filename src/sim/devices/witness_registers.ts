@@ -47,11 +47,11 @@ export class SimulatedWitnessRegisters {
       },
       swap: async (expected, record) => {
         await this.#transmit();
-        const fits = this.#stateOf(id).version === expected;
-        if (fits) this.#records.set(id, { record, version: expected + 1 });
-        if (fits) this.swaps++;
+        const isExpectedVersion = this.#stateOf(id).version === expected;
+        if (isExpectedVersion) this.#records.set(id, { record, version: expected + 1 });
+        if (isExpectedVersion) this.swaps++;
         await this.#transmit();
-        return fits;
+        return isExpectedVersion;
       },
     };
   }

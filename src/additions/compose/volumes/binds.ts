@@ -16,8 +16,8 @@ const hostPaths =
   /^\/(?:dev|proc|run|sys|var\/run|lib\/modules|usr\/src|etc\/(?:localtime|timezone|machine-id))(?:\/|$)|^\/$/;
 
 /**
- * On a node, files and directories are mounted where they are. From another host they are copied if they are small,
- * and an empty directory becomes a claim.
+ * Converts a bind mount. If the file is applied on a node, files and directories are mounted in place. From another
+ * host, they are copied if they are small, and an empty directory becomes a claim.
  */
 export async function bind(
   context: Context,
@@ -40,7 +40,7 @@ export async function bind(
   if (local === undefined && inline !== undefined) {
     const file = { path: "", mode: inline.startsWith("#!") ? 0o700 : 0o600, bytes: Buffer.from(inline) };
     collected.report(volume, identity, { type: "copy" });
-    // The text may contain variables' values, so the mode selects a Secret.
+    // The text may contain the values of variables, so the file has a private mode, which stores it in a Secret.
     return collected.addCopy(filesToObject(context, copiedName(context, source), collected.next(), [file]), target);
   }
   const files = local?.files === "large" ? undefined : local?.files;
@@ -49,13 +49,14 @@ export async function bind(
   if (local === undefined && options?.create_host_path === false) context.reject(`${where} does not exist`);
   // A writable file that is not text is a program's data, such as an SQLite database.
   const isData = readOnly !== true && files?.some((one) => one.bytes.includes(0)) === true;
-  // A socket, a pipe or a symbolic link.
+  // The source is a socket, a pipe or a symbolic link.
   const isSpecial = isFile && files?.length === 0;
-  const mustStay = !isFile || isSpecial || files === undefined || isData || !collected.isMobile;
-  if (node !== undefined && mustStay) {
+  const mustMountInPlace = !isFile || isSpecial || files === undefined || isData || !collected.isMobile;
+  if (node !== undefined && mustMountInPlace) {
     collected.pod.node = node;
     collected.pod.isSingle ||= readOnly !== true;
-    // Editors replace files, so a change must restart the pod. A writable file is exempt: the container changes it.
+    // Add the file's digest so that a change restarts the pod, because editors replace a file and the mount would keep
+    // the old one. Writable files are exempt, because the container itself changes them.
     const content = isFile && readOnly === true ? files?.[0]?.bytes : undefined;
     if (content !== undefined) collected.pod.digests.push(await slowDigest(content, target));
     const type = isSpecial ? {} : { type: isFile ? "File" : "DirectoryOrCreate" };
@@ -93,7 +94,7 @@ export function propagationOf({ specs, note }: Context, service: string, { bind,
   return { mountPropagation: "HostToContainer" };
 }
 
-/** The claim that replaces a directory. The services that mount it share the claim, named after the first. */
+/** The claim that replaces a directory. All services that mount it share the claim, which is named after the first. */
 function claimForSource(context: Context, { service }: ServiceNames, { source = "", target }: VolumeSpec) {
   const where = `services.${service}.volumes: ${source}`;
   const binds = [...context.specs].flatMap(([owner, { volumes = [] }]) =>
@@ -106,10 +107,11 @@ function claimForSource(context: Context, { service }: ServiceNames, { source = 
       context.reject(
         `${where} is shared with ${owner}, which mounts ${path}, but each service would get a separate volume. Use a named volume, or apply the file on the server`,
       );
-  const same = binds.filter(({ path }) => path === source);
-  const [first = { owner: service, target }] = same;
-  // Stored projects have one claim for each path at which a single service mounts the directory.
-  const isSeparate = first.target !== target && same.every(({ owner }) => owner === service);
+  const sameSourceBinds = binds.filter(({ path }) => path === source);
+  const [first = { owner: service, target }] = sameSourceBinds;
+  // If a single service mounts the directory at several paths, each path gets its own claim, because projects that are
+  // already deployed have such claims.
+  const isSeparate = first.target !== target && sameSourceBinds.every(({ owner }) => owner === service);
   if (isSeparate)
     context.note(
       `${where} is mounted at ${first.target} and ${target}, which get separate volumes: use a named volume`,
@@ -121,7 +123,7 @@ function claimForSource(context: Context, { service }: ServiceNames, { source = 
 
 /** Names the object after the path in the project, so that services that mount the same files share one object. */
 function copiedName({ project: { name, directory } }: Context, path: string): string {
-  const own = path.startsWith(`${directory}/`) ? path.slice(directory.length + 1) : path;
-  const digest = bytesToHex(sha256(new TextEncoder().encode(own))).slice(0, 6);
-  return `${objectName(`${name}-${own.slice(own.lastIndexOf("/") + 1)}`).slice(0, 50)}-${digest}`;
+  const relativePath = path.startsWith(`${directory}/`) ? path.slice(directory.length + 1) : path;
+  const digest = bytesToHex(sha256(new TextEncoder().encode(relativePath))).slice(0, 6);
+  return `${objectName(`${name}-${relativePath.slice(relativePath.lastIndexOf("/") + 1)}`).slice(0, 50)}-${digest}`;
 }

@@ -17,23 +17,24 @@ export async function mountFile(
   { source, target, mode, uid = "0", gid = "0" }: FileSpec,
 ): Promise<void> {
   const where = `${kind}.${source}`;
-  const described = context.project[kind][source];
-  if (described === undefined) throw new ComposeError(`services.${service}.${kind}: ${where} is not declared`);
+  const definition = context.project[kind][source];
+  if (definition === undefined) throw new ComposeError(`services.${service}.${kind}: ${where} is not declared`);
   const isSecret = kind === "secrets";
   const path = target === undefined ? (isSecret ? `/run/secrets/${source}` : `/${source}`) : target;
   const mountPath = path.startsWith("/") ? path : isSecret ? `/run/secrets/${path}` : `/${path}`;
-  const name = nameFor(context, kind.slice(0, -1), givenName(described, source));
-  if (isExternal(described)) {
+  const name = nameFor(context, kind.slice(0, -1), givenName(definition, source));
+  if (isExternal(definition)) {
     // The external object must have a key with the same name as the source.
     const volume = isSecret ? { secret: { secretName: name } } : { configMap: { name } };
     return collected.add(volume, { mountPath, subPath: source, readOnly: true });
   }
-  const { file } = described;
+  const { file } = definition;
   const local = typeof file === "string" ? await context.directories.read(file) : undefined;
-  const only = local?.kind === "file" && local.files !== "large" ? local.files[0] : undefined;
+  const sourceFile = local?.kind === "file" && local.files !== "large" ? local.files[0] : undefined;
   const isPublic = (bits: number) => (bits & 0o004) !== 0;
   // Compose mounts a file where it is, with its owner and mode. A copy is equivalent only if all users may read it.
-  const needsOriginal = local !== undefined && (only === undefined || (!isPublic(only.mode) && !collected.isMobile));
+  const needsOriginal =
+    local !== undefined && (sourceFile === undefined || (!isPublic(sourceFile.mode) && !collected.isMobile));
   if (typeof file === "string" && needsOriginal && (await context.directories.node()) !== undefined) {
     const names = { service, name: context.names.get(service) ?? service };
     const volume = { type: "bind", source: file, target: mountPath, read_only: true } as const;
@@ -42,16 +43,17 @@ export async function mountFile(
   if (typeof file === "string")
     collected.report({ type: "bind", target: mountPath }, pathIdentity(context, file), { type: "copy" });
   if (local?.files === "large") throw new ComposeError(`${where}: ${String(file)} is too large to copy to the cluster`);
-  const content = only?.bytes ?? inlineContent(context, described, where);
+  const content = sourceFile?.bytes ?? inlineContent(context, definition, where);
   noteDockerDns(context, where, content);
-  const wanted = only?.mode ?? mode ?? 0o444;
-  const hasOwner = only !== undefined || uid !== "0" || gid !== "0";
-  const keepsMode = isPublic(wanted) || !hasOwner;
-  if (!keepsMode || (only === undefined && hasOwner))
+  const fileMode = sourceFile?.mode ?? mode ?? 0o444;
+  const hasOwner = sourceFile !== undefined || uid !== "0" || gid !== "0";
+  const keepsMode = isPublic(fileMode) || !hasOwner;
+  if (!keepsMode || (sourceFile === undefined && hasOwner))
     context.note(`services.${service}.${kind}: ${source} is owned by root and readable by all users of the container`);
-  if (only === undefined) context.note(`services.${service}.${kind}: unlike with Compose, ${source} is read-only`);
+  if (sourceFile === undefined)
+    context.note(`services.${service}.${kind}: unlike with Compose, ${source} is read-only`);
   const copy = filesToKind(context, { name, volumeName: collected.next(), isSecret, keepsMode }, [
-    { path: "", mode: wanted, bytes: content },
+    { path: "", mode: fileMode, bytes: content },
   ]);
   await collected.addCopy(copy, mountPath);
 }

@@ -11,7 +11,7 @@ export async function mountDevices(context: Context, collected: Collected, servi
       context.note(`services.${service}.devices: ${source} is not supported and is ignored: give the device's path`);
       continue;
     }
-    // A hostPath without a type would create a directory in place of a device that is unplugged.
+    // Always set the type, because a hostPath without one would create a directory in place of an unplugged device.
     const isDirectory = /^\/dev\/(dri|snd|dvb|input|net|vfio|bus\/usb(\/\d+)?)\/?$/.test(source);
     const isBlock =
       /^\/dev\/(disk\/|mapper\/(?!control)|(sd|vd|xvd|hd)[a-z]|(sr|md|loop|mmcblk|nbd|dm-)\d|nvme\d+n)/.test(source);

@@ -10,7 +10,10 @@ import { bytes } from "../units.ts";
 import type { Collected, Fields } from "./collected.ts";
 import { anonymous, cleanPath, givenName, isExternal, nameFor, type ServiceNames } from "./identity.ts";
 
-/** A claim must request a size. Local volumes use only the space that they need, but other classes allocate it. */
+/**
+ * The default size, because a claim must request one. Local volumes use only the space that they need, but other
+ * classes allocate it in full.
+ */
 const claimSize = "10Gi";
 
 export async function mountVolume(
@@ -20,10 +23,10 @@ export async function mountVolume(
   volume: VolumeSpec,
   mountFields: Fields,
 ): Promise<void> {
-  const { source, target, read_only: readOnly, volume: inner } = volume;
+  const { source, target, read_only: readOnly, volume: volumeOptions } = volume;
   const { service } = serviceNames;
-  if (inner?.nocopy !== true && inner?.subpath === undefined) collected.fill.push(target);
-  const subPath = inner?.subpath === undefined ? {} : { subPath: inner.subpath };
+  if (volumeOptions?.nocopy !== true && volumeOptions?.subpath === undefined) collected.fill.push(target);
+  const subPath = volumeOptions?.subpath === undefined ? {} : { subPath: volumeOptions.subpath };
   if (source === undefined) {
     // An anonymous volume also outlives its container, so it gets a claim.
     const claim = nameFor(context, "volume", `${serviceNames.name}${target}`, `${target} of ${service}`);
@@ -35,43 +38,43 @@ export async function mountVolume(
     collected.pod.isSingle = true;
     return collected.add({ persistentVolumeClaim: { claimName: claim } }, mountFields);
   }
-  const described = context.project.volumes[source];
-  if (described === undefined)
+  const definition = context.project.volumes[source];
+  if (definition === undefined)
     throw new ComposeError(
       `services.${serviceNames.service}.volumes: the volume ${source} is not declared in the top-level volumes`,
     );
-  const options = isRecord(described.driver_opts) ? described.driver_opts : {};
-  const dockerName = givenName(described, isExternal(described) ? source : `${context.project.name}_${source}`);
+  const options = isRecord(definition.driver_opts) ? definition.driver_opts : {};
+  const dockerName = givenName(definition, isExternal(definition) ? source : `${context.project.name}_${source}`);
   const identity = { type: "volume", name: dockerName } as const;
-  const direct = await volumeFromDriverOptions(context, collected, source, options);
-  if (direct !== undefined) {
+  const directVolume = await volumeFromDriverOptions(context, collected, source, options);
+  if (directVolume !== undefined) {
     // An NFS share is meant to be used by replicas on several nodes.
-    collected.pod.isSingle ||= readOnly !== true && (direct.backing.type === "hostPath" || !collected.isMobile);
-    collected.report(volume, identity, direct.backing);
-    return collected.add(direct.source, { ...mountFields, ...subPath });
+    collected.pod.isSingle ||= readOnly !== true && (directVolume.backing.type === "hostPath" || !collected.isMobile);
+    collected.report(volume, identity, directVolume.backing);
+    return collected.add(directVolume.source, { ...mountFields, ...subPath });
   }
   const unsupported = Object.keys(options).filter((key) => !["size", "class", "failover"].includes(key));
-  const instead = "the service would get an empty local volume instead";
+  const consequence = "the service would get an empty local volume instead";
   if (unsupported.length > 0)
     context.reject(
-      `volumes.${source}.driver_opts (${unsupported.join(", ")}): only NFS and bind options are supported, so ${instead}. Mount the storage on the host and bind-mount it, or remove the options`,
+      `volumes.${source}.driver_opts (${unsupported.join(", ")}): only NFS and bind options are supported, so ${consequence}. Mount the storage on the host and bind-mount it, or remove the options`,
     );
-  else if (!["local", "default"].includes(String(described.driver ?? "local")))
+  else if (!["local", "default"].includes(String(definition.driver ?? "local")))
     context.reject(
-      `volumes.${source}.driver: ${String(described.driver)} is not supported, so ${instead}. Use a CSI driver with driver_opts.class, or remove the key`,
+      `volumes.${source}.driver: ${String(definition.driver)} is not supported, so ${consequence}. Use a CSI driver with driver_opts.class, or remove the key`,
     );
-  const claim = nameFor(context, "volume", givenName(described, source));
-  if (!isExternal(described)) claimOf(context, claim, options.size, storageClassOf(source, options));
+  const claim = nameFor(context, "volume", givenName(definition, source));
+  if (!isExternal(definition)) claimOf(context, claim, options.size, storageClassOf(source, options));
   collected.pod.isSingle = true;
   collected.report(volume, identity, {
     type: "claim",
     name: claim,
-    ...(isExternal(described) ? { isExternal: true } : {}),
+    ...(isExternal(definition) ? { isExternal: true } : {}),
   });
   collected.add({ persistentVolumeClaim: { claimName: claim } }, { ...mountFields, ...subPath });
 }
 
-/** The options of Docker's local driver are those of mount(8): an NFS share, or a directory of the host. */
+/** Converts the mount(8) options of Docker's local driver to an NFS or hostPath volume. Undefined for other options. */
 async function volumeFromDriverOptions(
   { directories, project, reject }: Context,
   collected: Collected,
@@ -90,7 +93,7 @@ async function volumeFromDriverOptions(
   const where = `volumes.${volume}.driver_opts.device`;
   const localNode = await directories.node();
   const node = collected.isPlaced ? undefined : localNode;
-  // The directory may belong to another user. If it cannot be read, the node checks it.
+  // A directory that cannot be read may belong to another user, so it does not count as missing. The node checks it.
   const isMissing = async () => (await directories.read(path).catch(() => null)) === undefined;
   if (!path.startsWith("/")) reject(`${where} is "${path}", but bind options need a directory. Set it to a path`);
   else if (localNode === undefined && project.relativePaths?.has(path) === true)
@@ -100,7 +103,8 @@ async function volumeFromDriverOptions(
       `${where}: ${path} does not exist on ${node}. Mount its disk or create it. If it is on another node, apply the file there`,
     );
   collected.pod.node ??= node;
-  // Unlike a bind mount, the directory is never created: its disk may not be mounted.
+  // Unlike a bind mount's directory, this one is never created, because it may be missing only while its disk is
+  // unmounted.
   const backing = { type: "hostPath", path: cleanPath(path), ...(node === undefined ? {} : { node }) } as const;
   return { source: { hostPath: { path, type: "Directory" } }, backing };
 }

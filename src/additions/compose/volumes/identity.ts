@@ -19,7 +19,7 @@ export const anonymous = ({ name }: ServiceNames, target: string): DataIdentity 
   path: cleanPath(target),
 });
 
-/** A path of the project is identified relative to it, so that it is the same in every checkout. */
+/** Identifies a bind mount. A path of the project is made relative to it, so that it is the same in every checkout. */
 export function pathIdentity({ project: { directory, relativePaths } }: Context, path: string): DataIdentity {
   if (relativePaths?.has(path) !== true && !`${path}/`.startsWith(`${directory}/`))
     return { type: "path", source: path };
@@ -32,11 +32,13 @@ export function pathIdentity({ project: { directory, relativePaths } }: Context,
 
 export const isExternal = ({ external }: Tree) => isRecord(external) || String(external) === "true";
 
-/** Older files write `external: {name: NAME}`. */
+/** The explicit name of a volume, config or secret, or else its key. Older files write `external: {name: NAME}`. */
 export const givenName = ({ external, name }: Tree, key: string) =>
   String((isRecord(external) && external.name) || name || key);
 
-/** The object name for `text`. Rejects if another origin has it too, as db_data and db-data would. */
+/**
+ * Converts `text` to an object name. Rejects the project if two Compose names collide, as db_data and db-data would.
+ */
 export function nameFor({ origins, reject }: Context, kind: string, text: string, origin = text): string {
   const name = objectName(text);
   const other = origins.get(`${kind}/${name}`) ?? origin;

@@ -16,7 +16,7 @@ export class ApiFailure extends Error {
 
   /** The invalid fields of a rejected object. */
   readonly causes: readonly Cause[];
-  /** As in the Status object, such as "Conflict". */
+  /** The reason from the server's Status object, such as "Conflict". */
   readonly reason: string | undefined;
 
   constructor(status: number, message: string, causes: readonly Cause[] = [], reason?: string) {
@@ -37,21 +37,24 @@ export interface Call {
   readonly isRead?: boolean;
 }
 
-/** Read for each request, because another tab may have signed in again. */
+/** The key is read from storage for each request, because another tab may have signed in again. */
 const sessionKey = () => globalThis.localStorage?.getItem(keyItem) ?? "";
 
 export const openSocket = (path: string, protocol: string): WebSocket =>
   new WebSocket(`wss://${location.host}${path}`, [protocol, keyProtocol + sessionKey()]);
 
-const signedOut = new Set<() => void>();
+const signOutListeners = new Set<() => void>();
 
 /** Calls `callback` when the server responds with 401. Returns a function that unsubscribes. */
 export function whenSignedOut(callback: () => void): () => void {
-  signedOut.add(callback);
-  return () => signedOut.delete(callback);
+  signOutListeners.add(callback);
+  return () => signOutListeners.delete(callback);
 }
 
-/** Rejects with an ApiFailure that has the server's message, or the status 0 if the server is unreachable. */
+/**
+ * Sends a request. Rejects with an ApiFailure that has the server's message, or the status 0 if the server is
+ * unreachable.
+ */
 export async function call(path: string, options: Call = {}): Promise<Response> {
   const { method = "GET", accept = "application/json", body, contentType = "application/json", signal } = options;
   const headers: Record<string, string> = { accept, [keyHeader]: sessionKey() };
@@ -76,7 +79,7 @@ export async function call(path: string, options: Call = {}): Promise<Response> 
     throw new ApiFailure(0, error instanceof Error ? error.message : String(error));
   }
   if (response.ok) return response;
-  if (response.status === 401 && !path.startsWith("/console/")) for (const callback of signedOut) callback();
+  if (response.status === 401 && !path.startsWith("/console/")) for (const callback of signOutListeners) callback();
   throw await failureOf(response);
 }
 
@@ -115,7 +118,10 @@ async function failureOf(response: Response): Promise<ApiFailure> {
   return new ApiFailure(response.status, text || `HTTP ${response.status}`);
 }
 
-/** The response is not validated, because the server validates what it stores. */
+/**
+ * Sends a request and parses its JSON response. The response is not validated, because the server validates what it
+ * stores.
+ */
 export async function read<T>(path: string, options?: Call): Promise<T> {
   return (await (await call(path, options)).json()) as T;
 }
@@ -136,7 +142,7 @@ export async function whoAmI(): Promise<string> {
   return status.userInfo.username;
 }
 
-/** Rejects with ApiFailure. */
+/** Sends the change with the user's field manager. Rejects with ApiFailure. */
 export async function applyChange({ method, path, contentType, body }: Change): Promise<void> {
   const url = method !== "DELETE" ? withQuery(path, `fieldManager=${encodeURIComponent(manager)}`) : path;
   await (await call(url, { method, contentType, body: JSON.stringify(body) })).arrayBuffer();

@@ -44,7 +44,7 @@ interface List<T> {
 const certificatePollMs = 15_000;
 const closedRoutesPollMs = 30_000;
 
-/** An undefined namespace means all namespaces. */
+/** Watches the workloads, pods, Services and Ingresses of a namespace, or of all namespaces if it is undefined. */
 export function useCluster(namespace: string | undefined, nowMs: number): Cluster {
   const deployments = useLive<Observed<Deployment>>(pathOf("apps/v1", "deployments", namespace));
   const statefulSets = useLive<Observed<StatefulSet>>(pathOf("apps/v1", "statefulsets", namespace));
@@ -56,31 +56,40 @@ export function useCluster(namespace: string | undefined, nowMs: number): Cluste
   const services = useLive<Observed<Service>>(pathOf("v1", "services", namespace));
   const ingresses = useLive<Observed<Ingress>>(pathOf("networking.k8s.io/v1", "ingresses", namespace));
   const needsCertificates = ingresses.items.some(requestsCertificate);
-  const selected = (plural: string, selector: string, isNeeded = needsCertificates) =>
+  const pathWithSelector = (plural: string, selector: string, isNeeded = needsCertificates) =>
     isNeeded ? `${pathOf("v1", plural, namespace)}?fieldSelector=${encodeURIComponent(selector)}` : undefined;
   const events = usePolled<List<Observed<Event>>>(
-    selected("events", ingressEventSelector, ingresses.items.length > 0),
+    pathWithSelector("events", ingressEventSelector, ingresses.items.length > 0),
     certificatePollMs,
   );
-  const secrets = usePolled<List<Named>>(selected("secrets", tlsSecretSelector), certificatePollMs, metadataList);
+  const secrets = usePolled<List<Named>>(
+    pathWithSelector("secrets", tlsSecretSelector),
+    certificatePollMs,
+    metadataList,
+  );
   // The events are needed to distinguish a certificate that has just failed from one that is being ordered.
   const hasRoutes = [pods, services, ingresses].every(({ loaded, failure }) => loaded || failure !== undefined);
   const routes = { pods: pods.items, services: services.items, ingresses: ingresses.items };
   const closedPorts = useClosedPorts(routes, hasRoutes, nowMs);
   const mayHaveIngresses = ingresses.items.length > 0 || !(ingresses.loaded || ingresses.failure);
-  const closed = usePolled<List<ClosedRoute>>(mayHaveIngresses ? closedRoutesPath : undefined, closedRoutesPollMs);
+  const closedRoutePoll = usePolled<List<ClosedRoute>>(
+    mayHaveIngresses ? closedRoutesPath : undefined,
+    closedRoutesPollMs,
+  );
   const hadIngresses = useRef(false);
   useEffect(() => {
-    if (hadIngresses.current) closed.refresh();
+    if (hadIngresses.current) closedRoutePoll.refresh();
     hadIngresses.current = ingresses.loaded;
   }, [ingresses.items]);
   const checks = {
     closedPorts,
-    closedRoutes: closed.value?.items?.filter((route) => namespace === undefined || route.namespace === namespace),
+    closedRoutes: closedRoutePoll.value?.items?.filter(
+      (route) => namespace === undefined || route.namespace === namespace,
+    ),
     events: events.value?.items,
     tlsSecrets: events.value && secrets.value && (secrets.value.items ?? []),
   };
-  const needed = [deployments, statefulSets, daemonSets, replicaSets, pods];
+  const requiredLists = [deployments, statefulSets, daemonSets, replicaSets, pods];
   const objects = {
     deployments: deployments.items,
     statefulSets: statefulSets.items,
@@ -94,7 +103,7 @@ export function useCluster(namespace: string | undefined, nowMs: number): Cluste
   };
   const apps = useMemo(
     () => appsOf(objects, nowMs, checks),
-    [...Object.values(objects), nowMs, events.value, secrets.value, closedPorts, closed.value],
+    [...Object.values(objects), nowMs, events.value, secrets.value, closedPorts, closedRoutePoll.value],
   );
   return {
     objects,
@@ -102,10 +111,10 @@ export function useCluster(namespace: string | undefined, nowMs: number): Cluste
     checks,
     isChecked:
       closedPorts !== undefined &&
-      (!mayHaveIngresses || (closed.value ?? closed.failure) !== undefined) &&
+      (!mayHaveIngresses || (closedRoutePoll.value ?? closedRoutePoll.failure) !== undefined) &&
       [jobs, cronJobs].every(({ loaded, failure }) => loaded || failure !== undefined) &&
       (!needsCertificates || [events, secrets].every(({ value, failure }) => (value ?? failure) !== undefined)),
-    loaded: needed.every(({ loaded, failure }) => loaded || failure !== undefined),
-    failure: needed.find(({ failure }) => failure !== undefined)?.failure,
+    loaded: requiredLists.every(({ loaded, failure }) => loaded || failure !== undefined),
+    failure: requiredLists.find(({ failure }) => failure !== undefined)?.failure,
   };
 }

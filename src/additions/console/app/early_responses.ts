@@ -6,7 +6,7 @@ interface EarlyRequest {
 
 const { earlyRequests } = globalThis as { earlyRequests?: Map<string, EarlyRequest> };
 
-/** A view that is opened later must not display such an old response. */
+/** Early responses expire, so that a view that is opened later does not display stale data. */
 const expiresAtMs = performance.now() + 10_000;
 
 /** Returns each response at most once. */

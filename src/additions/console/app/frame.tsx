@@ -88,7 +88,10 @@ interface NamespaceFilterProps {
   readonly setNamespace: (namespace: string | undefined) => void;
 }
 
-/** A text input, because a user may have access to a namespace without the permission to list namespaces. */
+/**
+ * The filter is a text input and not a list, because a user may have access to a namespace without the permission to
+ * list namespaces.
+ */
 function NamespaceFilter({ namespace, setNamespace }: NamespaceFilterProps) {
   const names = usePolled<{ readonly items: readonly { readonly metadata: { readonly name: string } }[] }>(
     withoutQuorum("/api/v1/namespaces"),
@@ -112,7 +115,7 @@ function NamespaceFilter({ namespace, setNamespace }: NamespaceFilterProps) {
   );
 }
 
-/** Links to the consoles of the other servers. */
+/** The notice for an unreachable server, with links to the consoles of the other servers. */
 function Unreachable({ members }: { readonly members: Members | undefined }) {
   const others = (members?.members ?? []).flatMap(({ name, clientUrls: [url = ""] = [] }) =>
     url.startsWith("https://") && url !== location.origin ? [{ name, url }] : [],

@@ -23,7 +23,7 @@ export interface Polled<T> {
 
 /** Without a timeout, a request to a disconnected server would hang. */
 const requestTimeoutMs = 15_000;
-const afterFailureMs = 5000;
+const retryDelayMs = 5000;
 
 /** Polls a path that cannot be watched, while the component is mounted. */
 export function usePolled<T>(path: string | undefined, everyMs: number, accept?: string): Polled<T> {
@@ -47,7 +47,7 @@ export function usePolled<T>(path: string | undefined, everyMs: number, accept?:
       } catch (error) {
         const failure = error instanceof ApiFailure ? error : new ApiFailure(0, String(error));
         const isTemporary = failure.status === 0 || failure.status >= 429;
-        if (isTemporary) delayMs = Math.min(everyMs, afterFailureMs);
+        if (isTemporary) delayMs = Math.min(everyMs, retryDelayMs);
         if (!isStopped)
           setState((before) => ({
             value: isTemporary && before.path === path ? before.value : undefined,

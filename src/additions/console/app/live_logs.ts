@@ -54,8 +54,8 @@ export class LiveLogs {
       this.#followed.delete(key);
     }
     for (const source of sources) {
-      const known = this.#followed.get(source.key);
-      if (known !== undefined) known.source = source;
+      const existing = this.#followed.get(source.key);
+      if (existing !== undefined) existing.source = source;
       else {
         const followed = { source, abortController: new AbortController() };
         this.#followed.set(source.key, followed);
@@ -65,29 +65,30 @@ export class LiveLogs {
   }
 
   async #run(currentSource: () => LogSource, signal: AbortSignal): Promise<void> {
-    let last = "";
+    let lastTimestamp = "";
     const read = async (query: string) => {
       const { path, label } = currentSource();
-      const known = last;
-      const from = known === "" ? `tailLines=${tailLines}` : `sinceTime=${known.slice(0, 19)}Z`;
+      const readUpTo = lastTimestamp;
+      const from = readUpTo === "" ? `tailLines=${tailLines}` : `sinceTime=${readUpTo.slice(0, 19)}Z`;
       for await (const line of linesOf(await call(`${path}&${from}&${query}`, { accept: "*/*", signal }))) {
         const { time, text } = parseTimestamp(line) ?? {};
-        if (time === undefined || text === undefined || time <= known) continue;
-        last = time;
+        if (time === undefined || text === undefined || time <= readUpTo) continue;
+        lastTimestamp = time;
         this.#onLine(label, text, Date.parse(time));
       }
     };
-    // The restart counts at which the current log was last read to its end, and the previous container's log was read.
-    let [currentRead, previousRead] = [-1, 0];
+    // The container's restart count when its current log was last read to the end, and when its previous log was last
+    // read.
+    let [restartsAtCurrentRead, restartsAtPreviousRead] = [-1, 0];
     let lastError = "";
     while (!signal.aborted) {
       const { restarts, isRunning, label } = currentSource();
       try {
         // The previous container may already have been removed.
-        if (restarts > previousRead) await read("previous=true").catch(() => undefined);
-        previousRead = restarts;
-        if (isRunning || currentRead !== restarts) await read("follow=true");
-        currentRead = restarts;
+        if (restarts > restartsAtPreviousRead) await read("previous=true").catch(() => undefined);
+        restartsAtPreviousRead = restarts;
+        if (isRunning || restartsAtCurrentRead !== restarts) await read("follow=true");
+        restartsAtCurrentRead = restarts;
       } catch (error) {
         const message = error instanceof Error ? error.message : String(error);
         if (!signal.aborted && message !== lastError) this.#onLine(label, `[${message}]`, Date.now());

@@ -25,11 +25,11 @@ export interface LiveState<T> {
 /** Complete objects, only their metadata, or the rows of a server-side Table. */
 export type ListFormat = "objects" | "metadata" | "table";
 
-const as = (kind: string) => `application/json;as=${kind};v=v1;g=meta.k8s.io`;
-const accepted: Readonly<Record<ListFormat, { readonly list: string; readonly watch: string }>> = {
+const mediaTypeFor = (kind: string) => `application/json;as=${kind};v=v1;g=meta.k8s.io`;
+const acceptHeaders: Readonly<Record<ListFormat, { readonly list: string; readonly watch: string }>> = {
   objects: { list: "application/json", watch: "application/json" },
-  metadata: { list: as("PartialObjectMetadataList"), watch: as("PartialObjectMetadata") },
-  table: { list: as("Table"), watch: as("Table") },
+  metadata: { list: mediaTypeFor("PartialObjectMetadataList"), watch: mediaTypeFor("PartialObjectMetadata") },
+  table: { list: mediaTypeFor("Table"), watch: mediaTypeFor("Table") },
 };
 
 /** A list, a table, or the object of a watch event. */
@@ -43,7 +43,7 @@ interface WatchPayload {
 /** The changes within this time are rendered together. */
 const drawEveryMs = 250;
 /** The polling interval for resources that cannot be watched, such as metrics. */
-const unwatchedMs = 5000;
+const pollIntervalMs = 5000;
 const minBackoffMs = 500;
 const maxBackoffMs = 10_000;
 /** How long an unused list is retained, so that the next view need not load it again. */
@@ -55,10 +55,10 @@ export class LiveObjects<T extends LiveObject> {
   readonly #objects = new Map<string, T>();
   readonly #watchers = new Set<() => void>();
   #abortController: AbortController | undefined;
-  #idle: ReturnType<typeof setTimeout> | undefined;
-  #isDue = false;
+  #idleTimer: ReturnType<typeof setTimeout> | undefined;
+  #isRenderScheduled = false;
   #notifiedMs = Number.NEGATIVE_INFINITY;
-  #next: Omit<LiveState<T>, "items"> = { columns: [], loaded: false, failure: undefined };
+  #pendingState: Omit<LiveState<T>, "items"> = { columns: [], loaded: false, failure: undefined };
   state: LiveState<T> = { items: [], columns: [], loaded: false, failure: undefined };
 
   constructor(path: string, format: ListFormat) {
@@ -69,7 +69,7 @@ export class LiveObjects<T extends LiveObject> {
   /** Returns a function that unsubscribes. */
   watch(callback: () => void): () => void {
     this.#watchers.add(callback);
-    clearTimeout(this.#idle);
+    clearTimeout(this.#idleTimer);
     if (this.#abortController === undefined) {
       this.#abortController = new AbortController();
       void this.#run(this.#abortController.signal);
@@ -77,12 +77,12 @@ export class LiveObjects<T extends LiveObject> {
     return () => {
       this.#watchers.delete(callback);
       if (this.#watchers.size > 0) return;
-      this.#idle = setTimeout(() => {
+      this.#idleTimer = setTimeout(() => {
         this.#abortController?.abort();
         this.#abortController = undefined;
         this.#objects.clear();
-        this.#next = { columns: [], loaded: false, failure: undefined };
-        this.state = { ...this.#next, items: [] };
+        this.#pendingState = { columns: [], loaded: false, failure: undefined };
+        this.state = { ...this.#pendingState, items: [] };
       }, retainMs);
     };
   }
@@ -93,20 +93,20 @@ export class LiveObjects<T extends LiveObject> {
       try {
         const list = await read<WatchPayload>(withoutQuorum(this.#path), {
           signal,
-          accept: accepted[this.#format].list,
+          accept: acceptHeaders[this.#format].list,
         });
         this.#objects.clear();
         for (const item of this.#itemsOf(list, list.items ?? [])) this.#objects.set(keyOfRow(item), item);
         this.#notify({ failure: undefined, loaded: true, columns: list.columnDefinitions ?? [] });
         backoffMs = minBackoffMs;
-        const from = list.metadata.resourceVersion;
-        if (from) await this.#follow(from, signal);
-        await new Promise((resolve) => setTimeout(resolve, from ? minBackoffMs : unwatchedMs));
+        const resourceVersion = list.metadata.resourceVersion;
+        if (resourceVersion) await this.#follow(resourceVersion, signal);
+        await new Promise((resolve) => setTimeout(resolve, resourceVersion ? minBackoffMs : pollIntervalMs));
       } catch (error) {
         if (signal.aborted) return;
         const failure = error instanceof ApiFailure ? error : new ApiFailure(0, String(error));
         if (failure.status !== 405) this.#notify({ failure });
-        // An immediate retry would be denied too.
+        // Wait for the longest back-off after a client error, because an immediate retry would be rejected too.
         if (failure.status >= 400 && failure.status <= 405) backoffMs = maxBackoffMs;
         await new Promise((resolve) => setTimeout(resolve, backoffMs));
         backoffMs = nextBackoffMs(backoffMs, maxBackoffMs);
@@ -117,7 +117,7 @@ export class LiveObjects<T extends LiveObject> {
   /** Resolves when the server closes the watch. The caller then lists again. */
   async #follow(from: string, signal: AbortSignal): Promise<void> {
     const query = `watch=true&allowWatchBookmarks=true&resourceVersion=${from}`;
-    const response = await call(withQuery(this.#path, query), { signal, accept: accepted[this.#format].watch });
+    const response = await call(withQuery(this.#path, query), { signal, accept: acceptHeaders[this.#format].watch });
     for await (const line of linesOf(response)) {
       const { type, object } = JSON.parse(line) as { readonly type: string; readonly object: WatchPayload };
       if (type === "ERROR") return;
@@ -132,18 +132,18 @@ export class LiveObjects<T extends LiveObject> {
   #itemsOf({ rows = [] }: WatchPayload, objects: readonly LiveObject[]): readonly T[] {
     const items =
       this.#format === "table" ? rows.map(({ cells, object }) => ({ cells, metadata: object.metadata })) : objects;
-    // The caller's type parameter must match the path and the format.
+    // Safe cast, as long as the caller's type parameter matches the path and the format.
     return items as readonly T[];
   }
 
   #notify(changes: Partial<LiveState<T>>): void {
-    this.#next = { ...this.#next, ...changes };
-    if (this.#isDue) return;
-    this.#isDue = true;
+    this.#pendingState = { ...this.#pendingState, ...changes };
+    if (this.#isRenderScheduled) return;
+    this.#isRenderScheduled = true;
     const draw = () => {
-      this.#isDue = false;
+      this.#isRenderScheduled = false;
       this.#notifiedMs = performance.now();
-      this.state = { ...this.#next, items: [...this.#objects.values()] };
+      this.state = { ...this.#pendingState, items: [...this.#objects.values()] };
       for (const callback of this.#watchers) callback();
     };
     setTimeout(draw, Math.max(0, this.#notifiedMs + drawEveryMs - performance.now()));
@@ -168,8 +168,8 @@ const lists = new Map<string, LiveObjects<LiveObject>>();
 
 /** All views share one list for each path and format. */
 export function liveObjects<T extends LiveObject>(path: string, format: ListFormat): LiveObjects<T> {
-  const known = lists.get(`${format} ${path}`) ?? new LiveObjects<LiveObject>(path, format);
-  lists.set(`${format} ${path}`, known);
-  // The caller's type parameter must match the path.
-  return known as unknown as LiveObjects<T>;
+  const list = lists.get(`${format} ${path}`) ?? new LiveObjects<LiveObject>(path, format);
+  lists.set(`${format} ${path}`, list);
+  // Safe cast, as long as the caller's type parameter matches the path.
+  return list as unknown as LiveObjects<T>;
 }

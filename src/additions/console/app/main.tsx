@@ -12,7 +12,8 @@ const hasSession = document.querySelector<HTMLMetaElement>("meta[name=session]")
 const signInFragment = /^#(code|key|failed)=(\w+)$/;
 
 function Console() {
-  // undefined: not known yet. "": signed in, but the name is not known yet. null: signed out.
+  // The user's name. It is undefined until the sign-in state is known, "" if only the name is still unknown, and null
+  // if the user is signed out.
   const [user, setUser] = useState<string | null | undefined>(
     hasSession && !signInFragment.test(location.hash) ? "" : undefined,
   );

@@ -23,7 +23,10 @@ async function readReport(node: string): Promise<NodeStorage[]> {
   return [];
 }
 
-/** Undefined until the first round has finished. Omits a node that does not respond, or that the user may not query. */
+/**
+ * The nodes' reports, or undefined until the first poll has finished. Nodes that do not respond, or that the user may
+ * not query, are omitted.
+ */
 export function useNodeStorage(
   nodes: readonly Observed<Node>[],
   volumes: readonly Observed<PersistentVolume>[],

@@ -5,7 +5,10 @@ import type { Named, PodPort } from "../../diagnosis/observation.ts";
 import { openSocket } from "./api.ts";
 import { pathOf } from "./model/paths.ts";
 
-/** The node needs time to confirm a refused connection. Most open ports respond sooner, by closing the connection. */
+/**
+ * How long a probe waits for the node to report a refused connection. Most open ports respond sooner, by closing the
+ * connection.
+ */
 const timeoutMs = 3000;
 const errorChannel = 1;
 
@@ -34,7 +37,10 @@ function isPortClosed({ namespace, name }: Named["metadata"], port: number): Pro
 const cache: ProbeCache = new Map();
 const roundMs = 10_000;
 
-/** Undefined until the first check has finished. Results are cached, so most rounds make no connection. */
+/**
+ * The closed target ports, or undefined until the first check has finished. Results are cached, so most checks make no
+ * connection.
+ */
 export function useClosedPorts(routes: Routes, isLoaded: boolean, nowMs: number): readonly PodPort[] | undefined {
   const [closed, setClosed] = useState<readonly PodPort[]>();
   const round = Math.floor(nowMs / roundMs);

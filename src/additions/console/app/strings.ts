@@ -267,7 +267,7 @@ export const strings = {
   typeToConfirm: (text: string) => `Type ${text} to confirm`,
   loading: "Loading...",
   ago: "ago",
-  /** The age may be negative, because the page's time is updated only every few seconds. */
+  /** Formats an age, which may be negative because the page's time is updated only every few seconds. */
   age: (ms: number) => {
     const minutes = Math.floor(ms / 60_000);
     if (Number.isNaN(minutes)) return "unknown";

@@ -6,13 +6,17 @@ import { type CertificateInput, certificateStatus } from "./certificate_status.t
 const host = "shop.example.com";
 const paths = [host, `www.${host}`].map((one) => ({ host: one, to: "web" }));
 const managed = ingressOf("web", { paths, annotations: { "wherry.io/tls": "auto" } });
-const own = ingressOf("own", { paths, tls: [{ hosts: [host], secretName: "mine" }] });
-const at = (minute: number) => `2026-01-01T00:0${minute}:00Z`;
+const withOwnSecret = ingressOf("own", { paths, tls: [{ hosts: [host], secretName: "mine" }] });
+const atMinute = (minute: number) => `2026-01-01T00:0${minute}:00Z`;
 
-function stateOf(ingress: typeof own, secret: CertificateInput["secret"], ...reports: (readonly [string, string])[]) {
+function stateOf(
+  ingress: typeof withOwnSecret,
+  secret: CertificateInput["secret"],
+  ...reports: (readonly [string, string])[]
+) {
   const involvedObject = { uid: ingress.metadata.uid };
   const events = reports.map(([reason, message], minute) =>
-    stored<Event>({ metadata: { name: reason }, involvedObject, reason, message, lastTimestamp: at(minute) }),
+    stored<Event>({ metadata: { name: reason }, involvedObject, reason, message, lastTimestamp: atMinute(minute) }),
   );
   const status = certificateStatus({
     ingress,
@@ -42,8 +46,8 @@ test("the failure of another host does not affect this one", () => {
 
 test("the user's own certificate fails until its Secret is created or replaced", () => {
   const unusable = ["TLSSecretUnusable", "wrong key"] as const;
-  expect(stateOf(own, null)).toBe("Secret mine does not exist");
-  expect(stateOf(own, {}, unusable)).toBe("wrong key");
-  expect(stateOf(own, { managedFields: [{ time: at(5) }] }, unusable)).toBe("ready");
+  expect(stateOf(withOwnSecret, null)).toBe("Secret mine does not exist");
+  expect(stateOf(withOwnSecret, {}, unusable)).toBe("wrong key");
+  expect(stateOf(withOwnSecret, { managedFields: [{ time: atMinute(5) }] }, unusable)).toBe("ready");
   expect(stateOf(ingressOf("plain", { paths }), null)).toBe("none");
 });

@@ -22,7 +22,7 @@ export function tlsSecretName({ metadata, spec: { tls = [] } }: Observed<Ingress
 const issueFailures = ["CertificateWaits", "CertificateFailed", "CertificateRefused"];
 const secretFailures = ["TLSSecretUnusable", "TLSCertificateEnded", "TLSHostMismatch"];
 
-/** By then, an order has almost always been reported as issued or failed. */
+/** Within this time, a certificate order has almost always been reported as issued or failed. */
 const firstOrderMs = 45_000;
 
 export interface CertificateInput {
@@ -43,17 +43,18 @@ export function certificateStatus({ ingress, host, events, secret, nowMs }: Cert
   const isAboutHost = ({ message = "" }: Observed<Event>) =>
     mentions(message, host) || !otherHosts.some((other) => mentions(message, other));
   const failures = mode === undefined ? secretFailures : issueFailures;
-  // No event reports that the user's own Secret was repaired, so earlier events are ignored.
+  // No event reports that the user's own Secret was repaired, so events from before its last write are ignored.
   const writes = mode === undefined ? (secret?.managedFields ?? []) : [];
   const changedMs = Math.max(0, ...writes.map(({ time }) => Date.parse(time ?? "") || 0));
   const isFailure = (event: Observed<Event>) => failures.includes(event.reason ?? "") && lastSeenMs(event) >= changedMs;
   const isSuccess = ({ reason = "" }: Observed<Event>) =>
     mode !== undefined && ["CertificateMade", "CertificateKept", "CertificateNotManaged"].includes(reason);
   // Event times have whole seconds, so a success wins over a failure of the same second.
-  const [last] = events
+  const [latestEvent] = events
     .filter((event) => event.involvedObject.uid === uid && (isFailure(event) || isSuccess(event)) && isAboutHost(event))
     .sort((a, b) => lastSeenMs(b) - lastSeenMs(a) || Number(isSuccess(b)) - Number(isSuccess(a)));
-  if (last !== undefined && isFailure(last)) return { state: "failing", reason: last.message ?? "" };
+  if (latestEvent !== undefined && isFailure(latestEvent))
+    return { state: "failing", reason: latestEvent.message ?? "" };
   if (mode === undefined) {
     if (secret !== null) return { state: "ready" };
     const isIssuedElsewhere = Object.keys(annotations).some((key) => key.startsWith("cert-manager.io/"));
@@ -61,10 +62,10 @@ export function certificateStatus({ ingress, host, events, secret, nowMs }: Cert
       ? { state: "pending" }
       : { state: "failing", reason: `Secret ${secretName} does not exist` };
   }
-  if (secret === undefined) return { state: last === undefined ? "pending" : "ready" };
+  if (secret === undefined) return { state: latestEvent === undefined ? "pending" : "ready" };
   // A Secret that an earlier Ingress of this name left behind may be for another host.
   const isLeftOver = (secret?.creationTimestamp ?? creationTimestamp) < creationTimestamp;
-  const isUnconfirmed = isLeftOver && last === undefined && nowMs - Date.parse(creationTimestamp) < firstOrderMs;
+  const isUnconfirmed = isLeftOver && latestEvent === undefined && nowMs - Date.parse(creationTimestamp) < firstOrderMs;
   const isReady = secret !== null && !isUnconfirmed && (secret.labels?.[tlsAnnotation] ?? mode) === mode;
   return { state: isReady ? "ready" : "pending" };
 }

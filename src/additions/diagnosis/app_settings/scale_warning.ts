@@ -36,7 +36,10 @@ export function sharedVolumes({ spec: { template, volumeClaimTemplates = [] } = 
   });
 }
 
-/** Undefined if there is no risk, or if the number of replicas does not grow. `claims` are those of the namespace. */
+/**
+ * The warning to show before scaling to `replicas`. Undefined if there is no risk, or if the number of replicas does
+ * not grow. `claims` are the PVCs of the workload's namespace.
+ */
 export function scaleWarning(workload: Scalable, replicas: number, claims: readonly Metadata[]): string | undefined {
   if (replicas <= Math.max(1, workload.spec?.replicas ?? 1)) return undefined;
   const { metadata = {} } = workload;

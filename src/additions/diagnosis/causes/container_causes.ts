@@ -22,21 +22,21 @@ import { probeCause } from "./probe_cause.ts";
 
 /** Explains why containers of scheduled pods are not running. Replicas with the same cause are reported once. */
 export function containerCauses(observation: Observation): Cause[] {
-  const found = new Map<string, Cause>();
+  const causes = new Map<string, Cause>();
   for (const pod of observation.pods) {
     if (!isPodFailing(pod, observation.nowMs) || isDone(pod) || !pod.spec.nodeName) continue;
     if (isRejected(pod) || pod.status.reason === "Evicted") {
-      const cause = isRejected(pod) ? rejected(observation, pod) : evicted(pod);
-      found.set(cause.id, cause);
+      const cause = isRejected(pod) ? rejectedPodCause(observation, pod) : evictedPodCause(pod);
+      causes.set(cause.id, cause);
       continue;
     }
     for (const status of statusesOf(pod)) {
       const cause = causeOf(observation, pod, status);
       const key = `${status.name} ${cause?.id}`;
-      if (cause !== undefined && !found.has(key)) found.set(key, cause);
+      if (cause !== undefined && !causes.has(key)) causes.set(key, cause);
     }
   }
-  return [...found.values()];
+  return [...causes.values()];
 }
 
 function causeOf(observation: Observation, pod: Observed<Pod>, status: Status): Cause | undefined {
@@ -59,7 +59,7 @@ function causeOf(observation: Observation, pod: Observed<Pod>, status: Status): 
   );
 }
 
-function rejected({ workload }: Observation, pod: Observed<Pod>): Cause {
+function rejectedPodCause({ workload }: Observation, pod: Observed<Pod>): Cause {
   const { reason = "", message } = pod.status;
   return {
     id: "PodRejected",
@@ -77,14 +77,14 @@ function rejected({ workload }: Observation, pod: Observed<Pod>): Cause {
   };
 }
 
-function evicted({ status, spec }: Observed<Pod>): Cause {
+function evictedPodCause({ status, spec }: Observed<Pod>): Cause {
   const message = status.message ?? "";
-  const disk = /ephemeral-storage|inodes|local ephemeral/.test(message);
+  const isDiskPressure = /ephemeral-storage|inodes|local ephemeral/.test(message);
   return {
-    id: disk ? "DiskFull" : "OutOfMemory",
-    summary: `the node ${spec.nodeName} ran low on ${disk ? "disk space" : "memory"} and evicted the pod`,
+    id: isDiskPressure ? "DiskFull" : "OutOfMemory",
+    summary: `the node ${spec.nodeName} ran low on ${isDiskPressure ? "disk space" : "memory"} and evicted the pod`,
     evidence: message,
-    remedy: disk
+    remedy: isDiskPressure
       ? { text: "Remove unused images", command: command(["images", "prune"]) }
       : { text: "Find the pods that use the most memory", command: command(["top", "pods", "-A", "--sort-by=memory"]) },
   };
@@ -92,10 +92,10 @@ function evicted({ status, spec }: Observed<Pod>): Cause {
 
 /** Suggests a rollback if the previous revision had a different image. */
 function rollbackRemedy({ workload }: Observation, differs: (image: string | undefined) => boolean, name: string) {
-  const before = workload?.revisions.at(-2)?.template.containers.find((one) => one.name === name)?.image;
-  if (workload === undefined || before === undefined || !differs(before)) return undefined;
+  const previousImage = workload?.revisions.at(-2)?.template.containers.find((one) => one.name === name)?.image;
+  if (workload === undefined || previousImage === undefined || !differs(previousImage)) return undefined;
   return {
-    text: `Roll back to the previous image, ${before}`,
+    text: `Roll back to the previous image, ${previousImage}`,
     command: command(["rollout", "undo", target(workload)], workload.namespace),
   };
 }
@@ -119,8 +119,8 @@ function imageCause(observation: Observation, pod: Observed<Pod>, { name }: Stat
         command: command(["push", image ?? ""]),
       },
     };
-  const other = pullProblem(pod, image ?? "", pullError);
-  if (other !== undefined) return other;
+  const otherCause = pullProblem(pod, image ?? "", pullError);
+  if (otherCause !== undefined) return otherCause;
   const state = /unauthorized|denied|forbidden|authentication required|no basic auth/i.test(pullError)
     ? "does not exist, or requires registry credentials"
     : /manifest unknown|not found/i.test(pullError)
@@ -137,7 +137,7 @@ function imageCause(observation: Observation, pod: Observed<Pod>, { name }: Stat
   };
 }
 
-/** Failed pulls for which the image's name is not at fault. */
+/** Explains a failed pull whose cause is not the image's name, such as a rate limit or a full disk. */
 function pullProblem(pod: Observed<Pod>, image: string, evidence: string): Cause | undefined {
   const push = (text: string) => ({ text, command: command(["push", image]) });
   if (isRateLimit(evidence))
@@ -211,8 +211,8 @@ function memoryCause(observation: Observation, pod: Observed<Pod>, status: Statu
       },
     };
   const quantity = parseQuantity(limit);
-  const twice = formatQuantity(addQuantities(quantity, quantity));
-  const raise = ["-c", status.name, `--limits=memory=${twice}`];
+  const doubledLimit = formatQuantity(addQuantities(quantity, quantity));
+  const raise = ["-c", status.name, `--limits=memory=${doubledLimit}`];
   return {
     id: "OutOfMemory",
     summary: `the container ${status.name} exceeded its memory limit of ${limit}`,
@@ -281,9 +281,9 @@ function crashCause(observation: Observation, pod: Observed<Pod>, status: Status
     };
   }
   const { workload } = observation;
-  const [before, now] = workload?.revisions.slice(-2) ?? [];
+  const [previousRevision, currentRevision] = workload?.revisions.slice(-2) ?? [];
   const undo: Remedy | undefined =
-    workload !== undefined && before !== undefined && now !== undefined
+    workload !== undefined && previousRevision !== undefined && currentRevision !== undefined
       ? {
           text: "If the last change caused this, roll back",
           command: command(["rollout", "undo", target(workload)], workload.namespace),

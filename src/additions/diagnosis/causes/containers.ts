@@ -41,7 +41,7 @@ function usageText(
   return used === undefined ? `${what} limit ${show(limit)}` : `${what} ${used} of ${show(limit)}`;
 }
 
-/** "web-1 on n1: CrashLoopBackOff". */
+/** A pod's summary line, such as "web-1 on n1: CrashLoopBackOff". */
 export function podLine(pod: Observed<Pod>): string {
   return `${pod.metadata.name}${pod.spec.nodeName ? ` on ${pod.spec.nodeName}` : ""}: ${podSummary(pod).status}`;
 }

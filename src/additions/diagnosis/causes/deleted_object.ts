@@ -11,9 +11,9 @@ export function diagnoseDeleted(
   past: Observation["past"],
   nowMs: number,
 ): Diagnosis | undefined {
-  const nothing = { pods: [], events: [], nodes: [], services: [], claims: [], storageClasses: [], settings: [] };
+  const emptyLists = { pods: [], events: [], nodes: [], services: [], claims: [], storageClasses: [], settings: [] };
   const observation: Observation = {
-    ...nothing,
+    ...emptyLists,
     nowMs,
     subject: { kind: "", typeName: "", name, namespace },
     workload: undefined,

@@ -6,9 +6,9 @@ import type { Observation } from "../observation.ts";
 import { diagnose } from "./diagnose.ts";
 
 const nowMs = Date.parse("2026-11-23T03:00:00Z");
-const at = (minutesAgo: number) => new Date(nowMs - minutesAgo * 60_000).toISOString().replace(".000", "");
+const timeAgo = (minutesAgo: number) => new Date(nowMs - minutesAgo * 60_000).toISOString().replace(".000", "");
 
-interface Given {
+interface Overrides {
   readonly container?: object;
   readonly spec?: object;
   readonly status?: object;
@@ -18,11 +18,11 @@ interface Given {
 }
 
 /** An app "shop" with one pod on the node "n1". It is healthy, except for the given overrides. */
-function shop({ container, spec, status, containerStatus, events = [], observation }: Given): Observation {
+function shop({ container, spec, status, containerStatus, events = [], observation }: Overrides): Observation {
   const app = { name: "app", image: "shop:1", ...container };
   const ready = containerStatus === undefined && status === undefined;
   const pod = {
-    metadata: { name: "shop-1", namespace: "default", labels: { app: "shop" }, creationTimestamp: at(60) },
+    metadata: { name: "shop-1", namespace: "default", labels: { app: "shop" }, creationTimestamp: timeAgo(60) },
     spec: { nodeName: "n1", containers: [app], ...spec },
     status: {
       phase: "Running",
@@ -44,7 +44,7 @@ function shop({ container, spec, status, containerStatus, events = [], observati
     revisions: [],
   };
   const recorded = events.map(([kind, name, reason, message]) => ({
-    metadata: { name: `${name}.1`, creationTimestamp: at(1) },
+    metadata: { name: `${name}.1`, creationTimestamp: timeAgo(1) },
     involvedObject: { kind, name },
     reason,
     message,
@@ -73,7 +73,7 @@ function shop({ container, spec, status, containerStatus, events = [], observati
 const waiting = (reason: string, message = "") => ({ state: { waiting: { reason, message } } });
 const crashing = (termination: object) => ({
   restartCount: 4,
-  lastState: { terminated: { exitCode: 1, finishedAt: at(1), ...termination } },
+  lastState: { terminated: { exitCode: 1, finishedAt: timeAgo(1), ...termination } },
   ...waiting("CrashLoopBackOff"),
 });
 const service = (selector: object, port: object) => ({
@@ -82,7 +82,7 @@ const service = (selector: object, port: object) => ({
 const unscheduled = { spec: { nodeName: undefined } };
 
 /** Broken applications, each with its expected cause and the suggested command. */
-const broken: readonly (readonly [name: string, given: Given, id: string, command: string])[] = [
+const brokenApps: readonly (readonly [name: string, given: Overrides, id: string, command: string])[] = [
   [
     "an image that does not exist",
     { containerStatus: waiting("ImagePullBackOff", "manifest for shop:1 not found: manifest unknown") },
@@ -234,8 +234,8 @@ const broken: readonly (readonly [name: string, given: Given, id: string, comman
   ],
 ];
 
-describe("a diagnosis names the cause of", () => {
-  for (const [name, given, id, command] of broken)
+describe("a diagnosis names the cause and suggests a command", () => {
+  for (const [name, given, id, command] of brokenApps)
     test(name, () => {
       const { causes, healthy } = diagnose(shop(given));
       expect(healthy).toBe(false);
@@ -248,7 +248,7 @@ test("a healthy app has no causes", () => {
 });
 
 test("a recently restarted container is reported, although it is ready now", () => {
-  const lastState = { terminated: { exitCode: 137, reason: "OOMKilled", finishedAt: at(1) } };
+  const lastState = { terminated: { exitCode: 137, reason: "OOMKilled", finishedAt: timeAgo(1) } };
   const given = shop({
     container: { resources: { limits: { memory: "64Mi" } } },
     status: { conditions: [{ type: "Ready", status: "True" }] },
@@ -264,46 +264,51 @@ test("the timeline lists changes in order and merges repeated steps", () => {
     { number: 1, atMs: nowMs - 50 * 60_000, template: template("shop:1") },
     { number: 2, atMs: nowMs - 5 * 60_000, template: template("shop:2") },
   ];
-  const found = diagnose({
+  const diagnosis = diagnose({
     ...base,
     workload: base.workload && { ...base.workload, revisions },
     settings: [{ kind: "Secret", name: "login", createdMs: nowMs - 90 * 60_000, changedMs: nowMs - 3 * 60_000 }],
   });
-  expect(found.timeline.map(({ text, count }) => [text, count])).toEqual([
+  expect(diagnosis.timeline.map(({ text, count }) => [text, count])).toEqual([
     ["revision 1 was created with shop:1", 1],
     ["revision 2 changed the image of app from shop:1 to shop:2", 1],
     ["the Secret login was changed", 1],
     ["the container app exited: exit code 1", 4],
   ]);
-  expect(found.causes[0]?.remedy.command).toBe("wherry rollout undo deployment/shop -n default");
+  expect(diagnosis.causes[0]?.remedy.command).toBe("wherry rollout undo deployment/shop -n default");
 });
 
 test("a crash that an earlier release recorded with different wording appears once in the timeline", () => {
   const recorded = {
-    metadata: { name: "shop-1", creationTimestamp: at(1) },
+    metadata: { name: "shop-1", creationTimestamp: timeAgo(1) },
     involvedObject: { kind: "Pod", name: "shop-1" },
     reason: "ContainerCrashed",
     message: "the container app ended: exit code 143, it was told to end",
   };
-  const found = diagnose(shop({ containerStatus: crashing({ exitCode: 143 }), observation: { past: [recorded] } }));
-  expect(found.timeline.map(({ text }) => text)).toEqual([
+  const diagnosis = diagnose(shop({ containerStatus: crashing({ exitCode: 143 }), observation: { past: [recorded] } }));
+  expect(diagnosis.timeline.map(({ text }) => text)).toEqual([
     "the container app exited: exit code 143, it received SIGTERM",
   ]);
 });
 
 test("a recovered app still shows a crash from days ago and its last log lines", () => {
   const crash = (name: string, reason = "ContainerCrashed") => ({
-    metadata: { name, uid: name, creationTimestamp: at(3000), annotations: { "wherry.io/last-lines": "no database" } },
+    metadata: {
+      name,
+      uid: name,
+      creationTimestamp: timeAgo(3000),
+      annotations: { "wherry.io/last-lines": "no database" },
+    },
     involvedObject: { kind: "Pod", name, fieldPath: "spec.containers{app}" },
     reason,
     message: `the container app exited: exit code ${name.length}`,
-    lastTimestamp: at(3000),
+    lastTimestamp: timeAgo(3000),
   });
   const past = [crash("shop-7d8c7dc949-lcp6p"), crash("shop-front-7d8c7dc949-lcp6p"), crash("shop-window")];
-  const found = diagnose(shop({ observation: { past } }));
-  expect(found.healthy).toBe(true);
-  expect(found.timeline.map(({ text }) => text)).toEqual(["the container app exited: exit code 21"]);
-  expect(found.lastLogLines).toEqual([
+  const diagnosis = diagnose(shop({ observation: { past } }));
+  expect(diagnosis.healthy).toBe(true);
+  expect(diagnosis.timeline.map(({ text }) => text)).toEqual(["the container app exited: exit code 21"]);
+  expect(diagnosis.lastLogLines).toEqual([
     { pod: "shop-7d8c7dc949-lcp6p", container: "app", lines: ["no database"], endedMs: nowMs - 3000 * 60_000 },
   ]);
   // A past failure is not reported as a current cause.

@@ -23,9 +23,9 @@ import { timelineOf } from "./timeline.ts";
  * Diagnoses an application, a pod or a node from API objects. Pure, so the CLI and the console show the same result.
  * Root causes come first: a lost node before its pods, and pods before their Service.
  */
-export function diagnose(given: Observation): Diagnosis {
-  const health = healthOf(given);
-  const observation = { ...given, pods: health?.pods ?? given.pods };
+export function diagnose(fullObservation: Observation): Diagnosis {
+  const health = healthOf(fullObservation);
+  const observation = { ...fullObservation, pods: health?.pods ?? fullObservation.pods };
   const { subject, workload, pods, lastLogLines, nowMs } = observation;
   const active = pods.filter((pod) => !isDone(pod));
   const worst = health?.failingPods[0] ?? active.find((pod) => isPodFailing(pod, nowMs));
@@ -35,11 +35,11 @@ export function diagnose(given: Observation): Diagnosis {
   // A stuck pod does not harm a workload that has already replaced it.
   const isReplaced = subject.kind !== "Pod" && subject.kind !== "Node" && ready > 0 && ready >= wanted;
   const stuck = isReplaced ? [] : stuckPodCauses(observation);
-  // If the replacement exists and fails, its own problem comes first.
+  // A stuck pod is listed early only if it blocks its replacement. Otherwise the replacement's own problem comes first.
   const isBlocking = active.length < Math.max(1, wanted);
   const isStranded = volumes.some(({ id }) => id !== "VolumeDirectoryMissing");
   const creation = creationCauses(observation);
-  const found =
+  const causes =
     subject.kind === "Node"
       ? // If the node has a problem, its pods' failures are only consequences.
         firstOf([...nodeCauses(observation), ...volumes, ...stuck], failingPods(observation))
@@ -48,7 +48,8 @@ export function diagnose(given: Observation): Diagnosis {
           ...(isBlocking ? stuck : []),
           ...nodeCauses(observation),
           ...creation,
-          // The scheduler only reports a node affinity conflict, which no change to the workload can fix.
+          // Skip scheduling causes for a stranded volume. The scheduler only reports a node affinity conflict, which no
+          // change to the workload can fix.
           ...(isStranded ? [] : schedulingCauses(observation)),
           ...containerCauses(observation),
           ...(isBlocking ? [] : stuck),
@@ -57,16 +58,19 @@ export function diagnose(given: Observation): Diagnosis {
         ];
   const currentLogLines = lastLogLines.filter(({ pod }) => pod === worst?.metadata.name);
   const isHealthy = health === undefined ? ready >= wanted : !hasProblem(health.state) && health.state !== "starting";
-  const hasNoProblem = found.length === 0 && worst === undefined && isHealthy;
-  const ofSource = sourceCauses(observation.sources ?? [], workload ?? subject);
+  const hasNoProblem = causes.length === 0 && worst === undefined && isHealthy;
+  const gitCauses = sourceCauses(observation.sources ?? [], workload ?? subject);
   return {
     subject: `${subject.typeName}/${subject.name}`,
     namespace: subject.namespace,
     state: health === undefined ? nodeState(observation, ready, active) : appState(health, subject.kind),
-    healthy: hasNoProblem && ofSource.length === 0,
+    healthy: hasNoProblem && gitCauses.length === 0,
     health: health?.state,
-    causes: [...(hasNoProblem || found.length > 0 ? found : [unknown(observation, worst, health)]), ...ofSource],
-    timeline: timelineOf(given),
+    causes: [
+      ...(hasNoProblem || causes.length > 0 ? causes : [fallbackCause(observation, worst, health)]),
+      ...gitCauses,
+    ],
+    timeline: timelineOf(fullObservation),
     containers:
       worst === undefined || subject.kind === "Node" || isOnUnreachableNode(observation, worst)
         ? []
@@ -78,9 +82,9 @@ export function diagnose(given: Observation): Diagnosis {
 function healthOf(observation: Observation): Health | undefined {
   const { subject, workload } = observation;
   if (subject.kind === "Node") return undefined;
-  const own = subject.kind === "Pod" ? undefined : workload;
-  const { createdAt, replicas, rollout } = own ?? {};
-  return appHealth({ ...observation, kind: (own ?? subject).kind, createdAt, replicas, rollout });
+  const ownWorkload = subject.kind === "Pod" ? undefined : workload;
+  const { createdAt, replicas, rollout } = ownWorkload ?? {};
+  return appHealth({ ...observation, kind: (ownWorkload ?? subject).kind, createdAt, replicas, rollout });
 }
 
 function appState({ state, ready, wanted }: Health, kind: string): string {
@@ -124,7 +128,7 @@ function failingPods({ pods, nowMs }: Observation): Cause[] {
 }
 
 /** The fallback if no cause was found. Most often the pods have only just been created. */
-function unknown({ subject, workload }: Observation, worst: Observed<Pod> | undefined, health?: Health): Cause {
+function fallbackCause({ subject, workload }: Observation, worst: Observed<Pod> | undefined, health?: Health): Cause {
   if (health?.state === "failed" && subject.kind !== "Pod")
     return {
       id: "JobFailed",

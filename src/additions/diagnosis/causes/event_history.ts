@@ -6,7 +6,7 @@ import { crashReason, lastLinesAnnotation } from "../../wherry_api/cluster/event
 import type { LastLogLines, Observation } from "../observation.ts";
 import { lastSeenMs } from "../pod_view.ts";
 
-type Concerned = Pick<Observation, "subject" | "workload" | "pods" | "claims">;
+type SubjectObjects = Pick<Observation, "subject" | "workload" | "pods" | "claims">;
 
 /**
  * Matches the suffixes that controllers append to their own name: random characters for ReplicaSets and pods, and
@@ -18,7 +18,7 @@ const generatedSuffix = new RegExp(
 );
 
 /** Returns a test for whether a name belongs to the subject, or to one of its current or former dependents. */
-export function concerns({ subject, workload, pods, claims }: Concerned): (name: string) => boolean {
+export function concerns({ subject, workload, pods, claims }: SubjectObjects): (name: string) => boolean {
   const names = new Set([
     subject.name,
     ...(workload === undefined ? [] : [workload.name, ...workload.parts]),

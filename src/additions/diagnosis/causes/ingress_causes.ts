@@ -23,7 +23,7 @@ export function ingressProblems(input: Reachability): Problem[] {
   return (input.ingresses ?? []).flatMap((ingress) => [
     ...rejectedHosts(input, ingress),
     ...backendPorts(input, ingress),
-    ...certificate(input, ingress),
+    ...certificateProblems(input, ingress),
   ]);
 }
 
@@ -54,18 +54,18 @@ function rejectedHosts({ events = [], nowMs }: Reachability, { metadata, status 
 
 function backendPorts({ services }: Reachability, ingress: Observed<Ingress>): Problem[] {
   const { name, namespace } = ingress.metadata;
-  const own = backendsOf(ingress).flatMap((backend) => {
+  const backends = backendsOf(ingress).flatMap((backend) => {
     const service = services.find(({ metadata }) => metadata.name === backend.name);
     if (service === undefined || service.spec.type === "ExternalName") return [];
     const { ports = [] } = service.spec;
     return { backend, ports, isWrong: !ports.some((port) => isPortOf(backend, port)) };
   });
-  const wrong = own.find(({ isWrong }) => isWrong);
+  const wrong = backends.find(({ isWrong }) => isWrong);
   if (wrong === undefined) return [];
   const { backend, ports } = wrong;
   return [
     {
-      impact: own.every(({ isWrong }) => isWrong) ? "down" : "degraded",
+      impact: backends.every(({ isWrong }) => isWrong) ? "down" : "degraded",
       cause: {
         id: "WrongPort",
         summary: `the Ingress ${name} routes to port ${backend.port?.name || backend.port?.number} of the Service ${backend.name}, which has no such port`,
@@ -79,16 +79,17 @@ function backendPorts({ services }: Reachability, ingress: Observed<Ingress>): P
 const failures = new Set(["CertificateWaits", "CertificateFailed", "CertificateRefused"]);
 const successes = new Set(["CertificateMade", "CertificateKept", "CertificateNotManaged"]);
 
-function certificate({ events = [], tlsSecrets, nowMs }: Reachability, ingress: Observed<Ingress>): Problem[] {
+function certificateProblems({ events = [], tlsSecrets, nowMs }: Reachability, ingress: Observed<Ingress>): Problem[] {
   if (!requestsCertificate(ingress)) return [];
   const { name, namespace, uid, annotations, creationTimestamp } = ingress.metadata;
   const { tls = [], rules = [] } = ingress.spec;
   const hosts = [...new Set(rules.flatMap(({ host }) => host || []))].join(", ");
-  const isOurs = annotations?.[tlsAnnotation] !== undefined;
-  if (hosts === "" || (!isOurs && tls.length === 0)) return [];
+  const isManagedByWherry = annotations?.[tlsAnnotation] !== undefined;
+  if (hosts === "" || (!isManagedByWherry && tls.length === 0)) return [];
   const isFailure = (reason: string | undefined) => failures.has(reason ?? "");
-  // Times have whole seconds. A certificate for some of the hosts is reported together with the others' failure.
-  const [last] = events
+  // Event times have whole seconds, and a failure wins a tie: if only some hosts get a certificate, that success is
+  // reported in the same second as the failure of the others.
+  const [latestEvent] = events
     .filter(
       ({ involvedObject, reason = "" }) => involvedObject.uid === uid && (isFailure(reason) || successes.has(reason)),
     )
@@ -97,8 +98,8 @@ function certificate({ events = [], tlsSecrets, nowMs }: Reachability, ingress: 
   const exists = (secret: string) =>
     tlsSecrets?.some(({ metadata }) => metadata.name === secret && metadata.namespace === namespace);
   const hasNone = secrets.every((secret) => exists(secret) === false);
-  if (last === undefined ? !hasNone : !isFailure(last.reason)) return [];
-  const isOrdering = last === undefined && isWithinGrace(creationTimestamp, nowMs);
+  if (latestEvent === undefined ? !hasNone : !isFailure(latestEvent.reason)) return [];
+  const isOrdering = latestEvent === undefined && isWithinGrace(creationTimestamp, nowMs);
   return [
     {
       impact: isOrdering ? "starting" : hasNone ? "down" : "degraded",
@@ -107,10 +108,10 @@ function certificate({ events = [], tlsSecrets, nowMs }: Reachability, ingress: 
         summary: hasNone
           ? `the certificate for ${hosts} has not been issued${isOrdering ? " yet" : ", so HTTPS clients reject the connection"}`
           : `the certificate for ${hosts} cannot be issued or renewed`,
-        evidence: last?.message,
+        evidence: latestEvent?.message,
         remedy: {
           text: "Check that the hostname resolves to the cluster and that port 80 is reachable. To see each attempt",
-          command: command(isOurs ? ["describe", "ingress", name] : ["describe", "certificates"], namespace),
+          command: command(isManagedByWherry ? ["describe", "ingress", name] : ["describe", "certificates"], namespace),
         },
       },
     },

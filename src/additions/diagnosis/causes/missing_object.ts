@@ -21,24 +21,24 @@ export function missingObject(observation: Observation, pod: Observed<Pod>, stat
   const missing = message === undefined ? undefined : readMissing(message);
   if (missing === undefined) return undefined;
   const { kind, name, key } = missing;
-  const what = kind === "secret" ? "Secret" : "ConfigMap";
+  const kindName = kind === "secret" ? "Secret" : "ConfigMap";
   const { namespace } = pod.metadata;
   if (key !== undefined)
     return {
       id: "MissingObject",
-      summary: `the ${what} ${name} has no key ${key}, which the container ${status.name} needs`,
+      summary: `the ${kindName} ${name} has no key ${key}, which the container ${status.name} needs`,
       evidence: message,
       remedy: { text: "Add the key", command: command(["edit", kind, name], namespace) },
     };
-  const keys = wantedKeys(pod, missing);
+  const keys = referencedKeys(pod, missing);
   const content = keys.length > 0 ? keys.map((one) => `--from-literal=${one}=VALUE`) : ["--from-file=FILE"];
   const create = kind === "secret" ? ["create", "secret", "generic", name] : ["create", "configmap", name];
   return {
     id: "MissingObject",
-    summary: `the ${what} ${name}, which the container ${status.name} needs, does not exist`,
+    summary: `the ${kindName} ${name}, which the container ${status.name} needs, does not exist`,
     evidence: message,
     remedy: {
-      text: `Create the ${what} (replace ${keys.length > 0 ? "VALUE" : "FILE"})`,
+      text: `Create the ${kindName} (replace ${keys.length > 0 ? "VALUE" : "FILE"})`,
       command: command([...create, ...content], namespace),
     },
   };
@@ -53,7 +53,7 @@ function readMissing(text: string): Missing | undefined {
   return undefined;
 }
 
-function wantedKeys({ spec }: Observed<Pod>, { kind, name }: Missing): string[] {
+function referencedKeys({ spec }: Observed<Pod>, { kind, name }: Missing): string[] {
   const keys = [...(spec.initContainers ?? []), ...spec.containers].flatMap(({ env = [] }) =>
     env.flatMap(({ valueFrom }) => {
       const reference = kind === "secret" ? valueFrom?.secretKeyRef : valueFrom?.configMapKeyRef;

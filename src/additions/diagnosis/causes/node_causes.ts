@@ -9,10 +9,10 @@ import { isDone, isReady } from "../pod_view.ts";
 export function nodeCauses(observation: Observation): Cause[] {
   const { subject, pods, nodes } = observation;
   const waiting = pods.filter((pod) => !isReady(pod) && !isDone(pod));
-  const concerned = nodes.filter(({ metadata: { name } }) =>
+  const relevantNodes = nodes.filter(({ metadata: { name } }) =>
     subject.kind === "Node" ? name === subject.name : waiting.some(({ spec }) => spec.nodeName === name),
   );
-  const gone = [...new Set(waiting.flatMap(({ spec }) => spec.nodeName ?? []))]
+  const removedNodeCauses = [...new Set(waiting.flatMap(({ spec }) => spec.nodeName ?? []))]
     .filter((name) => nodes.length > 0 && !nodes.some(({ metadata }) => metadata.name === name))
     .map(
       (name): Cause => ({
@@ -21,7 +21,10 @@ export function nodeCauses(observation: Observation): Cause[] {
         remedy: { text: "List the nodes", command: command(["get", "nodes"]) },
       }),
     );
-  return [...gone, ...concerned.flatMap((node) => [...lost(node), ...full(node)])];
+  return [
+    ...removedNodeCauses,
+    ...relevantNodes.flatMap((node) => [...unavailableNodeCauses(node), ...diskPressureCauses(node)]),
+  ];
 }
 
 const condition = ({ status }: Observed<Node>, type: string) => status.conditions?.find((one) => one.type === type);
@@ -31,7 +34,7 @@ export function isUnreachable(node: Observed<Node>): boolean {
   return condition(node, "Ready")?.status === "Unknown";
 }
 
-function lost(node: Observed<Node>): Cause[] {
+function unavailableNodeCauses(node: Observed<Node>): Cause[] {
   const { name } = node.metadata;
   const ready = condition(node, "Ready");
   if (ready?.status === "True") {
@@ -46,26 +49,26 @@ function lost(node: Observed<Node>): Cause[] {
       },
     ];
   }
-  // The status is Unknown only without heartbeats. A reachable node reports its own problem.
-  const silent = ready === undefined || ready.status === "Unknown";
+  // The status is Unknown only if heartbeats have stopped. A reachable node reports False, with its own message.
+  const hasNoHeartbeat = ready === undefined || ready.status === "Unknown";
   return [
     {
       id: "NodeLost",
-      summary: silent
+      summary: hasNoHeartbeat
         ? `the node ${name} is unreachable: it has stopped sending heartbeats`
         : `the node ${name} is not ready`,
       evidence: ready?.message,
       remedy: {
-        text: silent
+        text: hasNoHeartbeat
           ? `Check that ${name} has power and network; its pods recover when it does. On ${name}, run`
           : `Check the host. On ${name}, run`,
-        command: silent ? "systemctl restart wherry" : command(["doctor"]),
+        command: hasNoHeartbeat ? "systemctl restart wherry" : command(["doctor"]),
       },
     },
   ];
 }
 
-function full(node: Observed<Node>): Cause[] {
+function diskPressureCauses(node: Observed<Node>): Cause[] {
   const pressure = condition(node, "DiskPressure");
   if (pressure?.status !== "True") return [];
   const { name } = node.metadata;

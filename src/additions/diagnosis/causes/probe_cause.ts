@@ -25,10 +25,10 @@ export function probeCause(observation: Observation, pod: Observed<Pod>, status:
   if (probeType !== "Liveness" && probeType !== "Readiness" && probeType !== "Startup") return undefined;
   // Probes also fail if the container exited by itself, but they are not the cause then.
   const ended = status.state?.terminated ?? status.lastState?.terminated;
-  const killed = eventsOf(observation, "Pod", pod.metadata.name, "Killing").some(({ message = "" }) =>
+  const wasKilledByProbe = eventsOf(observation, "Pod", pod.metadata.name, "Killing").some(({ message = "" }) =>
     message.includes("probe"),
   );
-  if (ended !== undefined && !killed && status.state?.running === undefined) return undefined;
+  if (ended !== undefined && !wasKilledByProbe && status.state?.running === undefined) return undefined;
   const probe = container[probes[probeType]];
   if (probe === undefined) return undefined;
   const { wrongPort, text } = portOf(container, probe, output);
@@ -57,11 +57,11 @@ function portOf(
 ): { readonly wrongPort: number | undefined; readonly text: string } {
   const port = probe.httpGet?.port ?? probe.tcpSocket?.port ?? probe.grpc?.port;
   const refused = /connection refused/.test(output);
-  const others = ports.length > 0 && ports.every(({ containerPort }) => containerPort !== port);
+  const declaresOnlyOtherPorts = ports.length > 0 && ports.every(({ containerPort }) => containerPort !== port);
   const command = probe.exec?.command?.join(" ").slice(0, 80);
   const action = probe.httpGet === undefined ? command : `GET ${probe.httpGet.path || "/"} on port ${port}`;
   return {
-    wrongPort: typeof port === "number" && refused && others ? port : undefined,
+    wrongPort: typeof port === "number" && refused && declaresOnlyOtherPorts ? port : undefined,
     text: action === undefined ? "" : ` (${action})`,
   };
 }

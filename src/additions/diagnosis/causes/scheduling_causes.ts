@@ -45,7 +45,7 @@ export function creationCauses(observation: Observation): Cause[] {
   ];
 }
 
-/** "requests.cpu=1,pods=1" */
+/** Parses a list of quota amounts, such as "requests.cpu=1,pods=1". */
 function amounts(text: string): Readonly<Record<string, string>> {
   return Object.fromEntries(text.split(",").map((pair) => pair.split("=") as [string, string]));
 }
@@ -59,7 +59,7 @@ function sums(a: Readonly<Record<string, string>>, b: Readonly<Record<string, st
   );
 }
 
-/** Why pods have no node. */
+/** Explains why pods are not scheduled. */
 export function schedulingCauses(observation: Observation): Cause[] {
   const pod = observation.pods.find((one) => !one.spec.nodeName && !isDone(one) && !isReady(one));
   if (pod === undefined) return [];
@@ -70,12 +70,12 @@ export function schedulingCauses(observation: Observation): Cause[] {
   const message = scheduled.message ?? "";
   const { workload, subject, nodes } = observation;
   const cordoned = nodes.find(({ spec }) => spec.unschedulable === true)?.metadata.name;
-  const lacking = /Insufficient (cpu|memory)/.exec(message)?.[1];
+  const insufficientResource = /Insufficient (cpu|memory)/.exec(message)?.[1];
   const owner = workload ?? subject;
   const remedy =
     cordoned !== undefined && /unschedulable/.test(message)
       ? { text: `Allow scheduling on ${cordoned} again`, command: command(["uncordon", cordoned]) }
-      : lacking !== undefined
+      : insufficientResource !== undefined
         ? {
             text: "Check the nodes' free capacity, and lower the pods' resource requests",
             command: command(["describe", "nodes"]),
@@ -85,21 +85,21 @@ export function schedulingCauses(observation: Observation): Cause[] {
             command: command(["edit", `${owner.typeName}/${owner.name}`], owner.namespace),
           };
   const what =
-    lacking === undefined
+    insufficientResource === undefined
       ? "its pods cannot be scheduled on any node"
-      : `no node has enough ${lacking} left for its pods`;
+      : `no node has enough ${insufficientResource} left for its pods`;
   return [{ id: "Unschedulable", summary: what, evidence: message, remedy }];
 }
 
 function claimCauses(observation: Observation): Cause[] {
   const { pods, claims, storageClasses, subject } = observation;
   const classes = storageClasses.map(({ metadata }) => metadata.name);
-  const named = new Set(
+  const claimNames = new Set(
     pods
       .filter((pod) => !pod.spec.nodeName && !isDone(pod))
       .flatMap(({ spec }) => (spec.volumes ?? []).flatMap((volume) => volume.persistentVolumeClaim?.claimName ?? [])),
   );
-  return [...named].flatMap((name): Cause[] => {
+  return [...claimNames].flatMap((name): Cause[] => {
     const claim = claims.find(({ metadata }) => metadata.name === name);
     if (claim === undefined)
       return [
@@ -114,16 +114,16 @@ function claimCauses(observation: Observation): Cause[] {
       ];
     if (claim.status.phase === "Bound") return [];
     const problem = eventsOf(observation, "PersistentVolumeClaim", name, "ProvisioningFailed", "FailedBinding")[0];
-    const wanted = claim.spec.storageClassName;
-    const unknown = wanted !== undefined && wanted !== "" && !classes.includes(wanted);
-    const waits = storageClasses.find(({ metadata }) => metadata.name === wanted)?.volumeBindingMode;
-    // Such a claim is bound only after its pod is scheduled, so something else is blocking the pod.
-    if (problem === undefined && !unknown && waits === "WaitForFirstConsumer") return [];
+    const className = claim.spec.storageClassName;
+    const isClassMissing = className !== undefined && className !== "" && !classes.includes(className);
+    const bindingMode = storageClasses.find(({ metadata }) => metadata.name === className)?.volumeBindingMode;
+    // A WaitForFirstConsumer claim is bound only after its pod is scheduled, so something else is blocking the pod.
+    if (problem === undefined && !isClassMissing && bindingMode === "WaitForFirstConsumer") return [];
     return [
       {
         id: "UnboundClaim",
-        summary: unknown
-          ? `the PVC ${name} requests the StorageClass ${wanted}, which does not exist`
+        summary: isClassMissing
+          ? `the PVC ${name} requests the StorageClass ${className}, which does not exist`
           : `the PVC ${name} is not bound to a volume`,
         evidence: problem?.message,
         remedy: {

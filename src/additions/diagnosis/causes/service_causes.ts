@@ -9,13 +9,14 @@ import type { Problem, Reachability } from "../reachability.ts";
 import { expectedPorts, ingressesTo, isRouted, selects } from "../routing.ts";
 
 /**
- * Explains why running pods cannot be reached through their Services. The app is down if an Ingress depends on what is
- * broken, or if none of its Service ports works. Otherwise it is degraded, for example by an unused metrics port.
+ * Explains why running pods cannot be reached through their Services. The app is down if an Ingress routes to the
+ * broken Service or port, or if none of its Service ports works. Otherwise it is only degraded, for example by a closed
+ * metrics port.
  */
 export function serviceProblems(input: Reachability): Problem[] {
   const { services, ingresses = [], nowMs } = input;
   const checked = services.map((service) => {
-    const [unselected] = selection(input, service);
+    const [unselected] = selectorCauses(input, service);
     const wrong = unselected === undefined ? wrongPorts(input, service) : [];
     const works = unselected === undefined && wrong.length < Math.max(1, expectedPorts(service, ingresses).length);
     return { service, unselected, wrong, works };
@@ -42,7 +43,7 @@ export function serviceProblems(input: Reachability): Problem[] {
 
 const hasAddress = ({ status }: Observed<Service>) => (status?.loadBalancer?.ingress ?? []).length > 0;
 
-/** A LoadBalancer Service without an address. */
+/** Reports a LoadBalancer Service that has no address. */
 function pendingPort({ nowMs, pods, services, ingresses = [] }: Reachability, service: Observed<Service>): Problem[] {
   if (service.spec.type !== "LoadBalancer" || hasAddress(service)) return [];
   const { name, namespace, creationTimestamp } = service.metadata;
@@ -69,7 +70,7 @@ function pendingPort({ nowMs, pods, services, ingresses = [] }: Reachability, se
   ];
 }
 
-/** A node port, an external IP's port or a port added to a load balancer that is already in use. */
+/** Reports a port that is already in use: a node port, an external IP's port, or a port added to a load balancer. */
 function takenPort(service: Observed<Service>): Problem[] {
   const { name, namespace } = service.metadata;
   const conflict = service.status?.conditions?.find(
@@ -85,31 +86,40 @@ function takenPort(service: Observed<Service>): Problem[] {
   return [{ impact: "degraded", cause }];
 }
 
-const pairs = (labels: Readonly<Record<string, string>>) =>
+const formatLabels = (labels: Readonly<Record<string, string>>) =>
   Object.entries(labels)
     .map(([key, value]) => `${key}=${value}`)
     .join(",");
 
-function selection({ pods, workload }: Reachability, service: Observed<Service>): Cause[] {
+function selectorCauses({ pods, workload }: Reachability, service: Observed<Service>): Cause[] {
   const { selector } = service.spec;
   if (selector === undefined || Object.keys(selector).length === 0) return [];
   const { name, namespace } = service.metadata;
   if (pods.some(({ metadata }) => selects(service, metadata.labels))) return [];
-  const wanted = workload?.labels;
-  if (wanted !== undefined && selects(service, wanted)) return [];
-  const dropped = Object.fromEntries(Object.keys(selector).map((key) => [key, null]));
+  const templateLabels = workload?.labels;
+  if (templateLabels !== undefined && selects(service, templateLabels)) return [];
+  const removedKeys = Object.fromEntries(Object.keys(selector).map((key) => [key, null]));
   return [
     {
       id: "NoEndpoints",
-      summary: `the Service ${name} has no endpoints: no pod matches its selector ${pairs(selector)}`,
-      evidence: wanted === undefined ? undefined : `the pods of ${workload?.name} have the labels ${pairs(wanted)}`,
+      summary: `the Service ${name} has no endpoints: no pod matches its selector ${formatLabels(selector)}`,
+      evidence:
+        templateLabels === undefined
+          ? undefined
+          : `the pods of ${workload?.name} have the labels ${formatLabels(templateLabels)}`,
       remedy:
-        wanted === undefined
+        templateLabels === undefined
           ? { text: "List the pods' labels", command: command(["get", "pods", "--show-labels"], namespace) }
           : {
               text: `Change the selector to match the pods of ${workload?.name}`,
               command: command(
-                ["patch", "service", name, "-p", JSON.stringify({ spec: { selector: { ...dropped, ...wanted } } })],
+                [
+                  "patch",
+                  "service",
+                  name,
+                  "-p",
+                  JSON.stringify({ spec: { selector: { ...removedKeys, ...templateLabels } } }),
+                ],
                 namespace,
               ),
             },
@@ -130,26 +140,27 @@ function wrongPorts({ pods, closedPorts = [], ingresses = [] }: Reachability, se
   const isClosed = (port: number) =>
     closedPorts.some((closed) => closed.port === port && backends.some(({ metadata }) => metadata.name === closed.pod));
   return expectedPorts(service, ingresses).flatMap((port) => {
-    const to = port.targetPort ?? port.port;
-    const number = typeof to === "string" ? declared.find((one) => one.name === to)?.containerPort : to;
+    const targetPort = port.targetPort ?? port.port;
+    const number =
+      typeof targetPort === "string" ? declared.find((one) => one.name === targetPort)?.containerPort : targetPort;
     if (number !== undefined && !((port.protocol ?? "TCP") === "TCP" && isClosed(number))) return [];
-    const better = declared.find(({ containerPort }) => containerPort !== number && !isClosed(containerPort));
+    const suggestedPort = declared.find(({ containerPort }) => containerPort !== number && !isClosed(containerPort));
     const path = `/spec/ports/${service.spec.ports?.indexOf(port)}/targetPort`;
-    const patch = [{ op: "add", path, value: better?.containerPort }];
+    const patch = [{ op: "add", path, value: suggestedPort?.containerPort }];
     const cause: Cause = {
       id: "WrongPort",
       summary:
         number === undefined
-          ? `the Service ${name} targets the port named ${to}, but its pods have no port with that name`
+          ? `the Service ${name} targets the port named ${targetPort}, but its pods have no port with that name`
           : `the Service ${name} targets port ${number}, but its pods do not listen on that port`,
       remedy:
-        better === undefined
+        suggestedPort === undefined
           ? {
               text: "Set targetPort to the port that the app listens on",
               command: command(["edit", "service", name], namespace),
             }
           : {
-              text: `The pods listen on ${better.containerPort}. Set targetPort to ${better.containerPort}`,
+              text: `The pods listen on ${suggestedPort.containerPort}. Set targetPort to ${suggestedPort.containerPort}`,
               command: command(["patch", "service", name, "--type=json", "-p", JSON.stringify(patch)], namespace),
             },
     };

@@ -86,22 +86,25 @@ function changeText(
 
 function terminationSteps(pod: Observation["pods"][number]): Step[] {
   return statusesOf(pod).flatMap(({ name, state, lastState, restartCount }) => {
-    const now = state?.terminated;
-    const termination = now ?? lastState?.terminated;
+    const currentTermination = state?.terminated;
+    const termination = currentTermination ?? lastState?.terminated;
     const atMs = timeMs(termination?.finishedAt);
     if (termination === undefined || atMs === undefined) return [];
     // A successful exit without restarts is normal, as for an init container.
     if (termination.exitCode === 0 && restartCount === 0) return [];
-    const count = Math.max(1, restartCount + (now !== undefined && lastState?.terminated !== undefined ? 1 : 0));
+    const count = Math.max(
+      1,
+      restartCount + (currentTermination !== undefined && lastState?.terminated !== undefined ? 1 : 0),
+    );
     return [{ atMs, text: `the container ${name} exited: ${terminationText(termination)}`, count }];
   });
 }
 
 function nodeSteps({ nodes, pods, subject }: Observation): Step[] {
-  const concerned = nodes.filter(
+  const relevantNodes = nodes.filter(
     ({ metadata: { name } }) => name === subject.name || pods.some(({ spec }) => spec.nodeName === name),
   );
-  return concerned.flatMap(({ metadata: { name }, status }) =>
+  return relevantNodes.flatMap(({ metadata: { name }, status }) =>
     (status.conditions ?? []).flatMap(({ type, status: value, lastTransitionTime }) => {
       const atMs = timeMs(lastTransitionTime);
       const bad = type === "Ready" ? value !== "True" : value === "True" && type !== "IngressReady";
@@ -116,11 +119,16 @@ function eventSteps(observation: Observation): Step[] {
   const { events, past, pods } = observation;
   const isOwn = concerns(observation);
   // Existing pods report their last terminations in their status, so skip the duplicate events.
-  const ended = new Set(pods.flatMap((pod) => terminationSteps(pod).map(({ text }) => `${pod.metadata.name} ${text}`)));
+  const reportedTerminations = new Set(
+    pods.flatMap((pod) => terminationSteps(pod).map(({ text }) => `${pod.metadata.name} ${text}`)),
+  );
   return (past.length === 0 ? events : past)
     .filter(({ involvedObject, reason }) => isOwn(involvedObject.name ?? "") && !omittedReasons.has(reason ?? ""))
     .filter(({ message = "" }) => !/^Error: (ErrImagePull|ImagePullBackOff)/.test(message))
-    .filter(({ involvedObject, message = "" }) => !ended.has(`${involvedObject.name} ${inCurrentWording(message)}`))
+    .filter(
+      ({ involvedObject, message = "" }) =>
+        !reportedTerminations.has(`${involvedObject.name} ${inCurrentWording(message)}`),
+    )
     .map((event) => ({
       atMs: lastSeenMs(event),
       text: shortened(event.message || event.reason || ""),
@@ -128,7 +136,7 @@ function eventSteps(observation: Observation): Step[] {
     }));
 }
 
-/** The history may hold crashes that an earlier release recorded with "ended", and other wording for exit code 143. */
+/** Rewrites a crash message from an earlier release, which said "ended" and described exit code 143 differently. */
 const inCurrentWording = (message: string) =>
   message.replace(" ended: ", " exited: ").replace(/(?<=exit code 143), .*/, ", it received SIGTERM");
 

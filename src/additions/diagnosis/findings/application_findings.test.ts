@@ -1,7 +1,7 @@
 import { expect, test } from "bun:test";
 import { type Applications, applicationFindings } from "./application_findings.ts";
 
-const at = (hour: number) => `2026-12-19T0${hour}:00:00Z`;
+const atHour = (hour: number) => `2026-12-19T0${hour}:00:00Z`;
 const metadata = <T extends object>(name: string, more?: T) => ({ namespace: "shop", name, uid: name, ...more });
 const deployment = (name: string, replicas: number, readyReplicas?: number) => ({
   metadata: metadata(name),
@@ -10,12 +10,12 @@ const deployment = (name: string, replicas: number, readyReplicas?: number) => (
 });
 const job = (name: string, hour: number, type: "Failed" | "Complete", owner?: string) => ({
   metadata: metadata(name, {
-    creationTimestamp: at(hour),
+    creationTimestamp: atHour(hour),
     ownerReferences: owner === undefined ? [] : [{ kind: "CronJob", name: owner, controller: true }],
   }),
   status: { conditions: [{ type, status: "True", message: "it failed too often" }] },
 });
-const waiting = {
+const crashingPod = {
   metadata: metadata("web-1", { labels: { app: "web" }, ownerReferences: [{ kind: "ReplicaSet", controller: true }] }),
   spec: { containers: [{ name: "app" }] },
   status: {
@@ -26,7 +26,7 @@ const waiting = {
   },
 };
 
-function found(given: object) {
+function findingsFor(given: object) {
   const none = { deployments: [], statefulSets: [], daemonSets: [], jobs: [], pods: [] };
   // The cast is safe, because no other fields are read.
   return applicationFindings({ ...none, ...given } as unknown as Applications);
@@ -34,7 +34,7 @@ function found(given: object) {
 
 test("an application gets one finding, however many of its pods fail", () => {
   const deployments = [deployment("web", 2), deployment("db", 3, 2), deployment("well", 1, 1), deployment("off", 0)];
-  const findings = found({ deployments, pods: [waiting, waiting] });
+  const findings = findingsFor({ deployments, pods: [crashingPod, crashingPod] });
   expect(findings.map(({ id, about, severity }) => [id, about, severity])).toEqual([
     ["AppDown", "shop/web", "high"],
     ["AppDegraded", "shop/db", "medium"],
@@ -44,17 +44,17 @@ test("an application gets one finding, however many of its pods fail", () => {
 });
 
 test("a pod without a controller gets its own finding", () => {
-  const alone = metadata("web-1");
-  const done = { ...waiting, metadata: alone, status: { phase: "Succeeded" } };
-  const findings = found({ pods: [{ ...waiting, metadata: alone }, done] });
+  const unownedMetadata = metadata("web-1");
+  const done = { ...crashingPod, metadata: unownedMetadata, status: { phase: "Succeeded" } };
+  const findings = findingsFor({ pods: [{ ...crashingPod, metadata: unownedMetadata }, done] });
   expect(findings.map(({ id, about }) => [id, about])).toEqual([["PodDown", "shop/web-1"]]);
 });
 
 test("only a CronJob's newest finished Job counts", () => {
   const failed = job("night-1", 1, "Failed", "night");
-  expect(found({ jobs: [failed] }).map(({ about, command }) => [about, command])).toEqual([
+  expect(findingsFor({ jobs: [failed] }).map(({ about, command }) => [about, command])).toEqual([
     ["shop/night", "wherry why job/night-1 -n shop"],
   ]);
-  expect(found({ jobs: [failed, job("night-2", 2, "Complete", "night")] })).toEqual([]);
-  expect(found({ jobs: [job("once", 1, "Failed"), job("other", 2, "Complete")] })).toHaveLength(1);
+  expect(findingsFor({ jobs: [failed, job("night-2", 2, "Complete", "night")] })).toEqual([]);
+  expect(findingsFor({ jobs: [job("once", 1, "Failed"), job("other", 2, "Complete")] })).toHaveLength(1);
 });

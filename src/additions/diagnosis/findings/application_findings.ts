@@ -65,9 +65,9 @@ function workloadFindings(
 ): Finding[] {
   if (ready >= wanted) return [];
   const { namespace = "default", name } = metadata;
-  const own = pods.filter((pod) => pod.metadata.namespace === namespace && hasLabels(pod, labels));
-  if (ready + own.filter(hasFinished).length >= wanted) return [];
-  const failing = own.find((pod) => !isReady(pod) && !isDone(pod));
+  const workloadPods = pods.filter((pod) => pod.metadata.namespace === namespace && hasLabels(pod, labels));
+  if (ready + workloadPods.filter(hasFinished).length >= wanted) return [];
+  const failing = workloadPods.find((pod) => !isReady(pod) && !isDone(pod));
   const why = failing === undefined ? "" : `: ${podSummary(failing).status}`;
   const isDown = ready === 0;
   return [
@@ -88,7 +88,7 @@ function hasLabels({ metadata }: Observed<Pod>, labels: WorkloadStatus["labels"]
   return wanted.length > 0 && wanted.every(([key, value]) => metadata.labels?.[key] === value);
 }
 
-/** Pods that no controller would re-create. */
+/** Reports a pod that is not ready and has no controller to re-create it. */
 function unmanagedPodFindings(pod: Observed<Pod>): Finding[] {
   const { namespace = "default", name, ownerReferences = [] } = pod.metadata;
   const isOwned = ownerReferences.some(({ controller, kind }) => controller === true && kind !== "Node");

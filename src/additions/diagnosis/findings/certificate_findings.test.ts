@@ -3,22 +3,22 @@ import { certificateFindings, clusterCaName, isRenewedAutomatically } from "./ce
 
 const dayMs = 86_400_000;
 
-function ids(lifetimeDays: number, leftDays: number, isRenewedAutomatically: boolean): string[] {
+function findingIds(lifetimeDays: number, leftDays: number, isRenewedAutomatically: boolean): string[] {
   const notAfterMs = lifetimeDays * dayMs;
   const certificate = { name: "c", notBeforeMs: 0, notAfterMs, command: "", isRenewedAutomatically };
   return certificateFindings(certificate, notAfterMs - leftDays * dayMs).map(({ id }) => id);
 }
 
 test.each([1, 6, 45, 64, 90])("a %d-day certificate is reported only once its renewal is overdue", (days) => {
-  expect(ids(days, days, true)).toEqual([]);
-  expect(ids(days, days * 0.3, true)).toEqual([]);
-  expect(ids(days, days * 0.2, true)).toEqual(["CertificateEnds"]);
-  expect(ids(days, 0, true)).toEqual(["CertificateInvalid"]);
+  expect(findingIds(days, days, true)).toEqual([]);
+  expect(findingIds(days, days * 0.3, true)).toEqual([]);
+  expect(findingIds(days, days * 0.2, true)).toEqual(["CertificateEnds"]);
+  expect(findingIds(days, 0, true)).toEqual(["CertificateInvalid"]);
 });
 
 test("a certificate that a person renews is reported between 7 and 21 days before it expires", () => {
-  expect([ids(365, 22, false), ids(45, 15, false)]).toEqual([[], []]);
-  expect([ids(365, 20, false), ids(6, 6, false)]).toEqual([["CertificateEnds"], ["CertificateEnds"]]);
+  expect([findingIds(365, 22, false), findingIds(45, 15, false)]).toEqual([[], []]);
+  expect([findingIds(365, 20, false), findingIds(6, 6, false)]).toEqual([["CertificateEnds"], ["CertificateEnds"]]);
 });
 
 test("the cluster CA keeps its name, which is part of its alert key", () => {

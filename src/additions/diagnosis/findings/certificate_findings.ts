@@ -3,7 +3,7 @@ import { tlsAnnotation } from "../../wherry_api/networking/tls_annotation.ts";
 import type { Finding } from "../finding.ts";
 
 export interface CertificateView {
-  /** "the API's certificate", "the certificate in the Secret shop/tls". */
+  /** A name for messages, such as "the API's certificate" or "the certificate in the Secret shop/tls". */
   readonly name: string;
   readonly notBeforeMs: number;
   readonly notAfterMs: number;
@@ -32,8 +32,9 @@ const hourMs = 3_600_000;
 const dayMs = 24 * hourMs;
 
 /**
- * ACME clients renew while at least a third of the lifetime remains, so less than a quarter means that renewal is
- * failing. If a person has to renew the certificate, they get at least a week.
+ * How long before its expiry a certificate is reported. ACME clients renew while at least a third of the lifetime
+ * remains, so less than a quarter means that renewal is failing. A certificate that is renewed by hand is reported at
+ * least a week ahead.
  */
 function warningPeriodMs({ notBeforeMs, notAfterMs, isRenewedAutomatically }: CertificateView): number {
   return Math.min(21 * dayMs, Math.max((notAfterMs - notBeforeMs) / 4, isRenewedAutomatically ? 0 : 7 * dayMs));

@@ -43,7 +43,7 @@ export interface ClusterSnapshot {
   readonly failingPods?: readonly Observed<Pod>[] | undefined;
   readonly claims: readonly Observed<PersistentVolumeClaim>[];
   readonly volumes?: readonly Observed<PersistentVolume>[];
-  /** Only those that match `mountFailureSelector` are needed. */
+  /** Only the events that match `mountFailureSelector` are needed. */
   readonly events?: readonly Observed<Event>[];
   readonly services: readonly Observed<Service>[];
   readonly backups: Backups;
@@ -201,7 +201,9 @@ function nodeFindings({ metadata: { name }, status, spec }: Observed<Node>): Fin
   return findings;
 }
 
-/** A Lease is renewed every ten seconds. */
+/**
+ * The tolerated clock skew. A Lease is renewed only every ten seconds, so its time may lag much more than it may lead.
+ */
 const [aheadMs, behindMs] = [5000, 60_000];
 
 function clockFindings({ leases, nodes, nowMs }: ClusterSnapshot): Finding[] {

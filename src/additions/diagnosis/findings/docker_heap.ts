@@ -1,10 +1,13 @@
 import type { HostDiagnostics } from "../../../env/host_inspector.ts";
 import type { Finding } from "../finding.ts";
 
-/** By default, Go lets a heap grow by 100 % between collections. A memory limit would not suit every number of pods. */
+/**
+ * The GOGC value to suggest for dockerd and containerd. Go's default lets a heap grow by 100 % between collections. A
+ * fixed memory limit is not used, because no limit suits every number of pods.
+ */
 export const dockerGogc = 25;
 
-/** Suggested before installation, when restarting Docker is least disruptive. */
+/** Suggests lowering GOGC. The check runs before installation, when restarting Docker is least disruptive. */
 export function dockerHeapFindings({ docker, dockerSetsGogc, units }: HostDiagnostics): Finding[] {
   if ("problem" in docker || dockerSetsGogc !== false || units === undefined || units.docker === "absent") return [];
   const write = `mkdir -p $d && printf '[Service]\\nEnvironment=GOGC=${dockerGogc}\\n' > $d/wherry-memory.conf`;
@@ -15,7 +18,7 @@ export function dockerHeapFindings({ docker, dockerSetsGogc, units }: HostDiagno
       severity: "low",
       finding: "dockerd and containerd run with Go's default garbage collection",
       risk: "they use up to 30 MB more than they need with 100 pods",
-      // Without live-restore, a restart would stop the containers.
+      // Restart only if no container is running, because without live-restore a restart would stop the containers.
       command:
         docker.runningContainers === 0
           ? `${configure} && systemctl try-restart containerd.service docker.service`

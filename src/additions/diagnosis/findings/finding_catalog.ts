@@ -19,18 +19,18 @@ function check(severity: string, condition: string, remedy: string): FindingEntr
   return { severity, condition, remedy, isAlert: false };
 }
 
-const why = "`wherry why NAME`";
+const whyCommand = "`wherry why NAME`";
 const showSource = "`wherry source show NAME`";
 const backUpAgain = "Fix the cause. `wherry backup schedule --volumes` then starts a backup at once";
 
 // biome-ignore format: one row for each finding
 const apps = {
-  AppDown: alert("high", "An app is [down](../guides/troubleshooting.md#app-health). The alert fires if no pod is ready", why),
-  AppDegraded: alert("medium", "An app is degraded. The alert fires if it has fewer ready pods than desired, or its new version does not start", why),
-  AppUnreachable: alert("high; medium if some requests still work", "Only an alert: the pods are ready, but a published port is taken, an Ingress names a wrong port, or a certificate cannot be issued", why),
-  PodDown: alert("medium", "Only an alert: a pod without a controller is not ready", why),
-  JobFailed: alert("medium", "A Job failed. For a CronJob, only the most recent finished Job counts", why),
-  PodFails: check("medium", "A pod is failing. It appears in JSON, and if the apps could not be checked", why),
+  AppDown: alert("high", "An app is [down](../guides/troubleshooting.md#app-health). The alert fires if no pod is ready", whyCommand),
+  AppDegraded: alert("medium", "An app is degraded. The alert fires if it has fewer ready pods than desired, or its new version does not start", whyCommand),
+  AppUnreachable: alert("high; medium if some requests still work", "Only an alert: the pods are ready, but a published port is taken, an Ingress names a wrong port, or a certificate cannot be issued", whyCommand),
+  PodDown: alert("medium", "Only an alert: a pod without a controller is not ready", whyCommand),
+  JobFailed: alert("medium", "A Job failed. For a CronJob, only the most recent finished Job counts", whyCommand),
+  PodFails: check("medium", "A pod is failing. It appears in JSON, and if the apps could not be checked", whyCommand),
   PodsFail: check("medium", "More than five pods are failing", "`wherry status --watch`"),
   ServiceWithoutEndpoints: check("medium", "A published Service selects no pod", "Correct its selector"),
   RouteClosed: check("high", "An Ingress is [closed](ingress-annotations.md#closed-routes)", "Change its annotations"),
@@ -130,7 +130,7 @@ const host = {
   TokenNotUsed: check("low", "The node has joined, and ignores its `--token`", "Remove the setting"),
 };
 
-/** By the headings of the reference page. */
+/** All findings, grouped by the headings of the reference page. */
 export const findingCatalog = {
   Apps: apps,
   "Servers and nodes": cluster,

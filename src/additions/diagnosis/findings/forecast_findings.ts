@@ -6,36 +6,42 @@ import { quoted } from "../command_text.ts";
 import type { Finding } from "../finding.ts";
 import { diskFindings } from "./host_findings.ts";
 
-/** Undefined if it is not known yet, and infinite if the disk's usage does not grow. */
+/**
+ * The days until the disk is full. Undefined if the growth is not known yet, and infinite if the usage does not grow.
+ */
 export function daysUntilFull({ availableBytes, growthBytesPerDay }: DiskForecast): number | undefined {
   if (growthBytesPerDay === undefined) return undefined;
   return growthBytesPerDay > 0 ? availableBytes / growthBytesPerDay : Number.POSITIVE_INFINITY;
 }
 
-/** A shorter measurement is uncertain, so it is reported only if less than a day is left. */
+/** A forecast based on fewer minutes than this is uncertain, so it is reported only if less than a day is left. */
 const trustedMinutes = 120;
 const [urgentDays, soonDays] = [3, 14];
 
 export function diskForecastFindings(nodes: Forecast["nodes"]): Finding[] {
   return nodes.flatMap(({ name, disks, watchedMinutes }) =>
     disks.flatMap((disk): Finding[] => {
-      const full = diskFindings(disk).map((one) => ({ ...one, about: name, finding: `${name}: ${one.finding}` }));
+      const currentFindings = diskFindings(disk).map((one) => ({
+        ...one,
+        about: name,
+        finding: `${name}: ${one.finding}`,
+      }));
       const days = daysUntilFull(disk) ?? Number.POSITIVE_INFINITY;
       const isTrusted = watchedMinutes >= trustedMinutes;
-      if (isTrusted ? days > soonDays : days >= 1) return full;
-      const pace = formatBytes(disk.growthBytesPerDay ?? 0);
+      if (isTrusted ? days > soonDays : days >= 1) return currentFindings;
+      const dailyGrowth = formatBytes(disk.growthBytesPerDay ?? 0);
       const left = days < 1 ? "under a day" : days < 2 ? "1 day" : `${Math.floor(days)} days`;
       const basis = isTrusted ? "" : ` (measured over only ${watchedMinutes} minutes)`;
       const fills: Finding = {
         id: "DiskFills",
         about: name,
         severity: days < urgentDays ? "high" : "medium",
-        finding: `${name}: the disk of ${disk.path} grows by ${pace} a day and will be full in ${left}${basis}`,
+        finding: `${name}: the disk of ${disk.path} grows by ${dailyGrowth} a day and will be full in ${left}${basis}`,
         risk: "pods are evicted as the disk fills up; on a completely full disk, the cluster cannot store changes",
         command: `du -xh --max-depth=2 ${quoted(disk.path)} | sort -h | tail   # on ${name}`,
         autoFixable: false,
       };
-      return [...full, fills];
+      return [...currentFindings, fills];
     }),
   );
 }

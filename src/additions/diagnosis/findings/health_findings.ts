@@ -16,8 +16,8 @@ export function healthFindings(
 }
 
 /**
- * For alerts, which count ready pods separately: the apps that have enough ready pods, but that clients cannot reach,
- * or whose new version does not start.
+ * Reports apps that have enough ready pods, but that clients cannot reach or whose new version does not start. Alerts
+ * use this, because they check the number of ready pods separately.
  */
 export function readyAppFindings(apps: readonly ClusterApp[]): Finding[] {
   return apps.flatMap((app) => {
@@ -28,7 +28,7 @@ export function readyAppFindings(apps: readonly ClusterApp[]): Finding[] {
   });
 }
 
-/** A finding about single pods, which the finding about their app repeats. */
+/** Whether the finding is about individual pods. The finding about their app reports the same problem. */
 export const isPodFinding = ({ id }: Finding) => id === "PodFails" || id === "PodsFail";
 
 const outcomes = {

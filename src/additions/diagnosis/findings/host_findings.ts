@@ -29,7 +29,7 @@ const ranges = [
 
 /** Additional checks for a host on which Wherry is not installed yet. */
 export function beforeInstallFindings(hostInfo: HostDiagnostics): Finding[] {
-  const taken = ranges.flatMap(([range, flag, other, what]): Finding[] => {
+  const overlapFindings = ranges.flatMap(([range, flag, other, what]): Finding[] => {
     const route = hostInfo.routes.find((one) => overlap(one, range));
     if (route === undefined) return [];
     return [
@@ -43,10 +43,10 @@ export function beforeInstallFindings(hostInfo: HostDiagnostics): Finding[] {
       },
     ];
   });
-  if (hostInfo.firewall === undefined) return taken;
+  if (hostInfo.firewall === undefined) return overlapFindings;
   const open = { firewalld: "firewall-cmd --permanent --add-port=", ufw: "ufw allow " }[hostInfo.firewall];
   return [
-    ...taken,
+    ...overlapFindings,
     {
       id: "FirewallActive",
       severity: "low",
@@ -71,11 +71,11 @@ function severityOf(free: number, high: number, medium: number): Severity | unde
   return free < high ? "high" : free < medium ? "medium" : undefined;
 }
 
-/** At the thresholds for high severity, the kubelet is evicting pods or soon will. */
+/** Reports a disk that is low on space or inodes. At high severity, the kubelet is evicting pods or soon will. */
 export function diskFindings({ path, sizeBytes, availableBytes, inodes, freeInodes }: DiskDiagnostics): Finding[] {
   // `docker image prune` is not suggested, because it would also delete images that users built or pushed here.
-  const clear = (counting: string) => ({
-    command: `wherry images prune   # then check: du ${counting} --max-depth=2 ${quoted(path)} | sort -h | tail`,
+  const cleanupRemedy = (duFlags: string) => ({
+    command: `wherry images prune   # then check: du ${duFlags} --max-depth=2 ${quoted(path)} | sort -h | tail`,
     autoFixable: false,
   });
   const spaceSeverity = severityOf(availableBytes / sizeBytes, 0.1, 0.2);
@@ -91,7 +91,7 @@ export function diskFindings({ path, sizeBytes, availableBytes, inodes, freeInod
             severity: spaceSeverity,
             finding: `the disk of ${path} is ${100 - percent(availableBytes, sizeBytes)} % full: ${formatCapacity(availableBytes)} left`,
             risk,
-            ...clear("-xh"),
+            ...cleanupRemedy("-xh"),
           },
         ]),
     ...(inodeSeverity === undefined
@@ -102,7 +102,7 @@ export function diskFindings({ path, sizeBytes, availableBytes, inodes, freeInod
             severity: inodeSeverity,
             finding: `the disk of ${path} has only ${freeInodes} free inodes`,
             risk,
-            ...clear("-x --inodes"),
+            ...cleanupRemedy("-x --inodes"),
           },
         ]),
   ];
@@ -188,13 +188,16 @@ function dockerFindings({ docker, dockerSettings, units }: HostDiagnostics): Fin
         settings === undefined
           ? `\${EDITOR:-vi} /etc/docker/daemon.json && ${reload}   # "live-restore": true`
           : `mkdir -p /etc/docker && printf '%s\\n' '${settings}' > /etc/docker/daemon.json && ${reload}`,
-      // Without systemd, it is unknown whether this Docker reads that file.
+      // Without systemd, Docker may not read /etc/docker/daemon.json, so the fix is not applied automatically.
       autoFixable: settings !== undefined && units !== undefined,
     },
   ];
 }
 
-/** Debian's default. It doubles the memory of Docker's shims, which matters only on a small host. */
+/**
+ * Reports transparent huge pages that are always on, which is Debian's default. That doubles the memory of Docker's
+ * shims, which matters only on a small host.
+ */
 function hugePageFindings({ memory, units }: HostDiagnostics): Finding[] {
   if (memory?.hugePagesAlways !== true || !isSmallHost(memory.totalBytes)) return [];
   const setting = "/sys/kernel/mm/transparent_hugepage/enabled";
@@ -214,16 +217,16 @@ function hugePageFindings({ memory, units }: HostDiagnostics): Finding[] {
   ];
 }
 
-/** Measured with `bun run bench idle`: an idle shim's PSS. */
+/** The memory (PSS) of one idle shim, measured with `bun run bench idle`. */
 const shimBytes = 2.6e6;
-/** Below this, sharing saves too little to be worth an upgrade. */
+/** With fewer containers than this, sharing shims saves too little memory to be worth a Docker upgrade. */
 const minContainers = 20;
 
 function shimFindings({ docker }: HostDiagnostics): Finding[] {
   if ("problem" in docker || Number.parseInt(docker.version, 10) >= 24) return [];
   const { runningContainers: count = 0 } = docker;
   if (count < minContainers) return [];
-  // The eight shared shims are larger than single ones.
+  // Subtract 14, because the eight shared shims that would remain are each larger than an unshared shim.
   const savedMb = Math.round(((count - 14) * shimBytes) / 1e7) * 10;
   return [
     {
@@ -294,14 +297,17 @@ function portFindings({ listening }: HostDiagnostics, sharedPorts: readonly numb
     ({ protocol, program, isWherry }) => protocol === "TCP" && !isWherry && !ownPrograms.test(program ?? ""),
   );
   return others.flatMap(({ port, program = "another process" }): Finding[] => {
-    const own = ownPorts.find(([wanted]) => wanted === port)?.[1];
-    if (own === undefined && !sharedPorts.includes(port)) return [];
+    const wherryPurpose = ownPorts.find(([wanted]) => wanted === port)?.[1];
+    if (wherryPurpose === undefined && !sharedPorts.includes(port)) return [];
     return [
       {
         id: "PortTaken",
-        severity: own === undefined ? "medium" : "high",
-        finding: `${program} is listening on port ${port}, which ${own === undefined ? "a Service or a pod also uses" : `Wherry needs for ${own}`}`,
-        risk: own === undefined ? `connections to this port on this host go to ${program}` : "wherry up cannot start",
+        severity: wherryPurpose === undefined ? "medium" : "high",
+        finding: `${program} is listening on port ${port}, which ${wherryPurpose === undefined ? "a Service or a pod also uses" : `Wherry needs for ${wherryPurpose}`}`,
+        risk:
+          wherryPurpose === undefined
+            ? `connections to this port on this host go to ${program}`
+            : "wherry up cannot start",
         command: `ss -ltnp 'sport = :${port}'`,
         autoFixable: false,
       },

@@ -4,7 +4,7 @@ import type { Finding } from "../finding.ts";
 import type { Subject } from "../observation.ts";
 import type { SourceObject, SourceView } from "../source_view.ts";
 
-/** `hasGit` describes the server that runs the check. It is undefined elsewhere. */
+/** `hasGit` is whether git is installed on the server that runs the check. It is undefined outside a server. */
 export function sourceFindings(sources: readonly SourceView[], hasGit?: boolean): Finding[] {
   const missingGit: Finding = {
     id: "GitMissing",
@@ -26,7 +26,7 @@ const remedies = {
   SourceOverridden: "To run what Git says again",
 } as const;
 
-/** Why an app does not run what its source's repository says. */
+/** Explains why an app differs from the repository of its Git source. */
 export function sourceCauses(sources: readonly SourceView[], app: Subject): Cause[] {
   const isApp = ({ kind, namespace, name }: SourceObject) =>
     kind === app.kind && namespace === app.namespace && name === app.name;
@@ -76,7 +76,7 @@ function problemsOf(source: SourceView, isWanted: (object: SourceObject) => bool
   return problems;
 }
 
-/** A line that ends with a colon only introduces the next one. */
+/** The first line of an error message. If that line ends with a colon, the next line is included too. */
 const firstCause = (message: string) => message.replace(/:\n\s*/g, ": ").split("\n")[0];
 
 function errorProblem(name: string, error: NonNullable<SourceView["status"]["error"]>, command: string): Problem {

@@ -9,7 +9,7 @@ import { eventsOf } from "../pod_view.ts";
 import { podsUsing } from "./local_volumes.ts";
 import type { StorageState } from "./storage_state.ts";
 
-/** A younger hold most likely belongs to a command that is still running. */
+/** A hold is reported only after this time. A younger one most likely belongs to a command that is still running. */
 const overdueMs = 600_000;
 
 function heldVolumes({ pods, volumes = [] }: Pick<StorageState, "pods" | "volumes">) {
@@ -55,7 +55,10 @@ export function heldVolumeCauses(state: StorageState): Cause[] {
   return [...volumes.map(causeOf), ...paths];
 }
 
-/** For a pod without a controller that exists only in a hold, until the hold is released. */
+/**
+ * Diagnoses a pod without a controller that was removed for a hold. Its manifest is stored in the hold until the hold
+ * is released.
+ */
 export function diagnoseSavedPod(
   name: string,
   namespace: string,
@@ -82,7 +85,9 @@ function causeOf({ hold, summary }: { readonly hold: VolumeHold; readonly summar
   return { id: "VolumeHeld", summary, evidence, remedy: { text, command: hold.finish } };
 }
 
-/** Includes volumes that no pod waits for, because a pod without a controller exists only in the hold. */
+/**
+ * Reports old holds. Volumes that no pod waits for are included, because the hold may store a pod without a controller.
+ */
 export function heldVolumeFindings(state: StorageState): Finding[] {
   const paths = heldPaths(state)
     .filter(({ sinceMs }) => state.nowMs - sinceMs >= overdueMs)

@@ -7,7 +7,7 @@ export interface KeptData {
   readonly id: string;
   readonly subject: string;
   readonly node: string;
-  /** Completes "It is kept because ...". */
+  /** Why the data does not expire. The text completes the sentence "It is kept because ...". */
   readonly reason: string;
   readonly bytes: number | undefined;
   readonly disk: { readonly sizeBytes: number; readonly availableBytes: number } | undefined;
@@ -15,17 +15,20 @@ export interface KeptData {
 
 const significantBytes = 2 ** 30;
 const significantShare = 0.05;
-/** Above the default eviction thresholds, so that there is time to act. */
-const shortShare = 0.2;
+/**
+ * A disk with less free space than this is low on space. It is above the default eviction thresholds, so that there is
+ * time to act.
+ */
+const lowSpaceShare = 0.2;
 const maxNamed = 3;
 
 export function keptDataFindings(kept: readonly KeptData[]): Finding[] {
   return [...Map.groupBy(kept, ({ node }) => node)].flatMap(([node, all]): Finding[] => {
     const total = all.reduce((sum, { bytes = 0 }) => sum + bytes, 0);
-    const isShort = all.some(({ disk }) => disk && disk.availableBytes < shortShare * disk.sizeBytes);
+    const isLowOnSpace = all.some(({ disk }) => disk && disk.availableBytes < lowSpaceShare * disk.sizeBytes);
     const isLarge =
       total >= significantBytes || all.some(({ disk }) => disk && total >= significantShare * disk.sizeBytes);
-    if (!isShort && !isLarge) return [];
+    if (!isLowOnSpace && !isLarge) return [];
     const largest = all.toSorted((a, b) => (b.bytes ?? 0) - (a.bytes ?? 0));
     const named = largest.slice(0, maxNamed).map(({ subject, reason }) => `${subject} (${reason})`);
     const more = all.length > maxNamed ? ` and ${all.length - maxNamed} more` : "";
@@ -33,9 +36,9 @@ export function keptDataFindings(kept: readonly KeptData[]): Finding[] {
       {
         id: "TrashKeepsData",
         about: node,
-        severity: isShort && isLarge ? "medium" : "low",
+        severity: isLowOnSpace && isLarge ? "medium" : "low",
         finding: `the trash of the node ${node} keeps ${formatBytes(total)} that does not expire: ${named.join(", ")}${more}`,
-        risk: isShort
+        risk: isLowOnSpace
           ? "its disk is short of space, and pods are evicted before this data is deleted"
           : "it takes space until you purge it",
         command: `wherry undelete --list   # then, if it is not needed: wherry volume purge --id ${largest[0]?.id}`,

@@ -20,17 +20,18 @@ export interface LocalVolume {
 export function localVolumes(volumes: readonly Observed<PersistentVolume>[]): LocalVolume[] {
   return volumes.flatMap(({ metadata, spec, status }) => {
     const path = spec.local?.path ?? spec.hostPath?.path;
-    const named = (spec.nodeAffinity?.required?.nodeSelectorTerms ?? []).map(
+    const nodeNamesByTerm = (spec.nodeAffinity?.required?.nodeSelectorTerms ?? []).map(
       ({ matchExpressions = [], matchFields = [] }) =>
         [...matchExpressions, ...matchFields]
           .filter(({ key, operator }) => operator === "In" && (key === hostnameLabel || key === "metadata.name"))
           .flatMap(({ values = [] }) => values),
     );
     // A term that names no node can match any node.
-    if (path === undefined || named.length === 0 || named.some((names) => names.length === 0)) return [];
+    if (path === undefined || nodeNamesByTerm.length === 0 || nodeNamesByTerm.some((names) => names.length === 0))
+      return [];
     const { namespace, name } = spec.claimRef ?? {};
     const claim = status.phase === "Bound" && namespace && name ? { namespace, name } : undefined;
-    return [{ name: metadata.name, nodeNames: named.flat(), path, size: spec.capacity?.storage, claim }];
+    return [{ name: metadata.name, nodeNames: nodeNamesByTerm.flat(), path, size: spec.capacity?.storage, claim }];
   });
 }
 

@@ -9,7 +9,7 @@ import type { StorageState, VolumeProblem } from "./storage_state.ts";
 const isFailingOver = ({ state, armed }: ReplicaRecord) => state === "Fencing" || (state === "Protected" && armed);
 
 export function lostHolders({ nodes, pods, volumes = [], nodeStorage = [], nowMs }: StorageState): VolumeProblem[] {
-  // The user may not list nodes, so a missing node proves nothing.
+  // An empty list means that the user is not allowed to list nodes, so a missing node proves nothing.
   if (nodes.length === 0) return [];
   const nodeNamed = (name: string | undefined) => nodes.find(({ metadata }) => metadata.name === name);
   return volumes.flatMap((volume): VolumeProblem[] => {
@@ -38,13 +38,13 @@ export function lostHolders({ nodes, pods, volumes = [], nodeStorage = [], nowMs
         },
       },
     ];
-    const others = nodes.filter((node) => !isUnreachable(node)).map(({ metadata }) => metadata.name);
+    const reachableNodes = nodes.filter((node) => !isUnreachable(node)).map(({ metadata }) => metadata.name);
     const group = volumes
       .filter(({ metadata }) => record.group?.includes(metadata.name))
       .flatMap((member) => replicaRecordOf(member) ?? [])
       .filter((member) => member.holder === holder);
     const successor = record.requested?.node ?? standby ?? "";
-    if (blocked === undefined && others.includes(successor) && [record, ...group].every(isFailingOver)) {
+    if (blocked === undefined && reachableNodes.includes(successor) && [record, ...group].every(isFailingOver)) {
       const list = command(["volume", "list"], namespace);
       return problem(
         `it is ${state}`,
@@ -54,14 +54,15 @@ export function lostHolders({ nodes, pods, volumes = [], nodeStorage = [], nowMs
       );
     }
     const reportOf = (node: string) => nodeStorage.find((report) => report.node === node)?.copies;
-    // The record names only the standby. A former standby may have the newest complete copy, or the only one.
+    // Check every node's report, because the record names only the standby. A former standby may have the newest
+    // complete copy, or the only one.
     const ageOn = (node: string, age: "ageMs" | "ownAgeMs") => {
       const report = reportOf(node);
       if (report !== undefined) return report.find((copy) => copy.volume === volume.metadata.name)?.[age];
       return node === standby ? copyAgeMs(record, nowMs) : undefined;
     };
     const newest = (age: "ageMs" | "ownAgeMs") =>
-      others
+      reachableNodes
         .map((node) => ({ node, ageMs: ageOn(node, age) }))
         .flatMap(({ node, ageMs }) => (ageMs === undefined ? [] : [{ node, ageMs }]))
         .sort((a, b) => a.ageMs - b.ageMs)[0];
@@ -69,15 +70,17 @@ export function lostHolders({ nodes, pods, volumes = [], nodeStorage = [], nowMs
     const best = complete ?? newest("ownAgeMs");
     if (best === undefined) {
       const remove = holderNode === undefined ? "" : `run "${command(["delete", "node", holder])}", and then `;
-      const haveAllReported = others.every((node) => reportOf(node) !== undefined);
+      const haveAllReported = reachableNodes.every((node) => reportOf(node) !== undefined);
       const check = haveAllReported
         ? ""
         : `"${command(["volume", "copies", name], namespace)}" shows which nodes have a copy. `;
       const hasLostStandby =
-        standby !== undefined && !others.includes(standby) && copyAgeMs(record, nowMs) !== undefined;
-      const none = haveAllReported ? "no reachable node has a complete copy" : "it has no standby with a complete copy";
+        standby !== undefined && !reachableNodes.includes(standby) && copyAgeMs(record, nowMs) !== undefined;
+      const noCopyEvidence = haveAllReported
+        ? "no reachable node has a complete copy"
+        : "it has no standby with a complete copy";
       return problem(
-        hasLostStandby ? `its standby ${standby} is unavailable too` : none,
+        hasLostStandby ? `its standby ${standby} is unavailable too` : noCopyEvidence,
         `${check}Bring back a node that has the data if you can. Otherwise ${remove}restore the last backup`,
         restoreCommand(volume, { namespace, name }),
         `only if ${holder} is permanently lost and deleted`,

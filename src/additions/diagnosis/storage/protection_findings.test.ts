@@ -8,13 +8,13 @@ import { replicaCauses } from "./replica_problems.ts";
 type Input = Parameters<typeof protectionFindings>[0] & Parameters<typeof replicaCauses>[0];
 
 const nowMs = Date.parse("2026-12-19T12:00:00Z");
-const ago = (minutes: number) => new Date(nowMs - minutes * 60_000).toISOString();
+const timeAgo = (minutes: number) => new Date(nowMs - minutes * 60_000).toISOString();
 const node = (name: string, status = "True") => ({
   metadata: { name },
   status: { conditions: [{ type: "Ready", status }] },
 });
 const volume = (annotations: Record<string, string>, spec: object, createdMinutesAgo = 9000) => ({
-  metadata: { name: "pv1", annotations, creationTimestamp: ago(createdMinutesAgo) },
+  metadata: { name: "pv1", annotations, creationTimestamp: timeAgo(createdMinutesAgo) },
   spec: { claimRef: { namespace: "shop", name: "data", uid: "owner" }, ...spec },
   status: { phase: "Bound" },
 });
@@ -25,8 +25,8 @@ const onN1 = {
   },
 };
 function backedUp(result: string, minutesAgo: number) {
-  const lastGood = { time: ago(result === "good" ? minutesAgo : 1500), to: "/b", backup: "x.age", bytes: 1 };
-  const lastAttempt = { time: ago(minutesAgo), result, problem: "the disk is full" };
+  const lastGood = { time: timeAgo(result === "good" ? minutesAgo : 1500), to: "/b", backup: "x.age", bytes: 1 };
+  const lastAttempt = { time: timeAgo(minutesAgo), result, problem: "the disk is full" };
   return volume({ "wherry.io/backup-status": JSON.stringify({ version: 1, lastGood, lastAttempt }) }, onN1);
 }
 function replicated(fields: object, volumeAttributes = {}) {
@@ -37,7 +37,7 @@ function replicated(fields: object, volumeAttributes = {}) {
     holder: "n1",
     standby: "n2",
     state: "Protected",
-    since: ago(5),
+    since: timeAgo(5),
     armed: false,
   };
   const csi = { driver: "replicated.wherry.io", volumeAttributes };
@@ -46,13 +46,13 @@ function replicated(fields: object, volumeAttributes = {}) {
 const schedule = (fields: object = {}, problem?: string) => ({
   problem,
   state: {
-    set: ago(9000),
+    set: timeAgo(9000),
     to: "/b",
-    due: ago(-600),
-    last: ago(60),
+    due: timeAgo(-600),
+    last: timeAgo(60),
     file: "x.age",
     volumes: "on",
-    checked: ago(60),
+    checked: timeAgo(60),
     ...fields,
   },
 });
@@ -63,25 +63,25 @@ const optedOut = (namespace: string, uid: string) => ({
 // The cast is safe, because no other fields are read.
 const input = (given: object) =>
   ({ nowMs, nodes: [node("n1"), node("n2")], backups: "none", ...given }) as unknown as Input;
-const find = (given: object) => protectionFindings(input(given));
-const ids = (given: object) => find(given).map(({ id, severity }) => `${id} ${severity}`);
+const findingsFor = (given: object) => protectionFindings(input(given));
+const findingIds = (given: object) => findingsFor(given).map(({ id, severity }) => `${id} ${severity}`);
 
 describe("backups", () => {
   test("without a schedule, nothing about a local volume is above low severity", () => {
-    expect(ids({ volumes: [volume({}, onN1)] })).toEqual([]);
+    expect(findingIds({ volumes: [volume({}, onN1)] })).toEqual([]);
     const nodeStorage = [{ node: "n1", resticProblem: "not installed", kept: [] }];
-    expect(ids({ volumes: [backedUp("failed", 5)], nodeStorage })).toEqual([
+    expect(findingIds({ volumes: [backedUp("failed", 5)], nodeStorage })).toEqual([
       "ResticMissing low",
       "VolumeBackupFailed low",
     ]);
   });
 
   test("a failed or inconsistent backup is reported with its cause and the age of the last good one", () => {
-    expect(ids({ volumes: [backedUp("good", 59)], backups: schedule() })).toEqual([]);
-    expect(ids({ volumes: [backedUp("inconsistent", 59)], backups: schedule() })).toEqual([
+    expect(findingIds({ volumes: [backedUp("good", 59)], backups: schedule() })).toEqual([]);
+    expect(findingIds({ volumes: [backedUp("inconsistent", 59)], backups: schedule() })).toEqual([
       "VolumeBackupInconsistent medium",
     ]);
-    const [failed, ...others] = find({
+    const [failed, ...others] = findingsFor({
       volumes: [backedUp("failed", 59)],
       backups: schedule({ volumeProblem: "the same" }),
     });
@@ -92,25 +92,27 @@ describe("backups", () => {
   });
 
   test("a volume is overdue if the schedule skipped it or is late, but not if it is newer than the backup", () => {
-    expect(ids({ volumes: [backedUp("good", 1500)], backups: schedule() })).toEqual(["VolumeBackupOverdue high"]);
-    const late = schedule({ last: ago(1500), due: ago(60) }, "MISSED");
-    expect(ids({ volumes: [backedUp("good", 1500)], backups: late })).toEqual(["VolumeBackupOverdue high"]);
-    expect(ids({ volumes: [backedUp("good", 5)], backups: late })).toEqual([]);
-    expect(ids({ volumes: [volume({}, onN1, 30)], backups: schedule() })).toEqual([]);
+    expect(findingIds({ volumes: [backedUp("good", 1500)], backups: schedule() })).toEqual([
+      "VolumeBackupOverdue high",
+    ]);
+    const late = schedule({ last: timeAgo(1500), due: timeAgo(60) }, "MISSED");
+    expect(findingIds({ volumes: [backedUp("good", 1500)], backups: late })).toEqual(["VolumeBackupOverdue high"]);
+    expect(findingIds({ volumes: [backedUp("good", 5)], backups: late })).toEqual([]);
+    expect(findingIds({ volumes: [volume({}, onN1, 30)], backups: schedule() })).toEqual([]);
   });
 
   test("excluded volumes and NFS volumes are never overdue", () => {
     const claims = [optedOut("shop", "owner")];
-    expect(ids({ volumes: [volume({}, onN1)], claims, backups: schedule() })).toEqual([]);
-    expect(ids({ volumes: [volume({}, { nfs: {} })], backups: schedule() })).toEqual(["StorageNotBackedUp low"]);
-    expect(ids({ volumes: [volume({}, { nfs: {} })], claims, backups: schedule() })).toEqual([]);
+    expect(findingIds({ volumes: [volume({}, onN1)], claims, backups: schedule() })).toEqual([]);
+    expect(findingIds({ volumes: [volume({}, { nfs: {} })], backups: schedule() })).toEqual(["StorageNotBackedUp low"]);
+    expect(findingIds({ volumes: [volume({}, { nfs: {} })], claims, backups: schedule() })).toEqual([]);
   });
 
   test.each([optedOut("tenant", "other"), optedOut("shop", "successor")])(
-    "a claim that only names a volume does not hide its failed backup",
+    "opting out on a claim that is not bound to the volume does not hide the volume's failed backup",
     (claim) => {
       const given = { volumes: [backedUp("failed", 59)], claims: [claim], backups: schedule() };
-      expect(ids(given)).toEqual(["VolumeBackupFailed high"]);
+      expect(findingIds(given)).toEqual(["VolumeBackupFailed high"]);
     },
   );
 
@@ -122,35 +124,40 @@ describe("backups", () => {
     ["off", []],
     ["on", []],
   ])("a bind mount under a schedule whose bindMounts is %s is reported as %j", (bindMounts, expected) => {
-    expect(ids({ pods: withBindMount, backups: schedule({ bindMounts }) })).toEqual(expected);
+    expect(findingIds({ pods: withBindMount, backups: schedule({ bindMounts }) })).toEqual(expected);
   });
 
-  test("a bind mount that its node declines is reported until the user excludes it", () => {
-    const lastAttempt = { time: ago(59), result: "excluded", problem: "it is in Wherry's data directory" };
+  test("a bind mount that its node cannot back up is reported until the user excludes it", () => {
+    const lastAttempt = { time: timeAgo(59), result: "excluded", problem: "it is in Wherry's data directory" };
     const itemStatuses = { "bind-mount/shop/shop/srv/pgdata@n1": { version: 1, title: "", lastAttempt } };
     const given = { backupObjects: { itemStatuses }, backups: schedule({ bindMounts: "on" }) };
-    expect(find({ ...given, pods: withBindMount })).toMatchObject([
+    expect(findingsFor({ ...given, pods: withBindMount })).toMatchObject([
       { id: "MountsNotBackedUp", severity: "medium", finding: expect.stringContaining(lastAttempt.problem) },
     ]);
     const annotations = { "wherry.io/backup-skip-mounts": "/srv/pgdata" };
-    expect(ids({ ...given, pods: [pod("db", podSpec(["/srv/pgdata"]), { ...compose, annotations })] })).toEqual([]);
+    expect(findingIds({ ...given, pods: [pod("db", podSpec(["/srv/pgdata"]), { ...compose, annotations })] })).toEqual(
+      [],
+    );
   });
 
-  test("a host path is a note until an annotation decides, also if its workload is scaled to zero", () => {
-    const of = (annotations: object) => {
+  test("a host path is a low-severity finding until an annotation includes or skips it, even with zero replicas", () => {
+    const idsWithAnnotations = (annotations: object) => {
       const deployments = [deployment("web", podSpec(["/srv/logs"], { nodeName: "n1" }), { annotations })];
-      return ids({ backupObjects: { deployments, namespaces: [{ metadata: { name: "shop" } }] }, backups: schedule() });
+      return findingIds({
+        backupObjects: { deployments, namespaces: [{ metadata: { name: "shop" } }] },
+        backups: schedule(),
+      });
     };
-    expect(of({})).toEqual(["HostPathsNotBackedUp low"]);
-    expect(of({ "wherry.io/backup-skip-mounts": "/srv/logs" })).toEqual([]);
-    expect(of({ "wherry.io/backup-mounts": "/srv/logs" })).toEqual([]);
+    expect(idsWithAnnotations({})).toEqual(["HostPathsNotBackedUp low"]);
+    expect(idsWithAnnotations({ "wherry.io/backup-skip-mounts": "/srv/logs" })).toEqual([]);
+    expect(idsWithAnnotations({ "wherry.io/backup-mounts": "/srv/logs" })).toEqual([]);
   });
 
   test("each item that failed has its own finding, and one that no longer exists has none", () => {
     const dumped = pod("pg", podSpec([]), { annotations: { "wherry.io/backup-dump-command": "pg_dump" } });
-    const failed = { version: 1, title: "image shop:1", lastAttempt: { time: ago(59), result: "failed" } };
+    const failed = { version: 1, title: "image shop:1", lastAttempt: { time: timeAgo(59), result: "failed" } };
     const items = ["bind-mount/shop/shop/srv/pgdata@n1", "dump/shop/pod/pg", "dump/shop/pod/gone", "image/shop:1"];
-    const found = find({
+    const found = findingsFor({
       volumes: [backedUp("failed", 59)],
       pods: [...withBindMount, dumped],
       backupObjects: { itemStatuses: Object.fromEntries(items.map((id) => [id, failed])) },
@@ -166,19 +173,19 @@ describe("backups", () => {
 
   test("a schedule of an earlier release is reported only if there are volumes", () => {
     const [volumes, backups] = [[volume({}, onN1)], schedule({ volumes: undefined })];
-    expect(find({ volumes, backups })).toMatchObject([
+    expect(findingsFor({ volumes, backups })).toMatchObject([
       { id: "VolumesNotBackedUp", severity: "medium", command: "wherry backup schedule --volumes" },
     ]);
-    expect(ids({ backups })).toEqual([]);
-    expect(ids({ volumes, backups: schedule({ volumes: "off" }) })).toEqual(["VolumesNotBackedUp low"]);
+    expect(findingIds({ backups })).toEqual([]);
+    expect(findingIds({ volumes, backups: schedule({ volumes: "off" }) })).toEqual(["VolumesNotBackedUp low"]);
   });
 
   test.each([
     [{ checkProblem: "pack damaged" }, "BackupCheckFailed high"],
-    [{ checked: ago(4000) }, "BackupCheckOverdue medium"],
+    [{ checked: timeAgo(4000) }, "BackupCheckOverdue medium"],
     [{ volumeProblem: "dump of pod shop/db-0: NOT SAVED" }, "BackupIncomplete medium"],
   ])("the schedule's state %j is reported as %s", (fields, id) => {
-    expect(ids({ volumes: [backedUp("good", 59)], backups: schedule(fields) })).toEqual([id]);
+    expect(findingIds({ volumes: [backedUp("good", 59)], backups: schedule(fields) })).toEqual([id]);
   });
 });
 
@@ -189,10 +196,10 @@ describe("replicated volumes", () => {
     [{}, {}, []],
     [{ armed: true }, automatic, []],
     [{ state: "Copying" }, {}, []],
-    [{ state: "Alone", standby: undefined, since: ago(0) }, {}, []],
+    [{ state: "Alone", standby: undefined, since: timeAgo(0) }, {}, []],
     [{ state: "Alone", standby: undefined }, {}, ["VolumeNoStandby medium"]],
-    [{ state: "Copying", since: ago(45) }, {}, ["VolumeBehind medium"]],
-    [{ state: "Behind", copiedAt: ago(5) }, {}, ["VolumeBehind medium"]],
+    [{ state: "Copying", since: timeAgo(45) }, {}, ["VolumeBehind medium"]],
+    [{ state: "Behind", copiedAt: timeAgo(5) }, {}, ["VolumeBehind medium"]],
     [{}, automatic, ["FailoverNotArmed medium"]],
     [{ armed: true, failoverBlocked: "the standby is cordoned" }, automatic, ["FailoverNotArmed medium"]],
     [{ state: "Conflict" }, {}, ["VolumeConflict high"]],
@@ -200,17 +207,17 @@ describe("replicated volumes", () => {
     [{ state: "Promoting" }, {}, ["VolumePromotionStuck high"]],
     [{ version: 2 }, {}, ["ReplicaRecordUnreadable high"]],
   ])("the record %j with the parameters %j is reported as %j", (fields, parameters, expected) => {
-    expect(ids({ volumes: [replicated(fields, parameters)] })).toEqual(expected);
+    expect(findingIds({ volumes: [replicated(fields, parameters)] })).toEqual(expected);
   });
 
   test("on a single server, having no standby is only informational", () => {
     const volumes = [replicated({ state: "Alone", standby: undefined })];
-    expect(ids({ volumes, nodes: [node("n1")] })).toEqual(["VolumeNoStandby low"]);
+    expect(findingIds({ volumes, nodes: [node("n1")] })).toEqual(["VolumeNoStandby low"]);
   });
 
   test("a volume whose holder is lost is not reported twice", () => {
     const nodes = [node("n1", "Unknown"), node("n2")];
-    expect(ids({ nodes, volumes: [replicated({ state: "Behind", copiedAt: ago(3) })] })).toEqual([]);
+    expect(findingIds({ nodes, volumes: [replicated({ state: "Behind", copiedAt: timeAgo(3) })] })).toEqual([]);
   });
 
   test("a conflict is a cause only for the pods that use the volume", () => {
@@ -226,8 +233,10 @@ describe("replicated volumes", () => {
 
   test("without quorum, only armed volumes are frozen", () => {
     const withoutQuorum = { servers: { hasQuorum: false }, nodes: [] };
-    expect(ids({ ...withoutQuorum, volumes: [replicated({ armed: true }, automatic)] })).toEqual(["VolumeFrozen high"]);
-    expect(ids({ ...withoutQuorum, volumes: [replicated({}, automatic)] })).toEqual([]);
+    expect(findingIds({ ...withoutQuorum, volumes: [replicated({ armed: true }, automatic)] })).toEqual([
+      "VolumeFrozen high",
+    ]);
+    expect(findingIds({ ...withoutQuorum, volumes: [replicated({}, automatic)] })).toEqual([]);
   });
 
   test.each([
@@ -240,6 +249,8 @@ describe("replicated volumes", () => {
     [{ poolProblem: { isFull: false, message: "missing" } }, ["PoolUnavailable high"]],
     [{ kept: [{ volume: "pv1", snapshot: "kept-1" }] }, ["VolumeDataKept low"]],
   ])("the standby's report %j is reported as %j", (report, expected) => {
-    expect(ids({ volumes: [replicated({})], nodeStorage: [{ node: "n2", kept: [], ...report }] })).toEqual(expected);
+    expect(findingIds({ volumes: [replicated({})], nodeStorage: [{ node: "n2", kept: [], ...report }] })).toEqual(
+      expected,
+    );
   });
 });

@@ -27,9 +27,11 @@ export interface ReplicaInput extends ProtectionInput {
   readonly nodeStorage?: readonly NodeCopies[];
 }
 
-/** Choosing a standby, a promotion and arming each take seconds. */
+/**
+ * How long a state may last before it is reported. Choosing a standby, promoting it and arming failover take seconds.
+ */
 const settleMs = 60_000;
-/** The first copy of a large volume takes a while. */
+/** How long the first copy may take before it is reported, because the volume may be large. */
 const firstCopyMs = 30 * 60_000;
 
 export function replicaFindings(input: ReplicaInput): Finding[] {
@@ -56,7 +58,7 @@ export function replicaCauses(input: ReplicaInput & { readonly pods: readonly Ob
     }));
 }
 
-/** Leaves out volumes whose holder is lost, which lost_holders.ts reports. */
+/** The replicated volumes, except those whose holder is lost, which lost_holders.ts reports. */
 function replicatedVolumes(input: ReplicaInput): VolumeProtection[] {
   return volumeProtection(input).filter(
     ({ volume, record }) =>
@@ -67,7 +69,7 @@ function replicatedVolumes(input: ReplicaInput): VolumeProtection[] {
 interface Outage extends Pick<Cause, "summary"> {
   readonly id: Cause["id"] & Finding["id"];
   readonly risk: string;
-  /** A command, and when or why to run it. */
+  /** `next` is the command to run, and `hint` explains when or why to run it. */
   readonly next: string;
   readonly hint: string;
 }
@@ -121,17 +123,21 @@ function outageOf(row: VolumeProtection, input: ReplicaInput): Outage | undefine
 }
 
 function riskFindings(row: VolumeProtection, record: ReplicaRecord, input: ReplicaInput): Finding[] {
-  // The record may be out of date.
+  // Without quorum, the record may be out of date, so report nothing.
   if (input.servers?.hasQuorum === false) return [];
   const { about, volume, claim, namespace } = row;
   const { state, holder, standby, reason, armed, failoverBlocked } = record;
-  const found = (id: Finding["id"], severity: Severity, finding: string, risk: string, line: string): Finding[] => [
-    { id, about, severity, finding, risk, command: line, autoFixable: false },
-  ];
+  const makeFinding = (
+    id: Finding["id"],
+    severity: Severity,
+    finding: string,
+    risk: string,
+    line: string,
+  ): Finding[] => [{ id, about, severity, finding, risk, command: line, autoFixable: false }];
   const isSettled = stateAgeMs(record, input) >= settleMs;
   const onlyCopy = `only ${holder} has its data`;
   if (state === "Alone" && isSettled)
-    return found(
+    return makeFinding(
       "VolumeNoStandby",
       // A single server cannot have a standby, and is not expected to survive its own loss.
       input.nodes.length === 1 ? "low" : "medium",
@@ -146,7 +152,7 @@ function riskFindings(row: VolumeProtection, record: ReplicaRecord, input: Repli
   const isStalled = state === "Protected" && (ageMs ?? 0) >= settleMs;
   if (state === "Behind" || isStalled || (state === "Copying" && stateAgeMs(record, input) >= firstCopyMs)) {
     const noFailover = isStalled ? "" : ", and there is no automatic failover";
-    return found(
+    return makeFinding(
       "VolumeBehind",
       "medium",
       `the standby copy of the PVC ${about} on ${standby} is ${ageMs === undefined ? "incomplete" : `${humanDuration(ageMs)} old`}${detail(reason)}`,
@@ -158,7 +164,7 @@ function riskFindings(row: VolumeProtection, record: ReplicaRecord, input: Repli
   }
   const wantsFailover = replicationParameters(volume).failoverAfterMs !== undefined;
   if (!wantsFailover || state !== "Protected" || (failoverBlocked === undefined && (armed || !isSettled))) return [];
-  return found(
+  return makeFinding(
     "FailoverNotArmed",
     "medium",
     `automatic failover of the PVC ${about} is not armed${detail(failoverBlocked)}`,

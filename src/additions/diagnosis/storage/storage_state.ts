@@ -35,7 +35,7 @@ export interface VolumeProblem {
   readonly about: string;
   /** The pods that need the volume. */
   readonly pods: readonly Observed<Pod>[];
-  /** Continues "db-0 cannot run". */
+  /** The rest of a sentence that starts with the affected pods, such as "db-0 cannot run". */
   readonly risk: string;
   /** Where and when to run the command. */
   readonly hint: string;

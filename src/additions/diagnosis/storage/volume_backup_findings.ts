@@ -17,7 +17,7 @@ import {
 
 /** Setting the schedule again starts a backup and a read-back check at once. */
 const runSchedule = command(["backup", "schedule", "--volumes"]);
-/** A schedule reads data back after a backup, at most once a day. */
+/** A read-back check is overdue after this time. A schedule runs the check after a backup, at most once a day. */
 const checkOverdueMs = 48 * 3_600_000;
 
 export function volumeBackupFindings(input: ProtectionInput & { readonly nowMs: number }): Finding[] {
@@ -25,16 +25,20 @@ export function volumeBackupFindings(input: ProtectionInput & { readonly nowMs: 
   const rows = all.filter(isBackedUpByWherry);
   const schedule = scheduleOf(input.backups);
   const isScheduled = schedule?.volumes === "on";
-  const ofItems = rows.flatMap((row) => itemFinding(row, isScheduled, input.nowMs) ?? []);
-  if (schedule === undefined) return ofItems;
-  if (!isScheduled) return [...withoutVolumes(schedule, rows), ...ofItems, ...checkFindings(schedule, [])];
-  return [...(ofItems.length > 0 ? ofItems : incomplete(schedule)), ...checkFindings(schedule, rows), ...leftOut(all)];
+  const itemFindings = rows.flatMap((row) => itemFinding(row, isScheduled, input.nowMs) ?? []);
+  if (schedule === undefined) return itemFindings;
+  if (!isScheduled) return [...withoutVolumes(schedule, rows), ...itemFindings, ...checkFindings(schedule, [])];
+  return [
+    ...(itemFindings.length > 0 ? itemFindings : incompleteBackupFindings(schedule)),
+    ...checkFindings(schedule, rows),
+    ...leftOutFindings(all),
+  ];
 }
 
 const nameOf = ({ claim, namespace, title }: ItemProtection) =>
   claim === undefined ? `the ${title}` : `the PVC ${namespace}/${claim}`;
 
-/** "the PVC shop/data and 2 more". */
+/** Names the first item and counts the rest, such as "the PVC shop/data and 2 more". */
 function namesOf([first, ...others]: readonly ItemProtection[]): string {
   return `${first && nameOf(first)}${others.length === 0 ? "" : ` and ${others.length} more`}`;
 }
@@ -52,8 +56,8 @@ function itemFinding(row: ItemProtection, isScheduled: boolean, nowMs: number): 
   return {
     id: kind === "dump" || kind === "image" ? "BackupIncomplete" : id,
     about: claim === undefined ? row.id : `${row.namespace}/${claim}`,
-    // Without a schedule, the user ran the backup and saw its error, and no later backup would clear the finding.
-    // An image can usually be built again.
+    // Without a schedule the severity is low, because the user ran the backup and saw its error, and no later backup
+    // would clear the finding. An image is only medium, because it can usually be built again.
     severity: !isScheduled ? "low" : kind === "image" ? "medium" : severity,
     finding: `the backup of ${nameOf(row)} ${text}${backup === "overdue" ? "" : `: ${backupProblem}`}`,
     risk:
@@ -84,7 +88,10 @@ function withoutVolumes({ volumes }: ScheduleState, rows: readonly ItemProtectio
   ];
 }
 
-/** The findings about data that the schedule does not try to save. Each command also says how to accept that. */
+/**
+ * The findings about data that the schedule does not try to save. Each suggested command also shows how to mark the
+ * data as needing no backup.
+ */
 const leftOutIds = [
   "BindMountsNotBackedUp",
   "MountsNotBackedUp",
@@ -93,11 +100,14 @@ const leftOutIds = [
 ] as const;
 export const isLeftOut = (findingId: string): boolean => leftOutIds.some((id) => id === findingId);
 
-/** Host paths and foreign storage are informational, because they are often logs, or have backups of their own. */
-function leftOut(all: readonly ItemProtection[]): Finding[] {
+/**
+ * Reports data that backups leave out. Host paths and other storage types get low severity, because they often hold
+ * logs or are backed up separately.
+ */
+function leftOutFindings(all: readonly ItemProtection[]): Finding[] {
   const unrequested = all.filter(({ backup }) => backup === "not-requested");
   const unsupported = all.filter(({ backup }) => backup === "unsupported");
-  const declined = unsupported.filter(({ kind }) => kind === "bind-mount" || kind === "host-path");
+  const unsupportedPaths = unsupported.filter(({ kind }) => kind === "bind-mount" || kind === "host-path");
   const finding = (
     id: (typeof leftOutIds)[number],
     rows: readonly ItemProtection[],
@@ -121,8 +131,8 @@ function leftOut(all: readonly ItemProtection[]): Finding[] {
     ),
     ...finding(
       "MountsNotBackedUp",
-      declined,
-      declined[0]?.backupProblem ?? "",
+      unsupportedPaths,
+      unsupportedPaths[0]?.backupProblem ?? "",
       ({ path = "", namespace, workload = "pod/NAME" }) =>
         `${command(["edit", workload], namespace)}   # mount another directory, or add ${skipMountsAnnotation}: ${path} if it needs no backup`,
     ),
@@ -135,7 +145,7 @@ function leftOut(all: readonly ItemProtection[]): Finding[] {
     ),
     ...finding(
       "StorageNotBackedUp",
-      unsupported.filter((row) => !declined.includes(row)),
+      unsupported.filter((row) => !unsupportedPaths.includes(row)),
       "only local and replicated volumes are saved",
       ({ id, claim, namespace }) => {
         const target = claim === undefined ? ["pv", id.replace("volume/", "")] : ["pvc", claim];
@@ -146,8 +156,11 @@ function leftOut(all: readonly ItemProtection[]): Finding[] {
   ];
 }
 
-/** Covers failures that belong to no item, and a leader of an earlier release, which records only volumes. */
-function incomplete({ volumeProblem }: ScheduleState): Finding[] {
+/**
+ * Reports a failure that is recorded only on the schedule. Either it belongs to no item, or the leader runs an earlier
+ * release, which records results only for volumes.
+ */
+function incompleteBackupFindings({ volumeProblem }: ScheduleState): Finding[] {
   if (volumeProblem === undefined) return [];
   return [
     {

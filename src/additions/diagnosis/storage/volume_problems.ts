@@ -43,7 +43,7 @@ export function volumeFindings(state: StorageState): Finding[] {
 }
 
 function strandedVolumes({ nodes, pods, volumes = [] }: StorageState): VolumeProblem[] {
-  // The user may not list nodes, so a missing node proves nothing.
+  // An empty list means that the user is not allowed to list nodes, so a missing node proves nothing.
   if (nodes.length === 0) return [];
   return localVolumes(volumes).flatMap((volume) => {
     const holders = nodes.filter(({ metadata: { name, labels } }) =>
@@ -132,7 +132,7 @@ function onRemovedNode(
   };
 }
 
-/** The node's message mirrors the kubelet's. */
+/** Matches the node's FailedMount message for a missing directory, which has the same wording as the kubelet's. */
 const missingPath = /for volume "([^"]+)" : path "(.+)" does not exist$/;
 const mountWaits = new Set(["ContainerCreating", "PodInitializing", "CrashLoopBackOff"]);
 
@@ -141,7 +141,7 @@ function missingDirectories({ pods, volumes = [], events = [] }: StorageState): 
     const { name, namespace, uid } = pod.metadata;
     const node = pod.spec.nodeName;
     if (!node || isReady(pod) || isDone(pod)) return [];
-    // A StatefulSet reuses pod names, and events outlive their pods.
+    // Compare the UID too, because a StatefulSet reuses pod names and events outlive their pods.
     const event = eventsOf({ events }, "Pod", name, "FailedMount").find(
       ({ involvedObject }) => involvedObject.namespace === namespace && (involvedObject.uid ?? uid) === uid,
     );

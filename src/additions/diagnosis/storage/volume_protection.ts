@@ -35,8 +35,9 @@ export interface ProtectionInput extends Pick<InventoryInput, "volumes" | "claim
 }
 
 /**
- * "none": no backup was attempted. "unsupported": an NFS, CSI or block volume, or a path that its node declines.
- * "not-requested": a host path that no annotation asks for, or a bind mount that an earlier release's schedule omits.
+ * "none" means that no backup was attempted. "unsupported" is an NFS, CSI or block volume, or a path that its node
+ * refuses to back up. "not-requested" is a host path that no annotation includes, or a bind mount that a schedule from
+ * an earlier release omits.
  */
 export type BackupResult =
   | "good"
@@ -67,12 +68,12 @@ export interface VolumeProtection extends BackupProtection {
   readonly volume: Observed<PersistentVolume>;
   readonly namespace: string;
   readonly claim: string;
-  /** "NAMESPACE/CLAIM". */
+  /** The claim, as "NAMESPACE/CLAIM". */
   readonly about: string;
   readonly record: ReplicaRecord | undefined;
 }
 
-/** The schedule and a volume's record may be written by hosts whose clocks differ. */
+/** A tolerance for comparing times, because the schedule and a volume's record may be written by different hosts. */
 const clockSlackMs = 60_000;
 
 export const scheduleOf = (backups: Backups) => (typeof backups === "object" ? backups.state : undefined);
@@ -89,7 +90,7 @@ export function volumeProtection({ volumes, claims, backups }: ProtectionInput):
   return rows.sort((a, b) => a.about.localeCompare(b.about));
 }
 
-/** Everything that workloads keep, sorted by ID. Local images come last, because only a backup finds them. */
+/** All data that workloads store, sorted by ID. Local images come last, because only the backup's results list them. */
 export function itemProtection({ volumes, claims, pods, backups, backupObjects }: ProtectionInput): ItemProtection[] {
   const { itemStatuses = {}, ...objects } = backupObjects ?? {};
   const images = Object.entries(itemStatuses).flatMap(([id, { title }]): Item[] => {
@@ -108,7 +109,7 @@ export function itemProtection({ volumes, claims, pods, backups, backupObjects }
 export const isBackedUpByWherry = ({ backup }: Pick<BackupProtection, "backup">) =>
   backup !== "excluded" && backup !== "unsupported" && backup !== "not-requested";
 
-/** From the volume, because the reader may not have the claims. */
+/** The name of the bound claim. It is read from the volume, because the caller may not have the list of claims. */
 const boundClaimOf = ({ volume }: Item): string | undefined =>
   volume?.status.phase === "Bound" && volume.spec.claimRef?.namespace ? volume.spec.claimRef.name : undefined;
 
@@ -137,7 +138,7 @@ function whyLeftOut({ kind, coverage: { action } }: Item, backups: Backups): Bac
 
 function resultOf(item: Item, attempt: VolumeBackupStatus["lastAttempt"] | undefined, backups: Backups): BackupResult {
   if (attempt?.result === "failed" || attempt?.result === "inconsistent") return attempt.result;
-  // The node has declined the path, for example because it links to a system directory.
+  // The node refused to back up the path, for example because it links to a system directory.
   if (attempt?.result === "excluded" && item.volume === undefined && attempt.problem !== undefined)
     return "unsupported";
   const seenMs = lastSeenMs(item, attempt, backups);
@@ -146,12 +147,14 @@ function resultOf(item: Item, attempt: VolumeBackupStatus["lastAttempt"] | undef
 }
 
 /**
- * When the item was last attempted or created, because it cannot be late for an earlier backup. Undefined if unknown.
+ * When the item was created or its backup was last attempted, whichever is later. The item cannot be overdue for a
+ * backup before that time. Undefined if it is unknown.
  */
 function lastSeenMs(item: Item, attempt: VolumeBackupStatus["lastAttempt"] | undefined, backups: Backups) {
   const attemptMs = timeMs(attempt?.time);
   if (item.volume !== undefined) return Math.max(attemptMs ?? 0, timeMs(item.volume.metadata.creationTimestamp) ?? 0);
-  // Other items appear with an annotation, and a leader of an earlier release saves them without recording it.
+  // Other items have no creation time, and a leader on an earlier release saves them without recording it. They can
+  // therefore be overdue only if the schedule also reports a problem.
   const hasProblem = typeof backups === "object" && (backups.problem ?? backups.state?.volumeProblem) !== undefined;
   return hasProblem && attempt?.result === "good" ? attemptMs : undefined;
 }

@@ -14,7 +14,10 @@ const namePrefix = "bootstrap-token-";
 const joinUsage = "usage-bootstrap-wherry-join";
 export const joinRoles = ["server", "witness", "agent"] as const;
 export type JoinRole = (typeof joinRoles)[number];
-/** A token for one role lacks `joinUsage`, so an older server rejects it instead of ignoring the role. */
+/**
+ * The usage key for a role. A single-role token lacks `joinUsage`, so an older server rejects it instead of ignoring
+ * the role.
+ */
 const usageOf = (role: JoinRole | undefined) => (role === undefined ? joinUsage : `${joinUsage}-${role}`);
 /** The format is w1.CA_HASH.ID.SECRET. */
 const tokenText = /^w1\.([0-9a-f]{64})\.([a-z0-9]{6})\.([a-z0-9]{16})$/;
@@ -36,7 +39,10 @@ export function formatJoinToken({ caSha256, id, secret }: JoinToken): string {
   return `w1.${caSha256}.${id}.${secret}`;
 }
 
-/** Also true if the token is quoted or cut short, so that a damaged one is not mistaken for another kind of token. */
+/**
+ * Whether the text looks like a join token, even if it is quoted or truncated. A damaged join token is therefore not
+ * mistaken for another kind of token.
+ */
 export function isJoinToken(text: string): boolean {
   return /w1\.[0-9a-f]{13}/.test(text);
 }
@@ -109,5 +115,7 @@ export function joinTokenProblem(
   return undefined;
 }
 
-/** In the data directory, if the node did not use `--token` at its last start. It contains the reason. */
+/**
+ * A file in the data directory. It exists if the node did not use `--token` at its last start, and gives the reason.
+ */
 export const tokenWarningFile = "pki/token-warning";

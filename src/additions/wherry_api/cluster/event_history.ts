@@ -9,7 +9,7 @@ export const historyPath = "/wherry/v1/history";
 /** The reason of an Event about a container that crashed. */
 export const crashReason = "ContainerCrashed";
 
-/** The last log lines of the crashed container. It is included only for users who may read the pod's logs. */
+/** The annotation with the last log lines of a crashed container. Only users who may read the pod's logs get it. */
 export const lastLinesAnnotation = "wherry.io/last-lines";
 
 /** The reason of an Event that records which user changed which fields of a workload. */

@@ -20,7 +20,7 @@ export const HealthTiming = z.object({
 });
 export type HealthTiming = z.infer<typeof HealthTiming>;
 
-/** -1 is unlimited. */
+/** A resource limit of a container. The value -1 means unlimited. */
 const Ulimit = z.object({ name: z.string().regex(/^[a-z]+$/), soft: z.number().int(), hard: z.number().int() });
 export type Ulimit = z.infer<typeof Ulimit>;
 
@@ -43,13 +43,13 @@ const ContainerSettings = z.object({
   groups: z.array(z.string()).optional(),
   /** The image's HEALTHCHECK applies, with these overrides. */
   imageHealthCheck: HealthTiming.optional(),
-  /** The container is not restarted after it exits by itself: with code 0, or with any code. */
+  /** When a container that exits by itself is not restarted: after exit code 0 ("on-success"), or after any code. */
   staysExited: z.enum(["on-success", "always"]).optional(),
-  /** Mount paths of volumes that get the image's files while they are empty. */
+  /** The mount paths of volumes that are populated with the image's files if they are empty. */
   fill: z.array(z.string()).optional(),
   /** Mount paths of hostPath volumes that are passed as devices, with their cgroup permissions. */
   devices: z.record(z.string(), z.string().regex(/^[rwm]{1,3}$/)).optional(),
-  /** Mount paths of volumes in memory that Docker provides instead, with their options. */
+  /** The mount paths of in-memory volumes that are replaced by Docker tmpfs mounts, with their mount options. */
   tmpfs: z.record(z.string(), z.array(z.string().regex(tmpfsOption))).optional(),
   pidsLimit: positive.optional(),
   /** The container starts only after a client has attached to it, or after a minute. */
@@ -60,7 +60,7 @@ const ContainerSettings = z.object({
   noEntrypoint: z.boolean().optional(),
   /** The container has only a loopback interface, instead of the pod's network. */
   noNetwork: z.boolean().optional(),
-  /** For a privileged container, whose spec cannot have allowPrivilegeEscalation: false. */
+  /** Sets no-new-privileges on a privileged container, whose spec cannot have allowPrivilegeEscalation: false. */
   noNewPrivileges: z.boolean().optional(),
   ulimits: z.array(Ulimit).optional(),
   deviceRequests: z.array(DeviceRequest).optional(),
@@ -68,7 +68,9 @@ const ContainerSettings = z.object({
 });
 export type ContainerSettings = z.infer<typeof ContainerSettings>;
 
-/** The hard limits that containers have by default on every supported host. The others are unlimited. */
+/**
+ * The hard limits that containers have by default on every supported host. Limits that are not listed are unlimited.
+ */
 const defaultUlimits: Readonly<Record<string, number>> = {
   memlock: 65_536,
   msgqueue: 819_200,
@@ -105,7 +107,7 @@ export type ComposeSettings = z.infer<typeof ComposeSettings>;
 
 type Annotated = { readonly metadata?: { readonly annotations?: Readonly<Record<string, string>> | undefined } };
 
-/** Undefined for a pod without the annotation. "invalid" if it cannot be read. */
+/** Parses the settings annotation. Returns undefined if the pod has none, and "invalid" if it cannot be parsed. */
 export function readComposeSettings({ metadata }: Annotated): ComposeSettings | "invalid" | undefined {
   const text = metadata?.annotations?.[composeSettingsAnnotation];
   if (text === undefined) return undefined;
@@ -125,7 +127,7 @@ export function composeSettingsOf(pod: Annotated): ComposeSettings | undefined {
 export function healthProbes(command: readonly string[], timing: HealthTiming, mustGateStart = false) {
   const { periodSeconds = 30, startIntervalSeconds = 5, timeoutSeconds = 30, retries = 3 } = timing;
   const check = { exec: { command: [...command] }, timeoutSeconds };
-  // Without it, "interval: 5m" would delay dependent services by five minutes.
+  // The startup probe runs more often. Without it, "interval: 5m" would delay dependent services by five minutes.
   const startupProbe = {
     ...check,
     periodSeconds: Math.min(startIntervalSeconds, periodSeconds),

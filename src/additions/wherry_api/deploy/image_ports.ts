@@ -17,7 +17,10 @@ export interface ImagePort {
   readonly protocol: "TCP";
 }
 
-/** Empty until the pod's container has been created, and for pods that are not from a Compose file. */
+/**
+ * The ports that the pod's image exposes. Empty until its container has been created, and for pods that are not from a
+ * Compose file.
+ */
 export function imagePortsOf({ status }: PodView): ImagePort[] {
   const message = status.conditions?.find(({ type }) => type === imagePortsCondition)?.message ?? "";
   return message

@@ -1,5 +1,5 @@
-/** On a Secret or ConfigMap that the console created for an app's variables: the app's name. */
+/** Labels a Secret or ConfigMap that the console created for an app's variables. The value is the app's name. */
 export const valuesLabel = "wherry.io/environment-of";
 
-/** A label value has at most 63 characters, and ends with a letter or a digit. */
+/** Shortens a name to a valid label value, which has at most 63 characters and ends with a letter or a digit. */
 export const labelValueOf = (name: string): string => name.slice(0, 63).replace(/[.-]+$/, "");

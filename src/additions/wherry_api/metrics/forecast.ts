@@ -9,7 +9,7 @@ export const timeSeriesPath = "/wherry/v1/timeseries";
 
 /**
  * The earlier name of `forecastPath`, served by the API and by each kubelet. Servers and the console request this path,
- * because a server on an earlier release knows no other.
+ * because a server on an earlier release serves only this one.
  */
 export const legacyForecastPath = "/wherry/v1/outlook";
 
@@ -53,7 +53,9 @@ export interface Forecast {
   }[];
 }
 
-/** The earlier name of `timeSeriesPath`, used like `legacyForecastPath`, with the query of `usageTimeSeriesPath`. */
+/**
+ * The earlier name of `timeSeriesPath`, used like `legacyForecastPath`. It takes the query of `usageTimeSeriesPath`.
+ */
 export const legacyTimeSeriesPath = "/wherry/v1/course";
 
 export interface TimeSeriesQuery {
@@ -71,9 +73,9 @@ export interface CountSeries {
 
 /** The time series of one namespace on one node. */
 export interface NodeTimeSeries extends Pick<UsageTimeSeries, "stepMinutes" | "pods"> {
-  /** By pod. */
+  /** Container restarts, with one series per pod. */
   readonly restarts: readonly CountSeries[];
-  /** By Service, through Ingresses and Gateways. */
+  /** Requests through Ingresses and Gateways, with one series per Service. */
   readonly requests: readonly CountSeries[];
 }
 

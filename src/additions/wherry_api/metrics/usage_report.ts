@@ -31,23 +31,23 @@ export type UsageReport = z.infer<typeof UsageReport>;
 export const usageReportPath = "/wherry/v1/usage";
 
 const AverageAndPeak = z.object({ average: z.number(), highest: z.number() });
-const Past = z.object({
+const PastUsageSchema = z.object({
   /** The number of minutes that have samples. */
   minutes: z.number(),
   cpuMillis: AverageAndPeak,
   memoryBytes: AverageAndPeak,
 });
-export type PastUsage = z.infer<typeof Past>;
+export type PastUsage = z.infer<typeof PastUsageSchema>;
 
 /** A node's report of its past usage, for `wherry top --since`. */
 export const UsageHistoryReport = z.object({
-  node: Past.optional(),
+  node: PastUsageSchema.optional(),
   pods: z.array(
     z.object({
       namespace: z.string(),
       name: z.string(),
-      ...Past.shape,
-      containers: z.array(z.object({ name: z.string(), ...Past.shape })),
+      ...PastUsageSchema.shape,
+      containers: z.array(z.object({ name: z.string(), ...PastUsageSchema.shape })),
     }),
   ),
 });
@@ -66,9 +66,10 @@ export interface UsageSeries {
 }
 
 /**
- * Query parameters: `minutes` (the time range), `steps` (the number of values), and `namespace` to include its pods.
+ * The path for a `UsageTimeSeries`. Its query parameters are `minutes` (the time range), `steps` (the number of
+ * values), and `namespace` (includes the pods of that namespace).
  */
 export const usageTimeSeriesPath = "/wherry/v1/usage-course";
 
-/** Query parameter: `minutes` (the time range). */
+/** The path for a `UsageHistoryReport`. The query parameter `minutes` sets the time range. */
 export const usageHistoryPath = "/wherry/v1/usage-history";

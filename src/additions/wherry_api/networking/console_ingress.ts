@@ -4,10 +4,16 @@ import type { Ingress } from "../../../kinds/networking/ingress.ts";
 
 export const consoleIngress = { namespace: "kube-system", name: "wherry-console" } as const;
 
-/** Not a Service, so that a node of an earlier release responds 503 and does not publish the whole API. */
+/**
+ * The Ingress's backend. It is not a Service, so that a node on an earlier release responds with 503 instead of
+ * publishing the whole API.
+ */
 export const consoleBackend = { apiGroup: "wherry.io", kind: "Console", name: "console" } as const;
 
-/** The proxy sets it on every request for the console's hostname. It only removes rights, so it needs no proof. */
+/**
+ * The proxy sets this header on every request for the console's hostname. The header only restricts what a request may
+ * do, so it does not need to be authenticated.
+ */
 export const consoleHostHeader = "x-wherry-console-host";
 
 /** A query parameter with a server's IP address. The proxy sends the sign-in request to that server. */
@@ -16,7 +22,7 @@ export const consoleServerParameter = "server";
 export const isConsoleIngress = ({ metadata }: Observed<Ingress>): boolean =>
   metadata.namespace === consoleIngress.namespace && metadata.name === consoleIngress.name;
 
-/** Empty for every other Ingress, and for one with this name that does not route to the console. */
+/** The console's hostnames. Empty if this is not the console's Ingress, or if it does not route to the console. */
 export function consoleHosts(ingress: Observed<Ingress>): string[] {
   if (!isConsoleIngress(ingress)) return [];
   return (ingress.spec.rules ?? []).flatMap(({ host = "", http }) => {

@@ -26,7 +26,10 @@ export function exposedService({ name, labels, selector, ports, targetPort }: Ex
   };
 }
 
-/** A Compose service is reachable on all ports, but an Ingress can use only one that its Service lists. */
+/**
+ * Adds a TCP port to a Service's ports. A Compose service is reachable on all ports, but an Ingress can use only a port
+ * that its Service lists.
+ */
 export const withTcpPort = (listed: readonly NamedPort[], port: number) => [
   ...listed,
   { name: `tcp-${port}`, port, targetPort: port, protocol: "TCP" },

@@ -11,13 +11,14 @@ export const heldPortsCondition = "PortsHeld";
 export const portConflictCondition = "PortsAvailable";
 
 /**
- * The `kubernetes` Service. Its record lists Wherry's own ports. It is written last, which marks all records complete.
+ * The `kubernetes` Service, whose record lists Wherry's own ports. The leader writes this record last, so its presence
+ * shows that the records of all Services are complete.
  */
 export const apiService = { namespace: "default", name: "kubernetes" } as const;
 export const isApiService = ({ metadata }: Observed<Service>): boolean =>
   metadata.namespace === apiService.namespace && metadata.name === apiService.name;
 
-/** "80/TCP" */
+/** Formats a port, such as "80/TCP". */
 export const portName = ({
   port,
   protocol = "TCP",
@@ -30,7 +31,7 @@ export const portName = ({
 export const frontendName = (address: string | undefined, port: string): string =>
   address === undefined ? port : `${address}:${port}`;
 
-/** Undefined if there is no record. */
+/** The entries of the Service's PortsHeld condition, or undefined if it has no such condition. */
 export function heldPortsOf(service: Observed<Service> | undefined): ReadonlySet<string> | undefined {
   const record = service?.status?.conditions?.find(({ type }) => type === heldPortsCondition);
   return record && new Set(record.message?.match(/[^\s,]+/g));
@@ -46,18 +47,21 @@ export function publishedPortsOf(service: Observed<Service>) {
   );
 }
 
-/** In the record of the API's Service: the servers have an address pool, so each Gateway gets a dedicated address. */
+/**
+ * An entry in the `kubernetes` Service's record. It means that the servers have an address pool, so each Gateway gets a
+ * dedicated address.
+ */
 export const addressPoolEntry = "address-pool";
 
 export const formatHeldPorts = (held: Iterable<string>): string => [...held].sort().join(", ");
 
 /**
- * In the record of the API's Service: Ingresses or Gateways hold the port. With a namespace: that namespace had a node
- * port or a host port there first, and may keep using it.
+ * An entry in the `kubernetes` Service's record, which means that Ingresses or Gateways hold the port. An entry with a
+ * namespace means that this namespace used the port first, as a node port or a host port, and may keep using it.
  */
 export const httpPortEntry = (port: string, namespace?: string): string =>
   namespace === undefined ? `http:${port}` : `http:${port}@${namespace}`;
 
-/** Whether Ingresses or Gateways hold `port` against the node ports and host ports of `namespace`. */
+/** Whether Ingresses or Gateways hold `port`, so that `namespace` cannot use it as a node port or a host port. */
 export const isHeldForHttp = (record: ReadonlySet<string> | undefined, port: string, namespace = ""): boolean =>
   record?.has(httpPortEntry(port)) === true && !record.has(httpPortEntry(port, namespace));

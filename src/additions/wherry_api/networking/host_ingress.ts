@@ -20,7 +20,7 @@ export const serviceBackend = (name: string, number: number): IngressBackend => 
   service: { name, port: { number } },
 });
 
-/** Completes the sentence `"HOST" ...`. Undefined if a browser can open the host. */
+/** Why `host` is not a usable hostname, as text that follows the quoted host in a message. Undefined if it is valid. */
 export function hostnameProblem(host: string): string | undefined {
   if (/^[\d.]+$/.test(host)) return "is an IP address: use a DNS name, such as app.example.com";
   if (dnsSubdomainProblems(host).length === 0 && host.split(".").every((label) => label.length <= 63)) return undefined;
@@ -36,7 +36,10 @@ export interface NamedPort {
 export const tcpPortsOf = <T extends NamedPort>(ports: readonly T[]): T[] =>
   ports.filter(({ protocol = "TCP" }) => protocol === "TCP");
 
-/** Undefined if the user must choose, because a guess could publish a database's port or a metrics port. */
+/**
+ * The only TCP port, or else the port named "http", or else port 80. If there is none, the user must choose, because a
+ * guess could publish a database or metrics port.
+ */
 export function obviousHttpPort<T extends NamedPort>(ports: readonly T[]): T | undefined {
   const tcp = tcpPortsOf(ports);
   return tcp.length === 1 ? tcp[0] : (tcp.find(({ name }) => name === "http") ?? tcp.find(({ port }) => port === 80));

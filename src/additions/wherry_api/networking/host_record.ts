@@ -7,7 +7,10 @@ import type { Namespace } from "../../../kinds/core/namespace.ts";
 import type { Observed } from "../../../kinds/kind.ts";
 
 export const hostRecordAnnotation = "wherry.io/hosts";
-/** On an Ingress, a Gateway or a route of a host's owner: the other namespaces that may use the host, or "*". */
+/**
+ * A host's owner sets this on an Ingress, a Gateway or a route. It lists the other namespaces that may use the host, or
+ * is "*".
+ */
 export const shareHostsAnnotation = "wherry.io/share-hosts-with";
 
 /** The reasons of the events on a rejected Ingress. The leader repeats them until the Ingress is accepted. */
@@ -21,9 +24,11 @@ export const rejectionRepeatMs = 600_000;
 export const hostReleaseMinutes = 2;
 
 /**
- * - guest: uses the host with the owner's permission.
- * - kept: used the host before the owner could give permission. It lasts until the owner lists its guests.
- * - fallback: like kept, but only for the namespace's wildcards, rules without a host and default backend.
+ * The roles that a namespace can have for a host, strongest first.
+ *
+ * An "owner" controls the host, and a "guest" uses it with the owner's permission. "kept" means that the namespace used
+ * the host before the owner could give permission, and lasts until the owner lists its guests. "fallback" is like
+ * "kept", but covers only the namespace's wildcards, rules without a host and default backend.
  */
 export const hostRoles = ["owner", "kept", "guest", "fallback"] as const;
 export type HostRole = (typeof hostRoles)[number];
@@ -35,7 +40,7 @@ const HostRecord = z.object({ uid: z.string(), owner: hosts, kept: hosts, guest:
 /** Half of what the API allows for all annotations of an object. */
 const maxRecordBytes = 128 * 1024;
 
-/** By host. Undefined if there is no record, or if it was copied from another Namespace object. */
+/** The namespace's role for each host. Undefined if there is no record, or if it was copied from another Namespace. */
 export function recordedHosts({ metadata }: Observed<Namespace>): HostRoles | undefined {
   const text = metadata.annotations?.[hostRecordAnnotation];
   if (text === undefined) return undefined;
@@ -48,13 +53,13 @@ export function recordedHosts({ metadata }: Observed<Namespace>): HostRoles | un
   }
 }
 
-/** Omits what exceeds the size limit, the weakest roles first. */
+/** Serializes the record. If it would exceed the size limit, hosts are omitted, starting with the weakest roles. */
 export function formatHostRecord(uid: string, roles: HostRoles): string {
   const record: z.infer<typeof HostRecord> = { uid };
   let bytes = 0;
   for (const role of hostRoles) {
-    const all = [...roles].flatMap(([host, its]) => (its === role ? host : [])).sort();
-    const fitting = all.filter((host) => {
+    const hostsWithRole = [...roles].flatMap(([host, hostRole]) => (hostRole === role ? host : [])).sort();
+    const fitting = hostsWithRole.filter((host) => {
       bytes += host.length + 3;
       return bytes <= maxRecordBytes;
     });

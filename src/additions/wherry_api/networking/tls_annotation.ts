@@ -6,5 +6,5 @@ export const tlsModes = ["auto", "internal"] as const;
 export type TlsMode = (typeof tlsModes)[number];
 /** The publicly readable ConfigMap that holds the internal CA's certificate, as ca.crt. */
 export const internalCaConfigMap = { namespace: "kube-public", name: "wherry-internal-authority" };
-/** On an Ingress. A new value makes Wherry retry a failed certificate order without waiting for its back-off. */
+/** An Ingress annotation. Changing its value retries a failed certificate order without waiting for the back-off. */
 export const tlsRetryAnnotation = "wherry.io/tls-retry";

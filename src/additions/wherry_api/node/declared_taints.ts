@@ -3,7 +3,7 @@
 import type { Node } from "../../../kinds/core/node.ts";
 import type { DeepReadonly } from "../../../kinds/schema.ts";
 
-/** Lists them in kubectl's syntax, separated by commas. */
+/** The Node annotation that lists the declared taints in kubectl's syntax, separated by commas. */
 export const declaredTaintsAnnotation = "wherry.io/node-taints";
 
 export interface DeclaredTaint {
@@ -12,7 +12,7 @@ export interface DeclaredTaint {
   readonly effect: "NoSchedule" | "PreferNoSchedule" | "NoExecute";
 }
 
-/** "dedicated=db:NoSchedule" */
+/** Formats a taint in kubectl's syntax, such as "dedicated=db:NoSchedule". */
 export function taintText({ key, value, effect }: { key: string; value?: string | undefined; effect: string }): string {
   return `${key}${value ? `=${value}` : ""}:${effect}`;
 }
@@ -27,28 +27,30 @@ export function isSystemTaint(keyOrText: string): boolean {
 }
 
 /**
- * The declarations that remain after a write. A declaration ends with its taint, so the same taint is the
- * administrator's if the administrator adds it later. `before` is given unless the node itself writes; it covers the
- * declarations that an earlier release kept after their taints were gone.
+ * The declarations that remain after a write to the Node. Removing a taint also removes its declaration, so if an
+ * administrator adds the same taint later, the node cannot remove it.
+ *
+ * `before` is the previous Node, and is omitted if the node itself writes. It is used to drop declarations that an
+ * earlier release kept after their taints were removed.
  */
-export function remainingDeclarations(now: DeepReadonly<Node>, before: DeepReadonly<Node> | undefined): string[] {
+export function remainingDeclarations(updated: DeepReadonly<Node>, before: DeepReadonly<Node> | undefined): string[] {
   const has = ({ spec }: DeepReadonly<Node>, text: string) =>
     (spec?.taints ?? []).some((one) => taintText(one) === text);
-  const hadEnded = (text: string) =>
+  const wasStale = (text: string) =>
     before !== undefined && declaredTaintsOf(before).includes(text) && !has(before, text);
-  return declaredTaintsOf(now).filter((text) => has(now, text) && !hadEnded(text));
+  return declaredTaintsOf(updated).filter((text) => has(updated, text) && !wasStale(text));
 }
 
 /**
  * Whether an update adds and removes only declared taints. A taint counts as declared only if it was recorded in the
  * update that added it, so a node cannot claim and then remove an administrator's taint.
  */
-export function changesOnlyDeclaredTaints(now: DeepReadonly<Node>, before: DeepReadonly<Node>): boolean {
-  const [taints, oldTaints] = [now.spec?.taints ?? [], before.spec?.taints ?? []];
-  const [declared, oldDeclared] = [declaredTaintsOf(now), declaredTaintsOf(before)];
-  const timed = (taint: (typeof taints)[number]) => `${taintText(taint)} ${taint.timeAdded ?? ""}`;
+export function changesOnlyDeclaredTaints(updated: DeepReadonly<Node>, before: DeepReadonly<Node>): boolean {
+  const [taints, oldTaints] = [updated.spec?.taints ?? [], before.spec?.taints ?? []];
+  const [declared, oldDeclared] = [declaredTaintsOf(updated), declaredTaintsOf(before)];
+  const textWithTime = (taint: (typeof taints)[number]) => `${taintText(taint)} ${taint.timeAdded ?? ""}`;
   const missingFrom = (others: typeof taints, all: typeof taints) =>
-    all.filter((taint) => !others.some((other) => timed(other) === timed(taint))).map(taintText);
+    all.filter((taint) => !others.some((other) => textWithTime(other) === textWithTime(taint))).map(taintText);
   const [added, removed] = [missingFrom(oldTaints, taints), missingFrom(taints, oldTaints)];
   return (
     added.every((text) => declared.includes(text) && !isSystemTaint(text)) &&

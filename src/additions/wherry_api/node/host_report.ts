@@ -19,15 +19,15 @@ const portsAnnotation = "wherry.io/taken-ports";
 const networksAnnotation = "wherry.io/networks";
 const addressesAnnotation = "wherry.io/other-addresses";
 
-const listed = (text: string) => text.split(",").filter((part) => part !== "");
+const splitList = (text: string) => text.split(",").filter((part) => part !== "");
 
 /** Returns undefined if the node has not reported yet. */
 export function hostReportOf({ metadata: { annotations = {} } }: Observed<Node>): HostReport | undefined {
   const [ports, networks] = [annotations[portsAnnotation], annotations[networksAnnotation]];
-  const otherAddresses = listed(annotations[addressesAnnotation] ?? "");
+  const otherAddresses = splitList(annotations[addressesAnnotation] ?? "");
   return ports === undefined || networks === undefined
     ? undefined
-    : { ports: listed(ports), networks: listed(networks), ...(otherAddresses.length > 0 && { otherAddresses }) };
+    : { ports: splitList(ports), networks: splitList(networks), ...(otherAddresses.length > 0 && { otherAddresses }) };
 }
 
 /** The fixed UDP ports of the tunnels between nodes. */

@@ -6,13 +6,16 @@ export const dataPath = "/wherry/v1/data";
 export interface DataJob {
   readonly id: string;
   readonly kind: "backup" | "restore" | "undelete";
-  /** "namespace shop". */
+  /** What the job operates on, such as "namespace shop". */
   readonly subject: string;
   readonly user: string;
   readonly server: string;
   readonly startedAt: string;
   readonly updatedAt: string;
-  /** "incomplete": it ran to its end, but the warnings name parts that failed. "interrupted": its server stopped. */
+  /**
+   * "incomplete" means that the job finished, but the parts named in its warnings failed. "interrupted" means that its
+   * server stopped.
+   */
   readonly state: "running" | "succeeded" | "incomplete" | "failed" | "interrupted";
   readonly progress?: { readonly text: string; readonly fraction?: number | undefined } | undefined;
   readonly lines: readonly { readonly text: string; readonly isWarning: boolean }[];
@@ -52,7 +55,7 @@ export interface TrashItem {
   readonly reason: string;
   readonly deletedAt: string;
   readonly expiresAt: string;
-  /** Set if its data does not expire. Completes "It is kept because ...". */
+  /** Set if the item's data does not expire. The text completes the sentence "It is kept because ...". */
   readonly keptBecause?: string | undefined;
   readonly objects: number;
   readonly volumes: readonly string[];
@@ -103,7 +106,7 @@ export interface BackupsOverview {
     readonly bytes: number;
     readonly isScheduled: boolean;
     readonly hasVolumeData: boolean;
-    /** Why it stays although the policy alone would delete it. */
+    /** Why the backup is kept although the retention policy alone would delete it. */
     readonly keptBecause?: string | undefined;
   }[];
 }
@@ -131,12 +134,12 @@ export interface RestorePreview {
   /** A sentence that identifies the backup's cluster and time. */
   readonly origin: string;
   readonly warnings: readonly string[];
-  /** "PLURAL/NAME". */
+  /** The objects that the restore would create, as "PLURAL/NAME". */
   readonly created: readonly string[];
   readonly unchanged: readonly string[];
   readonly claims: readonly {
     readonly name: string;
-    /** "keep": the cluster still has data for it. "none": the backup has no data for it. */
+    /** "keep" means that the cluster still has the claim's data, and "none" that the backup has no data for it. */
     readonly action: "create" | "replace" | "keep" | "none";
     /** True for a bind mount or host path. `name` then describes the path. */
     readonly isPath?: boolean | undefined;

@@ -10,19 +10,19 @@ import { composeProjectLabel, imageVolumeKey } from "../deploy/compose_label.ts"
 export { composeProjectLabel, imageVolumeKey };
 
 export const composeServiceLabel = "app.kubernetes.io/name";
-/** On a volume: the UID of the pod that last used it. */
+/** A volume annotation with the UID of the pod that last used the volume. */
 export const lastPodAnnotation = "compose.wherry.io/last-pod";
 
-/** On a volume: when a pod last acquired or released it, in milliseconds since the epoch. */
+/** A volume annotation with the time when a pod last acquired or released it, in milliseconds since the epoch. */
 export const lastUsedAnnotation = "compose.wherry.io/last-used";
 
 const ImageVolume = z.object({
   namespace: z.string(),
   project: z.string(),
   service: z.string(),
-  /** Shared by the volumes of one replica. Slots sort by their age. */
+  /** An ID that all volumes of one replica share. Sorting these IDs orders them by age. */
   slot: z.string(),
-  /** In the container. */
+  /** The mount path in the container. */
   path: z.string(),
   node: z.string(),
   dockerVolume: z.string(),
@@ -30,11 +30,11 @@ const ImageVolume = z.object({
 export type ImageVolume = z.infer<typeof ImageVolume>;
 export type ComposeService = Pick<ImageVolume, "namespace" | "project" | "service">;
 
-type Texts = Readonly<Record<string, string>> | null | undefined;
+type StringMap = Readonly<Record<string, string>> | null | undefined;
 
 /** Parses the `ImageVolume` annotation of a volume or a claim. Returns undefined if it is absent or invalid. */
 export function imageVolumeOf(object: {
-  readonly metadata?: { readonly annotations?: Texts };
+  readonly metadata?: { readonly annotations?: StringMap };
 }): ImageVolume | undefined {
   const text = object.metadata?.annotations?.[imageVolumeKey];
   if (text === undefined) return undefined;
@@ -47,7 +47,7 @@ export function imageVolumeOf(object: {
 
 /** The service that a pod belongs to, or undefined if it is not part of a Compose project. */
 export function composeServiceOf(pod: {
-  readonly metadata: { readonly namespace?: string | undefined; readonly labels?: Texts };
+  readonly metadata: { readonly namespace?: string | undefined; readonly labels?: StringMap };
 }): ComposeService | undefined {
   const { namespace = "", labels } = pod.metadata;
   const [project, service] = [labels?.[composeProjectLabel], labels?.[composeServiceLabel]];
@@ -58,15 +58,15 @@ export function isSameService(a: ComposeService | undefined, b: ComposeService):
   return a?.namespace === b.namespace && a.project === b.project && a.service === b.service;
 }
 
-/** False once the volume's claim was deleted. */
+/** Whether the volume belongs to a claim. False once the claim has been deleted. */
 export function isClaimed({ metadata, spec, status }: Observed<PersistentVolume>): boolean {
   if (metadata.deletionTimestamp !== undefined || spec.claimRef === undefined) return false;
   return !spec.claimRef.uid || (status.phase !== "Released" && status.phase !== "Failed");
 }
 
 /**
- * Whether the volume never got its claim, and was created for an earlier namespace of the same name. Its data is not
- * for the present namespace. Every other volume belongs to the claim whose UID it has.
+ * Whether the volume was created for an earlier namespace of the same name, and was never bound to its claim. The
+ * current namespace must not get its data. A volume that was bound needs no such check, because it has its claim's UID.
  */
 export function isLeftBehind(
   { metadata, spec }: Observed<PersistentVolume>,

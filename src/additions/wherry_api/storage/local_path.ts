@@ -68,7 +68,8 @@ export function localPathVolume(
 const directoryName = (volume: string, namespace: string, claim: string) => `${volume}_${namespace}_${claim}`;
 
 /**
- * The node and directory of a volume from `localPathVolume`. Undefined for any other, even with the same annotation.
+ * The node and directory of a volume that `localPathVolume` built. Undefined for any other volume, even if it has the
+ * same provisioner annotation.
  */
 export function localPathLocation({
   metadata,

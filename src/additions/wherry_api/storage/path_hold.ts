@@ -1,6 +1,7 @@
 /**
- * A path hold keeps pods from starting on a bind mount or host path while its data is replaced. A path has no object,
- * so the holds of each node are in one ConfigMap. It can exist before the node does, and only that node may read it.
+ * A path hold keeps pods from starting on a bind mount or host path while its data is replaced. A path has no API
+ * object to annotate, so the holds of each node are stored in one ConfigMap. The ConfigMap can exist before the Node
+ * does, and no other node may read it.
  */
 import * as z from "zod/mini";
 import { VolumeHold } from "../../../kinds/storage/volume_hold.ts";
@@ -13,14 +14,15 @@ export const pathHoldsObject = (nodeName: string) => ({
 const PathHold = z.object({ ...VolumeHold.shape, path: z.string() });
 export type PathHold = z.infer<typeof PathHold>;
 
-/** By key. A value that cannot be parsed names no path, so it holds nothing. */
+/** Parses the ConfigMap's data into holds, by key. Values that cannot be parsed are skipped. */
 export function parsePathHolds(data: Readonly<Record<string, string>> | undefined): Map<string, PathHold> {
   const holds = new Map<string, PathHold>();
   for (const [key, text] of Object.entries(data ?? {}))
     try {
       holds.set(key, PathHold.parse(JSON.parse(text)));
     } catch {
-      // Holding every path of the node instead would stop unrelated pods. A restore commits only under a readable hold.
+      // Skip the value, because holding every path of the node would stop unrelated pods. This is safe because a
+      // restore commits only if its hold is readable.
     }
   return holds;
 }
@@ -30,11 +32,11 @@ export function describePathHold({ path, reason, finish, cancel }: PathHold): st
   return `the host path ${path} is held because ${reason}. If no restore is running, finish it with: ${finish}${alternative}`;
 }
 
-const described =
+const holdMessagePattern =
   /(the host path (.+?) is held because .+?)\. If no restore is running, finish it with: (.+?)(?:\. To use the path as it is, run: (.+))?$/s;
 
-/** Reads the text of `describePathHold` from an event, which a user who cannot read the hold can see. */
+/** Parses the text of `describePathHold` from an event. Users who cannot read the ConfigMap can still see events. */
 export function readPathHoldMessage(message: string) {
-  const [, summary, path, finish, cancel] = described.exec(message) ?? [];
+  const [, summary, path, finish, cancel] = holdMessagePattern.exec(message) ?? [];
   return summary && path && finish ? { summary, path, finish, cancel } : undefined;
 }

@@ -1,4 +1,5 @@
 /**
- * On a volume that pods use with other volumes: their claims, as a JSON list. It stays with the volume in the trash.
+ * An annotation on a volume that pods mount together with other volumes. Its value is a JSON list of their claims. The
+ * volume keeps the annotation in the trash.
  */
 export const usedWithAnnotation = "wherry.io/used-with";

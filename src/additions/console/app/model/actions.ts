@@ -37,21 +37,23 @@ export interface Change {
   readonly body: unknown;
 }
 
-/** Includes the group, because several groups may have the same plural. */
+/**
+ * The resource's name in commands, such as "deployments.apps". It includes the group, because plurals are not unique.
+ */
 export function nameOf({ group, plural }: Resource): string {
   return group.includes("/") ? `${plural}.${group.split("/")[0]}` : plural;
 }
 
-const special: Readonly<Record<string, readonly Verb[]>> = {
+const extraVerbs: Readonly<Record<string, readonly Verb[]>> = {
   "deployments.apps": ["restart", "scale"],
   "statefulsets.apps": ["restart", "scale"],
   "daemonsets.apps": ["restart"],
   nodes: ["cordon", "uncordon"],
 };
 
-/** `served` are the verbs that discovery lists for the resource. */
+/** The actions that the console offers for a resource. `served` are the API verbs that discovery lists for it. */
 export function verbsOf(resource: Resource, served: readonly string[]): Verb[] {
-  const patches: readonly Verb[] = served.includes("patch") ? [...(special[nameOf(resource)] ?? []), "label"] : [];
+  const patches: readonly Verb[] = served.includes("patch") ? [...(extraVerbs[nameOf(resource)] ?? []), "label"] : [];
   return served.includes("delete") ? [...patches, "delete"] : [...patches];
 }
 

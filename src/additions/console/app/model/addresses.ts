@@ -35,7 +35,10 @@ function ingressAddresses(ingress: Observed<Ingress>, services: ReadonlySet<stri
   });
 }
 
-/** With the wherry.io/tls annotation, spec.tls is optional. An entry without hosts applies to all of them. */
+/**
+ * Whether the host has TLS. With the wherry.io/tls annotation, spec.tls is optional. A TLS entry without hosts applies
+ * to all hosts.
+ */
 function hasTls(ingress: Observed<Ingress>, host: string): boolean {
   const { tls = [] } = ingress.spec;
   if (tls.length === 0) return tlsAnnotation in (ingress.metadata.annotations ?? {});
@@ -44,8 +47,8 @@ function hasTls(ingress: Observed<Ingress>, host: string): boolean {
 }
 
 const httpsPorts = [443, 8443, 9443];
-/** SSH, mail, DNS, LDAP, brokers and databases. */
-const otherPorts = [22, 25, 53, 143, 389, 465, 587, 636, 993, 1433, 1883, 3306, 5432, 5672, 6379, 11211, 27017];
+/** Ports that are known not to speak HTTP: SSH, mail, DNS, LDAP, message brokers and databases. */
+const nonHttpPorts = [22, 25, 53, 143, 389, 465, 587, 636, 993, 1433, 1883, 3306, 5432, 5672, 6379, 11211, 27017];
 
 function serviceAddresses({ spec, status, metadata }: Observed<Service>): Address[] {
   const ports = spec.ports ?? [];
@@ -56,7 +59,7 @@ function serviceAddresses({ spec, status, metadata }: Observed<Service>): Addres
       const text = `${host}:${port}`;
       const isAmong = (numbers: readonly number[]) => numbers.some((one) => one === port || one === targetPort);
       if (protocol !== "TCP") return { text: `${text}/${protocol}` };
-      if (isAmong(otherPorts)) return { text };
+      if (isAmong(nonHttpPorts)) return { text };
       const isHttps = isAmong(httpsPorts) || appProtocol === "https" || /^https\b/.test(name);
       return { text, url: `${isHttps ? "https" : "http"}://${text}` };
     });

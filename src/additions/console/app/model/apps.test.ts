@@ -2,8 +2,8 @@ import { expect, test } from "bun:test";
 import { appsOf, type ClusterObjects, shortImage } from "./apps.ts";
 
 const nowMs = Date.parse("2026-05-05T12:00:00Z");
-const old = "2026-05-05T10:00:00Z";
-const none: ClusterObjects = {
+const twoHoursAgo = "2026-05-05T10:00:00Z";
+const noObjects: ClusterObjects = {
   deployments: [],
   statefulSets: [],
   daemonSets: [],
@@ -19,7 +19,7 @@ const meta = (name: string, owner?: string) => ({
   namespace: "shop",
   name,
   uid: name,
-  creationTimestamp: old,
+  creationTimestamp: twoHoursAgo,
   ...(owner === undefined ? {} : { ownerReferences: owned(owner) }),
 });
 const template = { metadata: { labels: { app: "web" } }, spec: { containers: [{ name: "c", image: "r.io/a/web:2" }] } };
@@ -32,7 +32,7 @@ const pod = (name: string, owner: string, isReady: boolean) => ({
     containerStatuses: [{ name: "c", ready: isReady, restartCount: 0, state: { running: {} } }],
   },
 });
-const objects = (parts: object): ClusterObjects => ({ ...none, ...parts });
+const objects = (parts: object): ClusterObjects => ({ ...noObjects, ...parts });
 
 test("a Deployment is one app, together with its pods, Services and Ingress hosts", () => {
   const [app, ...others] = appsOf(

@@ -23,7 +23,7 @@ export interface App extends ClusterApp {
   readonly ready: number;
   readonly wanted: number;
   readonly health: AppHealth;
-  /** "nginx:1.27", without the registry. */
+  /** Image names without the registry, such as "nginx:1.27". */
   readonly images: readonly string[];
   readonly addresses: readonly Address[];
 }

@@ -15,11 +15,11 @@ const configMap = { plural: "configmaps", kind: "ConfigMap" } as const;
 const secret = { plural: "secrets", kind: "Secret" } as const;
 
 export function attachedResourcesOf({ template, pods }: Pick<App, "template" | "pods">): AttachedResource[] {
-  const found = new Map<string, AttachedResource>();
+  const resources = new Map<string, AttachedResource>();
   const add = (what: Pick<AttachedResource, "plural" | "kind">, name: string | undefined, uses: readonly string[]) => {
     if (!name) return;
     const key = `${what.kind}/${name}`;
-    found.set(key, { ...what, name, uses: [...new Set([...(found.get(key)?.uses ?? []), ...uses])] });
+    resources.set(key, { ...what, name, uses: [...new Set([...(resources.get(key)?.uses ?? []), ...uses])] });
   };
   const containers = [...(template.initContainers ?? []), ...template.containers];
   const mounts = containers.flatMap(({ volumeMounts = [] }) => volumeMounts);
@@ -28,18 +28,18 @@ export function attachedResourcesOf({ template, pods }: Pick<App, "template" | "
   for (const { volumes = [] } of [template, ...pods.map(({ spec }) => spec)])
     for (const { name, persistentVolumeClaim } of volumes) add(claim, persistentVolumeClaim?.claimName, paths(name));
   for (const volume of template.volumes ?? []) {
-    const at = paths(volume.name);
-    add(configMap, volume.configMap?.name, at);
-    add(secret, volume.secret?.secretName, at);
+    const mountPaths = paths(volume.name);
+    add(configMap, volume.configMap?.name, mountPaths);
+    add(secret, volume.secret?.secretName, mountPaths);
     for (const source of volume.projected?.sources ?? []) {
-      add(configMap, source.configMap?.name, at);
-      add(secret, source.secret?.name, at);
+      add(configMap, source.configMap?.name, mountPaths);
+      add(secret, source.secret?.name, mountPaths);
     }
-    if (volume.ephemeral) for (const { metadata } of pods) add(claim, `${metadata.name}-${volume.name}`, at);
-    add({ kind: "hostPath" }, volume.hostPath?.path, at);
-    add({ kind: "nfs" }, volume.nfs && `${volume.nfs.server}:${volume.nfs.path}`, at);
-    add({ kind: "emptyDir" }, volume.emptyDir && volume.name, at);
-    add({ kind: "csi" }, volume.csi?.driver, at);
+    if (volume.ephemeral) for (const { metadata } of pods) add(claim, `${metadata.name}-${volume.name}`, mountPaths);
+    add({ kind: "hostPath" }, volume.hostPath?.path, mountPaths);
+    add({ kind: "nfs" }, volume.nfs && `${volume.nfs.server}:${volume.nfs.path}`, mountPaths);
+    add({ kind: "emptyDir" }, volume.emptyDir && volume.name, mountPaths);
+    add({ kind: "csi" }, volume.csi?.driver, mountPaths);
   }
   for (const { env = [], envFrom = [] } of containers) {
     for (const { configMapRef, secretRef, prefix = "" } of envFrom) {
@@ -52,5 +52,5 @@ export function attachedResourcesOf({ template, pods }: Pick<App, "template" | "
     }
   }
   for (const { name } of template.imagePullSecrets ?? []) add(secret, name, ["pull"]);
-  return [...found.values()];
+  return [...resources.values()];
 }

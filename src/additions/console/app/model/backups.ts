@@ -2,7 +2,10 @@
 import { command } from "../../../diagnosis/command_text.ts";
 import type { BackupsOverview, ScheduleSummary } from "../../../wherry_api/storage/data_api.ts";
 
-/** Returns "info" until the schedule's first backup has finished, because its file may still lack the volume data. */
+/**
+ * The colour of the backups' overall state. It is "info" until the schedule's first backup has finished, because that
+ * backup's file may not have the volume data yet.
+ */
 export function backupsTone({ problems, warnings, last, backups }: BackupsOverview) {
   if (problems.length > 0) return "bad";
   if (last === undefined) return "info";

@@ -31,8 +31,8 @@ const bookkeeping =
   /^status\b|last-applied-configuration|deployment\.kubernetes\.io\/|\.kubernetes\.io\/(bind|bound|storage-prov|selected)/;
 
 /**
- * Newest first. The event history names the user of each change to a workload. For other objects there are only
- * managedFields, which name the last writer of each field.
+ * The changes to the app and its related objects, newest first. The event history names the user of each change to a
+ * workload. Other objects have only managedFields, which name the last writer of each field.
  */
 export function appChanges(app: Managed, events: readonly Observed<Event>[], related: readonly Managed[]): Changed[] {
   const recorded = events.flatMap((event): Changed[] => {
@@ -44,8 +44,8 @@ export function appChanges(app: Managed, events: readonly Observed<Event>[], rel
   });
   const isRecorded = ({ at }: Changed) =>
     recorded.some((one) => at === undefined || Math.abs(Date.parse(one.at ?? "") - Date.parse(at)) <= 1000);
-  const own = managedChanges(app).filter((change) => change.fields.length === 0 || !isRecorded(change));
-  return [...recorded, ...related.flatMap(managedChanges), ...own].sort((a, b) =>
+  const unrecordedChanges = managedChanges(app).filter((change) => change.fields.length === 0 || !isRecorded(change));
+  return [...recorded, ...related.flatMap(managedChanges), ...unrecordedChanges].sort((a, b) =>
     (b.at ?? "9").localeCompare(a.at ?? "9"),
   );
 }
@@ -68,12 +68,13 @@ function managedChanges({ kind, metadata }: Managed): Changed[] {
   });
 }
 
-/** The leaves of the tree. A list entry that the manager created counts as one leaf. */
+/** The field paths in a managedFields tree. A list entry that the manager created counts as a single field. */
 function fieldsOf(tree: unknown, path: string): string[] {
   const entries = typeof tree === "object" && tree !== null ? Object.entries(tree) : [];
-  const below = entries.filter(([key]) => key !== ".");
-  if (below.length === 0 || (path.endsWith("]") && below.length < entries.length)) return path === "" ? [] : [path];
-  return below.flatMap(([key, value]) => fieldsOf(value, path + stepOf(key, path === "")));
+  const children = entries.filter(([key]) => key !== ".");
+  if (children.length === 0 || (path.endsWith("]") && children.length < entries.length))
+    return path === "" ? [] : [path];
+  return children.flatMap(([key, value]) => fieldsOf(value, path + stepOf(key, path === "")));
 }
 
 function stepOf(key: string, isFirst: boolean): string {

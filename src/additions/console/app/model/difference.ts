@@ -6,11 +6,11 @@ export interface DiffLine {
   readonly text: string;
 }
 
-/** Includes `around` unchanged lines before and after each change. */
-export function differenceOf(from: unknown, to: unknown, around = 2): DiffLine[] {
+/** The diff, with `contextLines` unchanged lines before and after each change. */
+export function differenceOf(from: unknown, to: unknown, contextLines = 2): DiffLine[] {
   const lines = diff(textOf(from), textOf(to));
   const isNear = (at: number) =>
-    lines.slice(Math.max(0, at - around), at + around + 1).some(({ sign }) => sign !== " ");
+    lines.slice(Math.max(0, at - contextLines), at + contextLines + 1).some(({ sign }) => sign !== " ");
   return lines.filter((_, at) => isNear(at));
 }
 
@@ -22,13 +22,15 @@ const textOf = (value: unknown) =>
 /** Longest common subsequence. Quadratic time is acceptable, because a template has a few hundred lines. */
 function diff(from: readonly string[], to: readonly string[]): DiffLine[] {
   const common = Array.from({ length: from.length + 1 }, () => new Uint32Array(to.length + 1));
-  const at = (row: number, column: number) => common[row]?.[column] ?? 0;
+  const lengthAt = (row: number, column: number) => common[row]?.[column] ?? 0;
   for (let row = from.length - 1; row >= 0; row--)
     for (let column = to.length - 1; column >= 0; column--) {
-      const here = common[row];
-      if (here === undefined) continue;
-      here[column] =
-        from[row] === to[column] ? at(row + 1, column + 1) + 1 : Math.max(at(row + 1, column), at(row, column + 1));
+      const rowLengths = common[row];
+      if (rowLengths === undefined) continue;
+      rowLengths[column] =
+        from[row] === to[column]
+          ? lengthAt(row + 1, column + 1) + 1
+          : Math.max(lengthAt(row + 1, column), lengthAt(row, column + 1));
     }
   const lines: DiffLine[] = [];
   let row = 0;
@@ -38,7 +40,7 @@ function diff(from: readonly string[], to: readonly string[]): DiffLine[] {
       lines.push({ sign: " ", text: from[row] ?? "" });
       row++;
       column++;
-    } else if (row < from.length && (column === to.length || at(row + 1, column) >= at(row, column + 1)))
+    } else if (row < from.length && (column === to.length || lengthAt(row + 1, column) >= lengthAt(row, column + 1)))
       lines.push({ sign: "-", text: from[row++] ?? "" });
     else lines.push({ sign: "+", text: to[column++] ?? "" });
   }

@@ -10,7 +10,7 @@ export function editedFields<T extends object>(initial: T, current: T): Partial<
   return Object.fromEntries(edited) as Partial<T>;
 }
 
-/** For a request that replaces a whole value: the latest stored value, with only the user's edits on top. */
+/** Applies only the user's edits to the latest stored value. Use it for a request that replaces the whole value. */
 export function withEdits<T extends object>(latest: T, initial: T, current: T): T {
   return { ...latest, ...editedFields(initial, current) };
 }

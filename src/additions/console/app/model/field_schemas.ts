@@ -28,8 +28,9 @@ export class FieldSchemas {
 
   constructor(document: OpenApi, kind: string) {
     this.#all = document.components?.schemas ?? {};
-    const isOwn = (schema: Schema) => schema["x-kubernetes-group-version-kind"]?.some((one) => one.kind === kind);
-    this.root = Object.values(this.#all).find(isOwn) ?? {};
+    const describesKind = (schema: Schema) =>
+      schema["x-kubernetes-group-version-kind"]?.some((one) => one.kind === kind);
+    this.root = Object.values(this.#all).find(describesKind) ?? {};
   }
 
   /** Returns undefined if there is no such field. */

@@ -9,7 +9,10 @@ export function joinCommand(role: JoinRole, server: string, token: string): stri
   return `wherry ${program} --server ${server} --token ${token}`;
 }
 
-/** The page's own origin may be a tunnel or an Ingress, which the new host cannot join through. */
+/**
+ * The URL of a connected server for the join command. The page's own origin is used only if it is a server's URL or no
+ * other is known, because it may be a tunnel or an Ingress.
+ */
 export function serverUrl(members: Members | undefined, origin: string): string {
   const urls = (members?.members ?? []).flatMap(({ connected, clientUrls = [] }) => (connected ? clientUrls : []));
   return urls.includes(origin) ? origin : (urls.find((url) => url.startsWith("https://")) ?? origin);

@@ -40,14 +40,14 @@ export class LogLines {
 
   /** The newest `limit` lines that contain `search`, ignoring case. */
   newest(limit: number, search: string): readonly LogLine[] {
-    const wanted = search.toLowerCase();
-    if (wanted === "") return this.#lines.slice(-limit);
-    const found: LogLine[] = [];
-    for (let at = this.#lines.length - 1; at >= 0 && found.length < limit; at--) {
+    const lowerCaseSearch = search.toLowerCase();
+    if (lowerCaseSearch === "") return this.#lines.slice(-limit);
+    const matches: LogLine[] = [];
+    for (let at = this.#lines.length - 1; at >= 0 && matches.length < limit; at--) {
       const line = this.#lines[at];
-      if (line?.text.toLowerCase().includes(wanted)) found.push(line);
+      if (line?.text.toLowerCase().includes(lowerCaseSearch)) matches.push(line);
     }
-    return found.reverse();
+    return matches.reverse();
   }
 }
 

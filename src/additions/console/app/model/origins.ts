@@ -31,7 +31,10 @@ export function originOf({ sources, records }: Origins, app: Identified): Origin
   return { source, record, isOrphan: isOrphan === true };
 }
 
-/** The name of the only saved set of manifests that lists any of the apps. `objects` may have been edited by hand. */
+/**
+ * Finds the saved set of manifests that lists any of the apps, and returns its name if there is exactly one. `objects`
+ * is not trusted, because it may have been edited by hand.
+ */
 export function savedNameOf(
   saved: readonly { readonly name: string | undefined; readonly objects: unknown }[],
   apps: readonly Identified[],
@@ -42,7 +45,10 @@ export function savedNameOf(
   return other === undefined ? only?.name : undefined;
 }
 
-/** Every editor of a namespace can write its records, so a malformed one must not break the page. */
+/**
+ * Parses a deployment record, or returns an empty list if it is malformed. Every editor of a namespace can write its
+ * records, so a malformed one must not break the page.
+ */
 export function parseRecord(text = ""): DeploymentRecord[] {
   try {
     const record: DeploymentRecord = JSON.parse(text);

@@ -14,12 +14,12 @@ const healthy: OverviewInput = {
 };
 const app = (name: string, state: string) =>
   ({ typeName: "statefulset", namespace: "shop", name, services: [], status: { state } }) as unknown as ClusterApp;
-const found = (input: Partial<OverviewInput>) =>
+const findingsFor = (input: Partial<OverviewInput>) =>
   overviewFindings({ ...healthy, ...input }).map((one) => [one.severity, one.id, nextStepOf(one)?.route.join(" ")]);
 
 test("an app that is down comes first, and makes the overall health fail", () => {
-  expect(found({ apps: [app("db", "healthy")] })).toEqual([]);
-  expect(found({ apps: [app("cache", "degraded"), app("db", "down")] })).toEqual([
+  expect(findingsFor({ apps: [app("db", "healthy")] })).toEqual([]);
+  expect(findingsFor({ apps: [app("cache", "degraded"), app("db", "down")] })).toEqual([
     ["high", "AppDown", "app shop statefulset db"],
     ["medium", "AppDegraded", "app shop statefulset cache"],
   ]);
@@ -29,13 +29,13 @@ test("a disk that will be full within a day makes the overall health fail, even 
   const disk = { path: "/", sizeBytes: 100e9, availableBytes: 50e9, inodes: 0, freeInodes: 0, growthBytesPerDay: 60e9 };
   const counters = { ownWrittenBytes: 0, machineWrittenBytes: 0, revision: 1, nowMs: 0, clockAheadMs: 0 };
   const nodes = [{ name: "n1", watchedMinutes: 15, disks: [disk], ...counters }];
-  expect(found({ forecast: { nodes } })).toEqual([["high", "DiskFills", undefined]]);
+  expect(findingsFor({ forecast: { nodes } })).toEqual([["high", "DiskFills", undefined]]);
 });
 
 test("closed routes and the nodes' storage reports are findings, as in doctor", () => {
   const closedRoutes = [{ namespace: "shop", name: "web", services: [], message: "returns 503" }];
   const nodeStorage = [{ node: "n1", kept: [], poolSpace: { totalBytes: 100, freeBytes: 1 } }];
-  expect(found({ closedRoutes, snapshot: { ...healthy.snapshot, nodeStorage, backups: "none" } })).toEqual([
+  expect(findingsFor({ closedRoutes, snapshot: { ...healthy.snapshot, nodeStorage, backups: "none" } })).toEqual([
     ["high", "RouteClosed", "object networking.k8s.io/v1 ingresses shop web"],
     ["high", "NoBackup", "data backups"],
     ["high", "PoolNearlyFull", undefined],
@@ -44,7 +44,7 @@ test("closed routes and the nodes' storage reports are findings, as in doctor", 
 
 test("a failing Git source is a warning that links to the source", () => {
   const source = { name: "shop", status: { error: { message: "not found" }, drift: [] } } as unknown as Source;
-  expect(found({ sources: [source] })).toEqual([["medium", "SourceFails", "sources shop"]]);
+  expect(findingsFor({ sources: [source] })).toEqual([["medium", "SourceFails", "sources shop"]]);
 });
 
 test("a long finding gets a headline, and a name keeps its case", () => {

@@ -20,7 +20,7 @@ export interface OverviewInput {
   readonly forecast: Pick<Forecast, "nodes"> | undefined;
 }
 
-/** The most severe first. The first finding's severity is the cluster's overall health. */
+/** All findings, the most severe first. The first finding's severity is the cluster's overall health. */
 export function overviewFindings(input: OverviewInput): Finding[] {
   const { snapshot, apps, objects, closedRoutes, sources, forecast } = input;
   return [
@@ -34,7 +34,7 @@ export function overviewFindings(input: OverviewInput): Finding[] {
 
 const maxHeadlineLength = 100;
 
-/** Splits a long finding at its first colon. Capitalises an article, but not a name. */
+/** Splits a long finding at its first colon. A leading "the" or "a" is capitalised, but an object's name is not. */
 export function headlineOf({ finding }: Pick<Finding, "finding">): readonly [headline: string, detail?: string] {
   const text = finding.replace(/^(the|a) /, (article) => article.charAt(0).toUpperCase() + article.slice(1));
   const end = text.indexOf(": ", 20) + 1;

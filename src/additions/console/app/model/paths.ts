@@ -1,4 +1,7 @@
-/** `group` is "apps/v1" or "v1". Omit `namespace` for all namespaces, or for a cluster-scoped resource. */
+/**
+ * Builds an API path. `group` is a group version such as "apps/v1" or "v1". Omit `namespace` for all namespaces, or for
+ * a cluster-scoped resource.
+ */
 export function pathOf(group: string, plural: string, namespace: string | undefined, name?: string): string {
   const start = group === "v1" ? "/api/v1" : `/apis/${group.split("/").map(encodeURIComponent).join("/")}`;
   const scope = namespace === undefined ? "" : `/namespaces/${encodeURIComponent(namespace)}`;

@@ -26,7 +26,7 @@ test("the project is the Compose project, else the Helm release, else part-of, e
   ]);
 });
 
-test("projects of one name in two namespaces stay apart, and failing apps come first", () => {
+test("projects with the same name in two namespaces are separate, and failing apps come first", () => {
   const projects = projectsOf([
     app("alone"),
     app("db", compose),

@@ -49,7 +49,7 @@ export function recordedRevisionsOf(all: readonly Observed<ControllerRevision>[]
   return all
     .filter(({ metadata }) => metadata.ownerReferences?.some((owner) => owner.uid === uid))
     .map(({ metadata, data, revision }) => {
-      // Both controllers write this format.
+      // Safe cast: the StatefulSet and DaemonSet controllers both write this format.
       const { $patch: _, ...template } = (data as Recorded | null)?.spec?.template ?? {};
       return {
         name: metadata.name,

@@ -1,4 +1,7 @@
-/** Where the page keeps and sends the key without which the session cookie is useless (../../session_cookie.ts). */
+/**
+ * Where the page stores and sends the session key. The session cookie is valid only together with this key: see
+ * ../../session_cookie.ts.
+ */
 
 /** The item in localStorage, which is separate for each port and shared by all tabs. */
 export const keyItem = "wherry-session-key";

@@ -56,7 +56,10 @@ export function parseVariables(text: string): Record<string, string | null> {
   );
 }
 
-/** An empty credential keeps the stored one. Throws if the variables are malformed. */
+/**
+ * Converts the form to a source's settings. Empty credentials are omitted, so the stored ones are kept. Throws if the
+ * variables are malformed.
+ */
 function settingsOf(form: SourceForm) {
   return {
     url: form.url.trim(),

@@ -26,10 +26,10 @@ interface Named {
   readonly metadata: { readonly [Key in "uid" | "namespace" | "name"]?: string | undefined };
 }
 
-/** Falls back to the name, because objects from metrics.k8s.io have no UID. */
+/** A row's key: its UID, or its name for objects from metrics.k8s.io, which have no UID. */
 export const keyOfRow = ({ metadata }: Named) => metadata.uid ?? `${metadata.namespace}/${metadata.name}`;
 
-/** Computes ages in the browser, because the server sends a row only when its object changes. */
+/** A cell's text. Ages are computed in the browser, because the server sends a row only when its object changes. */
 export function cellOf({ cells, metadata }: Row, columns: readonly Column[], at: number, nowMs: number): string {
   if (at === -1) return metadata.namespace ?? "";
   if (columns[at]?.name !== "Age") return String(cells[at] ?? "");

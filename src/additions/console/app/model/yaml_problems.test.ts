@@ -18,7 +18,7 @@ const properties = {
 };
 const boat = { type: "object", properties, "x-kubernetes-group-version-kind": [{ kind: "Boat" }] };
 const schemas = new FieldSchemas({ components: { schemas: { Port: port, Boat: boat } } }, "Boat");
-const found = (text: string) =>
+const problemTexts = (text: string) =>
   problemsOf(text, schemas).map(({ from, to, message }) => `${text.slice(from, to)} | ${message}`);
 
 test.each([
@@ -31,20 +31,21 @@ test.each([
   ["ports:\n- protocol: tcp", "tcp | Allowed values: TCP, UDP."],
   ["", " | A manifest must be a map with apiVersion, kind and metadata."],
 ])("the problem in %j is reported at its position", (text, problem) => {
-  expect(found(text)).toEqual([problem]);
+  expect(problemTexts(text)).toEqual([problem]);
 });
 
 test("valid manifests have no problems, and invalid YAML has exactly one", () => {
-  expect(found("replicas:\nports:\n- number: 80\n- number: http\nfree:\n  any: [thing]\n")).toEqual([]);
+  expect(problemTexts("replicas:\nports:\n- number: 80\n- number: http\nfree:\n  any: [thing]\n")).toEqual([]);
   expect(problemsOf("any: thing", new FieldSchemas({}, "Boat"))).toEqual([]);
-  for (const broken of ["replicas: 1\nreplicas: 2", "ports: [", "a: b\n\tc: d"]) expect(found(broken).length).toBe(1);
+  for (const broken of ["replicas: 1\nreplicas: 2", "ports: [", "a: b\n\tc: d"])
+    expect(problemTexts(broken).length).toBe(1);
 });
 
 const text = "labels:\n  a.io/b: c\nports:\n- number: 80\n- number: 81\n  protocol: TCP\n  pro";
 
 test("a field path from the server is located, and a missing field falls back to its parent", () => {
-  const at = (field: string) => text.slice(rangeOfField(text, field).from).split("\n")[0];
-  expect(["ports[1].protocol", "ports[0].protocol", "labels[a.io/b]", "nothing", ""].map(at)).toEqual([
+  const textAtField = (field: string) => text.slice(rangeOfField(text, field).from).split("\n")[0];
+  expect(["ports[1].protocol", "ports[0].protocol", "labels[a.io/b]", "nothing", ""].map(textAtField)).toEqual([
     "protocol: TCP",
     "number: 80",
     "a.io/b: c",

@@ -28,17 +28,24 @@ export function problemsOf(text: string, schemas: FieldSchemas): Problem[] {
 
 /** `keyNode` is the key under which `node` appears. */
 function* check(node: unknown, schema: Schema, keyNode: unknown, schemas: FieldSchemas): Generator<Problem> {
-  const found = typeOf(node);
-  if (found === undefined) return;
-  const wanted = typesOf(schema);
+  const actualType = typeOf(node);
+  if (actualType === undefined) return;
+  const allowedTypes = typesOf(schema);
   const range = rangeOf(isScalar(node) ? node : (keyNode ?? node));
-  if (wanted.length > 0 && !wanted.includes(found) && !(found === "integer" && wanted.includes("number"))) {
-    const needsQuotes = isScalar(node) && wanted.includes("string");
-    yield { ...range, message: texts.wrongType(wanted.join(" or "), found) + (needsQuotes ? texts.quote : "") };
+  if (
+    allowedTypes.length > 0 &&
+    !allowedTypes.includes(actualType) &&
+    !(actualType === "integer" && allowedTypes.includes("number"))
+  ) {
+    const needsQuotes = isScalar(node) && allowedTypes.includes("string");
+    yield {
+      ...range,
+      message: texts.wrongType(allowedTypes.join(" or "), actualType) + (needsQuotes ? texts.quote : ""),
+    };
   } else if (isScalar(node)) {
     if (schema.enum && !schema.enum.includes(node.value)) yield { ...range, message: texts.oneOf(schema.enum) };
     // kubectl reads a leading zero as octal, but YAML 1.2 reads it as decimal.
-    if (found === "integer" && /^0\d/.test(node.source ?? ""))
+    if (actualType === "integer" && /^0\d/.test(node.source ?? ""))
       yield { ...range, message: texts.octal(`${node.source}`) };
   } else if (isSeq(node)) {
     for (const item of node.items) yield* check(item, schemas.item(schema), undefined, schemas);
@@ -95,18 +102,25 @@ export interface Cursor {
   readonly isInValue: boolean;
 }
 
-/** Uses indentation instead of the parser, because an incomplete line is not valid YAML. */
+/**
+ * Finds the field at the cursor. It uses indentation instead of the parser, because an incomplete line is not valid
+ * YAML.
+ */
 export function cursorAt(text: string, offset: number): Cursor {
   const start = offset === 0 ? 0 : text.lastIndexOf("\n", offset - 1) + 1;
-  const own = lineOf(text.slice(start).split("\n", 1)[0] ?? "");
+  const currentLine = lineOf(text.slice(start).split("\n", 1)[0] ?? "");
   const parents: string[] = [];
-  let { column } = own;
+  let { column } = currentLine;
   for (const line of text.slice(0, start).split("\n").reverse().map(lineOf)) {
     if (line.colon === undefined || line.column >= column) continue;
     parents.unshift(line.key);
     column = line.column;
   }
-  return { parents, key: own.key, isInValue: own.colon !== undefined && offset - start > own.colon };
+  return {
+    parents,
+    key: currentLine.key,
+    isInValue: currentLine.colon !== undefined && offset - start > currentLine.colon,
+  };
 }
 
 function lineOf(line: string) {

@@ -5,7 +5,7 @@ import { Field } from "./field.tsx";
 
 export interface Confirmation {
   readonly title: string;
-  /** The consequences. */
+  /** Explains the action's consequences. */
   readonly text: ComponentChildren;
   /** The label of the confirming button. */
   readonly verb: string;
@@ -37,7 +37,10 @@ interface QuestionProps extends Confirmation {
   readonly close: (result: "confirmed" | "cancelled") => void;
 }
 
-/** The input or else Cancel comes first and gets the focus, so a stray Enter confirms nothing. */
+/**
+ * The dialog's form. The first control, which gets the focus, is the text input or else Cancel, so pressing Enter by
+ * accident confirms nothing.
+ */
 function Question({ title, text, verb, typeToConfirm, button = "danger", close }: QuestionProps) {
   const [typed, setTyped] = useState("");
   const isAllowed = typeToConfirm === undefined || typed.trim() === typeToConfirm;

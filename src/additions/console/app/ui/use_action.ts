@@ -21,7 +21,7 @@ export function useAction(): RunningAction {
     try {
       await action();
     } catch (error) {
-      // Status 0 would be displayed as an unreachable server.
+      // Use 400 for local errors, because status 0 would be displayed as an unreachable server.
       failure =
         error instanceof ApiFailure ? error : new ApiFailure(400, error instanceof Error ? error.message : `${error}`);
     }

@@ -27,7 +27,7 @@ export function Browse({ namespace, group, plural, nowMs }: BrowseProps) {
   const [selector, setSelector] = useState("");
   const chosen = kinds.find((kind) => kind.group === group && kind.plural === plural);
   const isUnknown = chosen === undefined && isLoaded;
-  // The link can be clicked before the kinds are loaded.
+  // Assume that the kind can be created until the kinds are loaded, because the link is already clickable.
   const isCreatable = chosen?.verbs.includes("create") ?? !isLoaded;
   return (
     <div class="browse">
@@ -74,22 +74,24 @@ function KindTable({ kind, namespace, filter, selector, nowMs }: KindTableProps)
   const { items, columns, loaded, failure } = useLive<Row>(pathOf(kind.group, kind.plural, namespace) + query, "table");
   const showsNamespace = kind.isNamespaced && namespace === undefined;
   const [order, setOrder] = useState<Order>({ column: showsNamespace ? -1 : 0, isDescending: false });
-  const [marked, setMarked] = useState<ReadonlySet<string>>(new Set());
+  const [selectedKeys, setSelectedKeys] = useState<ReadonlySet<string>>(new Set());
   const rows = useMemo(() => rowsOf(items, columns, filter, order), [items, columns, filter, order]);
-  const [first, more] = useShowMore(rows, 100);
+  const [shownRows, more] = useShowMore(rows, 100);
   // Actions do not apply to rows that the filter hides.
-  const targets = rows.filter((row) => marked.has(keyOfRow(row))).map(({ metadata }) => metadata);
-  const shown = [...columns.flatMap(({ name, priority }, at) => (priority === 0 ? [{ name, at }] : []))].toSpliced(
-    1,
-    0,
-    ...(showsNamespace ? [{ name: strings.namespace, at: -1 }] : []),
-  );
-  const toggle = (key: string) => setMarked((before) => before.symmetricDifference(new Set([key])));
-  const where = [...(showsNamespace ? ["-A"] : []), ...(selector === "" ? [] : ["-l", selector])];
+  const targets = rows.filter((row) => selectedKeys.has(keyOfRow(row))).map(({ metadata }) => metadata);
+  const shownColumns = [
+    ...columns.flatMap(({ name, priority }, at) => (priority === 0 ? [{ name, at }] : [])),
+  ].toSpliced(1, 0, ...(showsNamespace ? [{ name: strings.namespace, at: -1 }] : []));
+  const toggle = (key: string) => setSelectedKeys((before) => before.symmetricDifference(new Set([key])));
+  const scopeFlags = [...(showsNamespace ? ["-A"] : []), ...(selector === "" ? [] : ["-l", selector])];
   return (
     <>
       <Failure failure={failure} />
-      <Bulk kind={kind} targets={targets} done={(failed) => setMarked(new Set(failed.map(({ uid = "" }) => uid)))} />
+      <Bulk
+        kind={kind}
+        targets={targets}
+        done={(failed) => setSelectedKeys(new Set(failed.map(({ uid = "" }) => uid)))}
+      />
       {loaded && rows.length === 0 && <Empty icon="objects" title={texts.none} />}
       {rows.length > 0 && (
         <table>
@@ -100,10 +102,12 @@ function KindTable({ kind, namespace, filter, selector, nowMs }: KindTableProps)
                   type="checkbox"
                   aria-label={texts.chooseAll(rows.length)}
                   checked={targets.length === rows.length}
-                  onChange={({ currentTarget }) => setMarked(new Set(currentTarget.checked ? rows.map(keyOfRow) : []))}
+                  onChange={({ currentTarget }) =>
+                    setSelectedKeys(new Set(currentTarget.checked ? rows.map(keyOfRow) : []))
+                  }
                 />
               </th>
-              {shown.map(({ name, at }) => (
+              {shownColumns.map(({ name, at }) => (
                 <th
                   key={at}
                   aria-sort={order.column !== at ? undefined : order.isDescending ? "descending" : "ascending"}
@@ -120,7 +124,7 @@ function KindTable({ kind, namespace, filter, selector, nowMs }: KindTableProps)
             </tr>
           </thead>
           <tbody>
-            {first.map((row) => {
+            {shownRows.map((row) => {
               const [key, { metadata }] = [keyOfRow(row), row];
               const link = linkTo("object", kind.group, kind.plural, metadata.namespace ?? "", metadata.name);
               return (
@@ -129,11 +133,11 @@ function KindTable({ kind, namespace, filter, selector, nowMs }: KindTableProps)
                     <input
                       type="checkbox"
                       aria-label={texts.choose(metadata.name)}
-                      checked={marked.has(key)}
+                      checked={selectedKeys.has(key)}
                       onChange={() => toggle(key)}
                     />
                   </td>
-                  {shown.map(({ name, at }) => (
+                  {shownColumns.map(({ name, at }) => (
                     <td key={at} data-name={at === 0 ? undefined : name}>
                       {at === 0 ? (
                         <a href={link}>{cellOf(row, columns, at, nowMs)}</a>
@@ -149,7 +153,7 @@ function KindTable({ kind, namespace, filter, selector, nowMs }: KindTableProps)
         </table>
       )}
       {more}
-      <Command line={command(["get", nameOf(kind), ...where, "--watch"], namespace)} />
+      <Command line={command(["get", nameOf(kind), ...scopeFlags, "--watch"], namespace)} />
     </>
   );
 }

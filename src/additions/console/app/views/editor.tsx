@@ -53,8 +53,8 @@ export function Editor(props: EditorProps) {
     const lint = async (view: EditorView) => {
       const { doc } = view.state;
       const text = doc.toString();
-      const own = problemsOf(text, schemas);
-      const problems = own.length > 0 ? own : await serverProblemsOf(text, latest.current.dryRun);
+      const localProblems = problemsOf(text, schemas);
+      const problems = localProblems.length > 0 ? localProblems : await serverProblemsOf(text, latest.current.dryRun);
       if (view.state.doc === doc)
         setVerdict({
           state: problems.length === 0 ? "fine" : "wrong",
@@ -153,19 +153,24 @@ interface ExplanationProps {
 
 /** Describes the field at the cursor, or its nearest parent that has a description. */
 function Explanation({ resource, schemas, keys }: ExplanationProps) {
-  const known = keys.slice(0, keys.findLastIndex((_, at) => schemas.at(keys.slice(0, at + 1))?.description) + 1);
-  const schema = schemas.at(known);
+  const describedPath = keys.slice(
+    0,
+    keys.findLastIndex((_, at) => schemas.at(keys.slice(0, at + 1))?.description) + 1,
+  );
+  const schema = schemas.at(describedPath);
   if (schema?.description === undefined) return null;
   const { required = [] } = schemas.entry(schema);
   return (
     <div class="card explanation">
       <h2>
-        {known.at(-1) ?? resource.plural} <small>{schemas.typeOf(schema)}</small>
+        {describedPath.at(-1) ?? resource.plural} <small>{schemas.typeOf(schema)}</small>
       </h2>
       <p>{schema.description}</p>
       {schema.enum !== undefined && <p>{texts.oneOf(schema.enum)}</p>}
       {required.length > 0 && <p>{texts.required(required)}</p>}
-      <Command line={command(["explain", [resource.plural, ...known].join("."), `--api-version=${resource.group}`])} />
+      <Command
+        line={command(["explain", [resource.plural, ...describedPath].join("."), `--api-version=${resource.group}`])}
+      />
     </div>
   );
 }

@@ -39,12 +39,12 @@ export function Verdict({ findings, isComplete }: VerdictProps) {
 }
 
 export function Findings({ findings }: Pick<VerdictProps, "findings">) {
-  const [first, more] = useShowMore(findings, 8);
+  const [shown, more] = useShowMore(findings, 8);
   if (findings.length === 0) return null;
   return (
     <section class="card findings">
       <ul>
-        {first.map((finding) => (
+        {shown.map((finding) => (
           <FindingItem key={`${finding.id}${finding.about ?? finding.finding}`} finding={finding} />
         ))}
       </ul>

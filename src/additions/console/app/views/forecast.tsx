@@ -37,7 +37,7 @@ export function ForecastStats({ forecast: { nodes, certificates }, nowMs }: Fore
 
 /** Each disk and each certificate. */
 export function ForecastTables({ forecast: { nodes, silent, certificates }, nowMs }: ForecastProps) {
-  const [first, more] = useShowMore(
+  const [shownCertificates, more] = useShowMore(
     certificates.toSorted((a, b) => a.notAfterMs - b.notAfterMs),
     5,
   );
@@ -80,7 +80,7 @@ export function ForecastTables({ forecast: { nodes, silent, certificates }, nowM
         <table>
           <TableHead names={[texts.certificate, texts.endsIn, texts.endsOn]} />
           <tbody>
-            {first.map(({ name, notAfterMs }) => (
+            {shownCertificates.map(({ name, notAfterMs }) => (
               <tr key={name}>
                 <td>{certificateLabel(name)}</td>
                 <td data-name={texts.endsIn}>{strings.days(daysUntil(notAfterMs, nowMs))}</td>

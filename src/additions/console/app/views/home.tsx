@@ -36,7 +36,7 @@ export function Home({ cluster, members, nowMs }: ViewProps) {
   const mountFailures = usePolled<{ readonly items: readonly Observed<Event>[] }>(mountFailuresPath, 30_000);
   const backup = usePolled<{ readonly data?: BackupView & ScheduleState }>(backupStatePath, 60_000);
   const savesVolumes = backup.value?.data?.volumes === "on";
-  const items = usePolled<Observed<ConfigMap>>(savesVolumes ? itemStatusPath : undefined, 60_000);
+  const itemStatusPoll = usePolled<Observed<ConfigMap>>(savesVolumes ? itemStatusPath : undefined, 60_000);
   const namespaces = usePolled<{ readonly items: readonly Observed<Namespace>[] }>(
     savesVolumes ? pathOf("v1", "namespaces", undefined) : undefined,
     60_000,
@@ -53,7 +53,8 @@ export function Home({ cluster, members, nowMs }: ViewProps) {
     nowMs,
     servers: members.value,
     nodes: nodes.items,
-    // Leases would be compared with the browser's clock. The forecast compares the servers' clocks instead.
+    // Omit the Leases, because they would be compared with the browser's clock. The forecast checks the servers' clocks
+    // instead.
     leases: [],
     pods: cluster.objects.pods,
     claims: claims.items,
@@ -68,7 +69,7 @@ export function Home({ cluster, members, nowMs }: ViewProps) {
     backupObjects: {
       ...cluster.objects,
       namespaces: namespaces.value?.items,
-      itemStatuses: parseItemStatuses(items.value?.data),
+      itemStatuses: parseItemStatuses(itemStatusPoll.value?.data),
     },
     nodeStorage: nodeStorage ?? [],
     certificates: forecast?.certificates ?? [],
@@ -86,7 +87,7 @@ export function Home({ cluster, members, nowMs }: ViewProps) {
       (one) => one !== undefined,
     ) &&
     [claims, volumes].every(({ loaded, failure }) => loaded || failure !== undefined) &&
-    (!savesVolumes || [items, namespaces].every(({ value, failure }) => (value ?? failure) !== undefined)) &&
+    (!savesVolumes || [itemStatusPoll, namespaces].every(({ value, failure }) => (value ?? failure) !== undefined)) &&
     cluster.isChecked &&
     members.failure?.status !== 0;
   const active = cluster.apps.filter(({ health }) => health !== "idle");

@@ -46,11 +46,11 @@ export function ObjectView({ group, plural, namespace, name }: ObjectProps) {
     });
   const save = async ({ base, text }: Draft) => {
     try {
-      const mine = patchOf(base, await parseDraft<Json>(text));
-      const now = withoutManagers(await read<AnyObject>(path));
-      const conflicts = conflictsOf(mine, patchOf(base, now));
+      const userPatch = patchOf(base, await parseDraft<Json>(text));
+      const latest = withoutManagers(await read<AnyObject>(path));
+      const conflicts = conflictsOf(userPatch, patchOf(base, latest));
       if (conflicts.length > 0) throw new ApiFailure(409, strings.editor.conflict(conflicts));
-      await send(mine, false);
+      await send(userPatch, false);
       setDraft(undefined);
       setOutcome(strings.browse.saved);
       refresh();

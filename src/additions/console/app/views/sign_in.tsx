@@ -65,15 +65,15 @@ export function SignIn({
   );
 }
 
-/** Identifies this page, which may use its code again if the response was lost. */
+/** A random ID for this page load. The server lets the same page use a sign-in code again if the response was lost. */
 const page = crypto.randomUUID();
 
 /** Signs in with a token or with a link's code. Rejects with ApiFailure. */
-export async function signIn(by: { readonly token: string } | { readonly code: string }): Promise<void> {
+export async function signIn(credential: { readonly token: string } | { readonly code: string }): Promise<void> {
   // Under the console's hostname, a code ends with the address of the server that created it: "CODE_192_0_2_11".
-  const [code, ...server] = "code" in by ? by.code.split("_") : [];
+  const [code, ...server] = "code" in credential ? credential.code.split("_") : [];
   const query = server.length === 0 ? "" : `?${consoleServerParameter}=${server.join(".")}`;
-  const body = JSON.stringify({ ...by, code, page });
+  const body = JSON.stringify({ ...credential, code, page });
   const { key } = await read<{ readonly key: string }>(`/console/session${query}`, { method: "POST", body });
   localStorage.setItem(keyItem, key);
 }

@@ -18,7 +18,7 @@ const protocol = "v5.channel.k8s.io";
 /** The channels of the Kubernetes streaming protocol. */
 const [stdin, stdout, stderr, outcome, size] = [0, 1, 2, 3, 4];
 /** Prefers bash if the image has it. */
-const shells = "command -v bash >/dev/null && exec bash || exec sh";
+const startShellScript = "command -v bash >/dev/null && exec bash || exec sh";
 
 /** A shell in a container, in the browser. */
 export function TerminalView({ namespace, pod, container }: ShellProps) {
@@ -34,7 +34,7 @@ export function TerminalView({ namespace, pod, container }: ShellProps) {
     // The shell uses Tab, so Shift+Tab must move the focus.
     terminal.attachCustomKeyEventHandler(({ key, shiftKey }) => !(key === "Tab" && shiftKey));
     const query = new URLSearchParams({ container, stdin: "true", stdout: "true", tty: "true" });
-    for (const argument of ["sh", "-c", shells]) query.append("command", argument);
+    for (const argument of ["sh", "-c", startShellScript]) query.append("command", argument);
     const socket = openSocket(`${pathOf("v1", "pods", namespace, pod)}/exec?${query}`, protocol);
     socket.binaryType = "arraybuffer";
     const send = (channel: number, text: string) => {

@@ -20,8 +20,10 @@ export const keyOfApp = ({ kind, namespace, name }: App) => keyOf({ kind, namesp
 /** Traffic between apps, as a graph and as a table. */
 export function Traffic({ apps, chosen, choose }: TrafficProps) {
   const traffic = usePolled<ClusterTraffic>("/wherry/v1/traffic", 5000);
-  const known = new Map(apps.map((app) => [keyOfApp(app), app]));
-  const calls = (traffic.value?.calls ?? []).filter(({ from, to }) => known.has(keyOf(from)) || known.has(keyOf(to)));
+  const appsByKey = new Map(apps.map((app) => [keyOfApp(app), app]));
+  const calls = (traffic.value?.calls ?? []).filter(
+    ({ from, to }) => appsByKey.has(keyOf(from)) || appsByKey.has(keyOf(to)),
+  );
   return (
     <section class="card traffic">
       <h2>{texts.title}</h2>
@@ -31,7 +33,7 @@ export function Traffic({ apps, chosen, choose }: TrafficProps) {
       {calls.length > 0 && (
         <>
           <p class="quiet">{texts.hint}</p>
-          <Drawing calls={calls} known={known} chosen={chosen} choose={choose} />
+          <Drawing calls={calls} known={appsByKey} chosen={chosen} choose={choose} />
           <details>
             <summary>{texts.table}</summary>
             <Table calls={calls} />
@@ -56,10 +58,10 @@ interface DrawingProps extends Omit<TrafficProps, "apps"> {
 function Drawing({ calls, known, chosen, choose }: DrawingProps) {
   const [ref, width] = useWidth();
   const [hovered, setHovered] = useState<string>();
-  const ends = new Map(calls.flatMap(({ from, to }) => [from, to].map((peer) => [keyOf(peer), peer] as const)));
-  const { boxes, lines, height } = trafficGraphOf([...ends.keys()].sort(outsideFirst), callsOf(calls), width);
-  const focused = hovered ?? (chosen !== undefined && ends.has(chosen) ? chosen : undefined);
-  const near = new Set(
+  const peersByKey = new Map(calls.flatMap(({ from, to }) => [from, to].map((peer) => [keyOf(peer), peer] as const)));
+  const { boxes, lines, height } = trafficGraphOf([...peersByKey.keys()].sort(outsideFirst), callsOf(calls), width);
+  const focused = hovered ?? (chosen !== undefined && peersByKey.has(chosen) ? chosen : undefined);
+  const connectedToFocused = new Set(
     lines.filter(({ from, to }) => from === focused || to === focused).flatMap(({ from, to }) => [from, to]),
   );
   const isDimmed = (...keys: readonly string[]) => focused !== undefined && !keys.includes(focused);
@@ -103,14 +105,14 @@ function Drawing({ calls, known, chosen, choose }: DrawingProps) {
           <button
             type="button"
             key={key}
-            class={`box ${focused !== undefined && key !== focused && !near.has(key) ? "far" : ""}`}
+            class={`box ${focused !== undefined && key !== focused && !connectedToFocused.has(key) ? "far" : ""}`}
             aria-pressed={key === chosen}
             style={{ left: `${x}px`, top: `${y}px`, width: `${boxWidth}px`, height: `${boxHeight}px` }}
             onClick={() => choose(key === chosen ? undefined : key)}
             onMouseEnter={() => setHovered(key)}
             onMouseLeave={() => setHovered(undefined)}
           >
-            <BoxText peer={ends.get(key)} app={known.get(key)} />
+            <BoxText peer={peersByKey.get(key)} app={known.get(key)} />
           </button>
         ))}
       </div>

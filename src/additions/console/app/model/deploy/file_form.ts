@@ -4,12 +4,14 @@ import type { DeployRequest, Inspection, RequestFile } from "../../../../deploy/
 import { withEdits } from "../edited_fields.ts";
 
 export interface FileForm {
-  /** The file with the path "" is the pasted text, which is named after its contents. */
+  /**
+   * The file with the path "" is the pasted text. It is named compose.yaml or manifest.yaml, depending on its contents.
+   */
   readonly files: readonly RequestFile[];
   readonly variables: Readonly<Record<string, string>>;
   readonly name: string;
   readonly namespace: string;
-  /** Separated by commas or spaces. */
+  /** The Compose profiles, separated by commas or spaces. */
   readonly profiles: string;
   /** Also deletes objects that are no longer in the files. This applies to one deployment, and is not saved. */
   readonly prune: boolean;
@@ -37,7 +39,10 @@ export const baseName = (path: string) => path.slice(path.lastIndexOf("/") + 1);
 
 const isBlank = ({ path, text = "" }: RequestFile) => path === "" && text.trim() === "";
 
-/** Keeps the exact bytes, including a byte order mark and CRLF. A browser does not know the mode of a file. */
+/**
+ * Converts an upload, keeping its exact bytes, including a byte order mark and CRLF. A browser cannot see a file's
+ * mode, so a file that starts with "#!" is marked executable.
+ */
 export function uploadedFile(path: string, bytes: Uint8Array): RequestFile {
   const isExecutable = bytes[0] === 0x23 && bytes[1] === 0x21;
   try {
@@ -56,21 +61,23 @@ export function withFiles(files: readonly RequestFile[], added: readonly Request
 }
 
 /**
- * Undefined if there are no files. With `known`, the variables that the files do not use are omitted, except those in
- * `saved`: a removed service's volume stays, and the saved value may be the only copy of its password.
+ * Builds the deploy request, or returns undefined if there are no files. If `usedVariables` is given, other variables
+ * are omitted. Those in `saved` are always kept, because a removed service's volume remains, and the saved value may be
+ * the only copy of its password.
  */
 export function requestOf(
   form: FileForm,
-  known?: Inspection["variables"],
+  usedVariables?: Inspection["variables"],
   saved: FileForm["variables"] = {},
 ): DeployRequest | undefined {
   const files = form.files.filter((file) => !isBlank(file)).map((file) => ({ ...file, path: fileName(file) }));
   if (files.length === 0) return undefined;
-  const isUsed = (name: string) => Object.hasOwn(saved, name) || (known?.some((one) => one.name === name) ?? true);
+  const isUsed = (name: string) =>
+    Object.hasOwn(saved, name) || (usedVariables?.some((one) => one.name === name) ?? true);
   const paths = files.map(({ path }) => path);
   return {
     files,
-    // Otherwise a Compose file would be preferred, and a malformed manifest would be skipped.
+    // List the paths explicitly. Otherwise the server would prefer a Compose file, and skip a malformed manifest.
     ...(paths.includes(pastedManifest) ? { paths: paths.filter((path) => /\.(ya?ml|json)$/.test(path)) } : {}),
     ...(paths.length === 1 ? { paths } : {}),
     variables: Object.fromEntries(Object.entries(form.variables).filter(([name, value]) => value && isUsed(name))),

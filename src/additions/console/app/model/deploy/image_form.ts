@@ -32,7 +32,7 @@ export type ImageErrors = Partial<Record<keyof ImageForm, string>>;
 
 export const isSecretName = (name: string) => /PASS|SECRET|TOKEN|KEY|AUTH|CREDENTIAL|_PWD?$|DSN/i.test(name);
 
-/** "shop" for "ghcr.io/acme/shop:1.2". */
+/** The name from the form, or else one derived from the image, such as "shop" for "ghcr.io/acme/shop:1.2". */
 export function appNameOf({ name, image }: Pick<ImageForm, "name" | "image">): string {
   const repository = image.trim().split("@")[0]?.split("/").at(-1)?.split(":")[0] ?? "";
   return name.trim() || repository.toLowerCase().replaceAll(/[^a-z0-9]+/g, "-");
@@ -72,15 +72,15 @@ export function imageErrors(form: ImageForm): ImageErrors {
   return errors;
 }
 
-/** The form must have no errors. */
+/** Builds the app's objects. The form must have no errors. */
 export function imageObjects(form: ImageForm): object[] {
   const name = appNameOf(form);
   const [port, domain, mountPath] = [Number(form.port), form.domain.trim().toLowerCase(), form.mountPath.trim()];
   const labels = { app: name };
-  const object = (apiVersion: string, kind: string, own: string, rest: object) => ({
+  const object = (apiVersion: string, kind: string, objectName: string, rest: object) => ({
     apiVersion,
     kind,
-    metadata: { name: own, labels },
+    metadata: { name: objectName, labels },
     ...rest,
   });
   const values = [...parseEnvironment(form.environment).values];
@@ -103,9 +103,10 @@ export function imageObjects(form: ImageForm): object[] {
   const claim = { accessModes: ["ReadWriteOnce"], resources: { requests: { storage: `${form.sizeGi.trim()}Gi` } } };
   const deployment = {
     selector: { matchLabels: labels },
-    // During a rolling update, two pods would use the same files.
+    // Use Recreate, because during a rolling update two pods would use the same files.
     ...(mountPath ? { strategy: { type: "Recreate" } } : {}),
-    // Variables such as REDIS_PORT=tcp://... confuse images that were written for Docker.
+    // Disable service links, because variables such as REDIS_PORT=tcp://... confuse images that were written for
+    // Docker.
     template: { metadata: { labels }, spec: { enableServiceLinks: false, containers: [container], ...volumes } },
   };
   const ingress = hostIngress(name, domain, serviceBackend(name, port), form.tls === "none" ? undefined : form.tls);

@@ -9,12 +9,12 @@ export interface ObservedApp extends Pick<ObjectRef, "kind" | "namespace" | "nam
 
 export interface Unfinished {
   readonly name: string;
-  /** "unknown": the user may not read the workload, or it has been deleted. */
+  /** "unknown" means that the user may not read the workload, or that it has been deleted. */
   readonly state: "failing" | "pending" | "unknown";
   readonly reason?: string | undefined;
 }
 
-/** Empty if each applied workload runs its new version, has completed, or is meant not to run. */
+/** The applied workloads that are not running yet. Empty if each runs its new version, has completed, or is stopped. */
 export function unfinishedOf(applied: readonly ObjectRef[], apps: readonly ObservedApp[]): Unfinished[] {
   return applied.flatMap(({ apiVersion, kind, namespace, name }): Unfinished[] => {
     if (!/^(apps\/v1 (Deployment|StatefulSet|DaemonSet)|batch\/v1 Job)$/.test(`${apiVersion} ${kind}`)) return [];

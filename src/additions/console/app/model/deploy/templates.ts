@@ -51,7 +51,10 @@ const templates: Readonly<Record<string, object>> = {
 
 export const templateKinds = Object.keys(templates);
 
-/** Other kinds get only their metadata, and the editor then lists the fields that are required. */
+/**
+ * The YAML for a new object. A kind without a template gets only its metadata, and the editor then lists the required
+ * fields.
+ */
 export function templateOf(
   { group, kind, isNamespaced }: Pick<ServedKind, "group" | "kind" | "isNamespaced">,
   namespace: string,

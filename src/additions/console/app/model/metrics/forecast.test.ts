@@ -11,16 +11,18 @@ const node = (growthBytesPerDay: number | undefined, watchedMinutes = 1440, avai
   nowMs: 0,
   clockAheadMs: 0,
 });
-const found = (...args: Parameters<typeof node>) =>
+const findingTexts = (...args: Parameters<typeof node>) =>
   forecastFindings({ nodes: [node(...args)] }).map(({ severity, finding }) => `${severity} ${finding}`);
 
 test("a disk that will be full within two weeks is reported after two hours of measurement", () => {
-  expect(found(5e9)).toEqual([
+  expect(findingTexts(5e9)).toEqual([
     "medium n1: the disk of /var/lib/wherry grows by 5.0 GB a day and will be full in 10 days",
   ]);
-  expect(found(25e9)).toEqual([expect.stringMatching(/^high .* in 2 days$/)]);
-  expect([found(25e9, 30), found(1e9), found(0), found(-5e9), found(undefined)].flat()).toEqual([]);
-  expect(found(0, 1, 5e9)).toEqual([expect.stringMatching(/^high n1: .* 95 % full/)]);
+  expect(findingTexts(25e9)).toEqual([expect.stringMatching(/^high .* in 2 days$/)]);
+  expect(
+    [findingTexts(25e9, 30), findingTexts(1e9), findingTexts(0), findingTexts(-5e9), findingTexts(undefined)].flat(),
+  ).toEqual([]);
+  expect(findingTexts(0, 1, 5e9)).toEqual([expect.stringMatching(/^high n1: .* 95 % full/)]);
 });
 
 test("clock skew is measured against the server's clock, not the browser's", () => {

@@ -21,13 +21,13 @@ export function spanOf(ageMs: number): Omit<TimeSeriesQuery, "namespace"> {
 
 /** Sums the series of all nodes. CPU and memory are null in the steps in which no pod ran. */
 export function loadOf(app: App, allSeries: readonly NodeTimeSeries[], steps: number, nowMs: number): Load {
-  const own = allSeries.flatMap(({ pods }) => pods.filter(({ name }) => isPodOf(app, name)));
+  const podSeries = allSeries.flatMap(({ pods }) => pods.filter(({ name }) => isPodOf(app, name)));
   const stepMinutes = allSeries[0]?.stepMinutes ?? 1;
   const perStep = <T>(select: (step: number) => T) =>
     Array.from({ length: allSeries.length === 0 ? 0 : steps }, (_, step) => select(step));
-  const sums = (select: (pod: (typeof own)[number]) => readonly (number | null)[]) =>
+  const sums = (select: (pod: (typeof podSeries)[number]) => readonly (number | null)[]) =>
     perStep((step) => {
-      const values = own.flatMap((pod) => select(pod)[step] ?? []);
+      const values = podSeries.flatMap((pod) => select(pod)[step] ?? []);
       return values.length === 0 ? null : values.reduce((sum, value) => sum + value, 0);
     });
   const counts = (all: readonly CountSeries[]) =>

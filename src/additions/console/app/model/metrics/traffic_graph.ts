@@ -43,7 +43,7 @@ export const callsOf = (calls: readonly TrafficFlow[]): Call[] =>
 /** `keys` are all boxes to display. Boxes without any traffic are placed last. */
 export function trafficGraphOf(keys: readonly string[], calls: readonly Call[], width: number): TrafficGraph {
   const edges = calls.filter(({ from, to }) => from !== to && keys.includes(from) && keys.includes(to));
-  const layers = ordered(layersOf(keys, edges), edges);
+  const layers = sortLayers(layersOf(keys, edges), edges);
   const isolated = keys.filter((key) => !edges.some(({ from, to }) => from === key || to === key));
   const boxes = new Map<string, Box>();
   const columns = Math.max(1, Math.floor((width + gap) / (boxWidth + gap)));
@@ -113,28 +113,28 @@ function layersOf(keys: readonly string[], calls: readonly Call[]): string[][] {
 function withoutCycles(keys: readonly string[], calls: readonly Call[]): Call[] {
   const byCaller = Map.groupBy(calls, ({ from }) => from);
   const called = new Set(calls.map(({ to }) => to));
-  const kept: Call[] = [];
-  const done = new Set<string>();
-  const open = new Set<string>();
+  const acyclicCalls: Call[] = [];
+  const visited = new Set<string>();
+  const onCurrentPath = new Set<string>();
   const visit = (key: string) => {
-    if (done.has(key)) return;
-    done.add(key);
-    open.add(key);
+    if (visited.has(key)) return;
+    visited.add(key);
+    onCurrentPath.add(key);
     for (const call of byCaller.get(key) ?? []) {
-      if (open.has(call.to)) continue;
-      kept.push(call);
+      if (onCurrentPath.has(call.to)) continue;
+      acyclicCalls.push(call);
       visit(call.to);
     }
-    open.delete(key);
+    onCurrentPath.delete(key);
   };
   // Start at the boxes without callers. A cycle that none of them reaches is entered at its first key.
   for (const key of keys) if (!called.has(key)) visit(key);
   for (const key of keys) visit(key);
-  return kept;
+  return acyclicCalls;
 }
 
 /** Sorts each layer so that boxes are below their callers, which reduces crossing lines. */
-function ordered(layers: readonly string[][], calls: readonly Call[]): string[][] {
+function sortLayers(layers: readonly string[][], calls: readonly Call[]): string[][] {
   const callers = Map.groupBy(calls, ({ to }) => to);
   const positions = new Map<string, number>();
   return layers.map((layer) => {

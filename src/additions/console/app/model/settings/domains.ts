@@ -42,8 +42,10 @@ export function domainsOf(app: Pick<App, "services" | "ingresses">): Domain[] {
 /** The ports to offer, and the one to preselect if it is obvious. */
 export function portsOf({ services, template, pods }: Pick<App, "services" | "template" | "pods">) {
   // Prefer ClusterIP Services, because a LoadBalancer only repeats their ports under the host's port numbers.
-  const inner = services.filter(({ spec }) => (spec.type ?? "ClusterIP") === "ClusterIP");
-  const ofServices = (inner.length > 0 ? inner : services).flatMap(({ spec }) => spec.ports ?? []);
+  const clusterIpServices = services.filter(({ spec }) => (spec.type ?? "ClusterIP") === "ClusterIP");
+  const ofServices = (clusterIpServices.length > 0 ? clusterIpServices : services).flatMap(
+    ({ spec }) => spec.ports ?? [],
+  );
   const ofContainers = [...template.containers, { ports: pods.flatMap(imagePortsOf) }].flatMap(({ ports = [] }) =>
     ports.map(({ containerPort, name, protocol }) => ({ port: containerPort, name, protocol })),
   );
@@ -54,7 +56,10 @@ export function portsOf({ services, template, pods }: Pick<App, "services" | "te
   return { ports: unique.map(({ port }) => port), obvious: obviousHttpPort(unique)?.port };
 }
 
-/** A second Ingress for a host would not be served, or would bypass the access control of the first. */
+/**
+ * Why the host cannot be added, or undefined if it can. A host that another Ingress has is rejected, because a second
+ * Ingress would not be served, or would bypass the access control of the first.
+ */
 export function domainProblem(host: string, ingresses: readonly Observed<Ingress>[]): string | undefined {
   const problem = hostnameProblem(host);
   if (problem !== undefined) return `"${host}" ${problem}`;
@@ -68,7 +73,7 @@ export interface NewDomain {
   readonly tls: HostTls | undefined;
 }
 
-/** The objects of `wherry expose --host`. If their names are taken, a suffix is appended. */
+/** Plans the same objects that `wherry expose --host` creates. If their names are taken, a suffix is appended. */
 export function planDomain(
   app: RoutedApp,
   workload: Workload,
@@ -98,7 +103,7 @@ export function planDomain(
   const backend = serviceBackend(serviceName, existing?.port ?? port);
   const ingress = hostIngress(freeName(serviceName, objects.ingresses), host, backend, tls);
   if (existing !== undefined) return { ingress };
-  // With the project's label, the next Compose apply would report the Service as an orphan.
+  // Omit the project's label, because the next Compose apply would otherwise report the Service as an orphan.
   const { [composeProjectLabel]: _, ...labels } = app.metadata.labels ?? {};
   const { matchLabels: selector = labels, matchExpressions = [] } = workload.spec?.selector ?? {};
   if (Object.keys(selector).length === 0 || matchExpressions.length > 0)

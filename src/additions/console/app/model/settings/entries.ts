@@ -26,7 +26,7 @@ export function encodeValue(kind: StoreKind, text: string): string {
   return btoa(Array.from(new TextEncoder().encode(text), (byte) => String.fromCharCode(byte)).join(""));
 }
 
-/** Undefined if the value is not UTF-8, because a form would corrupt it. */
+/** Decodes a stored value. Returns undefined if it is not UTF-8, because editing it in a form would corrupt it. */
 export function decodeValue(kind: StoreKind, stored: string): string | undefined {
   if (kind === "ConfigMap") return stored;
   try {

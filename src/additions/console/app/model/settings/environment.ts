@@ -14,20 +14,22 @@ type EnvVar = NonNullable<Container["env"]>[number];
 
 export interface Variable {
   readonly name: string;
-  /** "expanded" has references such as $(NAME). "computed" is set by the node, and cannot be edited. */
+  /**
+   * An "expanded" value has references such as $(NAME). A "computed" value is set by the node, and cannot be edited.
+   */
   readonly kind: "plain" | "expanded" | "computed" | StoreKind;
   /** Undefined if it is unreadable, missing or binary. */
   readonly value: string | undefined;
   readonly source?: StoreName;
   /** Undefined for a variable from `envFrom`, which can be overridden but not removed. */
   readonly entry?: EnvVar | undefined;
-  /** An object of `envFrom` that has this key too. Its value is ignored for as long as `entry` exists. */
+  /** The `envFrom` source whose key of the same name this variable overrides. */
   readonly overrides?: StoreName | undefined;
 }
 
 export interface VariableEdit extends Pick<Variable, "name" | "kind" | "entry"> {
   readonly container: string;
-  /** Undefined removes the variable. */
+  /** The new value, or undefined to remove the variable. */
   readonly value: string | undefined;
   readonly isNew: boolean;
 }
@@ -67,7 +69,7 @@ export function variablesOf(container: Container, storeOf: (source: StoreName) =
       }),
     ),
   );
-  const own = (container.env ?? []).map((entry): Variable => {
+  const envVariables = (container.env ?? []).map((entry): Variable => {
     const { name, value = "", valueFrom } = entry;
     const reference = referenceOf(entry);
     if (reference !== undefined) {
@@ -86,7 +88,7 @@ export function variablesOf(container: Container, storeOf: (source: StoreName) =
     if (value.replaceAll("$$", "").includes("$(")) return { name, kind: "expanded", value, entry };
     return { name, kind: "plain", value: value.replaceAll("$$", "$"), entry };
   });
-  const overriding = own.map((variable) => {
+  const overriding = envVariables.map((variable) => {
     const overrides = imported.findLast(({ name }) => name === variable.name)?.source;
     return overrides ? { ...variable, overrides } : variable;
   });
@@ -102,11 +104,14 @@ export const looksSecret = (name: string, value: string) =>
 export interface EnvironmentPlan {
   /** The objects to create before the patch is applied. */
   readonly objects: readonly { readonly kind: StoreKind; readonly metadata: { readonly name: string } }[];
-  /** Throws EditConflict. */
+  /** Builds the workload's patch from its latest version. Throws EditConflict. */
   patch(latest: Workload): Patch;
 }
 
-/** `suffix` makes the new objects' name unique. It is random, because a digest would help to guess a password. */
+/**
+ * Plans the edits. `suffix` makes the new objects' name unique. It must be random, because a digest of the values would
+ * help to guess a password.
+ */
 export function planEnvironment(
   app: { readonly name: string; readonly labels: Readonly<Record<string, string>> },
   edits: readonly VariableEdit[],
@@ -136,22 +141,23 @@ export function planEnvironment(
     const reference = { name, key: keyOf(edit) };
     if (edit.kind === "Secret") return [{ name: edit.name, valueFrom: { secretKeyRef: reference } }];
     if (edit.kind === "ConfigMap") return [{ name: edit.name, valueFrom: { configMapKeyRef: reference } }];
-    // Kubernetes expands $(NAME), and reads "$$" as "$".
+    // Escape plain values, because Kubernetes expands $(NAME) and reads "$$" as "$".
     return [{ name: edit.name, value: edit.kind === "plain" ? edit.value.replace(/\$(?=[$(])/g, "$$$$") : edit.value }];
   };
   const change = (container: Container) => {
-    const own = edits.filter((edit) => edit.container === container.name);
+    const containerEdits = edits.filter((edit) => edit.container === container.name);
     const { env = [] } = container;
     const latest = (edit: VariableEdit) => env.findLast((entry) => entry.name === edit.name);
-    const conflicts = own.filter((edit) => JSON.stringify(latest(edit)) !== JSON.stringify(edit.entry));
+    const conflicts = containerEdits.filter((edit) => JSON.stringify(latest(edit)) !== JSON.stringify(edit.entry));
     if (conflicts.length > 0) throw new EditConflict(conflicts.map((edit) => edit.name));
-    const added = (isNew: boolean) => own.filter((edit) => !edit.entry && edit.isNew === isNew).flatMap(entriesOf);
-    const kept = env.flatMap((entry) => {
-      const edit = own.find((one) => one.name === entry.name);
+    const added = (isNew: boolean) =>
+      containerEdits.filter((edit) => !edit.entry && edit.isNew === isNew).flatMap(entriesOf);
+    const existingEntries = env.flatMap((entry) => {
+      const edit = containerEdits.find((one) => one.name === entry.name);
       return edit === undefined ? [entry] : entry === latest(edit) ? entriesOf(edit) : [];
     });
     // Overrides of `envFrom` come first, because $(NAME) sees only earlier entries.
-    return { ...container, env: [...added(false), ...kept, ...added(true)] };
+    return { ...container, env: [...added(false), ...existingEntries, ...added(true)] };
   };
   const containers = edits.map(({ container }) => container);
   return { objects, patch: (latest) => containersPatch(latest, containers, change) };

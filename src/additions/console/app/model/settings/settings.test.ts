@@ -43,10 +43,10 @@ describe("environment", () => {
   const plan = (...edits: VariableEdit[]) => planEnvironment({ name: "web", labels: project }, edits, "x");
 
   test("variables come from env and envFrom, and a value that cannot be read is undefined", () => {
-    const found = variablesOf(web, ({ name }) =>
+    const variables = variablesOf(web, ({ name }) =>
       name === "db" ? undefined : { metadata: {}, data: { HOST: "a", URL: "hidden" } },
     );
-    expect(found.map(({ name, kind, value }) => [name, kind, value])).toEqual([
+    expect(variables.map(({ name, kind, value }) => [name, kind, value])).toEqual([
       ["HOST", "ConfigMap", "a"],
       ["PASSWORD", "Secret", undefined],
       ["URL", "expanded", "http://$(HOST)/"],
@@ -128,7 +128,7 @@ describe("workload", () => {
     expect(fieldProblem(field, (one: ContainerField) => (one === field ? text : "1"))).toContain(problem);
   });
 
-  test("a stopped app starts with the replicas that it had", () => {
+  test("a stopped app starts with its previous number of replicas", () => {
     const stop = stopPatch(workloadOf({ name: "web" }, { replicas: 3 }), true);
     expect(stop.spec).toEqual({ replicas: 0 });
     expect(stopPatch(stop as Workload, true)).toEqual({});

@@ -26,7 +26,7 @@ export interface Workload extends Scalable {
   };
 }
 
-/** The pods of a Job, a ReplicaSet or a single Pod do not follow a changed template. */
+/** Whether the kind's containers can be edited. A Job, a ReplicaSet or a single Pod would not pick up the change. */
 export const isEditable = (typeName: string) =>
   ["deployment", "statefulset", "daemonset", "cronjob"].includes(typeName);
 
@@ -66,7 +66,7 @@ export interface FieldEdit {
   readonly field: ContainerField;
   /** The value when the user began to edit it. */
   readonly before: string;
-  /** Empty removes a request or a limit. */
+  /** The new value. An empty string removes a request or a limit. */
   readonly value: string;
 }
 
@@ -78,7 +78,7 @@ export function fieldValue({ image = "", resources }: Container, field: Containe
   return `${resources?.[part]?.[name] ?? ""}`;
 }
 
-/** `values` has the form's text for each field. Undefined if the field is valid. */
+/** Why the field is invalid, or undefined if it is valid. `values` returns the form's text for each field. */
 export function fieldProblem(field: ContainerField, values: (field: ContainerField) => string): string | undefined {
   const text = values(field);
   if (field === "image") return /^\S+$/.test(text) ? undefined : "Enter an image, such as nginx:1.27";
@@ -87,7 +87,7 @@ export function fieldProblem(field: ContainerField, values: (field: ContainerFie
   const quantity = tryParseQuantity(text);
   if (quantity === undefined || quantity.nanos < 0n)
     return name === "cpu" ? "Enter cores, such as 0.5 or 250m" : "Enter a size, such as 256Mi or 2Gi";
-  // "512" is 512 bytes and "512m" is half a byte. Docker rejects a limit below 6 MiB.
+  // Catch a missing or wrong unit: "512" is 512 bytes and "512m" is half a byte. Docker rejects a limit below 6 MiB.
   if (
     name === "memory" &&
     quantity.nanos > 0n &&
@@ -108,18 +108,18 @@ function withField(container: Container, { field, value }: FieldEdit): Container
   return { ...container, resources: { ...container.resources, [part]: value ? { ...others, [name]: value } : others } };
 }
 
-/** Throws EditConflict. */
+/** The patch for the edited container fields. Throws EditConflict if one of them has changed in the meantime. */
 export function fieldsPatch(workload: Workload, edits: readonly FieldEdit[]): Patch {
   const names = edits.map(({ container }) => container);
   return containersPatch(workload, names, (container) => {
-    const own = edits.filter((edit) => edit.container === container.name);
-    const conflicts = own.filter(({ field, before }) => fieldValue(container, field) !== before);
+    const containerEdits = edits.filter((edit) => edit.container === container.name);
+    const conflicts = containerEdits.filter(({ field, before }) => fieldValue(container, field) !== before);
     if (conflicts.length > 0) throw new EditConflict(conflicts.map(({ field }) => field));
-    return own.reduce(withField, container);
+    return containerEdits.reduce(withField, container);
   });
 }
 
-/** The volumes on which a rolling update would briefly run two pods of an app that has one replica. */
+/** The volumes that two pods would briefly write to at once during a rolling update of an app with one replica. */
 export function volumesAtRisk(workload: Workload): string[] {
   const { strategy, replicas = 1 } = workload.spec ?? {};
   const surges = strategy?.type === "RollingUpdate" && Number.parseInt(`${strategy.rollingUpdate?.maxSurge}`, 10) !== 0;
@@ -128,7 +128,7 @@ export function volumesAtRisk(workload: Workload): string[] {
 
 export const recreateStrategy = { strategy: { type: "Recreate", rollingUpdate: null } };
 
-/** When the pods get a changed template. */
+/** When a change to the pod template would reach the pods. */
 export function rolloutOf({ spec }: Workload): "now" | "nextStart" | "paused" | "onDelete" {
   if (spec?.jobTemplate !== undefined || isStopped({ ...(spec && { spec }) })) return "nextStart";
   return spec?.paused ? "paused" : spec?.updateStrategy?.type === "OnDelete" ? "onDelete" : "now";
@@ -146,15 +146,15 @@ export function isAppStopped({ uid, replicas, template }: App, cronJobs: Cluster
 }
 
 /** Stops or starts the workload as `wherry compose stop` and `start` do, so that either can undo the other. */
-export function stopPatch(workload: Workload, stops: boolean): Patch {
+export function stopPatch(workload: Workload, shouldStop: boolean): Patch {
   const { metadata, spec } = workload;
-  if (isStopped(workload) === stops) return {};
-  if (spec?.jobTemplate !== undefined) return { spec: { suspend: stops } };
+  if (isStopped(workload) === shouldStop) return {};
+  if (spec?.jobTemplate !== undefined) return { spec: { suspend: shouldStop } };
   if (spec?.replicas === undefined)
-    return { spec: { template: { spec: { nodeSelector: { [stoppedKey]: stops ? "true" : null } } } } };
-  const earlier = metadata?.annotations?.[stoppedKey] ?? "";
+    return { spec: { template: { spec: { nodeSelector: { [stoppedKey]: shouldStop ? "true" : null } } } } };
+  const previousReplicas = metadata?.annotations?.[stoppedKey] ?? "";
   return {
-    metadata: { annotations: { [stoppedKey]: stops ? `${spec.replicas}` : null } },
-    spec: { replicas: stops ? 0 : /^[1-9]\d{0,3}$/.test(earlier) ? Number(earlier) : 1 },
+    metadata: { annotations: { [stoppedKey]: shouldStop ? `${spec.replicas}` : null } },
+    spec: { replicas: shouldStop ? 0 : /^[1-9]\d{0,3}$/.test(previousReplicas) ? Number(previousReplicas) : 1 },
   };
 }

@@ -32,18 +32,19 @@ export function AppPage({ cluster, nowMs, rest: [namespace = "", typeName = "", 
     30_000,
   );
   const origins = useOrigins(namespace);
-  const isRecorded = typeName === "statefulset" || typeName === "daemonset";
-  const recorded = useLive<Observed<ControllerRevision>>(
-    isRecorded ? pathOf("apps/v1", "controllerrevisions", namespace) : undefined,
+  const usesControllerRevisions = typeName === "statefulset" || typeName === "daemonset";
+  const controllerRevisions = useLive<Observed<ControllerRevision>>(
+    usesControllerRevisions ? pathOf("apps/v1", "controllerrevisions", namespace) : undefined,
   );
   const app = cluster.apps.find((one) => one.namespace === namespace && one.typeName === typeName && one.name === name);
   const { replicaSets } = cluster.objects;
   const uid = app?.uid ?? "";
   const revisions = useMemo(
-    () => (isRecorded ? recordedRevisionsOf(recorded.items, uid) : revisionsOf(replicaSets, uid)),
-    [recorded.items, replicaSets, uid],
+    () =>
+      usesControllerRevisions ? recordedRevisionsOf(controllerRevisions.items, uid) : revisionsOf(replicaSets, uid),
+    [controllerRevisions.items, replicaSets, uid],
   );
-  // Poll the history when the app changes, because it has the change's record and cannot be watched.
+  // Refresh the event history when the app changes, because the history records the change and cannot be watched.
   const generation = app?.metadata.generation;
   const seenGeneration = useRef(generation);
   useEffect(() => {
@@ -52,8 +53,11 @@ export function AppPage({ cluster, nowMs, rest: [namespace = "", typeName = "", 
     const timer = isChanged ? setTimeout(history.refresh, 500) : undefined;
     return () => clearTimeout(timer);
   }, [generation]);
-  const past = history.value?.items ?? [];
-  const own = useMemo(() => (app ? eventsOf(app, events.items, past) : []), [uid, events.items, history.value]);
+  const pastEvents = history.value?.items ?? [];
+  const appEvents = useMemo(
+    () => (app ? eventsOf(app, events.items, pastEvents) : []),
+    [uid, events.items, history.value],
+  );
   if (app === undefined && !cluster.loaded) return <p class="loading">{strings.loading}</p>;
   if (app === undefined)
     return (
@@ -66,7 +70,7 @@ export function AppPage({ cluster, nowMs, rest: [namespace = "", typeName = "", 
     );
   const related = {
     events: events.items,
-    past,
+    past: pastEvents,
     sources: origins.sources,
     nodes: nodes.items,
     claims: claims.items,
@@ -108,7 +112,14 @@ export function AppPage({ cluster, nowMs, rest: [namespace = "", typeName = "", 
       {app.health === "bad" && tab === overviewTab && (
         <Why app={app} observation={observationOf(app, related, nowMs)} canRollBack={revisions.length > 1} />
       )}
-      <tab.View app={app} cluster={cluster} nowMs={nowMs} events={own} revisions={revisions} claims={claims.items} />
+      <tab.View
+        app={app}
+        cluster={cluster}
+        nowMs={nowMs}
+        events={appEvents}
+        revisions={revisions}
+        claims={claims.items}
+      />
     </>
   );
 }

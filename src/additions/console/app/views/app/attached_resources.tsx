@@ -8,7 +8,7 @@ import type { AppTabProps } from "./tab_props.ts";
 const { attachments: texts } = strings;
 
 export function AttachedResources({ app, claims }: Pick<AppTabProps, "app" | "claims">) {
-  const [first, more] = useShowMore(useAttached(app), 20);
+  const [shown, more] = useShowMore(useAttached(app), 20);
   const stateOf = ({ isMissing, plural, name }: Attached) => {
     if (isMissing) return <Badge tone="bad">{texts.missing}</Badge>;
     const claim = claims.find(({ metadata }) => plural === "persistentvolumeclaims" && metadata.name === name);
@@ -16,13 +16,13 @@ export function AttachedResources({ app, claims }: Pick<AppTabProps, "app" | "cl
       .filter(Boolean)
       .join(", ");
   };
-  if (first.length === 0) return null;
+  if (shown.length === 0) return null;
   return (
     <Card title={texts.title}>
       <table>
         <TableHead names={[texts.name, texts.uses, strings.app.status]} />
         <tbody>
-          {first.map((one) => (
+          {shown.map((one) => (
             <tr key={`${one.kind}/${one.name}`}>
               <td>
                 {one.plural ? (

@@ -16,22 +16,22 @@ export function eventsOf(
   past: readonly Observed<Event>[],
 ): Observed<Event>[] {
   const isOwn = concerns({ ...subjectOf(app), pods: app.pods, claims: [] });
-  const present = new Set(events.map(({ metadata }) => metadata.uid));
-  return [...events, ...past.filter(({ metadata }) => !present.has(metadata.uid))]
+  const liveUids = new Set(events.map(({ metadata }) => metadata.uid));
+  return [...events, ...past.filter(({ metadata }) => !liveUids.has(metadata.uid))]
     .filter(({ involvedObject }) => isOwn(involvedObject.name ?? ""))
     .map((event) => ({ event, atMs: lastSeenMs(event) }))
     .sort((a, b) => b.atMs - a.atMs)
     .map(({ event }) => event);
 }
 
-/** A crash's event includes the container's last log lines. */
+/** A list of events. The event for a crash also shows the container's last log lines. */
 export function Events({ events, nowMs }: { readonly events: readonly Observed<Event>[]; readonly nowMs: number }) {
-  const [first, more] = useShowMore(events, 10);
-  if (first.length === 0) return <p class="quiet">{strings.app.noEvents}</p>;
+  const [shown, more] = useShowMore(events, 10);
+  if (shown.length === 0) return <p class="quiet">{strings.app.noEvents}</p>;
   return (
     <>
       <ul class="events">
-        {first.map((event) => {
+        {shown.map((event) => {
           const lines = event.metadata.annotations?.[lastLinesAnnotation];
           return (
             <li key={event.metadata.uid}>

@@ -41,7 +41,7 @@ export function useLogTail({ namespace, status }: App, nowMs: number): LogTail |
         const lines = text.trim() === "" ? [] : text.trimEnd().split("\n");
         if (isCurrent) setTail({ pod: name, container: container.name, lines, hasExited });
       })
-      // The cause is displayed without the log, and the next round tries again.
+      // Ignore errors: the cause is displayed without the log, and the next refresh tries again.
       .catch(() => undefined);
     return () => {
       isCurrent = false;

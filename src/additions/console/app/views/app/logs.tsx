@@ -11,9 +11,9 @@ import { type LogLine, LogLines } from "../../model/log_lines.ts";
 import { strings } from "../../strings.ts";
 
 const [maxStoredLines, maxShownLines] = [20_000, 200];
-/** Each followed log is a stream on the one connection, which watches also use. */
+/** Limits the followed logs, because each is a stream on the page's single connection, which watches also need. */
 const maxFollowed = 50;
-/** Limits the work for a container that logs quickly. */
+/** New lines are rendered in batches, to limit the work for a container that logs quickly. */
 const drawEveryMs = 200;
 
 interface LogsProps {
@@ -24,28 +24,35 @@ interface LogsProps {
 
 /** Merges the logs of an app's running and terminated containers with the last lines of its deleted pods. */
 export function Logs({ app, events }: LogsProps) {
-  const [only, setOnly] = useState("");
-  const pod = app.pods.find(({ metadata }) => metadata.name === only);
+  const [selectedPodName, setOnly] = useState("");
+  const pod = app.pods.find(({ metadata }) => metadata.name === selectedPodName);
   const pods = pod === undefined ? app.pods : [pod];
   const target =
-    pod !== undefined ? [only] : [`${app.typeName}/${app.name}`, ...(app.typeName === "pod" ? [] : ["--all-pods"])];
-  // The logs command does not accept a CronJob.
-  const named = app.typeName === "cronjob" && pod === undefined ? [app.pods.at(-1)?.metadata.name ?? app.name] : target;
-  const choice = useMemo(
+    pod !== undefined
+      ? [selectedPodName]
+      : [`${app.typeName}/${app.name}`, ...(app.typeName === "pod" ? [] : ["--all-pods"])];
+  // The logs command does not accept a CronJob, so name one of its pods instead.
+  const logsTarget =
+    app.typeName === "cronjob" && pod === undefined ? [app.pods.at(-1)?.metadata.name ?? app.name] : target;
+  const podSelect = useMemo(
     () => (
-      <select aria-label={strings.app.pod} value={only} onChange={({ currentTarget }) => setOnly(currentTarget.value)}>
+      <select
+        aria-label={strings.app.pod}
+        value={selectedPodName}
+        onChange={({ currentTarget }) => setOnly(currentTarget.value)}
+      >
         <option value="">{strings.logs.allPods}</option>
         {app.pods.map(({ metadata: { name } }) => (
           <option key={name}>{name}</option>
         ))}
       </select>
     ),
-    [app.pods.map(({ metadata }) => metadata.name).join(), only],
+    [app.pods.map(({ metadata }) => metadata.name).join(), selectedPodName],
   );
   return (
     <Card title={strings.app.logs}>
-      <Lines key={pod?.metadata.uid} pods={pods} events={pod === undefined ? events : []} choice={choice} />
-      <Command line={command(["logs", "-f", ...named, "--all-containers", "--prefix"], app.namespace)} />
+      <Lines key={pod?.metadata.uid} pods={pods} events={pod === undefined ? events : []} choice={podSelect} />
+      <Command line={command(["logs", "-f", ...logsTarget, "--all-containers", "--prefix"], app.namespace)} />
     </Card>
   );
 }
@@ -57,18 +64,18 @@ interface LinesProps extends Pick<App, "pods">, Pick<LogsProps, "events"> {
 function Lines({ pods, events, choice }: LinesProps) {
   const [search, setSearch] = useState("");
   const [isFollowing, setFollowing] = useState(true);
-  const [added, setAdded] = useState(0);
+  const [batchCount, setBatchCount] = useState(0);
   const box = useRef<HTMLDivElement>(null);
   const { lines, add, live, seenPods } = useMemo(() => {
     const all = new LogLines(maxStoredLines);
-    let isDue = false;
+    let isRenderScheduled = false;
     const addLine = (label: string, text: string, atMs: number) => {
       all.add(label, text, atMs);
-      if (isDue) return;
-      isDue = true;
+      if (isRenderScheduled) return;
+      isRenderScheduled = true;
       setTimeout(() => {
-        isDue = false;
-        setAdded((count) => count + 1);
+        isRenderScheduled = false;
+        setBatchCount((count) => count + 1);
       }, drawEveryMs);
     };
     return { lines: all, add: addLine, live: new LiveLogs(addLine), seenPods: new Set<string>() };
@@ -78,16 +85,16 @@ function Lines({ pods, events, choice }: LinesProps) {
   useEffect(() => () => live.follow([]), []);
   useEffect(() => {
     for (const { metadata } of pods) seenPods.add(metadata.name);
-    const gone = events.filter(({ involvedObject }) => !seenPods.has(involvedObject.name ?? ""));
-    for (const event of gone) {
+    const deletedPodEvents = events.filter(({ involvedObject }) => !seenPods.has(involvedObject.name ?? ""));
+    for (const event of deletedPodEvents) {
       const [name = "", last] = [event.involvedObject.name, event.metadata.annotations?.[lastLinesAnnotation]];
       if (last === undefined) continue;
       seenPods.add(name);
       for (const text of last.split("\n")) add(strings.logs.gone(name), text, lastSeenMs(event));
     }
   }, [events, pods]);
-  // If following is off, the lines do not move.
-  const version = isFollowing ? added : -1;
+  // While following is off, the version stays the same, so new lines are not rendered.
+  const version = isFollowing ? batchCount : -1;
   const rows = useMemo(() => lines.newest(maxShownLines, search).map(rowOf), [version, search]);
   useLayoutEffect(() => {
     if (isFollowing && box.current !== null) box.current.scrollTop = 0;
@@ -120,24 +127,24 @@ function Lines({ pods, events, choice }: LinesProps) {
   );
 }
 
-const clock = new Intl.DateTimeFormat("en-GB", { timeStyle: "medium" });
-const calendar = new Intl.DateTimeFormat("en-GB", { dateStyle: "medium", timeStyle: "medium" });
-const timeOf = (atMs: number) => (Date.now() - atMs < 12 * 3_600_000 ? clock : calendar).format(atMs);
+const timeFormat = new Intl.DateTimeFormat("en-GB", { timeStyle: "medium" });
+const dateTimeFormat = new Intl.DateTimeFormat("en-GB", { dateStyle: "medium", timeStyle: "medium" });
+const timeOf = (atMs: number) => (Date.now() - atMs < 12 * 3_600_000 ? timeFormat : dateTimeFormat).format(atMs);
 /** Reusing a line's vnode lets Preact skip it. */
-const drawn = new WeakMap<LogLine, preact.VNode>();
+const renderedRows = new WeakMap<LogLine, preact.VNode>();
 
 function rowOf(line: LogLine): preact.VNode {
   const { number, pod, text, atMs } = line;
-  const row = drawn.get(line) ?? (
+  const row = renderedRows.get(line) ?? (
     <div key={number} class="line">
       <time>{timeOf(atMs)}</time> <span class={`source colour${colourOf(pod)}`}>{pod}</span> {text}
     </div>
   );
-  drawn.set(line, row);
+  renderedRows.set(line, row);
   return row;
 }
 
-/** A pod has the same colour on every page. */
+/** Derives a colour from the pod's name, so that a pod has the same colour on every page. */
 function colourOf(pod: string): number {
   let sum = 0;
   for (const character of pod) sum = (sum * 31 + character.charCodeAt(0)) % 997;

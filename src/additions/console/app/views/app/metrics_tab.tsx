@@ -18,7 +18,7 @@ import type { AppTabProps } from "./tab_props.ts";
 const { load: texts } = strings;
 const countText = (count: number) => count.toLocaleString("en", { maximumFractionDigits: 1, notation: "compact" });
 
-/** A line needs two points. */
+/** Whether there are at least two samples, which a line chart needs. */
 const isLine = (values: readonly (number | null)[]) => values.filter((value) => value !== null).length > 1;
 const hasCounts = (values: readonly number[]) => values.some((value) => value > 0);
 
@@ -31,7 +31,7 @@ export function MetricsTab({ app, revisions, events, nowMs }: AppTabProps) {
   );
   const load = useMemo(() => loadOf(app, value?.nodes ?? [], span.steps, Date.now()), [value]);
   if (value === undefined) return failure ? <Failure failure={failure} /> : <p class="loading">{strings.loading}</p>;
-  const within = plotMarkersOf(revisions, events).filter(({ atMs }) => atMs >= (load.times[0] ?? 0) * 1000);
+  const visibleMarkers = plotMarkersOf(revisions, events).filter(({ atMs }) => atMs >= (load.times[0] ?? 0) * 1000);
   const plots = [
     isLine(load.cpuMillis) && { name: strings.apps.cpu, values: load.cpuMillis, text: cpuPercentText },
     isLine(load.memoryBytes) && { name: strings.apps.memory, values: load.memoryBytes, text: formatBytes },
@@ -47,11 +47,11 @@ export function MetricsTab({ app, revisions, events, nowMs }: AppTabProps) {
       )}
       <div class="plots">
         {plots.map((plot) => (
-          <Plot key={plot.name} times={load.times} marks={within} {...plot} />
+          <Plot key={plot.name} times={load.times} marks={visibleMarkers} {...plot} />
         ))}
       </div>
       <ul class="marks">
-        {within.slice(0, 8).map(({ atMs, kind, text }) => (
+        {visibleMarkers.slice(0, 8).map(({ atMs, kind, text }) => (
           <li key={`${atMs}${text}`} class={kind}>
             {text}, <Age since={new Date(atMs).toISOString()} nowMs={nowMs} /> {strings.ago}
           </li>

@@ -20,13 +20,13 @@ const clock = new Intl.DateTimeFormat("en-GB", { timeStyle: "short" });
 export function Plot({ name, times, values, text, marks, isCount = false }: PlotProps) {
   const container = useRef<HTMLDivElement>(null);
   const hoverLabel = useRef<HTMLSpanElement>(null);
-  const shown = useRef(marks);
-  shown.current = marks;
+  const latestMarks = useRef(marks);
+  latestMarks.current = marks;
   const plot = useRef<uPlot>(undefined);
   useEffect(() => {
     const parent = container.current;
     if (parent === null) return undefined;
-    // A canvas does not support light-dark(), so an element computes the colour.
+    // A canvas does not support light-dark(), so set the colour on an element and read back its computed value.
     const colour = (variable: string) => () => {
       parent.style.color = `var(${variable})`;
       return getComputedStyle(parent).color;
@@ -62,7 +62,9 @@ export function Plot({ name, times, values, text, marks, isCount = false }: Plot
           },
         ],
         hooks: {
-          draw: [(drawn) => drawMarks(drawn, shown.current, { deploy: colour("--good")(), event: colour("--bad")() })],
+          draw: [
+            (drawn) => drawMarks(drawn, latestMarks.current, { deploy: colour("--good")(), event: colour("--bad")() }),
+          ],
           setCursor: [updateHoverLabel],
           setData: [updateHoverLabel],
         },

@@ -9,7 +9,7 @@ import { strings } from "../../strings.ts";
 import { Badge, Icon } from "../../ui/index.ts";
 
 export function Pods({ app, nowMs }: { readonly app: App; readonly nowMs: number }) {
-  const [first, more] = useShowMore(app.pods, 20);
+  const [shown, more] = useShowMore(app.pods, 20);
   return (
     <>
       <table>
@@ -24,7 +24,7 @@ export function Pods({ app, nowMs }: { readonly app: App; readonly nowMs: number
           </tr>
         </thead>
         <tbody>
-          {first.map((pod) => {
+          {shown.map((pod) => {
             const { status, ready, total, restarts } = podSummary(pod);
             const { name, namespace = "default", uid, creationTimestamp } = pod.metadata;
             return (
@@ -43,7 +43,7 @@ export function Pods({ app, nowMs }: { readonly app: App; readonly nowMs: number
                   <Age since={creationTimestamp} nowMs={nowMs} />
                 </td>
                 <td data-name={strings.app.shell}>
-                  {running(pod).map((container) => (
+                  {runningContainers(pod).map((container) => (
                     <a key={container} class="address" href={linkTo("shell", namespace, name, container)}>
                       <Icon name="terminal" /> {container}
                     </a>
@@ -64,6 +64,6 @@ function toneOf({ status }: App, pod: Observed<Pod>) {
   return isDone(pod) ? "neutral" : isReady(pod) ? "good" : "info";
 }
 
-function running({ status }: Observed<Pod>): string[] {
+function runningContainers({ status }: Observed<Pod>): string[] {
   return (status.containerStatuses ?? []).flatMap(({ name, state }) => (state?.running === undefined ? [] : [name]));
 }

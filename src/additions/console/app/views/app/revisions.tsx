@@ -22,9 +22,9 @@ export function Revisions({ app, revisions, nowMs }: RevisionsProps) {
   const [chosen, choose] = useState<{ readonly from?: number; readonly to?: number }>({});
   const { run, isBusy, failure } = useAction();
   const [restored, setRestored] = useState<number>();
-  const [present, before] = revisions;
-  const from = revisions.find(({ number }) => number === chosen.from) ?? before;
-  const to = revisions.find(({ number }) => number === chosen.to) ?? present;
+  const [current, previous] = revisions;
+  const from = revisions.find(({ number }) => number === chosen.from) ?? previous;
+  const to = revisions.find(({ number }) => number === chosen.to) ?? current;
   const lines = useMemo(() => differenceOf(from?.template, to?.template), [from, to]);
   if (from === undefined || to === undefined) return null;
   const rollBack = async () => {
@@ -75,7 +75,7 @@ export function Revisions({ app, revisions, nowMs }: RevisionsProps) {
           </div>
         ))}
       </pre>
-      {from !== present && (
+      {from !== current && (
         <div class="bar">
           <button type="button" disabled={isBusy} onClick={rollBack}>
             <Icon name="history" />

@@ -20,7 +20,7 @@ export function Why({ app, observation, canRollBack }: WhyProps) {
   const tail = useLogTail(app, observation.nowMs);
   const diagnosis = diagnose({ ...observation, lastLogLines: tail?.hasExited ? [tail] : [] });
   const [cause, ...others] = diagnosis.causes;
-  // The history has the lines of a removed container. They would mislead if the cause is not a crash.
+  // Fall back to a removed container's lines from the history only for a crash. For other causes they would mislead.
   const lines = (tail ?? (cause?.id === "Crash" ? diagnosis.lastLogLines[0] : undefined))?.lines.join("\n");
   const box = useRef<HTMLPreElement>(null);
   useLayoutEffect(() => box.current?.scrollTo(0, box.current.scrollHeight), [lines]);

@@ -32,7 +32,8 @@ export function AddNode({ members, nowMs }: ViewProps) {
   const [invitation, setInvitation] = useState<Invitation>();
   const { run, isBusy, failure } = useAction();
   const voters = members.value?.members ?? [];
-  // A server is ready when its Node is. A witness has no Node.
+  // Whether each host is ready. A server is ready when its Node is. A witness has no Node, so it is ready when it is
+  // connected.
   const hosts = new Map([
     ...voters.map(({ name, role, connected }) => [name, role === "witness" && connected] as const),
     ...nodes.items.map((node) => [node.metadata.name, isNodeReady(node)] as const),
@@ -46,7 +47,7 @@ export function AddNode({ members, nowMs }: ViewProps) {
       secrets.refresh();
     });
   };
-  const revoked = (id: string) => {
+  const onRevoked = (id: string) => {
     if (invitation?.token.includes(`.${id}.`)) setInvitation(undefined);
     secrets.refresh();
   };
@@ -83,7 +84,7 @@ export function AddNode({ members, nowMs }: ViewProps) {
       {invitation && <Joining {...invitation} server={serverUrl(members.value, location.origin)} hosts={hosts} />}
       <Card title={strings.tokens.title}>
         <Failure failure={secrets.failure} />
-        {tokens && <Tokens tokens={tokens} revoked={revoked} nowMs={nowMs} />}
+        {tokens && <Tokens tokens={tokens} revoked={onRevoked} nowMs={nowMs} />}
       </Card>
     </>
   );

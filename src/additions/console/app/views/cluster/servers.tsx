@@ -31,7 +31,7 @@ export function Servers({ cluster, members }: ServersProps) {
   const upgrade = usePolled<UpgradeOverview>(upgradePath, 10_000).value?.upgrade;
   const metrics = usePolled<{ readonly items: readonly UsageOfNode[] }>("/apis/metrics.k8s.io/v1beta1/nodes", 10_000);
   const { value: forecast } = usePolled<Forecast>(legacyForecastPath, 10_000);
-  const others = members.value?.members.filter(
+  const membersWithoutNode = members.value?.members.filter(
     ({ name }) => !nodes.items.some(({ metadata }) => metadata.name === name),
   );
   const [chosen, choose] = useState<string>();
@@ -92,7 +92,7 @@ export function Servers({ cluster, members }: ServersProps) {
             </section>
           );
         })}
-        {others?.map(({ id, name }) => (
+        {membersWithoutNode?.map(({ id, name }) => (
           <section class="card server" key={id}>
             <h2>{name}</h2>
             <Role members={members.value} name={name} />
@@ -114,7 +114,7 @@ interface PodsProps {
 
 /** The pods on a node, grouped by app. */
 function Pods({ apps, node, chosen, choose }: PodsProps) {
-  const here = apps.flatMap((app) => {
+  const appsOnNode = apps.flatMap((app) => {
     const pods = app.pods.filter((pod) => pod.spec.nodeName === node && !isDone(pod));
     return pods.length === 0
       ? []
@@ -122,7 +122,7 @@ function Pods({ apps, node, chosen, choose }: PodsProps) {
   });
   return (
     <ul class="pods">
-      {here.map(({ app, key, count, ready }) => (
+      {appsOnNode.map(({ app, key, count, ready }) => (
         <li key={key}>
           <button
             type="button"
@@ -151,13 +151,13 @@ function Role({ members, name, lag }: RoleProps) {
   if (member === undefined) return null;
   const { connected, isLeader, role, roundTripMs } = member;
   const state = !connected ? strings.servers.unreachable : isLeader ? strings.servers.leader : strings.servers.follower;
-  const trip = roundTripMs === undefined || isLeader || !connected ? "" : `, ${roundTripMs.toFixed(1)} ms`;
+  const roundTripText = roundTripMs === undefined || isLeader || !connected ? "" : `, ${roundTripMs.toFixed(1)} ms`;
   return (
     <p class={connected ? "role" : "role away"}>
       {strings.servers.member}: {role === "witness" ? `${strings.servers.witness}, ` : ""}
       {state}
       {connected && !isLeader && lag !== undefined && `, ${strings.servers.lag(lag)}`}
-      {trip}
+      {roundTripText}
     </p>
   );
 }

@@ -6,7 +6,9 @@ import { strings } from "./strings.ts";
 
 const text = strings.upgrade;
 
-/** Resolves to the archive's checksum. Rejects unless it is the pasted one, and the one that `sums` lists. */
+/**
+ * Computes the archive's checksum. Rejects if it differs from the pasted checksum, or from the one that `sums` lists.
+ */
 export async function verifyArchive(archive: File, sums: File | undefined, pasted: string): Promise<string> {
   const { name, size } = archive;
   if (size === 0 || size > 2 ** 30) throw new Error(text.tooLarge(name));
@@ -16,10 +18,10 @@ export async function verifyArchive(archive: File, sums: File | undefined, paste
   const listed = sums && checksumInList(await sums.text(), name);
   if (sums !== undefined && listed === undefined) throw new Error(text.notListed(name));
   const digest = new Uint8Array(await crypto.subtle.digest("SHA-256", await archive.arrayBuffer()));
-  const found = Array.from(digest, (byte) => byte.toString(16).padStart(2, "0")).join("");
-  for (const wanted of [typed, listed])
-    if (wanted !== undefined && wanted !== found) throw new Error(text.damaged(name, found, wanted));
-  return found;
+  const actual = Array.from(digest, (byte) => byte.toString(16).padStart(2, "0")).join("");
+  for (const expected of [typed, listed])
+    if (expected !== undefined && expected !== actual) throw new Error(text.damaged(name, actual, expected));
+  return actual;
 }
 
 function base64Of(blob: Blob): Promise<string> {
@@ -31,7 +33,7 @@ function base64Of(blob: Blob): Promise<string> {
   });
 }
 
-/** Resolves to the fields of the request that starts the upgrade. */
+/** Uploads the archives in chunks. Resolves to the fields of the request that starts the upgrade. */
 export async function uploadArchives(
   archives: readonly { readonly file: File; readonly sha256: string }[],
   onProgress: (fraction: number) => void,

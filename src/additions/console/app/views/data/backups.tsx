@@ -90,7 +90,7 @@ export function Backups({ nowMs }: ViewProps) {
 
 function BackupTable({ backups }: Pick<BackupsOverview, "backups">) {
   const [shown, more] = useShowMore(backups, 15);
-  const kept = backups.filter(({ keptBecause }) => keptBecause !== undefined);
+  const keptBeyondPolicy = backups.filter(({ keptBecause }) => keptBecause !== undefined);
   const [, type, contents, archive] = text.columns;
   return (
     <Card title={text.title}>
@@ -114,10 +114,12 @@ function BackupTable({ backups }: Pick<BackupsOverview, "backups">) {
         </tbody>
       </table>
       {more}
-      {kept.length > 0 && (
+      {keptBeyondPolicy.length > 0 && (
         <>
           <p class="quiet">{text.keptNote}</p>
-          <Command line={`wherry backup schedule --release ${kept.length === 1 ? kept[0]?.name : "FILE"}`} />
+          <Command
+            line={`wherry backup schedule --release ${keptBeyondPolicy.length === 1 ? keptBeyondPolicy[0]?.name : "FILE"}`}
+          />
         </>
       )}
       {backups.some(({ isScheduled }) => !isScheduled) && <p class="quiet">{text.manualNote}</p>}

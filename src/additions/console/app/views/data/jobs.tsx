@@ -19,13 +19,13 @@ export function useJobs(kinds: readonly DataJob["kind"][], finished: () => void)
     .filter(({ kind }) => kinds.includes(kind))
     .sort((a, b) => b.startedAt.localeCompare(a.startedAt));
   const isRunning = jobs.some(({ state }) => state === "running");
-  const ended = value && jobs.flatMap(({ id, state }) => (state === "running" ? [] : [id])).join();
-  const [known, setKnown] = useState(ended);
+  const finishedIds = value && jobs.flatMap(({ id, state }) => (state === "running" ? [] : [id])).join();
+  const [knownFinishedIds, setKnownFinishedIds] = useState(finishedIds);
   useEffect(() => setEveryMs(isRunning ? 1000 : 10_000), [isRunning]);
   useEffect(() => {
-    if (known !== undefined && ended !== undefined && ended !== known) finished();
-    setKnown(ended);
-  }, [ended]);
+    if (knownFinishedIds !== undefined && finishedIds !== undefined && finishedIds !== knownFinishedIds) finished();
+    setKnownFinishedIds(finishedIds);
+  }, [finishedIds]);
   return { jobs, refresh };
 }
 

@@ -88,7 +88,7 @@ export function KeyPrompt({ reason, wasRejected, submit }: KeyPromptProps) {
   };
   const unlock = (event: SubmitEvent) => {
     event.preventDefault();
-    // The input has one line, so a pasted key file loses its line breaks.
+    // Extract the key, because a key file that is pasted into this single-line input loses its line breaks.
     submit(/AGE-SECRET-KEY-[0-9A-Z-]+/.exec(pasted)?.[0] ?? pasted);
   };
   return (

@@ -11,7 +11,10 @@ interface Result<T> {
   readonly failure?: ApiFailure;
 }
 
-/** Reads with POST, because the body may contain a key. The result is empty until that body's response arrives. */
+/**
+ * Reads with POST, because the request may contain a decryption key. The result is empty until the response to the
+ * current request arrives.
+ */
 export function useQuery<T>(route: string, request: object): Result<T> {
   const body = JSON.stringify(request);
   const [result, setResult] = useState<Result<T> & { readonly body?: string }>({});

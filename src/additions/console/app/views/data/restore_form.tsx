@@ -66,13 +66,15 @@ export function RestoreForm({ access, scope, cancel }: RestoreFormProps) {
     inPlace: mode === "inPlace",
     newName: mode === "beside" ? newName : undefined,
   };
-  const choice = `${mode} ${newName} ${Object.values(allowed)}`;
+  const settingsKey = `${mode} ${newName} ${Object.values(allowed)}`;
   // A preview is valid only for the settings that it was computed with.
-  const preview = previewed?.choice === choice ? previewed : undefined;
+  const preview = previewed?.choice === settingsKey ? previewed : undefined;
   const subject = [path, claim && `volume ${claim}`].filter(Boolean).join(" in ") || `namespace ${namespace}`;
   const showPreview = (event: SubmitEvent) => {
     event.preventDefault();
-    void run(async () => setPreviewed({ ...(await send<RestorePreview>("POST", "backups/preview", request)), choice }));
+    void run(async () =>
+      setPreviewed({ ...(await send<RestorePreview>("POST", "backups/preview", request)), choice: settingsKey }),
+    );
   };
   const restore = async ({ origin, warnings, created, claims }: RestorePreview) => {
     const replaces = claims.some(({ action }) => action === "replace");

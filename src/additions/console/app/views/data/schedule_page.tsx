@@ -59,7 +59,7 @@ function ScheduleForm({ current: polled, hasVanished }: ScheduleFormProps) {
   const [acceptMissing, setAcceptMissing] = useState(false);
   const [key, setKey] = useState<NewKey>();
   const { run, isBusy, failure } = useAction();
-  const bound = (name: keyof typeof values) => ({
+  const inputProps = (name: keyof typeof values) => ({
     value: values[name],
     required: true,
     onInput: ({ currentTarget: { value } }: { readonly currentTarget: { readonly value: string } }) =>
@@ -79,21 +79,25 @@ function ScheduleForm({ current: polled, hasVanished }: ScheduleFormProps) {
   /** The route replaces the whole schedule, so the fields that were not edited come from its latest version. */
   const requestOf = (latest: ScheduleSummary | undefined) => {
     const merged = withEdits(initialValues(latest ?? current), initialValues(current), values);
-    // The fields of a destination, and those of an interval, are valid only together.
-    const from = (...keys: readonly (keyof typeof values)[]) =>
+    // The fields of a destination are valid only together, and so are those of an interval. If the user edited one of a
+    // group, all come from the form.
+    const valuesForGroup = (...keys: readonly (keyof typeof values)[]) =>
       keys.some((name) => values[name] !== initialValues(current)[name]) ? values : merged;
-    const { type, path, url, endpoint, region, accessKeyId, secret } = from(...destinationFields);
+    const { type, path, url, endpoint, region, accessKeyId, secret } = valuesForGroup(...destinationFields);
     const destination =
       type === "bucket"
         ? { to: url, s3: { endpoint, region, accessKeyId, secretAccessKey: secret || undefined } }
         : { to: path, createDirectory };
-    const { interval, cron } = from("interval", "cron");
+    const { interval, cron } = valuesForGroup("interval", "cron");
     const schedule = interval === "custom" ? cron : interval;
     const retention = Object.fromEntries(units.map((unit) => [unit, Number(merged[unit])]));
     const savesVolumes = volumes === current?.volumes ? (latest?.volumes ?? volumes) : volumes;
-    // A server of an earlier release rejects fields that it does not know.
-    const shown = current === undefined ? (bindMounts ?? true) : bindMounts;
-    const choices = { bindMounts: savesVolumes ? shown : undefined, acceptMissing: acceptMissing || undefined };
+    // Omit the optional fields unless they are needed, because a server on an earlier release rejects unknown fields.
+    const bindMountsToSend = current === undefined ? (bindMounts ?? true) : bindMounts;
+    const choices = {
+      bindMounts: savesVolumes ? bindMountsToSend : undefined,
+      acceptMissing: acceptMissing || undefined,
+    };
     return { ...destination, ...choices, schedule, retention, volumes: savesVolumes, recipient: key?.recipient };
   };
   const turnOff = async () => {
@@ -105,7 +109,7 @@ function ScheduleForm({ current: polled, hasVanished }: ScheduleFormProps) {
     <form onSubmit={save}>
       <Card title={text.where}>
         <Field label={text.type}>
-          <select {...bound("type")}>
+          <select {...inputProps("type")}>
             <option value="directory">{text.directory}</option>
             <option value="bucket">{text.bucket}</option>
           </select>
@@ -113,25 +117,25 @@ function ScheduleForm({ current: polled, hasVanished }: ScheduleFormProps) {
         {isBucket ? (
           <div class="fields" key="bucket">
             <Field label={text.url}>
-              <input {...bound("url")} pattern="s3://.+" placeholder="s3://bucket/wherry" />
+              <input {...inputProps("url")} pattern="s3://.+" placeholder="s3://bucket/wherry" />
             </Field>
             <Field label={text.endpoint}>
-              <input {...bound("endpoint")} type="url" placeholder="https://s3.example.com" />
+              <input {...inputProps("endpoint")} type="url" placeholder="https://s3.example.com" />
             </Field>
             <Field label={text.region}>
-              <input {...bound("region")} />
+              <input {...inputProps("region")} />
             </Field>
             <Field label={text.accessKeyId}>
-              <input {...bound("accessKeyId")} autocomplete="off" />
+              <input {...inputProps("accessKeyId")} autocomplete="off" />
             </Field>
             <Field label={text.secret} hint={current?.s3 && text.secretHint}>
-              <input {...bound("secret")} type="password" autocomplete="new-password" required={!current?.s3} />
+              <input {...inputProps("secret")} type="password" autocomplete="new-password" required={!current?.s3} />
             </Field>
           </div>
         ) : (
           <div key="directory">
             <Field label={text.path} hint={text.pathHint}>
-              <input {...bound("path")} placeholder="/mnt/backups" />
+              <input {...inputProps("path")} placeholder="/mnt/backups" />
             </Field>
             <Choice checked={createDirectory} set={setCreateDirectory}>
               {text.create}
@@ -147,7 +151,7 @@ function ScheduleForm({ current: polled, hasVanished }: ScheduleFormProps) {
       <Card title={text.when}>
         <div class="fields">
           <Field label={text.interval} hint={text.timeZone}>
-            <select {...bound("interval")}>
+            <select {...inputProps("interval")}>
               {Object.entries({ ...text.intervals, custom: text.custom }).map(([value, title]) => (
                 <option key={value} value={value}>
                   {title}
@@ -157,14 +161,14 @@ function ScheduleForm({ current: polled, hasVanished }: ScheduleFormProps) {
           </Field>
           {values.interval === "custom" && (
             <Field label={text.cron}>
-              <input {...bound("cron")} class="mono" />
+              <input {...inputProps("cron")} class="mono" />
             </Field>
           )}
         </div>
         <div class="fields">
           {units.map((unit) => (
             <Field key={unit} label={text.retention[unit]}>
-              <input {...bound(unit)} type="number" min={unit === "last" ? 1 : 0} />
+              <input {...inputProps(unit)} type="number" min={unit === "last" ? 1 : 0} />
             </Field>
           ))}
         </div>

@@ -59,7 +59,7 @@ export function ListState({ listing: { value, failure } }: { readonly listing: P
 
 interface VolumeTableProps {
   readonly volumes: readonly VolumeSummary[];
-  /** Without it, the column of apps is left out. */
+  /** If omitted, the table has no App column. */
   readonly appsOf?: (volume: VolumeSummary) => readonly App[];
   readonly none: string;
   readonly nowMs: number;

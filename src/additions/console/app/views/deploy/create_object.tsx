@@ -19,7 +19,7 @@ interface NewObject {
   readonly metadata?: { readonly name?: string; readonly namespace?: string };
 }
 
-/** #/create/GROUP/PLURAL */
+/** The page #/create/GROUP/PLURAL, which creates an object from a YAML template. */
 export function CreateObject({ rest, namespace = "default" }: ViewProps) {
   const [group, plural] = [rest[0] || "apps/v1", rest[1] || "deployments"];
   const { kinds: all, isLoaded, failure } = useKinds();

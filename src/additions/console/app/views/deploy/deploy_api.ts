@@ -50,11 +50,11 @@ export const confirmationOf = (preview: Preview) => ({ digest: preview.digest, a
 export const applyFiles = async (request: DeployRequest, onEvents: (events: readonly ApplyEvent[]) => void) =>
   followRun("apply", bodyOf(request), onEvents);
 
-/** Object names have hyphens where a project's exact name has underscores. */
+/** The path of a project's saved files. The Secret's name has hyphens where the project's name has underscores. */
 export const savedPath = (namespace: string, name: string) =>
   pathOf("v1", "secrets", namespace, savedFilesSecret(name.replaceAll("_", "-")));
 
-/** Undefined if the key is missing, or was edited by hand. */
+/** Parses a key of the Secret as JSON. Undefined if the key is missing, or is not valid JSON. */
 export function savedJson({ data }: Store, key: string): unknown {
   try {
     return JSON.parse(decodeValue("Secret", data?.[key] ?? "") ?? "");
@@ -64,7 +64,7 @@ export function savedJson({ data }: Store, key: string): unknown {
 }
 
 export function savedRequestOf(secret: Store): DeployRequest | undefined {
-  // The server validates the rest when the request is sent again.
+  // Check only the files here. The server validates the rest when the request is sent again.
   const request = savedJson(secret, savedRequestKey) as DeployRequest | undefined;
   const files = request?.files;
   return Array.isArray(files) && files[0] && files.every((file) => typeof file?.path === "string")

@@ -26,13 +26,13 @@ const { file: texts } = strings;
 const typingPauseMs = 600;
 
 /**
- * #/deploy/file, or #/deploy/file/NAMESPACE/NAME to edit the files of an earlier deployment. With /redeploy after
- * that, the page starts with their preview, and the pods are replaced even if nothing has changed.
+ * The page #/deploy/file. #/deploy/file/NAMESPACE/NAME edits the files of an earlier deployment. If /redeploy follows,
+ * the page starts with the preview, and the pods are replaced even if nothing has changed.
  */
-export function DeployFile({ rest: [, savedIn = "", savedName, step], namespace, nowMs }: ViewProps) {
+export function DeployFile({ rest: [, savedNamespace = "", savedName, step], namespace, nowMs }: ViewProps) {
   const [saved, setSaved] = useState<FileForm>();
   const { run, failure } = useAction();
-  const readSaved = async () => formOf(await readSavedRequest(savedIn, savedName ?? ""));
+  const readSaved = async () => formOf(await readSavedRequest(savedNamespace, savedName ?? ""));
   useEffect(() => {
     if (savedName) void run(async () => setSaved(await readSaved()));
   }, []);
@@ -170,7 +170,7 @@ function useIsOutdated(readSaved: (() => Promise<FileForm>) | undefined): boolea
       const request = readSaved && requestOf(await readSaved());
       if (request !== undefined) setOutdated(revertsChanges((await previewFiles(request)).preview));
     };
-    // The preview reports any failure.
+    // Ignore failures here, because the user's own preview reports them.
     check().catch(() => undefined);
   }, [readSaved === undefined]);
   return isOutdated;
@@ -185,7 +185,7 @@ function useInspection(form: FileForm) {
     if (request === undefined) return setInspection(undefined);
     let isCurrent = true;
     const inspect = async () => {
-      // The preview reports any failure.
+      // Ignore failures here, because the user's own preview reports them.
       const result = isCurrent && (await inspectFiles(request).catch(() => undefined));
       if (result && isCurrent) setInspection(result);
     };
@@ -206,7 +206,7 @@ interface SecretList {
   }[];
 }
 
-/** Shows nothing to a user who may not list Secrets. */
+/** Links to the saved files of earlier deployments. It is empty for a user who may not list Secrets. */
 function SavedList({ namespace }: { readonly namespace: string | undefined }) {
   const path = `${pathOf("v1", "secrets", namespace)}?labelSelector=${savedFilesLabel}`;
   const items = usePolled<SecretList>(path, 60_000, metadataList).value?.items ?? [];

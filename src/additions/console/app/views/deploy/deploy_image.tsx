@@ -29,20 +29,20 @@ export function DeployImage({ namespace = "", nowMs }: ViewProps) {
 
   const submit = (event: TargetedEvent<HTMLFormElement>) => {
     event.preventDefault();
-    const found = imageErrors(form);
-    setErrors(found);
+    const formErrors = imageErrors(form);
+    setErrors(formErrors);
     setProblems([]);
-    const [invalid] = Object.keys(found);
+    const [invalid] = Object.keys(formErrors);
     if (invalid !== undefined) return event.currentTarget.querySelector<HTMLElement>(`[name=${invalid}]`)?.focus();
     void action.run(async () => {
       const text = JSON.stringify({ apiVersion: "v1", kind: "List", items: imageObjects(form) });
       const request = { files: [{ path, text }], namespace: form.namespace.trim() };
       const { preview, problem = "" } = await previewFiles(request);
-      const all = preview?.problems ?? [problem];
+      const previewProblems = preview?.problems ?? [problem];
       if (preview?.changes.some(({ object, action: verb }) => object.kind === "Deployment" && verb !== "create"))
         setProblems([texts.exists(appNameOf(form), preview.namespace)]);
-      else if (preview === undefined || all.length > 0)
-        setProblems(all.map((one) => one.replace(`${path}, line 1: `, "")));
+      else if (preview === undefined || previewProblems.length > 0)
+        setProblems(previewProblems.map((one) => one.replace(`${path}, line 1: `, "")));
       else setPlan({ request, preview });
     });
   };

@@ -36,11 +36,11 @@ export function FileEditor({ files, selected, inspection, textarea, change }: Fi
   const upload = (chosen: readonly File[]) =>
     uploading.run(async () => {
       const pathOf = (one: File) => one.webkitRelativePath.replace(/^[^/]*\//, "") || one.name;
-      const wanted = chosen.filter((one) => !/(^|\/)(\.git|node_modules)\//.test(pathOf(one)));
-      if (wanted.reduce((sum, { size }) => sum + size, 0) > maxRequestBytes) throw tooLarge();
+      const filesToUpload = chosen.filter((one) => !/(^|\/)(\.git|node_modules)\//.test(pathOf(one)));
+      if (filesToUpload.reduce((sum, { size }) => sum + size, 0) > maxRequestBytes) throw tooLarge();
       add(
         await Promise.all(
-          wanted.map(async (one) => uploadedFile(pathOf(one), new Uint8Array(await one.arrayBuffer()))),
+          filesToUpload.map(async (one) => uploadedFile(pathOf(one), new Uint8Array(await one.arrayBuffer()))),
         ),
       );
     });
@@ -143,9 +143,9 @@ function UploadButton({ title, isDirectory = false, upload }: UploadButtonProps)
     input.current.webkitdirectory = isDirectory;
     input.current.click();
   };
-  const chosen = ({ currentTarget }: TargetedEvent<HTMLInputElement>) => {
+  const onFilesChosen = ({ currentTarget }: TargetedEvent<HTMLInputElement>) => {
     upload([...(currentTarget.files ?? [])]);
-    // Otherwise choosing the same file again would not be a change.
+    // Reset the input, because choosing the same file again would otherwise fire no change event.
     currentTarget.value = "";
   };
   return (
@@ -154,7 +154,7 @@ function UploadButton({ title, isDirectory = false, upload }: UploadButtonProps)
         <Icon name={isDirectory ? "directory" : "upload"} />
         {title}
       </button>
-      <input ref={input} type="file" multiple hidden aria-label={title} onChange={chosen} />
+      <input ref={input} type="file" multiple hidden aria-label={title} onChange={onFilesChosen} />
     </>
   );
 }

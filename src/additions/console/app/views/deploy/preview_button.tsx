@@ -36,5 +36,5 @@ export function PreviewButton({ action, problems, extra }: PreviewButtonProps) {
   );
 }
 
-/** For inputs whose values are not prose. */
+/** Input attributes that turn off autocomplete, capitalisation and spell checking, for values that are not prose. */
 export const literal = { autocapitalize: "off", autocomplete: "off", spellcheck: false } as const;

@@ -13,7 +13,7 @@ import { strings } from "./strings.ts";
 interface ProgressProps {
   readonly preview: Preview;
   readonly events: readonly ApplyEvent[];
-  /** A new preview, if the run's end is unknown. */
+  /** A new preview of what is left to apply. It is set only if the run's result is unknown. */
   readonly remaining: Preview | undefined;
   readonly isRunning: boolean;
   readonly nowMs: number;
@@ -25,12 +25,14 @@ const { progress: texts } = strings;
 export function Progress({ preview, events, remaining, isRunning, nowMs, back }: ProgressProps) {
   const isOk = outcomeOf(events);
   const errors = errorsOf(events);
-  const left = remaining?.changes.filter(({ action }) => action !== "unchanged" && action !== "orphan").length;
+  const remainingCount = remaining?.changes.filter(
+    ({ action }) => action !== "unchanged" && action !== "orphan",
+  ).length;
   const objects = events.flatMap((event) =>
     event.type === "object" && event.action !== "deleted" ? event.object : [],
   );
-  const isElsewhere = objects.some(({ namespace = preview.namespace }) => namespace !== preview.namespace);
-  const apps = useCluster(isElsewhere ? undefined : preview.namespace, nowMs).apps.filter((app) =>
+  const spansNamespaces = objects.some(({ namespace = preview.namespace }) => namespace !== preview.namespace);
+  const apps = useCluster(spansNamespaces ? undefined : preview.namespace, nowMs).apps.filter((app) =>
     objects.some(
       (one) => one.kind.toLowerCase() === app.typeName && one.name === app.name && one.namespace === app.namespace,
     ),
@@ -49,7 +51,7 @@ export function Progress({ preview, events, remaining, isRunning, nowMs, back }:
   return (
     <>
       {isOk === undefined && (
-        <Notice tone={isRunning ? "info" : "warning"}>{isRunning ? texts.running : texts.lost(left)}</Notice>
+        <Notice tone={isRunning ? "info" : "warning"}>{isRunning ? texts.running : texts.lost(remainingCount)}</Notice>
       )}
       {isOk === true && <Result unfinished={preview.project === undefined ? unfinishedOf(objects, apps) : []} />}
       {(errors.length > 0 || isOk === false) && (

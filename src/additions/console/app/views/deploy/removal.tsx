@@ -23,13 +23,13 @@ interface Removal {
   readonly domains: readonly string[];
 }
 
-interface Choice {
+interface RemovalOption {
   readonly request: RemovalRequest;
   readonly preview: Preview;
 }
 
-async function choiceOf(given: RemovalRequest, volumes: boolean): Promise<Choice> {
-  const request = { ...given, volumes, onlyToTrash: true };
+async function previewOption(baseRequest: RemovalRequest, volumes: boolean): Promise<RemovalOption> {
+  const request = { ...baseRequest, volumes, onlyToTrash: true };
   const preview = await previewRemoval(request);
   if (preview.problems.length > 0) throw new Error(texts.unchanged(preview.problems.join("\n")));
   return { request, preview };
@@ -38,34 +38,34 @@ async function choiceOf(given: RemovalRequest, volumes: boolean): Promise<Choice
 /** Shows what is deleted, deletes it if the user agrees, and then opens the list of apps. */
 export async function confirmAndRemove(removal: Removal): Promise<void> {
   const { subject, name, request } = removal;
-  const keeping = await choiceOf(request, false);
+  const keepVolumes = await previewOption(request, false);
   // A user who may not delete claims can still delete the app.
-  const trashing = await choiceOf(request, true).catch(() => keeping);
-  let chosen = trashing;
-  const text = <Effects {...removal} keeping={keeping} trashing={trashing} choose={(one) => (chosen = one)} />;
+  const trashVolumes = await previewOption(request, true).catch(() => keepVolumes);
+  let chosen = trashVolumes;
+  const text = <Effects {...removal} keeping={keepVolumes} trashing={trashVolumes} choose={(one) => (chosen = one)} />;
   const question = { title: texts.question[subject](name), verb: texts.verb[subject], typeToConfirm: name, text };
   if (!(await confirmAction(question))) return;
   const page = location.hash;
   const events = await followRun("remove", JSON.stringify({ ...chosen.request, ...confirmationOf(chosen.preview) }));
   if (outcomeOf(events)) {
-    // The user may have moved on meanwhile.
+    // Open the app list only if the user is still on the same page.
     if (location.hash === page) location.hash = linkTo("apps");
     return;
   }
-  // A dialog, because the page may be gone by now, together with its app.
+  // Report the failure in a dialog, because the app's page may be gone by now.
   const cause = errorsOf(events).join("\n") || texts.unknown;
   await confirmAction({ title: texts.failed, text: cause, verb: texts.close, button: "primary" });
 }
 
 interface EffectsProps extends Removal {
-  readonly keeping: Choice;
-  readonly trashing: Choice;
-  readonly choose: (choice: Choice) => void;
+  readonly keeping: RemovalOption;
+  readonly trashing: RemovalOption;
+  readonly choose: (choice: RemovalOption) => void;
 }
 
 function Effects({ source, helm, domains, keeping, trashing, choose }: EffectsProps) {
   const [choice, setChoice] = useState(trashing);
-  const deletedBy = ({ preview }: Choice) =>
+  const deletedBy = ({ preview }: RemovalOption) =>
     preview.changes.flatMap(({ action, object }) => (action === "delete" ? object : []));
   const volumes = deletedBy(trashing).filter(({ kind }) => kind === claimKind);
   const objects = deletedBy(choice).filter(({ kind }) => kind !== claimKind);

@@ -24,7 +24,7 @@ interface ReviewProps extends Plan {
 }
 
 const { review: texts } = strings;
-/** In the order in which the changes are listed. */
+/** The badge colour of each action. Changes are listed in the order of these keys. */
 const tones = {
   delete: "bad",
   replace: "warning",

@@ -7,7 +7,7 @@ import { type ApplyEvent, deployPath, runParameter } from "../../../../deploy/ro
 import { ApiFailure, call } from "../../api.ts";
 import { linesOf } from "../../live_objects.ts";
 
-/** The server sends an empty line every 15 seconds. */
+/** A stream that is silent for this long is reconnected. The server sends an empty line every 15 seconds. */
 const silenceMs = 40_000;
 const retryMs = 1000;
 const maxRetries = 300;
@@ -38,7 +38,7 @@ export async function followRun(
         clearTimeout(timer);
         timer = watchSilence();
         retries = 0;
-        // Every response begins with the run's first event.
+        // Skip the events that were already received, because every response begins with the run's first event.
         if (line === "" || ++received <= events.length) continue;
         const event: ApplyEvent = JSON.parse(line);
         events = [...events, event];
@@ -57,7 +57,7 @@ export async function followRun(
   return events;
 }
 
-/** Undefined if the run's end is unknown. */
+/** Whether the run succeeded, or undefined if its result is unknown. */
 export const outcomeOf = (events: readonly ApplyEvent[]) => events.find((event) => event.type === "done")?.isOk;
 
 export const errorsOf = (events: readonly ApplyEvent[]) =>

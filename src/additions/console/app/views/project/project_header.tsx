@@ -20,7 +20,7 @@ import { strings } from "./strings.ts";
 
 interface ProjectHeaderProps {
   readonly project: Project;
-  /** Set for a Compose project. Its label has hyphens where its name has underscores. */
+  /** The exact name of a Compose project, which may have underscores where its label has hyphens. */
   readonly exactName: string | undefined;
   readonly cronJobs: ClusterObjects["cronJobs"];
   readonly sources: readonly Source[];
@@ -29,7 +29,7 @@ interface ProjectHeaderProps {
   readonly isReady: boolean;
 }
 
-/** A failure does not stop the other apps. Rejects with all failures. */
+/** Changes each app in turn, and continues after a failure. Rejects with all failures at the end. */
 async function forEachApp(apps: readonly App[], change: (app: App) => Promise<unknown>): Promise<void> {
   const failures: string[] = [];
   for (const app of apps) await change(app).catch((error: Error) => failures.push(`${app.name}: ${error.message}`));
@@ -53,14 +53,14 @@ export function ProjectHeader({ project, exactName, cronJobs, sources, saved, is
     const restartable = apps.filter(({ typeName }) => verbsOf(resourceOf(typeName), ["patch"]).includes("restart"));
     if (!source) await forEachApp(restartable, (app) => rollOut(app, { patch: () => restartPatch(app) }));
   };
-  const setStopped = async (stops: boolean) => {
+  const setStopped = async (shouldStop: boolean) => {
     const question = { title: settings.run.stopTitle(name), text: strings.stopText, verb: settings.run.stop };
-    if (stops && !(await confirmAction(question))) return;
+    if (shouldStop && !(await confirmAction(question))) return;
     if (exactName === undefined)
-      return forEachApp(stoppable, (app) => updateWorkload(app, (latest) => stopPatch(latest, stops)));
-    // The server follows the order of `depends_on`.
+      return forEachApp(stoppable, (app) => updateWorkload(app, (latest) => stopPatch(latest, shouldStop)));
+    // Let the server stop or start a Compose project, because it follows the order of `depends_on`.
     const send = (allow?: readonly string[]) =>
-      followRun(stops ? "stop" : "start", JSON.stringify({ namespace, project: exactName, allow }));
+      followRun(shouldStop ? "stop" : "start", JSON.stringify({ namespace, project: exactName, allow }));
     setNotes([]);
     let events = await send();
     const hazards = events.flatMap((event) => ("hazards" in event ? event.hazards : []));

@@ -23,7 +23,7 @@ import { ProjectHeader } from "./project_header.tsx";
 import { SavedDeployments, useSavedFiles, useUnrecordedId } from "./saved_files.tsx";
 import { strings } from "./strings.ts";
 
-/** #/project/NAMESPACE/NAME */
+/** The page #/project/NAMESPACE/NAME. */
 export function ProjectPage({ cluster, nowMs, rest: [namespace, name] }: ViewProps) {
   const project = projectsOf(cluster.apps).find(({ key }) => key === `${namespace}/${name}`);
   if (project !== undefined) return <ProjectView key={project.key} project={project} cluster={cluster} nowMs={nowMs} />;
@@ -44,10 +44,10 @@ function ProjectView({ project, cluster, nowMs }: ProjectProps & Pick<ViewProps,
   const { namespace } = project;
   const apps = project.apps.toSorted((a, b) => a.name.localeCompare(b.name));
   const origins = useOrigins(namespace);
-  const ofApps = apps.map((app) => originOf(origins, app));
-  const sources = [...new Set(ofApps.flatMap(({ source }) => source ?? []))];
-  // A namespace or a label may group the apps of several deployments, and no single one can then be edited.
-  const [record, otherRecord] = new Set(ofApps.flatMap((origin) => origin.record ?? []));
+  const appOrigins = apps.map((app) => originOf(origins, app));
+  const sources = [...new Set(appOrigins.flatMap(({ source }) => source ?? []))];
+  // A namespace or a label may group the apps of several deployments. The project then has no single record to edit.
+  const [record, otherRecord] = new Set(appOrigins.flatMap((origin) => origin.record ?? []));
   const id = otherRecord ? undefined : record?.id;
   const isCompose = project.origin === "compose";
   const unrecorded = useUnrecordedId(project, origins.loaded && !isCompose && !record && sources.length === 0);
@@ -128,11 +128,12 @@ function TabLinks({ title, apps, tab }: TabLinksProps) {
 function Volumes({ project: { namespace, name, apps }, nowMs }: ProjectProps) {
   const listing = useVolumes(namespace);
   const claims = useLive<Observed<PersistentVolumeClaim>>(pathOf("v1", "persistentvolumeclaims", namespace)).items;
-  // The volume of a removed service still has data.
-  const own = claims.filter(({ metadata }) => metadata.labels?.[composeProjectLabel] === name);
+  // Include all claims with the project's label, because the volume of a removed service still has data.
+  const projectClaims = claims.filter(({ metadata }) => metadata.labels?.[composeProjectLabel] === name);
   const volumes = listing.value?.items.filter(
     (volume) =>
-      own.some(({ metadata }) => metadata.name === volume.claim) || apps.some((app) => usesVolume(app, volume, claims)),
+      projectClaims.some(({ metadata }) => metadata.name === volume.claim) ||
+      apps.some((app) => usesVolume(app, volume, claims)),
   );
   return (
     <Card title={strings.volumes} actions={<a href={linkTo("data", "backups")}>{strings.backups}</a>}>
@@ -156,7 +157,7 @@ interface VariablesProps {
   readonly ofProject: readonly string[];
 }
 
-/** Only names. Each service's Environment tab shows and changes the values. */
+/** Lists only the variables' names. Each service's Environment tab shows and changes the values. */
 function Variables({ apps, namespace, ofProject }: VariablesProps) {
   const containers = (app: App) => containersOf(app.template);
   const { storeOf } = useStores(namespace, apps.flatMap(containers).flatMap(sourcesOf));

@@ -24,7 +24,10 @@ export interface SavedFiles {
 
 type SavedSecret = Store & { readonly metadata: { readonly labels?: Readonly<Record<string, string>> } };
 
-/** Manifests that an earlier release applied have no record, but their saved files list them. */
+/**
+ * Finds the deployment of apps that have no record because an earlier release applied them. Their saved files list
+ * them.
+ */
 export function useUnrecordedId({ namespace, apps }: Project, isUsed: boolean) {
   const path = isUsed ? `${pathOf("v1", "secrets", namespace)}?labelSelector=${savedFilesLabel}` : undefined;
   const { value, failure } = usePolled<{ readonly items?: readonly SavedSecret[] }>(path, 60_000);

@@ -21,7 +21,7 @@ interface AddDomainProps {
 
 interface Draft {
   readonly host: string;
-  /** Undefined until the user has typed one. */
+  /** Undefined until the user has typed a port. */
   readonly port?: string;
   readonly issuer: keyof typeof texts.issuers;
   /** Empty if the certificate is pasted. */

@@ -40,7 +40,7 @@ function Environment({ app }: { readonly app: App }) {
     name: container.name,
     variables: variablesOf(container, stores.storeOf),
   }));
-  const copied = edits.flatMap(({ container, name, value }) => {
+  const sourcesToCopy = edits.flatMap(({ container, name, value }) => {
     const { source } = lists.find((one) => one.name === container)?.variables.find((one) => one.name === name) ?? {};
     return source === undefined || value === undefined || source.name.startsWith(`${app.name}-env-`)
       ? []
@@ -79,7 +79,7 @@ function Environment({ app }: { readonly app: App }) {
           discard={() => setEdits([])}
         >
           {managers.source && overrides.length > 0 && <Notice tone="warning">{texts.outranksGit(overrides)}</Notice>}
-          {copied.length > 0 && <p class="quiet">{texts.copied([...new Set(copied)])}</p>}
+          {sourcesToCopy.length > 0 && <p class="quiet">{texts.copied([...new Set(sourcesToCopy)])}</p>}
         </SaveBar>
       </div>
       <MountedFiles app={app} />
@@ -91,9 +91,9 @@ function MountedFiles({ app }: { readonly app: App }) {
   const [opened, setOpened] = useState<StoreName>();
   const mounted = attachedResourcesOf(app).flatMap(({ kind, name, uses }) => {
     const paths = uses.filter((use) => use.startsWith("/"));
-    // Every pod with a ServiceAccount token mounts the cluster's CA.
-    const isOwn = paths.length > 0 && name !== "kube-root-ca.crt";
-    return isOwn && (kind === "Secret" || kind === "ConfigMap") ? [{ kind, name, paths } as const] : [];
+    // Skip the cluster's CA, which every pod with a ServiceAccount token mounts.
+    const isAppMount = paths.length > 0 && name !== "kube-root-ca.crt";
+    return isAppMount && (kind === "Secret" || kind === "ConfigMap") ? [{ kind, name, paths } as const] : [];
   });
   if (mounted.length === 0) return null;
   return (

@@ -7,7 +7,10 @@ import { strings } from "./strings.ts";
 
 const { value: texts } = strings;
 
-/** A browser's spelling check may send the text to a cloud service. */
+/**
+ * Input attributes that turn off text assistance, because a browser's spell checker may send the text to a cloud
+ * service.
+ */
 export const verbatim = { autocomplete: "off", autocapitalize: "off", spellcheck: false } as const;
 
 interface ValueRowProps {
@@ -26,7 +29,7 @@ interface ValueRowProps {
 
 const tones = { new: "good", changed: "info", removed: "bad" } as const;
 
-/** A masked value is not in the document until the user reveals it. */
+/** One key or variable with its value. A masked value is not put in the DOM until the user reveals it. */
 export function ValueRow({ name, note, value, placeholder, isMasked, state, change, remove, undo }: ValueRowProps) {
   const [isRevealed, setRevealed] = useState(false);
   const isHidden = isMasked && !isRevealed;
@@ -82,7 +85,9 @@ export function ValueRow({ name, note, value, placeholder, isMasked, state, chan
 
 interface AddRowProps {
   readonly problemOf: (name: string) => string | undefined;
-  /** If set, a checkbox marks the value as secret. This function gives its state until the user changes it. */
+  /**
+   * If set, the form has a "Secret" checkbox. This function decides whether it is checked, until the user changes it.
+   */
   readonly suggestsSecret?: (name: string, value: string) => boolean;
   readonly add: (name: string, value: string, isSecret: boolean) => void;
 }

@@ -7,7 +7,7 @@ import { Notice } from "../../ui/index.ts";
 import { strings } from "./strings.ts";
 
 export interface Managers {
-  /** Undefined also if the user may not list sources. */
+  /** The Git source's name. Undefined if there is none, or if the user may not list sources. */
   readonly source: string | undefined;
   readonly helm: string | undefined;
   readonly project: string | undefined;

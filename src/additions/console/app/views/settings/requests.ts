@@ -16,7 +16,7 @@ export function workloadPath({ typeName, namespace, name }: App): string {
 export const mergePatch = (path: string, body: unknown) =>
   applyChange({ method: "PATCH", path, contentType: "application/merge-patch+json", body });
 
-/** Repeats `write` if the object changed between its read and its write, which a status update also does. */
+/** Repeats `write` if the object changed between its read and its write. A status update is enough to cause that. */
 export async function retryOnConflict<T>(write: () => Promise<T>): Promise<T> {
   for (let attempt = 1; ; attempt++) {
     try {
@@ -33,7 +33,7 @@ export async function readWorkload(app: App): Promise<Workload> {
   return workload;
 }
 
-/** The patch is applied only to the version that `patchOf` has seen. */
+/** Patches the workload, with a precondition on the version that `patchOf` was given. Retries on a conflict. */
 export function updateWorkload(app: App, patchOf: (latest: Workload) => Patch): Promise<void> {
   return retryOnConflict(async () => {
     const latest = await readWorkload(app);
@@ -59,7 +59,8 @@ export async function createAll(namespace: string, objects: readonly NewObject[]
     }
     await finish?.();
   } catch (error) {
-    // After a lost response or a timeout, the last step may have succeeded and may depend on the objects.
+    // Do not delete anything after a lost response or a timeout, because the last step may have succeeded and may need
+    // the objects.
     const isUncertain = error instanceof ApiFailure && (error.status === 0 || error.status >= 500);
     for (const { resource, body } of isUncertain ? [] : created)
       await applyChange(changeOf({ verb: "delete" }, resource, { namespace, name: body.metadata.name })).catch(

@@ -16,19 +16,22 @@ import { createAll, type NewObject, readWorkload, updateWorkload } from "./reque
 import { strings } from "./strings.ts";
 
 interface Rollout {
-  /** May throw EditConflict. */
+  /** Builds the patch from the latest workload. May throw EditConflict. */
   readonly patch: (latest: Workload) => Patch;
   readonly objects?: readonly NewObject[];
-  /** Without it, the user is asked only if the rollout would endanger a volume. */
+  /** The confirmation to show. If omitted, the user is asked only if the rollout would endanger a volume. */
   readonly question?: { readonly title: string; readonly text: string; readonly verb: string };
   /** Runs after the user has confirmed. */
   readonly before?: () => Promise<void>;
 }
 
-/** Resolves with the result of `rolloutOf`, or with undefined if the user cancels. */
+/**
+ * Confirms and applies the change. Resolves with when it takes effect (see `rolloutOf`), or undefined if the user
+ * cancels.
+ */
 export async function rollOut(app: App, { patch, objects = [], question, before }: Rollout) {
   const workload = await readWorkload(app);
-  // Reports a conflict before anything is created.
+  // Build the patch once, so that a conflict is thrown before anything is created.
   patch(workload);
   const volumes = volumesAtRisk(workload);
   let recreates = volumes.length > 0;
@@ -55,8 +58,10 @@ export async function rollOut(app: App, { patch, objects = [], question, before 
     if (!(await confirmAction({ title, text, verb, button: "primary" }))) return undefined;
   }
   await before?.();
-  const complete = (latest: Workload) => ({ spec: { ...patch(latest).spec, ...(recreates && recreateStrategy) } });
-  await createAll(app.namespace, objects, () => updateWorkload(app, complete));
+  const patchWithStrategy = (latest: Workload) => ({
+    spec: { ...patch(latest).spec, ...(recreates && recreateStrategy) },
+  });
+  await createAll(app.namespace, objects, () => updateWorkload(app, patchWithStrategy));
   return rolloutOf(workload);
 }
 

@@ -8,7 +8,7 @@ import { strings } from "./strings.ts";
 
 type TextKey = Exclude<keyof SourceForm, "prune" | "keepCredentials">;
 
-/** A field that the user has not edited follows `stored`. */
+/** The form's state. A field that the user has not edited shows the current value from `stored`. */
 export function useSourceForm(stored: SourceForm) {
   const [edits, setEdits] = useState<Partial<SourceForm>>({});
   const values = { ...stored, ...edits };

@@ -190,7 +190,10 @@ function TextList({ items }: { readonly items: readonly string[] }) {
   );
 }
 
-/** The fields that a change by the signed-in user needs. Undefined if they decline to take over the source. */
+/**
+ * Asks the user to take over a source that runs as another user. Returns the request's `takeOver` field, or undefined
+ * if the user declines.
+ */
 async function confirmTakeOver({ user }: Source): Promise<{ readonly takeOver: boolean } | undefined> {
   const takeOver = (await whoAmI()) !== user;
   const question = { title: strings.takeOverTitle, text: strings.takeOverText(user), verb: strings.takeOver };

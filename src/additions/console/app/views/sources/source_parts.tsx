@@ -93,7 +93,10 @@ export function CommitLine({ commit }: { readonly commit: Commit }) {
   );
 }
 
-/** The server's clock may be ahead of the browser's. */
+/**
+ * Formats how long ago a time was. The age is never negative, although the server's clock may be ahead of the
+ * browser's.
+ */
 export function ago(time: string | undefined, nowMs: number): string {
   return time === undefined ? strings.never : strings.ago(ageOf(time, Math.max(nowMs, Date.parse(time))));
 }
