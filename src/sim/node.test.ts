@@ -60,7 +60,7 @@ async function boot(sim: Simulation, options?: SimulatedNodeOptions) {
   return { node, client, clock, complete, start, get, until, image };
 }
 
-const ready = (replicas: number) => (one: Observed<Deployment>) =>
+const hasReadyReplicas = (replicas: number) => (one: Observed<Deployment>) =>
   one.status.observedGeneration === one.metadata.generation &&
   one.status.replicas === replicas &&
   one.status.updatedReplicas === replicas &&
@@ -105,7 +105,7 @@ test("containers survive a clean stop, are re-created after a Docker restart, an
   simulate(42, async (sim) => {
     const { node, client, clock, complete, until, start } = await boot(sim);
     await complete(client.create(deploymentKind, deployment(3)));
-    await until("three pods", ready(3));
+    await until("three pods", hasReadyReplicas(3));
     const before = node.running();
     expect(before.length).toBe(3);
 
@@ -115,11 +115,11 @@ test("containers survive a clean stop, are re-created after a Docker restart, an
     await start();
     await clock.advance(30_000);
     expect(node.running()).toEqual(before);
-    await until("the same three pods", ready(3), 1000);
+    await until("the same three pods", hasReadyReplicas(3), 1000);
 
     node.engine.restart();
     await clock.advance(100);
-    await until("three new containers", ready(3));
+    await until("three new containers", hasReadyReplicas(3));
     expect(node.running().length).toBe(3);
     expect(node.running().some((id) => before.includes(id))).toBe(false);
 
@@ -136,28 +136,28 @@ test("a power cut during a rollout loses no acknowledged write and restarts no c
     const { node, client, clock, complete, start, until, image } = await boot(sim);
     await complete(client.create(deploymentKind, deployment(4)));
     await complete(client.create(serviceKind, service));
-    await until("four pods", ready(4));
+    await until("four pods", hasReadyReplicas(4));
 
     const acknowledged: string[] = [];
     await image("nginx:2");
     // Advance into the rollout, with writes that are still in flight when the power is cut.
-    let lost = 0;
+    let failedWrites = 0;
     for (let index = 0; index < 20; index++) {
       const metadata = { namespace: "default", name: `before-the-cut-${index}` };
       client.create(configMapKind, { metadata, data: { index: String(index) } }).then(
         () => acknowledged.push(metadata.name),
-        () => lost++,
+        () => failedWrites++,
       );
       await clock.advance(index < 19 ? 20 : 0.1);
     }
     const updated = (await complete(client.get(deploymentKind, web))).status.updatedReplicas ?? 0;
     expect(updated).toBeGreaterThan(0);
     const metadata = { namespace: "default", name: "never-answered" };
-    client.create(configMapKind, { metadata }).catch(() => lost++);
+    client.create(configMapKind, { metadata }).catch(() => failedWrites++);
     node.cutPower();
     await clock.advance(5000);
-    expect(lost).toBeGreaterThan(0);
-    expect(acknowledged.length + lost).toBe(21);
+    expect(failedWrites).toBeGreaterThan(0);
+    expect(acknowledged.length + failedWrites).toBe(21);
     expect(acknowledged.length).toBeGreaterThan(15);
 
     const survivors = node.running();
@@ -166,16 +166,16 @@ test("a power cut during a rollout loses no acknowledged write and restarts no c
     await start();
     for (const name of acknowledged)
       expect((await complete(client.get(configMapKind, { namespace: "default", name }))).metadata.name).toBe(name);
-    await until("the end of the rollout", ready(4));
+    await until("the end of the rollout", hasReadyReplicas(4));
     const inUse = () => [...node.engine.containers.values()].filter(({ state }) => state === "running");
     // An old pod may still be terminating.
     await until("the end of the old pods", () => inUse().every(({ config }) => config.image === "nginx:2"));
     const running = inUse();
     expect(running).toHaveLength(4);
     // New pods that existed before the power cut still have their original containers.
-    const kept = running.filter(({ id }) => startTimes.has(id));
-    expect(kept.length).toBeGreaterThan(0);
-    for (const { id, startedAtMs, config } of kept) {
+    const survivingContainers = running.filter(({ id }) => startTimes.has(id));
+    expect(survivingContainers.length).toBeGreaterThan(0);
+    for (const { id, startedAtMs, config } of survivingContainers) {
       if (startTimes.get(id) !== undefined) expect(startedAtMs).toBe(startTimes.get(id) ?? 0);
       expect(config.attempt).toBe(0);
     }
@@ -186,7 +186,7 @@ test("while Docker is down the node is not ready, and afterwards it catches up w
   simulate(4, async (sim) => {
     const { node, client, clock, complete, until } = await boot(sim);
     await complete(client.create(deploymentKind, deployment(2)));
-    await until("two pods", ready(2));
+    await until("two pods", hasReadyReplicas(2));
     const before = node.running();
     node.engine.becomeUnavailable();
     await clock.advance(20_000);
@@ -197,7 +197,7 @@ test("while Docker is down the node is not ready, and afterwards it catches up w
     const conditions = (await complete(client.get(nodeKind, { name: "boat" }))).status?.conditions;
     expect(conditions?.find(({ type }) => type === "Ready")?.status).toBe("False");
     node.engine.comeBack();
-    await until("three pods", ready(3), 120_000);
+    await until("three pods", hasReadyReplicas(3), 120_000);
     expect(node.running().filter((id) => before.includes(id))).toEqual(before);
     expect(node.running().length).toBe(3);
   }));
@@ -206,21 +206,21 @@ test("a full disk rejects writes but serves reads, and the node recovers when sp
   simulate(5, async (sim) => {
     const { node, client, clock, complete, until } = await boot(sim);
     await complete(client.create(deploymentKind, deployment(2)));
-    await until("two pods", ready(2));
+    await until("two pods", hasReadyReplicas(2));
     const before = node.running();
     node.disk.capacityBytes = node.disk.usedBytes();
     const acknowledged: string[] = [];
-    let refused = "";
-    for (let index = 0; refused === "" && index < 200; index++) {
+    let rejectionMessage = "";
+    for (let index = 0; rejectionMessage === "" && index < 200; index++) {
       const metadata = { namespace: "default", name: `filler-${index}` };
       try {
         await complete(client.create(configMapKind, { metadata, data: { filler: "x".repeat(50_000) } }));
         acknowledged.push(metadata.name);
       } catch (error) {
-        refused = String(error);
+        rejectionMessage = String(error);
       }
     }
-    expect(refused).toContain("is full: nothing was changed");
+    expect(rejectionMessage).toContain("is full: nothing was changed");
     expect((await complete(client.get(deploymentKind, web))).status.readyReplicas).toBe(2);
     await clock.advance(300_000);
     expect(node.running()).toEqual(before);
@@ -229,7 +229,7 @@ test("a full disk rejects writes but serves reads, and the node recovers when sp
     const copy = editable(await complete(client.get(deploymentKind, web)));
     copy.spec.replicas = 3;
     await complete(client.update(deploymentKind, copy));
-    await until("three pods", ready(3), 120_000);
+    await until("three pods", hasReadyReplicas(3), 120_000);
     expect(node.running().filter((id) => before.includes(id))).toEqual(before);
     const { items } = await complete(client.list(configMapKind, { namespace: "default" }));
     const names = items.map(({ metadata }) => metadata.name);
@@ -240,7 +240,7 @@ test("a node with ten idle pods writes almost nothing in half an hour", () =>
   simulate(6, async (sim) => {
     const { node, client, clock, complete, until } = await boot(sim);
     await complete(client.create(deploymentKind, deployment(10)));
-    await until("ten pods", ready(10));
+    await until("ten pods", hasReadyReplicas(10));
     await clock.advance(120_000);
     const { bytesWritten, syncs } = node.disk;
     await clock.advance(30 * 60_000);
@@ -253,15 +253,15 @@ test("a node with ten idle pods writes almost nothing in half an hour", () =>
 test("a pod gets its token and the cluster CA, and tokens are refreshed before expiry and after a node restart", () =>
   simulate(7, async (sim) => {
     const { node, client, clock, complete, start, until } = await boot(sim);
-    const wanted = deployment(1);
+    const withTokenVolume = deployment(1);
     const sources = [{ serviceAccountToken: { path: "ten-minutes", expirationSeconds: 600 } }];
-    const spec = wanted.spec?.template.spec;
+    const spec = withTokenVolume.spec?.template.spec;
     if (spec) {
       spec.volumes = [{ name: "short", projected: { sources } }];
       for (const container of spec.containers) container.volumeMounts = [{ name: "short", mountPath: "/short" }];
     }
-    await complete(client.create(deploymentKind, wanted));
-    await until("a pod", ready(1));
+    await complete(client.create(deploymentKind, withTokenVolume));
+    await until("a pod", hasReadyReplicas(1));
     const read = (name: string) => {
       const { files } = node.files;
       const path = [...files.keys()].find((each) => each.endsWith(name)) ?? "";

@@ -57,7 +57,7 @@ export interface SimulatedNodeOptions {
   /** Images that can be pulled. */
   readonly registry?: readonly string[];
   readonly diskBytes?: number;
-  /** Mounted at /mnt/backups (default: the share of its network). */
+  /** The backup share that is mounted at /mnt/backups (default: the share of the node's network). */
   readonly backups?: BackupShare;
 }
 
@@ -109,7 +109,7 @@ export class SimulatedNode {
   /** A test that needs the upgrade routes sets this before `start`. */
   installation: Installation | undefined;
   readonly backups: BackupShare;
-  /** What processes see: `disk`, the directories in `files`, and `backups`. */
+  /** The file system that processes see, which combines `disk`, the directories in `files`, and `backups`. */
   readonly hostDisk: Disk;
   readonly restic: SimRestic;
   readonly restoreFiles: SimRestoreFiles;
@@ -128,7 +128,9 @@ export class SimulatedNode {
   readonly address: string;
   readonly sharedNetwork: SharedNetwork;
   readonly host: SimulatedHost;
-  /** An HTTP client with the administrator's token that survives restarts. Gets 503 while the node is down. */
+  /**
+   * An API client with the administrator's token. It stays valid across restarts, and gets 503 while the node is down.
+   */
   readonly client: Client;
   readonly transport: Transport;
   readonly #sim: Simulation;
@@ -314,7 +316,7 @@ export class SimulatedNode {
     this.kill();
   }
 
-  /** SIGKILL. Data that the process passed to the kernel is kept. */
+  /** Simulates SIGKILL. Data that the process passed to the kernel is kept. */
   kill(): void {
     this.#sim.trace.note(`node ${this.name} is killed`);
     this.#lifetime?.end();
@@ -385,7 +387,10 @@ export class SimulatedNode {
     return new Response("", { status: 200 });
   }
 
-  /** The server sees the subject of the client's certificate, which the simulator does not verify. */
+  /**
+   * Sends an HTTP upgrade request to another host. That server sees the subject of the client's certificate, which the
+   * simulator does not verify.
+   */
   async #upgrade({ url, headers, tls, signal }: RelayedRequest): Promise<RelayedResponse> {
     const { clock } = this.#sim;
     await sleep(clock, 1);

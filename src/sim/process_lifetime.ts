@@ -24,13 +24,13 @@ export class ProcessLifetime {
   }
 
   clock(clock: Clock): Clock {
-    const nothing: Timer = { cancel: () => undefined };
+    const noOpTimer: Timer = { cancel: () => undefined };
     return {
       now: () => clock.now(),
       monotonicMs: () => clock.monotonicMs(),
       schedule: (delayMs, callback) =>
         this.#isOver
-          ? nothing
+          ? noOpTimer
           : clock.schedule(delayMs, () => {
               if (!this.#isOver) callback();
             }),
@@ -52,14 +52,14 @@ export class ProcessLifetime {
     return new Proxy(effect, {
       get: (target, key) => {
         const value: unknown = Reflect.get(target, key, target);
-        if (typeof value !== "function") return this.#bound(value);
+        if (typeof value !== "function") return this.#bindResult(value);
         return (...args: unknown[]): unknown =>
-          this.#isOver ? neverSettles() : this.#bound(Reflect.apply(value, target, args));
+          this.#isOver ? neverSettles() : this.#bindResult(Reflect.apply(value, target, args));
       },
     });
   }
 
-  #bound(value: unknown): unknown {
+  #bindResult(value: unknown): unknown {
     if (typeof value !== "object" || value === null || ArrayBuffer.isView(value)) return value;
     if (value instanceof Promise) return this.#promise(value);
     if (isAsyncIterable(value)) return this.#iterable(value);
@@ -70,7 +70,7 @@ export class ProcessLifetime {
   #promise(promise: Promise<unknown>): Promise<unknown> {
     return new Promise((resolve, reject) => {
       promise.then(
-        (value) => this.#isOver || resolve(this.#bound(value)),
+        (value) => this.#isOver || resolve(this.#bindResult(value)),
         (error) => this.#isOver || reject(error),
       );
     });

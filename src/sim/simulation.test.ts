@@ -7,21 +7,21 @@ import { simulate } from "./simulation.ts";
 
 test("timers fire by due time and then in scheduling order, and microtasks run between them", async () => {
   const clock = new VirtualClock();
-  const seen: string[] = [];
-  clock.schedule(20, () => seen.push("c"));
+  const fired: string[] = [];
+  clock.schedule(20, () => fired.push("c"));
   clock.schedule(10, () => {
-    seen.push("a");
+    fired.push("a");
     Promise.resolve()
       .then(() => {})
-      .then(() => seen.push("a's promise"));
+      .then(() => fired.push("a's promise"));
   });
-  clock.schedule(10, () => seen.push("b"));
-  clock.schedule(15, () => seen.push("never")).cancel();
+  clock.schedule(10, () => fired.push("b"));
+  clock.schedule(15, () => fired.push("never")).cancel();
   await clock.advance(19);
-  expect(seen).toEqual(["a", "a's promise", "b"]);
+  expect(fired).toEqual(["a", "a's promise", "b"]);
   expect(clock.monotonicMs()).toBe(19);
   await clock.advance(1);
-  expect(seen).toEqual(["a", "a's promise", "b", "c"]);
+  expect(fired).toEqual(["a", "a's promise", "b", "c"]);
 });
 
 test("a thousand timers in random order fire sorted", async () => {

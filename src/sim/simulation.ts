@@ -121,7 +121,7 @@ function forbidEffects(): () => void {
   );
   replace(crypto, "subtle", subtle);
   simulateAge(replace);
-  // Virtual time would advance while another thread computed the real scrypt.
+  // Replace scrypt with a fast hash, because virtual time would advance while another thread computed the real one.
   replace(nodeCrypto, "scrypt", (input: string, salt: string, bytes: number, _: object, done: ScryptCallback) =>
     done(null, nodeCrypto.createHash("sha512").update(salt).update(input).digest().subarray(0, bytes)),
   );

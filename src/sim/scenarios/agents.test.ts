@@ -26,7 +26,7 @@ setDefaultTimeout(simulationTimeoutMs);
 const namespace = "default";
 const mergePatch = "application/merge-patch+json";
 
-function tools(sim: Simulation, server: SimulatedNode) {
+function agentTestHelpers(sim: Simulation, server: SimulatedNode) {
   const { clock } = sim;
   const complete = <T>(work: Promise<T>) => clock.complete(work, 60_000);
   const admin = (via = server): Client => via.server.client;
@@ -47,7 +47,7 @@ function tools(sim: Simulation, server: SimulatedNode) {
       await complete(agent.server.ready);
       return agent;
     },
-    /** The status of a request, with its message if it failed. */
+    /** Resolves to "ok", or to the status and the message if the request failed. */
     outcome: (work: Promise<unknown>) =>
       complete(
         work.then(
@@ -89,7 +89,7 @@ function tools(sim: Simulation, server: SimulatedNode) {
 
 async function oneServer(sim: Simulation, options?: SimulatedNodeOptions) {
   const { first, flags } = await firstServer(sim, new SharedNetwork(sim), options);
-  return { server: first, flags, ...tools(sim, first) };
+  return { server: first, flags, ...agentTestHelpers(sim, first) };
 }
 
 test("agents join at once, get separate pod CIDRs and no secrets, run pods with volumes, and serve their logs", async () => {
@@ -167,7 +167,7 @@ test("an agent reads only what its pods and its proxy need, and writes only its 
       expect([path, (await asAgent(edge, path)).status]).toEqual([path, 403]);
     const pods = await complete((await asAgent(edge, "/wherry/v1/agent/pods")).text());
     expect([pods.includes('"other"'), pods.includes("hunter2")]).toEqual([true, false]);
-    // Under a policy, a pod starts only if the agent can watch all pods.
+    // With a NetworkPolicy in place, this pod can start only if the agent is able to watch all pods.
     await run("policed", "a2");
 
     const relabel = { metadata: { labels: { "kubernetes.io/hostname": "n1" } } };
@@ -207,7 +207,7 @@ test("an agent reads only what its pods and its proxy need, and writes only its 
     expect(await outcome(client.delete(persistentVolumeKind, { name: "on-n1" }))).toContain("on its own disk");
     expect(await outcome(client.delete(persistentVolumeClaimKind, claim.metadata))).toStartWith("403");
 
-    // The right to read the Secrets of Ingresses can be given up without a token, but not regained.
+    // An agent can give up its right to read the Secrets of Ingresses without a token, but needs a token to regain it.
     const restart = async (flags: readonly string[]) => {
       edge.kill();
       Object.assign(edge.config, { token: undefined, disable: flags });
@@ -324,7 +324,7 @@ test("an agent learns all servers, fails over, and stays Ready while it reaches 
   await simulate(5, async (sim) => {
     const [n1, n2, n3] = await fleet(sim);
     if (n1 === undefined || n2 === undefined || n3 === undefined) throw new Error("there are three");
-    const { complete, run, join, http, readiness } = tools(sim, n1);
+    const { complete, run, join, http, readiness } = agentTestHelpers(sim, n1);
     const { network } = n1.sharedNetwork;
     await join(1);
     await sim.clock.advance(2000);
@@ -506,21 +506,21 @@ test("an agent gets only the data of a Secret that a route can use, and follows 
       select,
     });
     void watched.run(stop.signal);
-    const seen = async () => {
+    const watchedData = async () => {
       await sim.clock.advance(2000);
       return Object.entries(watched.get(namespace, "login")?.data ?? {}).map(([key, value]) => `${key}=${atob(value)}`);
     };
-    expect(await seen()).toEqual(["auth=ada:{PLAIN}one\n"]);
+    expect(await watchedData()).toEqual(["auth=ada:{PLAIN}one\n"]);
     const asMap = { metadata: { annotations: { [`${prefix}auth-secret-type`]: "auth-map" } } };
     await complete(admin().patch(ingressKind, { namespace, name: "own" }, mergePatch, asMap));
-    expect(await seen()).toEqual(["bob={PLAIN}two"]);
+    expect(await watchedData()).toEqual(["bob={PLAIN}two"]);
     await complete(admin().patch(secretKind, login, mergePatch, { stringData: { bob: "{PLAIN}three" } }));
-    expect(await seen()).toEqual(["bob={PLAIN}three"]);
+    expect(await watchedData()).toEqual(["bob={PLAIN}three"]);
 
     await run("reader", "a1", { volumes: [{ name: "s", secret: { secretName: "login" } }] });
     expect(Object.keys((await complete(client.get(secretKind, login))).data ?? {})).toHaveLength(3);
     await complete(admin().delete(secretKind, login));
-    expect(await seen()).toEqual([]);
+    expect(await watchedData()).toEqual([]);
     stop.abort();
   });
 });

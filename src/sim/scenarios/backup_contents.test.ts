@@ -19,7 +19,7 @@ spec:
   volumes: [{ name: data, hostPath: { path: /srv/shop/pgdata } }]
 `;
 
-test("a lost or damaged part of a backup, and an item that was not saved, fail the commands", () =>
+test("backup commands fail if a part of the backup is lost or damaged, or if an item was not saved", () =>
   simulate(1, async (sim) => {
     const { clock } = sim;
     const node = new SimulatedNode(sim);
@@ -64,8 +64,8 @@ test("a lost or damaged part of a backup, and an item that was not saved, fail t
     await disk.writeFileAtomic(manifestFile, (await disk.readFile(manifestFile)).slice(0, -1));
     await wherry(`backup verify ${archive}`, 1, "is damaged");
 
-    const without = await backUp(" --no-bind-mounts", 0, `${title} is left out`);
-    await wherry(`backup verify ${without}`, 0, `${title} is left out`);
+    const withoutBindMounts = await backUp(" --no-bind-mounts", 0, `${title} is left out`);
+    await wherry(`backup verify ${withoutBindMounts}`, 0, `${title} is left out`);
     await node.files.moveDirectory("/srv/shop/pgdata", "/srv/shop/moved");
     const failed = await backUp("", 1, `${title}: NOT SAVED`);
     await wherry(`backup verify ${failed}`, 1, `${title}: NOT SAVED`);

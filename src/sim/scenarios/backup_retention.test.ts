@@ -54,7 +54,7 @@ async function startShop(sim: Simulation) {
   return { node, run, wherry, install, schedule, files, archives, restored };
 }
 
-test("the last backup of a re-created claim outlives the policy and --no-volumes, until it is released", () =>
+test("the last backup of a re-created claim is kept despite retention and --no-volumes, until --release", () =>
   simulate(1, async (sim) => {
     const { wherry, install, schedule, files, archives, restored } = await startShop(sim);
     await schedule("@yearly --to /mnt/backups --keep 1");
@@ -102,7 +102,7 @@ test("no change to the schedule clears a failed check", () =>
     await wherry("status");
   }));
 
-test("verify does not call volume data intact if restic is missing", () =>
+test("verify does not report volume data as intact if restic is missing", () =>
   simulate(1, async (sim) => {
     const { node, run, wherry, schedule, archives } = await startShop(sim);
     await schedule("@yearly --to /mnt/backups");
@@ -123,7 +123,7 @@ test("a schedule that is turned off and on continues with its policy", () =>
     expect(printed).toContain("without bind mounts");
   }));
 
-test("an unmounted destination fails, whatever happens to the schedule, and recovers when it is mounted", () =>
+test("backups fail while the destination is unmounted, even if the schedule changes, and then recover", () =>
   simulate(1, async (sim) => {
     const { node, run, wherry, schedule, files, archives } = await startShop(sim);
     await schedule("@yearly --to /mnt/backups");

@@ -35,12 +35,12 @@ test("a Deployment spreads over three servers and survives the loss of the leade
       }),
       5000,
     );
-    const ready = async (via: SimulatedNode) => {
+    const readyReplicas = async (via: SimulatedNode) => {
       const name = { namespace: "default", name: "web" };
       return (await clock.complete(via.server.client.get(deploymentKind, name), 20_000)).status.readyReplicas;
     };
-    for (let tries = 0; tries < 60 && (await ready(second)) !== 6; tries++) await clock.advance(500);
-    expect(await ready(second)).toBe(6);
+    for (let tries = 0; tries < 60 && (await readyReplicas(second)) !== 6; tries++) await clock.advance(500);
+    expect(await readyReplicas(second)).toBe(6);
     const pods = (await clock.complete(second.server.client.list(podKind), 5000)).items;
     const counts = nodes.map(({ name }) => pods.filter(({ spec }) => spec.nodeName === name).length);
     expect(counts).toEqual([2, 2, 2]);
@@ -103,8 +103,8 @@ test("a server with a different cluster CIDR is rejected before it becomes a mem
   await simulate(9, async (sim) => {
     const sharedNetwork = new SharedNetwork(sim);
     const { first, flags } = await firstServer(sim, sharedNetwork);
-    const other = [...flags, "--cluster-cidr", "10.99.0.0/16"];
-    const second = new SimulatedNode(sim, { name: "n2", address: "192.0.2.2", sharedNetwork, flags: other });
+    const conflictingFlags = [...flags, "--cluster-cidr", "10.99.0.0/16"];
+    const second = new SimulatedNode(sim, { name: "n2", address: "192.0.2.2", sharedNetwork, flags: conflictingFlags });
     const outcome = await sim.clock.complete(second.start().catch(String), 60_000, "the refusal");
     expect(outcome).toContain(
       "Cannot join https://192.0.2.1:6443: this server has --cluster-cidr 10.99.0.0/16, but the cluster has 10.42.0.0/16. Start this server with --cluster-cidr 10.42.0.0/16",

@@ -118,10 +118,10 @@ test("a rolling update on the real API keeps enough pods in the endpoints at eve
     await complete(client.create(deploymentKind, deployment()));
     await rolledOut("nginx:1");
     await clock.runUntil(() => endpointsReady() === 3, 10_000);
-    let fewest = 3;
+    let minReadyEndpoints = 3;
     slices.on({
       update: () => {
-        fewest = Math.min(fewest, endpointsReady());
+        minReadyEndpoints = Math.min(minReadyEndpoints, endpointsReady());
       },
     });
     for (const image of ["nginx:2", "nginx:3"]) {
@@ -130,7 +130,7 @@ test("a rolling update on the real API keeps enough pods in the endpoints at eve
       await complete(client.update(deploymentKind, copy));
       await rolledOut(image);
     }
-    expect(fewest).toBe(3);
+    expect(minReadyEndpoints).toBe(3);
   }));
 
 for (const policy of ["Background", "Foreground", "Orphan"] as const) {
@@ -169,12 +169,12 @@ test("an object is garbage-collected if no owner exists, and otherwise loses onl
     const owner = await complete(client.create(configMapKind, { metadata: { namespace: "default", name: "owner" } }));
     const reference = (name: string, uid: string) => ({ apiVersion: "v1", kind: "ConfigMap", name, uid });
     const real = reference("owner", owner.metadata.uid);
-    const ghost = reference("owner", "11111111-2222-4333-8444-555555555555");
+    const dangling = reference("owner", "11111111-2222-4333-8444-555555555555");
     const create = (name: string, ...ownerReferences: (typeof real)[]) =>
       complete(client.create(configMapKind, { metadata: { namespace: "default", name, ownerReferences } }));
     await create("kept", real);
-    await create("collected", ghost);
-    await create("both", real, ghost);
+    await create("collected", dangling);
+    await create("both", real, dangling);
     await clock.advance(5000);
     const names = async () =>
       (await complete(client.list(configMapKind, { namespace: "default" }))).items
@@ -197,16 +197,16 @@ test("foreground deletion removes all objects in an ownership cycle", () =>
       const { metadata } = await complete(client.create(configMapKind, { metadata: keyOf(name) }));
       uids.set(name, metadata.uid);
     }
-    const own = (owner: string, dependent: string) => {
+    const setOwner = (owner: string, dependent: string) => {
       const reference = { apiVersion: "v1", kind: "ConfigMap", name: owner, uid: uids.get(owner) };
       const ownerReferences = [{ ...reference, controller: true, blockOwnerDeletion: true }];
       const patch = { metadata: { ownerReferences } };
       return complete(client.patch(configMapKind, keyOf(dependent), "application/merge-patch+json", patch));
     };
-    await own("three", "one");
-    await own("one", "two");
-    await own("two", "three");
-    await own("two", "beside");
+    await setOwner("three", "one");
+    await setOwner("one", "two");
+    await setOwner("two", "three");
+    await setOwner("two", "beside");
     await complete(client.delete(configMapKind, keyOf("one"), { propagationPolicy: "Foreground" }));
     await clock.advance(5000);
     const { items } = await complete(client.list(configMapKind, { namespace: "default" }));
@@ -336,14 +336,14 @@ test("a node without heartbeats becomes Unknown and tainted, its pods leave the 
     const { client, clock, complete, addNode, rolledOut, endpointsReady, informers } = await start(sim);
     const nodes = informers.of(nodeKind);
     await complete(nodes.synced);
-    const silence = await addNode("one");
+    const stopHeartbeats = await addNode("one");
     await complete(client.create(serviceKind, { metadata: web, spec: { selector: podLabels, ports: [{ port: 80 }] } }));
     await complete(client.create(deploymentKind, deployment()));
     await rolledOut("nginx:1");
     await clock.advance(120_000);
     const condition = () => nodes.get(undefined, "one")?.status.conditions?.find(({ type }) => type === "Ready");
     expect(condition()?.status).toBe("True");
-    silence();
+    stopHeartbeats();
     await clock.runUntil(() => condition()?.status === "Unknown", 70_000, "the node to be given up");
     expect(condition()).toMatchObject({ reason: "NodeStatusUnknown", message: "Kubelet stopped posting node status." });
     await clock.runUntil(() => endpointsReady() === 0, 10_000, "the endpoints to be empty");
@@ -380,20 +380,20 @@ test("pods are evicted from an unreachable node after five minutes, but only if 
     const template = { ...base.spec.template, spec: { ...base.spec.template.spec, tolerations } };
     await complete(client.create(deploymentKind, { ...base, spec: { ...base.spec, replicas: 4, template } }));
     await clock.runUntil(() => ready().length === 4, 60_000, "four pods");
-    const on = (node: string) =>
+    const podCountOn = (node: string) =>
       pods
         .list("default")
         .filter(({ spec }) => spec.nodeName === node)
         .filter(isPodActive).length;
-    expect([on("a"), on("b")]).toEqual([2, 2]);
+    expect([podCountOn("a"), podCountOn("b")]).toEqual([2, 2]);
     silenceA();
     await clock.advance(300_000);
-    expect([on("a"), on("b")]).toEqual([2, 2]);
+    expect([podCountOn("a"), podCountOn("b")]).toEqual([2, 2]);
     await clock.advance(80_000);
-    expect([on("a"), on("b")]).toEqual([0, 4]);
+    expect([podCountOn("a"), podCountOn("b")]).toEqual([0, 4]);
     silenceB();
     await clock.advance(1_800_000);
-    expect(on("b")).toBe(4);
+    expect(podCountOn("b")).toBe(4);
   }));
 
 test("a NoExecute taint immediately evicts pods that do not tolerate it", () =>
@@ -424,21 +424,21 @@ test("tolerationSeconds counts from a pod's arrival, and removing the taint canc
     await addNode("a");
     const setTaints = (taints: object[] | null) =>
       complete(client.patch(nodeKind, { name: "a" }, "application/merge-patch+json", { spec: { taints } }));
-    const named = () => pods.list("default").map(({ metadata }) => metadata.name);
+    const podNames = () => pods.list("default").map(({ metadata }) => metadata.name);
     await setTaints([{ key: "maintenance", effect: "NoExecute" }]);
     await clock.advance(600_000);
     const tolerations = [{ key: "maintenance", operator: "Exists", effect: "NoExecute", tolerationSeconds: 60 }];
     const spec = { containers: [{ name: "x", image: "y" }], tolerations };
     await complete(client.create(podKind, { metadata: { namespace: "default", name: "late" }, spec }));
     await clock.advance(55_000);
-    expect(named()).toEqual(["late"]);
+    expect(podNames()).toEqual(["late"]);
     await clock.advance(15_000);
-    expect(named()).toEqual([]);
+    expect(podNames()).toEqual([]);
     await complete(client.create(podKind, { metadata: { namespace: "default", name: "spared" }, spec }));
     await clock.advance(30_000);
     await setTaints(null);
     await clock.advance(600_000);
-    expect(named()).toEqual(["spared"]);
+    expect(podNames()).toEqual(["spared"]);
     const { items } = await complete(client.list(eventKind, { fieldSelector: "reason=TaintManagerEviction" }));
     expect(items.map(({ message }) => message)).toEqual([
       "Marking for deletion Pod default/late",

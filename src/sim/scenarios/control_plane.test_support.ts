@@ -24,7 +24,7 @@ export interface ControlPlaneOptions {
   readonly readyAfterMs?: () => number | undefined;
   /** Called for every request of the controllers and the scheduler. */
   readonly onCall?: (line: string) => void;
-  /** Without it, APIServices are not reconciled. */
+  /** Checks whether an extension API server is available. If omitted, APIServices are not reconciled. */
   readonly checkExtension?: ApiServiceContext["checkExtension"];
   /** Runs only the API server's own controllers. */
   readonly onlyApi?: boolean;
@@ -52,9 +52,9 @@ export async function startControlPlane(sim: Simulation, options: ControlPlaneOp
   await clock.complete(core.refreshKinds(), 60_000, "the definitions");
   const transportOf = (name: string) => inProcessTransport(core, componentIdentity(name, "system:masters"), name);
   const client = new Client(transportOf("test"));
-  const watched = (name: string) => new Client(observed(transportOf(name), options.onCall));
+  const observedClient = (name: string) => new Client(observed(transportOf(name), options.onCall));
   const context = { clock, random, log };
-  const controllers = { ...context, client: watched("system:kube-controller-manager") };
+  const controllers = { ...context, client: observedClient("system:kube-controller-manager") };
   const { checkExtension } = options;
   const podCidrs = new Map<string, string>();
   const allocatePodCidr = async (name: string) => {
@@ -65,7 +65,7 @@ export async function startControlPlane(sim: Simulation, options: ControlPlaneOp
   const cluster = { kinds, allocatePodCidr, clusterCidr: "10.42.0.0/16", clusterCaPem: "the authority" };
   const onlyApi = options.onlyApi ?? false;
   startControllers({ ...controllers, ...cluster, onlyApi, ...(checkExtension ? { checkExtension } : {}) }, sim.signal);
-  startScheduler({ ...context, client: watched("system:kube-scheduler") }, sim.signal);
+  startScheduler({ ...context, client: observedClient("system:kube-scheduler") }, sim.signal);
   const informers = new Informers({ ...context, client });
   informers.start(sim.signal);
 
@@ -87,8 +87,8 @@ export async function startControlPlane(sim: Simulation, options: ControlPlaneOp
           spec: { taints: [{ key: "node.kubernetes.io/not-ready", effect: "NoSchedule" }] },
         }),
       );
-      const lost = new AbortController();
-      sim.signal.addEventListener("abort", () => lost.abort(), { once: true });
+      const heartbeats = new AbortController();
+      sim.signal.addEventListener("abort", () => heartbeats.abort(), { once: true });
       runFakeNode(
         { client, informers, clock },
         { nodeName: name, binds: false, readyAfterMs: options.readyAfterMs ?? (() => 1000) },
@@ -106,14 +106,14 @@ export async function startControlPlane(sim: Simulation, options: ControlPlaneOp
       const renewLease = async () => {
         const leaseKey = { namespace: "kube-node-lease", name };
         await client.create(leaseKind, { metadata: leaseKey, spec: { holderIdentity: name } });
-        while (!lost.signal.aborted) {
+        while (!heartbeats.signal.aborted) {
           const body = { spec: { renewTime: rfc3339Micro(clock.now()) } };
           await client.patch(leaseKind, leaseKey, "application/merge-patch+json", body);
-          await sleep(clock, 10_000, lost.signal);
+          await sleep(clock, 10_000, heartbeats.signal);
         }
       };
       renewLease().catch((error: unknown) => log.warn("A played node stopped", { error: String(error) }));
-      return () => lost.abort();
+      return () => heartbeats.abort();
     },
   };
 }

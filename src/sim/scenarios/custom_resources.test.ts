@@ -83,10 +83,10 @@ test("a CRD for a built-in resource is not served, and deleting it deletes no ob
     const lease = { namespace: "default", name: "held" };
     await complete(client.create(leaseKind, { metadata: lease }));
     await complete(client.create(customResourceDefinitionKind, leases));
-    const accepted = () =>
+    const namesAcceptedCondition = () =>
       definitions.get(undefined, name)?.status.conditions?.find(({ type }) => type === "NamesAccepted");
-    await clock.runUntil(() => accepted() !== undefined, 10_000, "the conditions");
-    expect(accepted()).toMatchObject({ status: "False", message: '"leases" is already in use' });
+    await clock.runUntil(() => namesAcceptedCondition() !== undefined, 10_000, "the conditions");
+    expect(namesAcceptedCondition()).toMatchObject({ status: "False", message: '"leases" is already in use' });
     await complete(client.delete(customResourceDefinitionKind, { name }));
     await clock.runUntil(() => definitions.get(undefined, name) === undefined, 10_000, "the end of the definition");
     expect((await complete(client.get(leaseKind, lease))).metadata.name).toBe("held");

@@ -1,4 +1,4 @@
-/** The command line, the deploy route and Git sources, on a simulated server. */
+/** Tests the command line, the deploy route and Git sources on a simulated server. */
 import { expect } from "bun:test";
 import { deployPath } from "../../additions/deploy/route/protocol.ts";
 import { checkout, composeFile, configMap, image, type Shop, scenario, service } from "./shop.test_support.ts";
@@ -32,18 +32,21 @@ scenario("stop, start and restart wait for a deploy that has the project's lock"
   }
 });
 
-scenario("a one-off copy of a service is a writer, and another command is not", async (shop, cluster) => {
-  const file = composeFile(service("db", { volumes: ["data:/data"] }))["compose.yaml"];
-  await cluster.checkOut(checkout, { "compose.yaml": `${file}\nvolumes: {data: {}}` });
-  for (const command of ["up -d", "stop", "run -d db sim sleep 9999000", "start", "stop", "run -d db"])
-    await shop.must(`compose ${command}`);
-  for (const command of ["up -d", "start", "restart", "run -d db"])
-    expect([command, (await shop.run(`compose ${command}`)).stderr]).toEqual([
-      command,
-      expect.stringContaining("--allow writer:db:run"),
-    ]);
-  await shop.must("compose run -d db sim sleep 1000");
-});
+scenario(
+  "a one-off copy of a service counts as a second writer, unless it runs another command",
+  async (shop, cluster) => {
+    const file = composeFile(service("db", { volumes: ["data:/data"] }))["compose.yaml"];
+    await cluster.checkOut(checkout, { "compose.yaml": `${file}\nvolumes: {data: {}}` });
+    for (const command of ["up -d", "stop", "run -d db sim sleep 9999000", "start", "stop", "run -d db"])
+      await shop.must(`compose ${command}`);
+    for (const command of ["up -d", "start", "restart", "run -d db"])
+      expect([command, (await shop.run(`compose ${command}`)).stderr]).toEqual([
+        command,
+        expect.stringContaining("--allow writer:db:run"),
+      ]);
+    await shop.must("compose run -d db sim sleep 1000");
+  },
+);
 
 scenario("run publishes no port of a service that has only internal networks", async (shop, cluster) => {
   const file = composeFile(service("db", { ports: ["5432:5432"], networks: ["back"] }))["compose.yaml"];
@@ -62,23 +65,26 @@ scenario("up -V keeps the service's address", async (shop, cluster) => {
   expect(await uid()).toBe(before);
 });
 
-scenario("the console prunes what it applied in any namespace, and nothing that is only listed", async (shop) => {
-  for (const name of ["shop", "bank"]) await shop.must(`create namespace ${name}`);
-  const deploy = (name: string, ...objects: string[]) =>
-    shop.deploy({ "a.yaml": objects.join("\n---\n") }, { name, prune: true });
-  await deploy("books", configMap("ledger", "bank"));
-  await deploy("app", configMap("a"), configMap("b", "bank"), configMap("old", "bank"));
-  const [record, theirs] = [
-    await shop.record("default", "manifests.app"),
-    await shop.record("default", "manifests.books"),
-  ];
-  await shop.must("delete configmap wherry-manifests.books -n default");
-  const data = { "record.json": JSON.stringify({ ...record, objects: [...record.objects, ...theirs.objects] }) };
-  await shop.must(`patch configmap wherry-manifests.app -n default -p ${JSON.stringify({ data })}`);
-  await deploy("app", configMap("a"), configMap("b", "bank"));
-  expect((await shop.must("get configmaps -n bank -o name")).match(/(?<=\/)\w+$/gm)).toEqual(["b", "ledger"]);
-  expect(await deploy("app", configMap("a"), configMap("b", "bank"))).not.toMatch(/configured|deleted/);
-});
+scenario(
+  "the console prunes objects that it applied in any namespace, but not others that its record lists",
+  async (shop) => {
+    for (const name of ["shop", "bank"]) await shop.must(`create namespace ${name}`);
+    const deploy = (name: string, ...objects: string[]) =>
+      shop.deploy({ "a.yaml": objects.join("\n---\n") }, { name, prune: true });
+    await deploy("books", configMap("ledger", "bank"));
+    await deploy("app", configMap("a"), configMap("b", "bank"), configMap("old", "bank"));
+    const [record, otherRecord] = [
+      await shop.record("default", "manifests.app"),
+      await shop.record("default", "manifests.books"),
+    ];
+    await shop.must("delete configmap wherry-manifests.books -n default");
+    const data = { "record.json": JSON.stringify({ ...record, objects: [...record.objects, ...otherRecord.objects] }) };
+    await shop.must(`patch configmap wherry-manifests.app -n default -p ${JSON.stringify({ data })}`);
+    await deploy("app", configMap("a"), configMap("b", "bank"));
+    expect((await shop.must("get configmaps -n bank -o name")).match(/(?<=\/)\w+$/gm)).toEqual(["b", "ledger"]);
+    expect(await deploy("app", configMap("a"), configMap("b", "bank"))).not.toMatch(/configured|deleted/);
+  },
+);
 
 const afterMigration = { depends_on: { migrate: { condition: "service_completed_successfully" } } };
 const migration = (script: string) => service("migrate", { restart: "no", command: `sim ${script}` });
@@ -109,21 +115,24 @@ scenario("a port or route that replaces another never reaches the previous versi
   await cluster.checkOut(checkout, composeFile(migration("exit 0"), next));
   await shop.must("compose up -d");
   expect(await areOpen(shop, 8080, 8081)).toEqual([false, false, true, true]);
-  const kept =
+  const getAnnotations =
     "get -n shop service/web-published ingress/web-routes -o jsonpath={.items[*].metadata.annotations.added}";
-  expect(await shop.must(kept)).toBe("by-hand by-hand");
+  expect(await shop.must(getAnnotations)).toBe("by-hand by-hand");
 });
 
-scenario("an unchanged service gets its other port and host name at once", async (shop, cluster) => {
-  await cluster.checkOut(checkout, composeFile(migration("exit 0"), publishedAt(8080, afterMigration)));
-  await shop.must("compose up -d");
-  await cluster.sleep(5000);
-  await cluster.checkOut(checkout, composeFile(migration("sleep 120000 exit 0"), publishedAt(8081, afterMigration)));
-  const deploying = shop.must("compose up -d");
-  await cluster.sleep(5000);
-  expect(await areOpen(shop, 8080, 8081)).toEqual([false, false, true, true]);
-  await deploying;
-});
+scenario(
+  "an unchanged service moves to a new port and hostname without waiting for a migration",
+  async (shop, cluster) => {
+    await cluster.checkOut(checkout, composeFile(migration("exit 0"), publishedAt(8080, afterMigration)));
+    await shop.must("compose up -d");
+    await cluster.sleep(5000);
+    await cluster.checkOut(checkout, composeFile(migration("sleep 120000 exit 0"), publishedAt(8081, afterMigration)));
+    const deploying = shop.must("compose up -d");
+    await cluster.sleep(5000);
+    expect(await areOpen(shop, 8080, 8081)).toEqual([false, false, true, true]);
+    await deploying;
+  },
+);
 
 scenario("run keeps a container with a loopback port on this node", async (shop, cluster) => {
   const onNode = { ...checkout, host: "node" } as const;
@@ -139,31 +148,37 @@ scenario("run keeps a container with a loopback port on this node", async (shop,
   }
 });
 
-scenario("the console names an empty volume only when it is new, and recommends no flag", async (shop, cluster) => {
-  const db = (name: string, ...volumes: string[]) => composeFile(service(name, { volumes }));
-  const count = async (...volumes: string[]) => (await shop.deploy(db("db", ...volumes))).split("empty").length - 1;
-  expect([await count("./data:/data"), await count("./data:/data")]).toEqual([1, 0]);
-  expect(await count("./data:/data", "./logs:/logs")).toBe(1);
-  const files = [{ path: "compose.yaml", text: db("pg", "./data:/data", "./logs:/logs")["compose.yaml"] }];
-  const preview = await cluster.post(`${deployPath}/preview`, { files });
-  expect(preview).toContain("To stop db first, go back and select");
-  expect(preview).not.toContain("--remove-orphans");
-});
+scenario(
+  "the console mentions an empty volume only when it is new, and never suggests a CLI flag",
+  async (shop, cluster) => {
+    const db = (name: string, ...volumes: string[]) => composeFile(service(name, { volumes }));
+    const count = async (...volumes: string[]) => (await shop.deploy(db("db", ...volumes))).split("empty").length - 1;
+    expect([await count("./data:/data"), await count("./data:/data")]).toEqual([1, 0]);
+    expect(await count("./data:/data", "./logs:/logs")).toBe(1);
+    const files = [{ path: "compose.yaml", text: db("pg", "./data:/data", "./logs:/logs")["compose.yaml"] }];
+    const preview = await cluster.post(`${deployPath}/preview`, { files });
+    expect(preview).toContain("To stop db first, go back and select");
+    expect(preview).not.toContain("--remove-orphans");
+  },
+);
 
-scenario("the saved files of an earlier release's manifests go with their last workload", async (shop, cluster) => {
-  const ref = (name: string) => ({ apiVersion: "batch/v1", kind: "Job", namespace: "shop", name });
-  const spec = { template: { spec: { restartPolicy: "Never", containers: [{ name: "main", image }] } } };
-  const job = (name: string) => JSON.stringify({ apiVersion: "batch/v1", kind: "Job", metadata: { name }, spec });
-  await shop.deploy({ "a.yaml": `${job("a")}\n---\n${job("b")}` }, { name: "tools", namespace: "shop" });
-  await shop.must("delete configmap wherry-manifests.tools -n shop");
-  for (const [name, isKept] of [
-    ["a", true],
-    ["b", false],
-  ] as const) {
-    await cluster.post(`${deployPath}/remove`, { namespace: "shop", workloads: [ref(name)], forgets: true });
-    expect((await shop.must("get secrets -n shop")).includes("wherry-deploy-tools")).toBe(isKept);
-  }
-});
+scenario(
+  "the saved files of an earlier release's manifests are deleted with their last workload",
+  async (shop, cluster) => {
+    const ref = (name: string) => ({ apiVersion: "batch/v1", kind: "Job", namespace: "shop", name });
+    const spec = { template: { spec: { restartPolicy: "Never", containers: [{ name: "main", image }] } } };
+    const job = (name: string) => JSON.stringify({ apiVersion: "batch/v1", kind: "Job", metadata: { name }, spec });
+    await shop.deploy({ "a.yaml": `${job("a")}\n---\n${job("b")}` }, { name: "tools", namespace: "shop" });
+    await shop.must("delete configmap wherry-manifests.tools -n shop");
+    for (const [name, isKept] of [
+      ["a", true],
+      ["b", false],
+    ] as const) {
+      await cluster.post(`${deployPath}/remove`, { namespace: "shop", workloads: [ref(name)], forgets: true });
+      expect((await shop.must("get secrets -n shop")).includes("wherry-deploy-tools")).toBe(isKept);
+    }
+  },
+);
 
 scenario("ports that share a number are added and removed one by one", async (shop, cluster) => {
   const [a, b] = ["127.0.0.1:8080:80", "127.0.0.1:8081:80"];
@@ -176,11 +191,11 @@ scenario("ports that share a number are added and removed one by one", async (sh
   ] as const) {
     await cluster.checkOut(checkout, composeFile(service("db", { ports })));
     await shop.must("compose up -d");
-    const found = [
+    const actualLists = [
       await read("deployment/db", ".spec.template.spec.containers[0].ports[*].hostPort"),
       await read("service/db-published", ".spec.ports[*].protocol"),
     ];
-    expect(found.map((text) => text.trim().split(/\s+/).sort().join(" "))).toEqual([hostPorts, protocols]);
+    expect(actualLists.map((text) => text.trim().split(/\s+/).sort().join(" "))).toEqual([hostPorts, protocols]);
     const before = await shop.containerIds();
     await shop.must("compose up -d");
     expect(await shop.containerIds()).toEqual(before);

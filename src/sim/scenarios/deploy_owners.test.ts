@@ -3,7 +3,7 @@ import { expect } from "bun:test";
 import { deployPath } from "../../additions/deploy/route/protocol.ts";
 import { checkout, composeFile, configMap, scenario, service } from "./shop.test_support.ts";
 
-scenario("up starts no edited service, and no finished Job, beside its one-off copy", async (shop, cluster) => {
+scenario("up does not start an edited service or a finished Job while its one-off copy runs", async (shop, cluster) => {
   const write = (command: string, restart: string) => {
     const file = composeFile(service("db", { volumes: ["data:/data"], command, restart }))["compose.yaml"];
     return cluster.checkOut(checkout, { "compose.yaml": `${file}\nvolumes: {data: {}}` });
@@ -24,7 +24,7 @@ scenario("up starts no edited service, and no finished Job, beside its one-off c
   await isRejected("compose up -d");
 });
 
-scenario("a source marks its object again after the annotation was dropped", async (shop, cluster) => {
+scenario("a source restores its applied-by annotation after the annotation is removed", async (shop, cluster) => {
   await shop.must("create namespace shop");
   await shop.must(`source add ${await cluster.push("app", { "a.yaml": configMap("a") })} -n shop --interval 5s`);
   await shop.must("annotate configmap a -n shop wherry.io/applied-by-");
@@ -33,7 +33,7 @@ scenario("a source marks its object again after the annotation was dropped", asy
   );
 });
 
-scenario("no entry point succeeds with a host or a port that another namespace has", async (shop, cluster) => {
+scenario("every way to deploy fails if another namespace owns the host or the port", async (shop, cluster) => {
   const owner = 'belongs to namespace "bank"';
   for (const name of ["bank", "blog", "git"]) {
     await shop.must(`create namespace ${name}`);

@@ -15,7 +15,7 @@ for (const [kind, more] of [
   scenario(`a second stop waits for the pod of a ${kind}, and -t shortens the wait`, async (shop, cluster) => {
     const db = service("db", { command: "sim ignore-sigterm", stop_grace_period: "90s", ...more });
     await cluster.checkOut(checkout, composeFile(db));
-    const note = () => shop.must(`get ${kind.toLowerCase()} db -n shop -o jsonpath={.metadata.annotations}`);
+    const readAnnotations = () => shop.must(`get ${kind.toLowerCase()} db -n shop -o jsonpath={.metadata.annotations}`);
     for (const [stop, isShortened] of [
       [() => shop.must("compose stop"), false],
       [() => cluster.post(`${deployPath}/stop`, project), false],
@@ -23,15 +23,15 @@ for (const [kind, more] of [
     ] as const) {
       await shop.must("compose up -d");
       await cluster.wherry(checkout, ["compose", "stop"], 10_000);
-      const [before, startMs] = [await note(), cluster.nowMs()];
+      const [before, startMs] = [await readAnnotations(), cluster.nowMs()];
       expect(await running(shop)).toEqual(["db"]);
       await stop();
       expect([await running(shop), cluster.nowMs() - startMs < 30_000]).toEqual([[], isShortened]);
-      expect(await note()).toBe(before);
+      expect(await readAnnotations()).toBe(before);
     }
   });
 
-scenario("a service that cannot start holds back only its dependents, which are named", async (shop, cluster) => {
+scenario("a service that cannot start blocks only its dependents, and the output names them", async (shop, cluster) => {
   const after = (name: string) => ({ depends_on: [name] });
   const healthy = [service("db"), service("web", after("db")), service("proxy", after("web"))];
   const broken = [service("extra"), service("report", after("extra")), service("mail", after("report"))];
@@ -112,14 +112,19 @@ scenario("start and restart do not interrupt a deploy that waits for a migration
   expect(await deploy).toContain('"isOk":true');
 });
 
-scenario("the console's Start keeps the image that ran, and can confirm a hazard", async (shop, cluster) => {
-  const file = composeFile(service("db", { volumes: ["data:/data"] }))["compose.yaml"];
-  await cluster.checkOut(checkout, { "compose.yaml": `${file}\nvolumes: {data: {}}` });
-  const start = (more: object = {}) => cluster.post(`${deployPath}/start`, { ...project, ...more });
-  for (const command of ["up -d", "stop", "run -d db"]) await shop.must(`compose ${command}`);
-  expect(await start()).toContain('"hazards":[{"id":"writer:db:run"');
-  const ran = cluster.node.engine.image(image)?.digests?.[0] ?? "";
-  cluster.node.engine.moveTag(image);
-  expect(await start({ allow: ["writer:db:run"] })).toMatch(/db keeps its image.*"isOk":true/s);
-  expect(await shop.must("get deployment db -n shop -o jsonpath={.spec.template.spec.containers[0].image}")).toBe(ran);
-});
+scenario(
+  "the console's Start button keeps the previous image, and lets the user confirm a hazard",
+  async (shop, cluster) => {
+    const file = composeFile(service("db", { volumes: ["data:/data"] }))["compose.yaml"];
+    await cluster.checkOut(checkout, { "compose.yaml": `${file}\nvolumes: {data: {}}` });
+    const start = (more: object = {}) => cluster.post(`${deployPath}/start`, { ...project, ...more });
+    for (const command of ["up -d", "stop", "run -d db"]) await shop.must(`compose ${command}`);
+    expect(await start()).toContain('"hazards":[{"id":"writer:db:run"');
+    const ran = cluster.node.engine.image(image)?.digests?.[0] ?? "";
+    cluster.node.engine.moveTag(image);
+    expect(await start({ allow: ["writer:db:run"] })).toMatch(/db keeps its image.*"isOk":true/s);
+    expect(await shop.must("get deployment db -n shop -o jsonpath={.spec.template.spec.containers[0].image}")).toBe(
+      ran,
+    );
+  },
+);

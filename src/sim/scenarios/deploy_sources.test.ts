@@ -1,4 +1,4 @@
-/** Git sources and Compose projects after their first deploy. */
+/** Tests Git sources and Compose projects after their first deploy. */
 import { expect } from "bun:test";
 import { deployPath } from "../../additions/deploy/route/protocol.ts";
 import { checkout, composeFile, configMap, image, type Shop, scenario, service } from "./shop.test_support.ts";
@@ -28,7 +28,7 @@ async function asEarlierRelease(shop: Shop, name: string, record: string): Promi
 }
 
 scenario(
-  "a source of an earlier release prunes what it had created, but not what it had found",
+  "a source from an earlier release prunes objects that it created, but not those that already existed",
   async (shop, cluster) => {
     await shop.must("create namespace shop");
     await shop.must("create configmap found -n shop --from-literal a=by-hand");
@@ -41,8 +41,8 @@ scenario(
     await cluster.push("app", manifests(configMap("kept")));
     await cluster.restartServer();
     await shop.must("source sync app");
-    const left = await shop.must("get deployments,configmaps -n shop -o name");
-    expect(left.match(/(?<=\/)\w+$/gm)).toEqual(["found", "kept"]);
+    const remaining = await shop.must("get deployments,configmaps -n shop -o name");
+    expect(remaining.match(/(?<=\/)\w+$/gm)).toEqual(["found", "kept"]);
   },
 );
 
@@ -116,22 +116,25 @@ scenario("the command that a source shows for an override restores the value fro
 scenario("wait --timeout gives up on a service that still runs, and removes nothing", async (shop, cluster) => {
   await cluster.checkOut(checkout, composeFile(service("task", { restart: "no", command: "sim sleep 30000 exit 3" })));
   await shop.must("compose up -d");
-  const late = await shop.run("compose wait --timeout 5 --down-project");
-  expect([late.code, late.stderr]).toEqual([124, expect.stringContaining("still running after 5 s: task")]);
+  const timedOut = await shop.run("compose wait --timeout 5 --down-project");
+  expect([timedOut.code, timedOut.stderr]).toEqual([124, expect.stringContaining("still running after 5 s: task")]);
   expect((await shop.run("compose wait --timeout 60")).code).toBe(3);
 });
 
-scenario("a source's interval can change while a commit waits, and that approves nothing", async (shop, cluster) => {
-  const db = (directory: string) => composeFile(service("db", { volumes: [`./${directory}:/data`] }));
-  await shop.must(`source add ${await cluster.push("app", db("data"))} --interval 24h`);
-  const before = await shop.containerIds();
-  await cluster.push("app", db("other"));
-  await shop.run("source sync app");
-  expect(await shop.must("source set app --interval 1h")).toMatch(/configured.*note: commit \w+ is waiting/s);
-  expect((await shop.run("source sync app")).code).toBe(1);
-  expect((await shop.run("source set app --interval 2h -e A=b")).stderr).toContain("--allow data:");
-  const { spec, status } = await shop.source("app");
-  expect([spec.intervalSeconds, status.error?.reason]).toEqual([3600, "NeedsApproval"]);
-  expect(await shop.containerIds()).toEqual(before);
-  await shop.must(`source approve app ${status.error?.commit?.id}`);
-});
+scenario(
+  "changing a source's interval while a commit awaits approval does not approve the commit",
+  async (shop, cluster) => {
+    const db = (directory: string) => composeFile(service("db", { volumes: [`./${directory}:/data`] }));
+    await shop.must(`source add ${await cluster.push("app", db("data"))} --interval 24h`);
+    const before = await shop.containerIds();
+    await cluster.push("app", db("other"));
+    await shop.run("source sync app");
+    expect(await shop.must("source set app --interval 1h")).toMatch(/configured.*note: commit \w+ is waiting/s);
+    expect((await shop.run("source sync app")).code).toBe(1);
+    expect((await shop.run("source set app --interval 2h -e A=b")).stderr).toContain("--allow data:");
+    const { spec, status } = await shop.source("app");
+    expect([spec.intervalSeconds, status.error?.reason]).toEqual([3600, "NeedsApproval"]);
+    expect(await shop.containerIds()).toEqual(before);
+    await shop.must(`source approve app ${status.error?.commit?.id}`);
+  },
+);

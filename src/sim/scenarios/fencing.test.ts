@@ -16,9 +16,9 @@ test("a pod runs through an orderly stop of the leader, and is frozen but not re
     const { clock } = sim;
     const [holder, second, third] = await fleet(sim);
     if (holder === undefined || second === undefined || third === undefined) throw new Error("a server is missing");
-    const done = <T>(work: Promise<T>) => clock.complete(work, 60_000);
+    const complete = <T>(work: Promise<T>) => clock.complete(work, 60_000);
     const isArmed = async () => {
-      const [volume] = (await done(second.client.list(persistentVolumeKind))).items;
+      const [volume] = (await complete(second.client.list(persistentVolumeKind))).items;
       return volume !== undefined && replicaRecordOf(volume)?.armed;
     };
     const untilArmed = async () => {
@@ -27,7 +27,7 @@ test("a pod runs through an orderly stop of the leader, and is frozen but not re
     };
     const metadata = { namespace: "default", name: "db" };
     const { client } = holder;
-    await done(
+    await complete(
       client.create(storageClassKind, {
         metadata: { name: "failover" },
         provisioner: replicatedDriver,
@@ -38,8 +38,8 @@ test("a pod runs through an orderly stop of the leader, and is frozen but not re
     const preference = { matchExpressions: [{ key: "kubernetes.io/hostname", operator: "In", values: [holder.name] }] };
     const resources = { requests: { storage: "1Gi" } };
     const claim = { metadata, spec: { storageClassName: "failover", accessModes: ["ReadWriteOnce"], resources } };
-    await done(client.create(persistentVolumeClaimKind, claim));
-    await done(
+    await complete(client.create(persistentVolumeClaimKind, claim));
+    await complete(
       client.create(podKind, {
         metadata,
         spec: {
@@ -55,10 +55,10 @@ test("a pod runs through an orderly stop of the leader, and is frozen but not re
     await untilArmed();
     const containers = holder.running();
 
-    await done(holder.stop());
+    await complete(holder.stop());
     await clock.advance(17_000);
     expect([await isArmed(), holder.guard.isRunning, holder.engine.frozenPods.size]).toEqual([false, false, 0]);
-    await done(holder.start());
+    await complete(holder.start());
     await untilArmed();
 
     holder.sharedNetwork.network.partition([holder.name], [second.name, third.name]);

@@ -42,7 +42,7 @@ async function boot(sim: Simulation, { walClass = "replicated", apps = [app("db"
     },
     read: () => volumes.map((volume) => node.pool.read(volume)?.f),
     isHeld: async () => (await wherry("volume list")).includes("Held"),
-    /** Replacing the log fails, after the data was replaced. */
+    /** Makes the rollback of the second volume (the log) fail, after the data volume was replaced. */
     breakSecond: (error: Error) =>
       spyOn(node.pool, "clone").mockImplementation((volume, ...rest) =>
         volume === volumes[1] ? Promise.reject(error) : clone(volume, ...rest),
@@ -66,7 +66,7 @@ test("a snapshot and a rollback of one volume include the pod's other volume, an
     expect((await attempt("volume rollback wal good")).stderr).toContain("also use volume default/data");
   }));
 
-test("snapshots of one name from different instants are not rolled back together", () =>
+test("snapshots with the same name but different times are not rolled back together", () =>
   simulate(2, async (sim) => {
     const { wherry, attempt, write, read } = await boot(sim, { apps: [app("a", ["data"]), app("b", ["wal"])] });
     write("one");

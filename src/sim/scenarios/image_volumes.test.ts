@@ -120,7 +120,7 @@ test("the anonymous volume of a container that an earlier release started is reu
     const original = await mounted();
     node.kill();
     await start(true);
-    // The container that owns the volume is no longer the newest when the node starts the next time.
+    // Restart Docker, so that at the node's next start the container that owns the volume is no longer the newest.
     node.engine.restart();
     await mounted();
     expect(await mounted()).toEqual(original);
@@ -164,7 +164,7 @@ test("other pods, and paths where the service mounts something, get no image vol
   });
 });
 
-test("a service keeps its volume at a restart, although an older one is unused", async () => {
+test("a service keeps its current volume after a restart, even if an older volume is unused", async () => {
   await simulate(1, async (sim) => {
     const { client, complete, mounted, change } = await boot(sim);
     await complete(client.create(deploymentKind, deployment()));
@@ -189,22 +189,22 @@ test("scaling down keeps the oldest volumes, whichever pods are newest", async (
     const scale = (replicas: number, template = {}) =>
       complete(client.patch(deploymentKind, db, mergePatch, { spec: { replicas, template } }));
     await complete(client.create(deploymentKind, deployment()));
-    const one = await mounted();
+    const volumesOfOneReplica = await mounted();
     await scale(2);
-    const two = await mounted();
+    const volumesOfTwoReplicas = await mounted();
     const older = (await complete(client.list(podKind, { namespace }))).items;
     await scale(4);
     await mounted();
     for (const { metadata } of older) await complete(client.delete(podKind, metadata));
     await mounted();
     await scale(2);
-    expect(await mounted()).toEqual(two);
+    expect(await mounted()).toEqual(volumesOfTwoReplicas);
     await scale(4);
     await mounted();
     await scale(0);
     await mounted();
     await scale(1, { metadata: { annotations: { change: "1" } } });
-    expect(await mounted()).toEqual(one);
+    expect(await mounted()).toEqual(volumesOfOneReplica);
   });
 });
 

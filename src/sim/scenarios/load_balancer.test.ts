@@ -39,7 +39,7 @@ test("a load balancer address moves within two seconds of its node's failure, an
         expect(nodes.map(({ name }) => name)).toContain(successor);
         await clock.advance(15_000);
         await clock.complete(holder.start(), 20_000, "its return");
-        // The address does not move back.
+        // Check that the address does not move back to the restarted node.
         for (let at = 0; at < 50; at++) {
           await clock.advance(200);
           expect(holders(nodes)).toBe(successor);
@@ -62,10 +62,10 @@ test("a partitioned node releases the address, and another node takes it over", 
     await clock.runUntil(() => holders(nodes) !== "", 1500, "a node that answers");
     // Let all nodes learn the assignment.
     await clock.advance(1000);
-    const lost = holders(nodes);
-    const others = nodes.filter(({ name }) => name !== lost);
+    const partitionedNode = holders(nodes);
+    const others = nodes.filter(({ name }) => name !== partitionedNode);
     first.sharedNetwork.network.partition(
-      [lost],
+      [partitionedNode],
       others.map(({ name }) => name),
     );
     await clock.advance(2000);

@@ -207,8 +207,8 @@ test("expanding a claim raises its directory's quota", async () => {
     await until("a pod that runs", isRunning);
     const limits = () => [...node.storageDirectories.limits.values()];
     expect(limits()).toEqual([2 ** 30]);
-    const more = { spec: { resources: { requests: { storage: "3Gi" } } } };
-    await complete(client.patch(persistentVolumeClaimKind, data, "application/merge-patch+json", more));
+    const expansion = { spec: { resources: { requests: { storage: "3Gi" } } } };
+    await complete(client.patch(persistentVolumeClaimKind, data, "application/merge-patch+json", expansion));
     const size = async () => (await client.get(persistentVolumeClaimKind, data)).status.capacity?.storage;
     await until("a larger volume", async () => (await size()) === "3Gi");
     expect([(await complete(volumes()))[0]?.spec.capacity, limits()]).toEqual([{ storage: "3Gi" }, [3 * 2 ** 30]]);
@@ -252,32 +252,32 @@ test("whenever the node is killed, volumes and directories stay consistent and r
       const { random } = sim;
       const { node, client, clock, files, complete, start, until, volumes } = await boot(sim);
       const names = ["a", "b", "c"];
-      const kept = names.map((name) => ({ namespace, name }));
+      const claimNames = names.map((name) => ({ namespace, name }));
       const create = async (name: string) => {
         const volume = { name: "v", persistentVolumeClaim: { claimName: name } };
         const spec = { ...pod.spec, containers: pod.spec?.containers ?? [], volumes: [volume] };
         await client.create(persistentVolumeClaimKind, { ...claim(), metadata: { namespace, name } });
         await client.create(podKind, { metadata: { namespace, name }, spec });
       };
-      const cut = async () => {
+      const killAndRestart = async () => {
         await clock.advance(random.between(1, 600));
         node.kill();
         await start();
       };
       for (const name of names) {
         await complete(create(name));
-        await cut();
+        await killAndRestart();
       }
       const isBound = async (name: string) =>
         (await client.get(persistentVolumeClaimKind, { namespace, name })).status.phase === "Bound";
       for (const name of names) await until("a bound claim", () => isBound(name));
       for (const volume of await complete(volumes()))
         await files.writeFile(`${volume.spec.local?.path}/file`, new Uint8Array([1]), 0o644);
-      const [first, ...others] = kept;
+      const [first, ...others] = claimNames;
       if (first === undefined) return;
       await complete(client.delete(podKind, first));
       await complete(client.delete(persistentVolumeClaimKind, first));
-      for (let times = 0; times < 4; times++) await cut();
+      for (let times = 0; times < 4; times++) await killAndRestart();
       await until("the end of one volume", async () => (await client.list(persistentVolumeKind)).items.length === 2);
       const paths = (await complete(volumes())).map(({ spec }) => spec.local?.path ?? "");
       expect(paths.map((path) => path.split("_").at(-1)).sort()).toEqual(others.map(({ name }) => name));

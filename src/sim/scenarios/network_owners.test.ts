@@ -27,14 +27,18 @@ const web = (namespace: string) => ({ namespace, name: "web" });
 /** The namespaces that a node's proxy serves on the host, on port 7102, and on the API's port. */
 function servedBy({ proxy: { state } }: SimulatedNode) {
   const routes = state?.http?.listeners[0]?.hosts.find(({ name }) => name === "shop.test")?.routes ?? [];
-  const at = (port: number) => [
+  const namespacesOnPort = (port: number) => [
     ...new Set(
       state?.listeners.flatMap(({ key, frontend }) =>
         frontend.port === port && key.includes("/at/") ? key.split("/")[0] : [],
       ),
     ),
   ];
-  return { host: routes.map(({ key }) => key.split("/")[1]), port: at(7102), api: at(6443) };
+  return {
+    host: routes.map(({ key }) => key.split("/")[1]),
+    port: namespacesOnPort(7102),
+    api: namespacesOnPort(6443),
+  };
 }
 
 test("a host and a port stay with their owner on every node, even if an older object requests them during a failover", () =>

@@ -4,7 +4,7 @@ import { agentOf, fleet } from "../fleet.ts";
 import type { SimulatedNode } from "../node.ts";
 import { simulate } from "../simulation.ts";
 
-test("servers reach each other and an agent without bearer tokens, and a dead server fails only its own part", async () => {
+test("servers reach each other and an agent without bearer tokens, and only calls that need a dead server fail", async () => {
   await simulate(1, async (sim) => {
     const { clock } = sim;
     const [first, second, third] = await fleet(sim);
@@ -47,9 +47,9 @@ test("servers reach each other and an agent without bearer tokens, and a dead se
     second.kill();
     await clock.advance(10_000);
     expect((await send("/wherry/v1/history?namespace=default")).text).toContain("Started");
-    const dead = { code: 503, text: expect.stringContaining("n2") };
-    expect(await send("/api/v1/namespaces/default/pods/n2/log")).toEqual(dead);
-    expect(await send("/wherry/v1/encryption-keys", "POST")).toEqual(dead);
+    const unavailableResponse = { code: 503, text: expect.stringContaining("n2") };
+    expect(await send("/api/v1/namespaces/default/pods/n2/log")).toEqual(unavailableResponse);
+    expect(await send("/wherry/v1/encryption-keys", "POST")).toEqual(unavailableResponse);
     expect([...schemes].sort()).toEqual(["Wherry-RPC", "none"]);
   });
 });

@@ -27,12 +27,12 @@ const mergePatch = "application/merge-patch+json";
 
 async function cluster(sim: Simulation, size: 1 | 3) {
   const { clock } = sim;
-  const one = size === 1 ? await firstServer(sim, new SharedNetwork(sim)) : undefined;
-  const servers = one ? [one.first] : await fleet(sim);
+  const singleServer = size === 1 ? await firstServer(sim, new SharedNetwork(sim)) : undefined;
+  const servers = singleServer ? [singleServer.first] : await fleet(sim);
   const [n1] = servers;
   if (n1 === undefined) throw new Error("there is a server");
   const { sharedNetwork } = n1;
-  const joinToken = one?.flags[3] ?? servers[1]?.config.token ?? "";
+  const joinToken = singleServer?.flags[3] ?? servers[1]?.config.token ?? "";
   const complete = <T>(work: Promise<T>) => clock.complete(work, 90_000);
   const up = async (node: SimulatedNode) => {
     await complete(node.start().then(() => node.server.ready));
@@ -59,7 +59,9 @@ async function cluster(sim: Simulation, size: 1 | 3) {
     admin: n1.client,
     agent: async (number: number, ...flags: string[]) => up(await agentOf(sim, n1, number, { flags })),
     outcome: (work: Promise<unknown>) => complete(work.then(() => "ok", describeError)),
-    /** Another host, or the same one at another address, with a copy of the agent's identity. */
+    /**
+     * Creates another host with a copy of the agent's identity. It can also stand for the same host at a new address.
+     */
     async copyOf(agent: SimulatedNode) {
       const copy = host("--agent", "--node-name", agent.name);
       await complete(copy.disk.makeDirectory(`${dataDir}/pki`));
@@ -83,7 +85,7 @@ async function cluster(sim: Simulation, size: 1 | 3) {
 }
 
 describe("a copy of an agent", () => {
-  test("is refused while the original is connected, is reported, and does not take over during a restart", () =>
+  test("a clone is rejected and reported while the original is connected, even during its restart", () =>
     simulate(1, async (sim) => {
       const { agent, copyOf, runOn, agents, up } = await cluster(sim, 1);
       const original = await agent(1);
@@ -110,7 +112,7 @@ describe("a copy of an agent", () => {
       expect(await agents()).toContain('"servers":["n1"]');
     }));
 
-  test("gets no tunnel from a server that the original cannot reach, also after that server restarts", () =>
+  test("a clone gets no tunnel from a server that the original cannot reach, even after its restart", () =>
     simulate(2, async (sim) => {
       const { servers, agent, copyOf, runOn, network, complete, up } = await cluster(sim, 3);
       const original = await agent(1);
@@ -132,12 +134,12 @@ describe("a copy of an agent", () => {
       expect(original.failure).toBeUndefined();
     }));
 
-  test("is the agent itself if the original went silent, and connects before its Node is lost", () =>
+  test("a clone replaces an original that has gone silent, before the Node is marked as lost", () =>
     simulate(3, async (sim) => {
       const { servers, agent, copyOf, agents, network, up, complete, admin } = await cluster(sim, 3);
-      const before = await agent(1);
+      const original = await agent(1);
       await sim.clock.advance(10_000);
-      const moved = await copyOf(before);
+      const moved = await copyOf(original);
       const names = servers.map(({ name }) => name);
       network.partition(["a1"], names);
       const startedMs = sim.clock.monotonicMs();
@@ -156,14 +158,14 @@ describe("a copy of an agent", () => {
       await up(moved);
       expect(sim.clock.monotonicMs() - killedMs).toBeLessThan(3000);
 
-      // The earlier host was only cut off, and is now the clone.
-      await sim.clock.runUntil(() => before.failure !== undefined, 15_000, "the refusal");
+      // The original host was only partitioned. It now counts as the clone, and is rejected.
+      await sim.clock.runUntil(() => original.failure !== undefined, 15_000, "the refusal");
       expect(moved.failure).toBeUndefined();
     }));
 });
 
 describe("pod CIDRs", () => {
-  test("stay with an agent and a server whose Nodes are deleted, and are free again after their removal", () =>
+  test("a node keeps its pod CIDR if its Node is deleted, and frees it when it leaves the cluster", () =>
     simulate(4, async (sim) => {
       const { servers, agent, host, joinFlags, up, complete, admin, http, expectDistinctPodCidrs } = await cluster(
         sim,
@@ -195,7 +197,7 @@ describe("pod CIDRs", () => {
       expect([await cidrOf("a4"), await cidrOf("a3")]).toEqual(before);
     }));
 
-  test("differ for nodes that join at once through different servers", () =>
+  test("nodes that join at once through different servers get different pod CIDRs", () =>
     simulate(5, async (sim) => {
       const { servers, host, joinToken, complete, expectDistinctPodCidrs } = await cluster(sim, 3);
       const via = ({ address }: SimulatedNode) => ["--server", `https://${address}:6443`, "--token", joinToken];
@@ -316,7 +318,7 @@ describe("--token", () => {
       expect(await outcome(host("--token", joinToken).start())).toContain("--server is missing");
     }));
 
-  test("any other value is the admin token at every start without --server", () =>
+  test("a --token that is not a join token becomes the admin token, unless --server is set", () =>
     simulate(10, async (sim) => {
       const token = "0123456789abcdef";
       const node = new SimulatedNode(sim, { flags: ["--token", token] });
@@ -381,7 +383,7 @@ test("an agent cannot publish the address of another node, a pod or a Service, u
       for (const address of [n1.address, other.address, `::ffff:${n1.address}`, "10.42.0.7", "10.43.0.10", "127.0.0.1"])
         expect(await publish(address, type)).toContain("cannot use the address");
     expect(await publish("192.0.2.200")).toBe("ok");
-    // Agents behind different NAT gateways share a private address.
+    // Agents behind different NAT gateways may have the same private address, if the Node is marked as roaming.
     const annotate = { metadata: { annotations: { "wherry.io/wireguard-roaming": "true" } } };
     other.kill();
     expect(await publish("192.168.1.10", "InternalIP", admin, "a2")).toBe("ok");
@@ -390,7 +392,7 @@ test("an agent cannot publish the address of another node, a pod or a Service, u
     expect(await publish("192.168.1.10")).toBe("ok");
     expect(await publish(other.address, "InternalIP", admin, "a2")).toBe("ok");
     expect(await publish(other.address)).toContain('node "a2" has it');
-    // As after a new DHCP lease: a node that is off still lists the address from which the agent connects.
+    // Simulate a new DHCP lease: a powered-off node still lists the address from which the agent now connects.
     expect(await publish(worker.address, "InternalIP", admin, "a2")).toBe("ok");
     expect(await publish(worker.address)).toBe("ok");
     expect((await complete(admin.get(nodeKind, { name: "a1" }))).status.addresses?.[0]?.address).toBe(worker.address);

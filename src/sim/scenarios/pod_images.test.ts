@@ -1,4 +1,4 @@
-/** What a pod's status and events report about its image. */
+/** Tests what a pod's status and events report about its image. */
 import { expect } from "bun:test";
 import { checkout, composeFile, image, type Shop, scenario, service } from "./shop.test_support.ts";
 
@@ -6,7 +6,7 @@ const imageIds = (shop: Shop, namespace: string) =>
   shop.must(`get pods -n ${namespace} -o jsonpath={.items[*].status.containerStatuses[*].imageID}`);
 
 scenario(
-  "a service's imageID is Docker's ID, which earlier releases compare; a pod's is a digest",
+  "imageID is Docker's image ID for a Compose service, as in earlier releases, and a digest for other pods",
   async (shop, cluster) => {
     await cluster.checkOut(checkout, composeFile(service("db")));
     await shop.must("compose up -d");

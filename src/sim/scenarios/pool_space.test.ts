@@ -54,7 +54,7 @@ function run(scenario: (scene: Scene) => Promise<void>) {
   });
 }
 
-test("a copy yields space to the standby's own volume, is then not Protected, and returns when it fits", () =>
+test("a standby drops its copy to make room for its own volume, and copies again when there is space", () =>
   run(async ({ standby, ledger, until, wait }) => {
     await standby.pool.create("own", 50_000);
     await until("released", async () => (await standby.pool.snapshots(ledger.volume)).length === 0);

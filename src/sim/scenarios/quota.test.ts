@@ -93,14 +93,14 @@ test("concurrent writes through several servers never exceed a quota, and its us
         await complete(first.create(resourceQuotaKind, quota(hard)));
         const check = async () => {
           const { items } = await first.list(podKind, { namespace });
-          const truth = countQuota(
+          const actualUsage = countQuota(
             { hard },
             items.map((each) => [pods, each] as const),
             clock.now(),
           );
-          expect(Number(truth.used?.pods)).toBeLessThanOrEqual(4);
-          expect(Number.parseInt(truth.used?.["requests.cpu"] ?? "", 10)).toBeLessThanOrEqual(1500);
-          return truth;
+          expect(Number(actualUsage.used?.pods)).toBeLessThanOrEqual(4);
+          expect(Number.parseInt(actualUsage.used?.["requests.cpu"] ?? "", 10)).toBeLessThanOrEqual(1500);
+          return actualUsage;
         };
         await clock.advance(5000);
         const run = async (steps: (typeof clients)[number]) => {

@@ -144,7 +144,7 @@ test("the volumes of a deleted workload are rolled back together or not at all",
     await complete(rollBack(cluster, data, "good"));
     expect(read()).toEqual(["one", "one"]);
 
-    // A pod that uses only one of the volumes ends the group.
+    // Start a pod that uses only one of the volumes, which dissolves the group.
     write("three");
     await createPod("repair", "data");
     await until("the end of the group", async () => !(await isGrouped()));
@@ -152,11 +152,11 @@ test("the volumes of a deleted workload are rolled back together or not at all",
       'together with claim "log"',
     );
 
-    // A client of an earlier release rolls back one volume, and sends no `keepAs`.
+    // Simulate a client of an earlier release, which rolls back one volume and sends no `keepAs`.
     await deletePods("repair");
     await complete(takeHold(cluster, volumeName, { operation: "rollback", reason: "of a test", finish: "none" }));
-    const earlier = cluster.caller.call(node.name, rollbackOperation, { volumeName, name: "good" });
-    await expect(complete(earlier).catch(String)).resolves.toContain("covers several volumes");
+    const legacyRollback = cluster.caller.call(node.name, rollbackOperation, { volumeName, name: "good" });
+    await expect(complete(legacyRollback).catch(String)).resolves.toContain("covers several volumes");
     expect(read()).toEqual(["three", "three"]);
   }));
 

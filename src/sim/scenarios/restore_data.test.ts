@@ -47,7 +47,7 @@ function hostWith(sim: Simulation, name: string, snapshots: readonly Snapshot[],
     node.cutPower();
     node.engine.restart();
   };
-  /** Work that is in progress at a power cut is never finished. */
+  /** Takes `ms` of virtual time, and throws if the power was cut in the meantime. */
   const work = async (ms: number) => {
     const { cuts } = state;
     await sleep(clock, ms);
@@ -102,7 +102,7 @@ function hostWith(sim: Simulation, name: string, snapshots: readonly Snapshot[],
   };
   const cli = { env, session, print: write, warn: write } as unknown as Cli;
 
-  /** For each running container, the `last` file of its volume. It fails if one runs on incomplete data. */
+  /** For each running container, the `last` file of its volume. Throws if a container runs on incomplete data. */
   const running = () =>
     [...node.engine.containers.values()]
       .filter((container) => container.state === "running")
@@ -174,7 +174,7 @@ async function shop(sim: Simulation, nodeNames: readonly string[]) {
 }
 
 const restored = ["shop/db-0 a0", "shop/db-1 a1", "shop/db-2 a2"];
-const isBack = (running: string[]) => running.length === restored.length;
+const areAllRunning = (running: string[]) => running.length === restored.length;
 
 test("three nodes come back on one new host within 30 s", async () => {
   await simulate(1, async (sim) => {
@@ -184,7 +184,7 @@ test("three nodes come back on one new host within 30 s", async () => {
     const { node, client, cli, complete, watch, nodes } = hostWith(sim, name, snapshots);
     await complete(restoreCluster(cli, source, { dataDir }));
     await complete(node.start());
-    expect(await watch(30_000, isBack)).toEqual(restored);
+    expect(await watch(30_000, areAllRunning)).toEqual(restored);
     expect(await nodes()).toEqual([`${name} True`]);
     expect((await complete(client.get(nodeKind, { name }))).metadata.labels?.disk).toBe("ssd");
     const claims = (await complete(client.list(persistentVolumeClaimKind))).items;
@@ -206,11 +206,11 @@ test.each(["spare", "n1"])("power cuts throughout a restore on %s never start a 
       cutPower();
     }
     await complete(node.start());
-    expect(await watch(120_000, isBack)).toEqual(restored);
+    expect(await watch(120_000, areAllRunning)).toEqual(restored);
   });
 });
 
-test("on a host that was a node, its data is kept, and the other nodes are awaited until they are deleted", async () => {
+test("a restore on a former node keeps its data, and waits for the other nodes until they are deleted", async () => {
   await simulate(1, async (sim) => {
     const { node, client, cli, source, complete, watch, nodes } = await shop(sim, ["n1", "n2", "n3"]);
     await complete(node.stop());

@@ -58,13 +58,14 @@ async function cluster(sim: Simulation, options: SimulatedNodeOptions = {}) {
     [...node.engine.containers.values()]
       .filter(({ state }) => state === "running")
       .map(({ config }) => config.mounts.filter(({ containerPath }) => /^\/(data|wal)$/.test(containerPath)));
-  /** For each running container, the file in each of its volumes. */
+  /** For each running container, the contents of `file` in each of its volumes, separated by spaces. */
   const seen = (file = "f") =>
     mounts().map((all) => all.map(({ hostPath }) => node.files.text(`${hostPath}/${file}`)).join(" "));
   const write = async (text: string, file = "f") => {
     for (const { hostPath } of mounts().flat())
       await node.files.writeFile(`${hostPath}/${file}`, Buffer.from(text), 0o644);
   };
+  /** Waits for the pods to restart, and returns the file contents that they see. */
   const settled = async (file = "f") => {
     await clock.advance(40_000);
     return seen(file);
@@ -119,7 +120,7 @@ test.each(["-n shop --in-place", "-n shop --volume wal --in-place", "-n shop"])(
     }),
 );
 
-test("a restore that would mix instants is refused, unless the user allows it", () =>
+test("a restore that would mix data from different times is rejected, unless the user allows it", () =>
   simulate(1, async (sim) => {
     const { wherry, fails, apply, remove, settled, write, archive } = await database(sim);
     const plan = await wherry("restore /mnt/backups -n shop --volume data --in-place --dry-run");
@@ -144,7 +145,7 @@ test("a restore that would mix instants is refused, unless the user allows it", 
     expect(await settled()).toEqual(["new new"]);
   }));
 
-test("a backup without volume data, or without the claim, hides no earlier one", () =>
+test("a restore uses an earlier backup if the newest lacks the volume data or the claim", () =>
   simulate(1, async (sim) => {
     const { node, wherry, fails, settled, backUp, archive } = await database(sim);
     await backUp("--no-volumes");
@@ -236,7 +237,7 @@ test("a copy starts no workload on the original's storage, and has the Secrets t
   }));
 
 const bind = (name: string, path = `/srv/${name}`) => ({ name, hostPath: { path, type: "DirectoryOrCreate" } });
-const named = (name: string) => ({ name, persistentVolumeClaim: { claimName: name } });
+const claimVolume = (name: string) => ({ name, persistentVolumeClaim: { claimName: name } });
 function service(volumes: readonly { name: string }[], name = "db") {
   const labels = { "compose.wherry.io/project": "shop", "app.kubernetes.io/name": name };
   const spec = { selector: { matchLabels: labels }, template: { ...template(volumes), metadata: { labels } } };
@@ -264,7 +265,7 @@ function failOnce({ storageDirectories }: SimulatedNode, source: RegExp): void {
 }
 
 test.each([
-  ["a claim", named("wal"), "pvc wal"],
+  ["a claim", claimVolume("wal"), "pvc wal"],
   ["a bind mount", bind("wal"), "path /srv/wal"],
 ])(
   "a restore that failed after the commit of a bind mount and before that of %s is undone as a whole",
@@ -282,13 +283,17 @@ test.each([
     }),
 );
 
-test("a backup that was taken while a project was down does not mix with its bind mount, or hide it", () =>
+test("a backup of a stopped project neither mixes with its bind mount nor hides the mount's earlier backup", () =>
   simulate(1, async (sim) => {
-    const { wherry, fails, apply, remove, settled, write, backUp } = await project(sim, bind("data"), named("wal"));
+    const { wherry, fails, apply, remove, settled, write, backUp } = await project(
+      sim,
+      bind("data"),
+      claimVolume("wal"),
+    );
     await remove("deployment/db");
     await backUp();
     expect(await wherry("restore /mnt/backups -n shop")).toContain("To restore it, add --volume /srv/data");
-    await apply(service([bind("data"), named("wal")]));
+    await apply(service([bind("data"), claimVolume("wal")]));
     await write("newest");
     expect(await fails("restore /mnt/backups -n shop --in-place")).toContain("/srv/data has no data in the backup");
     expect(await settled()).toEqual(["newest newest"]);
@@ -308,23 +313,25 @@ test("a restore in place fails if the service now mounts another directory", () 
     expect(await settled()).toEqual(["old"]);
   }));
 
-test.each([named("data"), bind("data")])("a renamed service's old version does not come back beside it: %j", (data) =>
-  simulate(1, async (sim) => {
-    const { wherry, fails, apply, remove, settled } = await project(sim, data);
-    await remove("deployment/db");
-    await apply(service([data], "postgres"));
-    expect(await fails("restore /mnt/backups -n shop")).toContain("deployment/postgres of namespace shop now uses");
-    expect(await fails("restore /mnt/backups -n shop --allow-mixed")).toContain("add --allow-second-writer");
-    await wherry("restore /mnt/backups -n shop --allow-second-writer");
-    expect(await settled()).toHaveLength(2);
-  }),
+test.each([claimVolume("data"), bind("data")])(
+  "a service is not restored next to its renamed successor on the same data: %j",
+  (data) =>
+    simulate(1, async (sim) => {
+      const { wherry, fails, apply, remove, settled } = await project(sim, data);
+      await remove("deployment/db");
+      await apply(service([data], "postgres"));
+      expect(await fails("restore /mnt/backups -n shop")).toContain("deployment/postgres of namespace shop now uses");
+      expect(await fails("restore /mnt/backups -n shop --allow-mixed")).toContain("add --allow-second-writer");
+      await wherry("restore /mnt/backups -n shop --allow-second-writer");
+      expect(await settled()).toHaveLength(2);
+    }),
 );
 
 const restoreCommands = ["restore /mnt/backups -n shop", "undelete namespace shop"];
 
 test.each(restoreCommands)("%s does not merge into a namespace that was created again for other users", (command) =>
   simulate(1, async (sim) => {
-    const { wherry, fails, remove, backUp } = await project(sim, named("data"));
+    const { wherry, fails, remove, backUp } = await project(sim, claimVolume("data"));
     const grant = (user: string) => wherry(`create rolebinding ${user} -n shop --clusterrole edit --user ${user}`);
     await grant("alice");
     await wherry("create secret generic password -n shop --from-literal a=b");
@@ -341,9 +348,9 @@ test.each(restoreCommands)("%s does not merge into a namespace that was created 
   }),
 );
 
-test.each(restoreCommands)("%s does not give the old users a namespace that has other objects by now", (command) =>
+test.each(restoreCommands)("%s does not give the old users access to objects that were created since", (command) =>
   simulate(1, async (sim) => {
-    const { wherry, fails, remove, backUp } = await project(sim, named("data"));
+    const { wherry, fails, remove, backUp } = await project(sim, claimVolume("data"));
     await wherry("create rolebinding alice -n shop --clusterrole edit --user alice");
     await wherry("create secret generic password -n shop --from-literal a=b");
     await backUp();
@@ -359,7 +366,7 @@ test.each(restoreCommands)("%s does not give the old users a namespace that has 
 
 test("a copy does not merge into another team's namespace, and can be repeated", () =>
   simulate(1, async (sim) => {
-    const { wherry, fails, backUp } = await project(sim, named("data"));
+    const { wherry, fails, backUp } = await project(sim, claimVolume("data"));
     await wherry("create rolebinding app -n shop --clusterrole view --serviceaccount shop:app");
     await backUp();
     await wherry("create namespace blog");
@@ -374,7 +381,7 @@ test("a copy does not merge into another team's namespace, and can be repeated",
 
 test.each(restoreCommands)("%s names the hosts and ports that another namespace has taken", (command) =>
   simulate(1, async (sim) => {
-    const { wherry, remove, backUp } = await project(sim, named("data"));
+    const { wherry, remove, backUp } = await project(sim, claimVolume("data"));
     const publish = async (namespace: string) => {
       const metadata = { namespace, name: "web" };
       const objects = [
@@ -396,7 +403,7 @@ test.each(restoreCommands)("%s names the hosts and ports that another namespace 
   }),
 );
 
-test("a namespace does not come back on a bind mount that another one has taken over, unless they shared it", () =>
+test("a namespace is not restored onto a bind mount that another now uses, unless they shared it before", () =>
   simulate(1, async (sim) => {
     const { wherry, fails, remove, settled, backUp } = await project(sim, bind("data"));
     await remove("namespace/shop");
@@ -416,7 +423,7 @@ test("a namespace does not come back on a bind mount that another one has taken 
     }
   }));
 
-test("a workload does not come back beside another copy of itself on a path that backups leave out", () =>
+test("a workload is not restored next to a copy of itself that uses the same unsaved host path", () =>
   simulate(1, async (sim) => {
     const { wherry, fails, apply, remove, settled, backUp } = await cluster(sim);
     const db = workload("Deployment", [bind("data")]);
@@ -434,26 +441,28 @@ test("a workload does not come back beside another copy of itself on a path that
     await wherry("restore /mnt/backups -n shop");
   }));
 
-test.each([named("wal"), bind("wal")])("a project that is down at the backup and the restore is a group: %j", (wal) =>
-  simulate(1, async (sim) => {
-    const { wherry, fails, apply, remove, settled, write, backUp } = await project(sim, named("data"), wal);
-    const db = service([named("data"), wal]);
-    await remove("deployment/db");
-    await backUp();
-    await apply(db);
-    await write("newest");
-    await remove("deployment/db");
-    const command = "restore /mnt/backups -n shop --volume data --in-place";
-    if ("hostPath" in wal) expect(await fails(command)).toContain("last used together with /srv/wal");
-    else await wherry(command);
-    await apply(db);
-    expect(await settled()).toEqual(["hostPath" in wal ? "newest newest" : "new new"]);
-  }),
+test.each([claimVolume("wal"), bind("wal")])(
+  "the volumes of a project that is down during backup and restore still form a group: %j",
+  (wal) =>
+    simulate(1, async (sim) => {
+      const { wherry, fails, apply, remove, settled, write, backUp } = await project(sim, claimVolume("data"), wal);
+      const db = service([claimVolume("data"), wal]);
+      await remove("deployment/db");
+      await backUp();
+      await apply(db);
+      await write("newest");
+      await remove("deployment/db");
+      const command = "restore /mnt/backups -n shop --volume data --in-place";
+      if ("hostPath" in wal) expect(await fails(command)).toContain("last used together with /srv/wal");
+      else await wherry(command);
+      await apply(db);
+      expect(await settled()).toEqual(["hostPath" in wal ? "newest newest" : "new new"]);
+    }),
 );
 
 test("a bind mount that has always been empty does not stop a restore of missing objects", () =>
   simulate(1, async (sim) => {
-    const { wherry, remove, settled } = await project(sim, named("data"), bind("inbox"));
+    const { wherry, remove, settled } = await project(sim, claimVolume("data"), bind("inbox"));
     await remove("deployment/db");
     await wherry("restore /mnt/backups -n shop");
     expect(await settled()).toEqual(["new"]);
@@ -485,7 +494,7 @@ test("a restore that leaves an excluded claim alone is undone with the printed c
 
 test("a restore reports when undoing it needs --allow-mixed", () =>
   simulate(1, async (sim) => {
-    const { wherry, settled, write, backUp } = await project(sim, named("data"), bind("wal"));
+    const { wherry, settled, write, backUp } = await project(sim, claimVolume("data"), bind("wal"));
     await backUp("--no-bind-mounts");
     await write("newest");
     expect(await wherry("restore /mnt/backups -n shop --in-place")).toContain("add --allow-mixed to each");
@@ -501,8 +510,8 @@ const job = { apiVersion: "batch/v1", kind: "Job", metadata: { name: "other" } }
 const dumped = barePod(bind("data"), { "wherry.io/backup-dump-command": "dump" });
 
 test.each([
-  ["a bare pod", named("data"), barePod(named("data"))],
-  ["a Job", named("data"), { ...job, spec: { template: { spec: barePod(named("data")).spec } } }],
+  ["a bare pod", claimVolume("data"), barePod(claimVolume("data"))],
+  ["a Job", claimVolume("data"), { ...job, spec: { template: { spec: barePod(claimVolume("data")).spec } } }],
   ["a path inside it", bind("data"), service([bind("data", "/srv/data/base")], "other")],
   ["a path above it", bind("data", "/srv/shop/data"), service([bind("data", "/srv/shop")], "other")],
   ["another image with a dump", bind("data"), JSON.parse(JSON.stringify(dumped).replace("nginx:1", "fork:1"))],
@@ -517,14 +526,14 @@ test.each([
 
 async function twoServices(sim: Simulation) {
   const shop = await cluster(sim);
-  await shop.apply(claim("data"), claim("wal"), service([named("data")]), service([named("wal")], "log"));
+  await shop.apply(claim("data"), claim("wal"), service([claimVolume("data")]), service([claimVolume("wal")], "log"));
   await shop.write("old");
   await shop.backUp();
   await shop.write("new");
   return shop;
 }
 
-test("damaged data in the last group changes no group", () =>
+test("if the last group's data is damaged, no group is changed", () =>
   simulate(1, async (sim) => {
     const { node, fails, settled } = await twoServices(sim);
     const open = node.restic.open.bind(node.restic);

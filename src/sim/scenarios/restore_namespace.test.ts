@@ -70,7 +70,7 @@ async function boot(sim: Simulation) {
       await complete(client.delete(persistentVolumeKind, { name }));
       await settle();
     },
-    /** "PHASE VOLUME" by claim. */
+    /** Maps each claim's name to its phase and volume, such as "Bound pv1". */
     async claims() {
       await settle();
       const { items } = await complete(client.list(persistentVolumeClaimKind, { namespace }));
@@ -92,9 +92,11 @@ async function boot(sim: Simulation) {
         const write = async (line: string) => void lines.push(line);
         const session = async () => ({ api, namespace });
         const cli = { env: { clock, random: sim.random }, session, print: write, warn: write } as unknown as Cli;
-        const given = { ...backup, manifest: { ...backup.manifest, clusterUid } };
+        const adjustedBackup = { ...backup, manifest: { ...backup.manifest, clusterUid } };
         const context = await restoreContext(cli);
-        const code = (await complete(restoreNamespace(context, given, namespace, undefined, { allowEmpty }))) ? 0 : 1;
+        const code = (await complete(restoreNamespace(context, adjustedBackup, namespace, undefined, { allowEmpty })))
+          ? 0
+          : 1;
         return { code, text: lines.join("\n") };
       };
     },
@@ -103,7 +105,7 @@ async function boot(sim: Simulation) {
 
 test("named, static, retained and owned claims get their surviving volumes back, also a second time", async () => {
   await simulate(1, async (sim) => {
-    const { client, complete, create, claims, lose } = await boot(sim);
+    const { client, complete, create, claims, lose: backUpAndDeleteNamespace } = await boot(sim);
     const owner = await complete(client.create(configMapKind, { metadata: { namespace, name: "owner" } }));
     const ownerReferences = [
       { apiVersion: "v1", kind: "ConfigMap", name: "owner", uid: owner.metadata.uid, controller: true },
@@ -121,8 +123,8 @@ test("named, static, retained and owned claims get their surviving volumes back,
     const before = await claims();
     expect(Object.values(before).filter((state) => state.startsWith("Bound"))).toHaveLength(5);
     for (const round of [1, 2]) {
-      const restore = await lose();
-      // An administrator has freed it.
+      const restore = await backUpAndDeleteNamespace();
+      // Simulate an administrator clearing the static volume's claimRef.
       const patch = { spec: { claimRef: null } };
       if (round === 1)
         await complete(client.patch(persistentVolumeKind, { name: "static" }, "application/merge-patch+json", patch));
@@ -137,13 +139,13 @@ test("named, static, retained and owned claims get their surviving volumes back,
 
 test("a deleted volume is re-created if its storage was retained, and replaced with a warning if not", async () => {
   await simulate(1, async (sim) => {
-    const { node, client, complete, create, deleteVolume, claims, lose } = await boot(sim);
+    const { node, client, complete, create, deleteVolume, claims, lose: backUpAndDeleteNamespace } = await boot(sim);
     await create([], [claim("kept", { storageClassName: "retain" }), claim("gone", { storageClassName: "delete" })]);
     const before = await claims();
     const name = before.kept?.split(" ")[1] ?? "";
     const path = (await complete(client.get(persistentVolumeKind, { name }))).spec.local?.path ?? "";
     await node.files.writeFile(`${path}/orders`, new Uint8Array([1]), 0o644);
-    const restore = await lose();
+    const restore = await backUpAndDeleteNamespace();
     await deleteVolume(name);
     const { code, text } = await restore();
     const after = await claims();
@@ -156,10 +158,10 @@ test("a deleted volume is re-created if its storage was retained, and replaced w
 
 test("a claim whose volume was taken, replaced or left in another cluster gets no other volume", async () => {
   await simulate(1, async (sim) => {
-    const { client, complete, create, deleteVolume, claims, lose } = await boot(sim);
+    const { client, complete, create, deleteVolume, claims, lose: backUpAndDeleteNamespace } = await boot(sim);
     for (const name of ["taken", "replaced", "absent"]) await create([nfs(name)], [claim(name)]);
     await create([], [claim("dynamic", { storageClassName: "delete" })]);
-    const restore = await lose();
+    const restore = await backUpAndDeleteNamespace();
     const setClaimRef = (claimRef: object | null) =>
       complete(
         client.patch(persistentVolumeKind, { name: "taken" }, "application/merge-patch+json", { spec: { claimRef } }),
@@ -178,7 +180,7 @@ test("a claim whose volume was taken, replaced or left in another cluster gets n
     expect(text).toContain("its volume absent is not in this cluster (it was 192.0.2.99:/absent)");
     expect(text).toContain("could bind to the unrelated volume same-class");
 
-    // The steps that the messages suggest fix the claims.
+    // Follow the steps that the messages suggest, and check that they fix the claims.
     await setClaimRef(null);
     await create([nfs("absent")]);
     const patch = { spec: { volumeName: "replaced" } };
@@ -189,12 +191,12 @@ test("a claim whose volume was taken, replaced or left in another cluster gets n
   });
 });
 
-test("a claim that was re-created empty is left alone, and the released data beside it is pointed out", async () => {
+test("a claim that was re-created empty is not changed, and a warning names its released volume", async () => {
   await simulate(1, async (sim) => {
-    const { client, complete, create, claims, lose } = await boot(sim);
+    const { client, complete, create, claims, lose: backUpAndDeleteNamespace } = await boot(sim);
     await create([], [claim("data", { storageClassName: "retain" })]);
     const [, original] = (await claims()).data?.split(" ") ?? [];
-    const restore = await lose();
+    const restore = await backUpAndDeleteNamespace();
     await complete(client.create(namespaceKind, { metadata: { name: namespace } }));
     await create([], [claim("data", { storageClassName: "delete" })]);
     const before = await claims();
@@ -205,9 +207,9 @@ test("a claim that was re-created empty is left alone, and the released data bes
 
 test("a claim that is still being deleted does not count as restored", async () => {
   await simulate(1, async (sim) => {
-    const { client, complete, create, lose } = await boot(sim);
+    const { client, complete, create, lose: backUpAndDeleteNamespace } = await boot(sim);
     await create([], [claim("data", { storageClassName: "retain" })]);
-    const restore = await lose();
+    const restore = await backUpAndDeleteNamespace();
     await complete(client.create(namespaceKind, { metadata: { name: namespace } }));
     await create([], [claim("data", {}, { finalizers: ["example.com/slow"] })]);
     await complete(client.delete(persistentVolumeClaimKind, { namespace, name: "data" }));

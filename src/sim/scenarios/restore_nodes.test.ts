@@ -20,7 +20,7 @@ const claim = (name: string) => ({
   metadata: { name, annotations: { "volume.kubernetes.io/selected-node": "a1" } },
   spec: { accessModes: ["ReadWriteOnce"], resources: { requests: { storage: "1Gi" } } },
 });
-/** Its container ignores SIGTERM, so it takes 30 s to stop. */
+/** A pod whose container ignores SIGTERM, so it takes 30 s to stop. */
 const podSpec = (name: string, more = {}) => ({
   containers: [
     {
@@ -52,8 +52,8 @@ const mountsOf = ({ engine }: SimulatedNode) =>
     const path = mounts.find(({ containerPath }) => containerPath === "/data")?.hostPath;
     return state === "running" && path !== undefined ? [{ name, file: `${path}/file` }] : [];
   });
-/** Each running container, and what it reads. */
-const seen = (node: SimulatedNode) =>
+/** The name of each running container, followed by the contents of the file in its volume. */
+const containerData = (node: SimulatedNode) =>
   mountsOf(node)
     .map(({ name, file }) => `${name} ${node.files.text(file)}`)
     .sort();
@@ -67,7 +67,8 @@ async function backedUp(sim: Simulation, items: readonly { kind: string }[], fla
   await complete(agent.start());
   await complete(agent.server.ready);
   const run = async (line: string, input = "", node = server) => {
-    // Without a running server no timer is pending, and the clock would skip to its limit while a module is loaded.
+    // Keep a timer pending. Without one, and with no server running, the clock would skip to its limit while a module
+    // is loaded.
     const done = new AbortController();
     void (async () => {
       while (!done.signal.aborted) await sleep(clock, 100, done.signal);
@@ -97,7 +98,7 @@ async function backedUp(sim: Simulation, items: readonly { kind: string }[], fla
   return { server, agent, complete, run, wherry, write, restoreStore };
 }
 
-const tied = [
+const pinnedToAgent = [
   ...app("named", onAgent),
   ...app("labelled", { nodeSelector: { disk: "ssd" } }),
   claim("bare"),
@@ -112,35 +113,35 @@ const allSaved = ["bare saved", "labelled saved", "named saved", "path saved"];
 
 test("a new host runs the workloads that were tied to a replaced node", () =>
   simulate(1, async (sim) => {
-    const { server, agent, complete, wherry } = await backedUp(sim, tied);
+    const { server, agent, complete, wherry } = await backedUp(sim, pinnedToAgent);
     for (const node of [server, agent]) node.cutPower();
     const spare = new SimulatedNode(sim, { name: "spare", address: "198.51.100.9", backups: server.backups });
     await wherry("restore /mnt/backups", "", spare);
     await complete(spare.start());
     await sim.clock.advance(120_000);
-    expect(seen(spare)).toEqual(allSaved);
+    expect(containerData(spare)).toEqual(allSaved);
   }));
 
 test("a pod with a saved host path waits for the node that gets the path", () =>
   simulate(1, async (sim) => {
-    const { server, agent, complete, wherry } = await backedUp(sim, tied.slice(-1));
+    const { server, agent, complete, wherry } = await backedUp(sim, pinnedToAgent.slice(-1));
     for (const node of [server, agent]) node.cutPower();
     const spare = new SimulatedNode(sim, { name: "spare", address: "198.51.100.9", backups: server.backups });
     await wherry("restore /mnt/backups --map-node a1=later", "", spare);
     await complete(spare.start());
     await sim.clock.advance(30_000);
-    expect(seen(spare)).toEqual([]);
+    expect(containerData(spare)).toEqual([]);
   }));
 
 test.each([0, 90_000])("the original host runs the workloads of a node that is deleted after %d ms", (waitMs) =>
   simulate(1, async (sim) => {
-    const { server, agent, wherry, restoreStore } = await backedUp(sim, tied);
+    const { server, agent, wherry, restoreStore } = await backedUp(sim, pinnedToAgent);
     agent.cutPower();
     await restoreStore();
     await sim.clock.advance(waitMs);
     await wherry("delete node a1");
     await sim.clock.advance(180_000);
-    expect(seen(server)).toEqual(allSaved);
+    expect(containerData(server)).toEqual(allSaved);
   }),
 );
 
@@ -152,7 +153,7 @@ test("a volume that was moved after the backup keeps its newer data", () =>
     await write(server, "newer");
     await restoreStore();
     await sim.clock.advance(180_000);
-    expect([seen(server), seen(agent)]).toEqual([["db newer"], []]);
+    expect([containerData(server), containerData(agent)]).toEqual([["db newer"], []]);
   }));
 
 test.each(["--volumes", "--no-volumes"])("a pod of a backup with %s waits for the pod that replaced it", (flag) =>
@@ -163,10 +164,10 @@ test.each(["--volumes", "--no-volumes"])("a pod of a backup with %s waits for th
     await wherry("scale deployment db --replicas 1");
     await sim.clock.advance(10_000);
     await write(agent, "newer");
-    // A process that waits for a slow disk outlives SIGKILL.
+    // Delay the kill, to simulate a process that outlives SIGKILL because it waits for a slow disk.
     const kill = agent.engine.kill.bind(agent.engine);
     agent.engine.kill = (id) => void sim.clock.schedule(60_000, () => kill(id));
-    // The agent has time to reconnect while the server saves its plan.
+    // Slow down the saving of the restore plan, so that the agent has time to reconnect in the meantime.
     const { writeFileAtomic } = server.disk;
     server.disk.writeFileAtomic = async (path, ...rest) => {
       if (path.endsWith("restore-plan.json")) await sleep(sim.clock, 40_000);
@@ -174,26 +175,26 @@ test.each(["--volumes", "--no-volumes"])("a pod of a backup with %s waits for th
     };
     let maxRunning = 0;
     const count = () => {
-      maxRunning = Math.max(maxRunning, seen(agent).length);
+      maxRunning = Math.max(maxRunning, containerData(agent).length);
       timer = sim.clock.schedule(250, count);
     };
     let timer = sim.clock.schedule(250, count);
     await restoreStore();
     await sim.clock.advance(360_000);
     timer.cancel();
-    expect([maxRunning, seen(agent)]).toEqual([1, ["db newer"]]);
+    expect([maxRunning, containerData(agent)]).toEqual([1, ["db newer"]]);
   }),
 );
 
 test.each(["is deleted", "returns"])("data that no backup has is not created empty if its node %s", (fate) =>
   simulate(1, async (sim) => {
-    const { server, agent, complete, wherry, restoreStore } = await backedUp(sim, tied, "--no-volumes");
+    const { server, agent, complete, wherry, restoreStore } = await backedUp(sim, pinnedToAgent, "--no-volumes");
     agent.cutPower();
     agent.engine.restart();
     await restoreStore();
     await (fate === "returns" ? complete(agent.start()) : wherry("delete node a1"));
     await sim.clock.advance(180_000);
-    expect([seen(server), seen(agent)]).toEqual([[], fate === "returns" ? allSaved : []]);
+    expect([containerData(server), containerData(agent)]).toEqual([[], fate === "returns" ? allSaved : []]);
     if (fate !== "returns") expect(await wherry("describe pod path")).toContain("the host path /srv/db is held");
   }),
 );
@@ -221,26 +222,32 @@ test.each(["newer", "saved"])("a claim that was re-created waits until the user 
     await write(agent, "newer");
     await restoreStore();
     await sim.clock.advance(180_000);
-    expect(seen(agent)).toEqual([]);
+    expect(containerData(agent)).toEqual([]);
     const why = (await run("why pod/db-0")).stdout.replace(/\s+/g, " ");
-    const [, later = "", own = ""] = /newer data in (\S+) on a1.*? directory to (\S+) on node a1/.exec(why) ?? [];
-    await agent.files.writeFile(`${choice === "newer" ? own : `${later}.old`}/file`, Buffer.from("newer"), 0o644);
-    await agent.files.removeTree(later);
+    const [, newerDirectory = "", volumeDirectory = ""] =
+      /newer data in (\S+) on a1.*? directory to (\S+) on node a1/.exec(why) ?? [];
+    await agent.files.writeFile(
+      `${choice === "newer" ? volumeDirectory : `${newerDirectory}.old`}/file`,
+      Buffer.from("newer"),
+      0o644,
+    );
+    await agent.files.removeTree(newerDirectory);
     await sim.clock.advance(180_000);
-    expect(seen(agent)).toEqual([`db ${choice}`]);
+    expect(containerData(agent)).toEqual([`db ${choice}`]);
   }),
 );
 
 test("status reports the backup that was restored", () =>
   simulate(1, async (sim) => {
-    const { agent, run, wherry, restoreStore } = await backedUp(sim, tied, "--no-volumes");
+    const { agent, run, wherry, restoreStore } = await backedUp(sim, pinnedToAgent, "--no-volumes");
     await wherry("backup schedule @daily --to /mnt/backups");
     await sim.clock.advance(60_000);
     const { data } = JSON.parse(await wherry("get configmap wherry-backup -n kube-system -o json"));
     agent.cutPower();
     await restoreStore();
     const { stdout } = await run("status");
-    // Not `data.last`, the start of the run: simulated time can pass while a module is loaded.
+    // Compare with the time in the file name, not with `data.last`, which is the start of the run. They can differ,
+    // because simulated time passes while a module is loaded.
     expect(stdout).toContain(`last taken ${parseBackupName(data.file)?.created}`);
     expect(stdout.match(/, backed up \S+ ago/g)).toHaveLength(4);
   }));
@@ -261,7 +268,7 @@ test("a replicated volume is not moved to an agent, and the error names the caus
     expect((await run("volume move db --to a1")).stderr).toContain("node a1 is an agent");
   }));
 
-test("a restore rejects a mapped node that does not fit, unless none does", () =>
+test("a restore rejects a mapped node on which the pod cannot run, unless no other node fits either", () =>
   simulate(1, async (sim) => {
     const { server, run, wherry } = await backedUp(sim, app("db", { nodeSelector: { disk: "ssd" } }));
     await wherry("delete statefulset/db pvc/db");
@@ -273,7 +280,7 @@ test("a restore rejects a mapped node that does not fit, unless none does", () =
     expect(await run(command)).toMatchObject({ code: 0, stderr: expect.stringContaining("No other node fits") });
     await wherry("label node n1 disk=ssd");
     await sim.clock.advance(30_000);
-    expect(seen(server)).toEqual(["db saved"]);
+    expect(containerData(server)).toEqual(["db saved"]);
   }));
 
 test.each([false, true])("a cluster restore puts no data on a node that does not fit (mapped: %p)", (isMapped) =>
@@ -295,7 +302,7 @@ test.each([false, true])("a cluster restore puts no data on a node that does not
       await wherry(/fits: wherry (restore .*? --map-node a1=a2)/.exec(why)?.[1] ?? why);
       await sim.clock.advance(60_000);
     }
-    expect([seen(server), seen(other)]).toEqual([[], ["db saved"]]);
+    expect([containerData(server), containerData(other)]).toEqual([[], ["db saved"]]);
   }),
 );
 

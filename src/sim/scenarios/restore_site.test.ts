@@ -61,7 +61,8 @@ function hostNamed(sim: Simulation, name: string, old?: SimulatedNode) {
   const { clock } = sim;
   const node = new SimulatedNode(sim, { name, ...(old && { backups: old.backups, address: "198.51.100.9" }) });
   const run = async (argv: string | string[], options = {}) => {
-    // Without a running server no timer is pending, and the clock would skip to its limit while a module is loaded.
+    // Keep a timer pending. Without one, and with no server running, the clock would skip to its limit while a module
+    // is loaded.
     const done = new AbortController();
     void (async () => {
       while (!done.signal.aborted) await sleep(clock, 100, done.signal);
@@ -82,9 +83,9 @@ function hostNamed(sim: Simulation, name: string, old?: SimulatedNode) {
         (path) => `${config.mounts.find(({ containerPath }) => containerPath === path)?.hostPath}/file`,
       ),
     );
-  /** What the database sees in its three directories. Empty while it does not run. */
+  /** The contents of the file in each of the database's three directories. Empty while the database is not running. */
   const seen = () => files().map((path) => node.files.text(path));
-  /** Advances until the database runs, or for `ms`. */
+  /** Advances the clock until the database runs, for at most `ms`, and returns the file contents that it sees. */
   const firstSeen = async (ms: number) => {
     for (let waited = 0; waited < ms && seen().length === 0; waited += 10) await clock.advance(10);
     return seen();
@@ -119,7 +120,7 @@ async function lostShop(sim: Simulation, backup = "backup now --to /mnt/backups 
 
 const allSaved = ["saved", "saved", "saved"];
 
-test("a group comes from the last backup that has it, and its pinned service follows it through power cuts", () =>
+test("a group is restored from the last backup that has it, and its pinned service starts despite power cuts", () =>
   simulate(1, async (sim) => {
     const old = await runningShop(sim);
     const [first] = (await old.wherry("backup now --to /mnt/backups --volumes")).split(" ");

@@ -77,28 +77,28 @@ async function outdatedBoats(sim: Simulation) {
         signal.throwIfAborted();
         return inner.send(call);
       };
-      const own = {
+      const leaderContext = {
         client: new Client({ send, watch: (call, until) => inner.watch(call, until) }),
         clock,
         random: sim.random.fork(),
         log: silentLog,
       };
-      const ownInformers = new Informers(own);
-      runStorageMigrations({ ...own, informers: ownInformers, kinds }, signal);
+      const ownInformers = new Informers(leaderContext);
+      runStorageMigrations({ ...leaderContext, informers: ownInformers, kinds }, signal);
       ownInformers.start(signal);
       return () => term.abort();
     },
   };
 }
 
-const patches = ({ verb, name: patched }: ApiCall, boat: string) => verb === "patch" && patched === boat;
+const isPatchOf = ({ verb, name: patched }: ApiCall, boat: string) => verb === "patch" && patched === boat;
 
 test("a migration that one leader began is finished by the next, which then trims the CRD's stored versions", () =>
   simulate(1, async (sim) => {
     const { migrate, lead, reach, status, storedVersions, definition, clock } = await outdatedBoats(sim);
     expect(await storedVersions()).toEqual(["v1", "v1", "v1"]);
     const stop: () => void = lead((call) => {
-      if (patches(call, "b")) stop();
+      if (isPatchOf(call, "b")) stop();
     });
     await migrate();
     await clock.advance(60_000);
@@ -126,7 +126,7 @@ test.each([403, 503])("an object that is rejected with %i fails the migration, a
   simulate(1, async (sim) => {
     const { migrate, lead, reach, status, definition } = await outdatedBoats(sim);
     lead((call) => {
-      if (patches(call, "b")) throw new StatusError(code, "Test", "the webhook objects");
+      if (isPatchOf(call, "b")) throw new StatusError(code, "Test", "the webhook objects");
     });
     await migrate();
     await reach("Failed");

@@ -13,9 +13,9 @@ type Values = Readonly<Record<string, string>>;
 
 const values = fc.dictionary(fc.constantFrom("a", "b", "c", "d", "e"), fc.constantFrom("1", "2"));
 
-function modelled(last: Values, next: Values, live: Values): Values {
-  const theirs = Object.entries(live).filter(([key]) => !(key in last) || key in next);
-  return { ...Object.fromEntries(theirs), ...next };
+function expectedMerge(last: Values, next: Values, live: Values): Values {
+  const survivingEntries = Object.entries(live).filter(([key]) => !(key in last) || key in next);
+  return { ...Object.fromEntries(survivingEntries), ...next };
 }
 
 const podOf = (labels: Values, env: Values) => ({
@@ -36,7 +36,7 @@ test("a three-way merge matches the model for maps and keyed lists, and a second
       if (!last || !next || !live) throw new Error("three states are needed");
       const patch = threeWayPatch(last, next, live, Pod);
       const merged = patch === undefined ? live : strategicMerge(Pod, live, patch);
-      expect(valuesOf(merged)).toEqual({ labels: modelled(...labels), env: modelled(...env) });
+      expect(valuesOf(merged)).toEqual({ labels: expectedMerge(...labels), env: expectedMerge(...env) });
       expect(threeWayPatch(next, next, merged, Pod)).toBeUndefined();
     }),
   );

@@ -121,6 +121,7 @@ async function boot(sim: Simulation, count: 1 | 3, { flags = [] as string[], has
         ])
         .map(({ hostPath }) => ({ node, file: `${hostPath}/file` })),
     );
+  /** The contents of the test file in each volume of the running pods. */
   const seen = () => mounts().map(({ node, file }) => node.files.text(file) ?? "");
   const volumes = async () => (await admin.client.list(persistentVolumeKind)).items;
   const write = async (text: string) => {
@@ -162,7 +163,7 @@ async function boot(sim: Simulation, count: 1 | 3, { flags = [] as string[], has
   };
 }
 
-test("two volumes are swapped together, also after an interruption, and what they replace does not expire", () =>
+test("two volumes are undeleted together, even after an interruption, and the replaced data does not expire", () =>
   simulate(1, async (sim) => {
     const shop = await boot(sim, 1, { flags: ["--trash-retention=5m"] });
     const { wherry, attempt, install, remove, sees, seen, trash, clock } = shop;
@@ -229,7 +230,7 @@ test("deleted data comes back although a restore has used its volume's name agai
     }
   }));
 
-test("an image volume replaces that of the running service, and a restore of a project is undone as a whole", () =>
+test("an undeleted image volume replaces the running service's, and a project's restore is undone as a whole", () =>
   simulate(1, async (sim) => {
     const { wherry, attempt, install, remove, write, sees, volumes, trash, complete } = await boot(sim, 1, {
       hasDocker: true,
@@ -315,7 +316,7 @@ test("if the holder is lost, the standby's copy is kept and can be undeleted", (
     await sees("one", "n2");
   }));
 
-test("a move takes local, image and replicated volumes along, or changes nothing", () =>
+test("a move includes a workload's local, image and replicated volumes, or changes nothing", () =>
   simulate(1, async (sim) => {
     const shop = await boot(sim, 3, { hasDocker: true });
     const { wherry, attempt, install, apply, sees, volumes, protectedOn, complete, clock } = shop;
@@ -330,23 +331,23 @@ test("a move takes local, image and replicated volumes along, or changes nothing
     await sees("one", "n2");
     await protectedOn("n1");
 
-    let [here, there] = ["n2", "n1"];
+    let [currentNode, otherNode] = ["n2", "n1"];
     for (const [index, killAfterMs] of [300, 900, 1500, 2500].entries()) {
-      await attempt(`volume move data --to ${there}`, { killAfterMs });
+      await attempt(`volume move data --to ${otherNode}`, { killAfterMs });
       await clock.advance(index * 100);
       const isCancelled = index % 2 === 0 && (await attempt("volume move wal --cancel")).text.includes("cancelled");
       if (!isCancelled) {
-        await wherry(`volume move data --to ${there}`);
-        [here, there] = [there, here];
+        await wherry(`volume move data --to ${otherNode}`);
+        [currentNode, otherNode] = [otherNode, currentNode];
       }
-      await sees("one", here);
+      await sees("one", currentNode);
       expect((await complete(volumes())).flatMap((volume) => holdOf(volume) ?? [])).toEqual([]);
-      await protectedOn(there);
+      await protectedOn(otherNode);
     }
 
     await apply(workload(["data", "wal", "srv"], { labels: compose }));
     await clock.advance(10_000);
-    expect((await attempt(`volume move data --to ${there}`)).text).toContain("bind mount /opt/shop/srv");
+    expect((await attempt(`volume move data --to ${otherNode}`)).text).toContain("bind mount /opt/shop/srv");
   }));
 
 test("a move unites a group whose volumes are on different nodes, although its workload has no pod", () =>
@@ -436,7 +437,8 @@ test.each([
     node.engine.restart();
     for (const name of ["store", "pki", "cluster-uid"])
       await complete(node.disk.rename(`/var/lib/wherry/${name}`, `/var/lib/wherry/old-${name}`));
-    // Without a running server no timer is pending, and the clock would skip to its limit while a module is loaded.
+    // Keep a timer pending. Without one, and with no server running, the clock would skip to its limit while a module
+    // is loaded.
     void (async () => {
       while (!sim.signal.aborted) await sleep(clock, 100, sim.signal);
     })();
@@ -488,7 +490,8 @@ test.each(["configmaps", "persistentvolumes"])("a restored cluster starts before
     node.engine.restart();
     for (const name of ["store", "pki", "cluster-uid"])
       await complete(node.disk.rename(`/var/lib/wherry/${name}`, `/var/lib/wherry/old-${name}`));
-    // Without a running server no timer is pending, and the clock would skip to its limit while a module is loaded.
+    // Keep a timer pending. Without one, and with no server running, the clock would skip to its limit while a module
+    // is loaded.
     void (async () => {
       while (!sim.signal.aborted) await sleep(clock, 100, sim.signal);
     })();

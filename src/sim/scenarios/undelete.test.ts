@@ -213,7 +213,7 @@ test("an undelete that is interrupted at any write is finished by repeating it",
   simulate(1, async (sim) => {
     const { client, context, complete, install, fileOf, deleteNamespace, undelete: finish } = await boot(sim);
     await install("orders");
-    for (let allowed = 0, isDone = false; !isDone; allowed++) {
+    for (let allowedWrites = 0, isDone = false; !isDone; allowedWrites++) {
       await deleteNamespace();
       let writes = 0;
       const interrupted = <T extends object>(target: T) =>
@@ -223,7 +223,7 @@ test("an undelete that is interrupted at any write is finished by repeating it",
             (...args: unknown[]) =>
               /^(create|patch|delete|call)/.test(method) &&
               !JSON.stringify(args).includes("trash-list") &&
-              ++writes > allowed
+              ++writes > allowedWrites
                 ? Promise.reject(new Error("interrupted"))
                 : Reflect.apply(Reflect.get(target, method) as () => unknown, target, args),
         });
@@ -340,7 +340,7 @@ test("objects beyond the size limit are named, and kept objects expire", () =>
     expect((await complete(client.list(secretKind, { labelSelector: "wherry.io/deletion" }))).items).toEqual([]);
   }));
 
-test("an undelete does not bind a claim to the retained volume of an earlier namespace that it only names", () =>
+test("an undeleted claim is not bound to an earlier namespace's retained volume just because it names it", () =>
   simulate(1, async (sim) => {
     const { client, clock, complete, install, deleteNamespace, deletions, undelete } = await boot(sim);
     await install("orders");
@@ -353,8 +353,8 @@ test("an undelete does not bind a claim to the retained volume of an earlier nam
     const metadata = { namespace, name: firstClaim.name };
     const { accessModes = [], storageClassName = "" } = spec;
     const resources = { requests: { storage: "1Gi" } };
-    const pointer = { accessModes: [...accessModes], storageClassName, resources, volumeName: volume.name };
-    await complete(client.create(persistentVolumeClaimKind, { metadata, spec: pointer }));
+    const specNamingVolume = { accessModes: [...accessModes], storageClassName, resources, volumeName: volume.name };
+    await complete(client.create(persistentVolumeClaimKind, { metadata, spec: specNamingVolume }));
     await clock.advance(3000);
     await deleteNamespace();
     const [latest] = (await deletions()).toSorted((a, b) => b.deletedAtMs - a.deletedAtMs);

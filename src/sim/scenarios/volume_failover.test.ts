@@ -32,7 +32,7 @@ const byHand = {};
 async function protectedLedger(sim: Simulation, nodes: SimulatedNode[], ledger: Ledger, needsGuard: boolean) {
   const { clock } = sim;
   const record = () => ledger.record as ReplicaRecord;
-  /** Resolves to the virtual time that it took. */
+  /** Waits for the condition, and resolves to the virtual time that this took. */
   const until = async (what: string, condition: () => unknown, limitMs = 120_000) => {
     const startedMs = clock.monotonicMs();
     while (!(await condition())) {
@@ -44,8 +44,8 @@ async function protectedLedger(sim: Simulation, nodes: SimulatedNode[], ledger: 
   await ledger.converge();
   await until("armed", () => record().armed === needsGuard);
   await sleep(clock, 12_000);
-  const named = (name: string | undefined) => nodes.find((node) => node.name === name) as SimulatedNode;
-  const [holder, standby] = [named(record().holder), named(record().standby)];
+  const nodeNamed = (name: string | undefined) => nodes.find((node) => node.name === name) as SimulatedNode;
+  const [holder, standby] = [nodeNamed(record().holder), nodeNamed(record().standby)];
   const third = nodes.find((node) => node !== holder && node !== standby) as SimulatedNode;
   const token = new TextDecoder().decode(await third.disk.readFile("/var/lib/wherry/pki/admin.token")).trim();
   const caller = nodeCaller(async ({ nodeName, operation, body, signal }) => {
@@ -81,7 +81,7 @@ function run(
   return simulate(seed, async (sim) => {
     const nodes = await fleet(sim, { flags });
     const [first, second, last] = nodes as [SimulatedNode, SimulatedNode, SimulatedNode];
-    // The volume lands on the first two nodes, so that the last one can watch throughout.
+    // Cordon nodes so that the volume and its copy are on the first two, and the last node can observe throughout.
     const cordon = (node: SimulatedNode, unschedulable: boolean) =>
       first.client.patch(nodeKind, { name: node.name }, "application/merge-patch+json", { spec: { unschedulable } });
     const ledger = new Ledger(sim, nodes, last);
@@ -185,7 +185,7 @@ for (const [fault, inject] of Object.entries({ "loses power": powerOff, "is cut 
       inject(holder);
       expect(await writesOn(standby)).toBeWithin(30_000, 45_000);
       await wait(2000);
-      // A holder that is cut off also writes until its lease expires.
+      // More is lost if the holder is cut off, because it keeps writing until its lease expires.
       expect(ledger.losses[0]?.lostMs).toBeLessThanOrEqual(inject === cutOff ? 26_000 : 11_000);
       holder.sharedNetwork.network.heal();
       if (!holder.isRunning) await holder.start();
@@ -218,21 +218,21 @@ test("a user promotes the copy, returns to the former holder's data, and deletes
 
 test("a full pool, a cut stream and a nested subvolume make a volume Behind, which does not fail over", () =>
   run(automatic, async ({ ledger, holder, standby, until, record, wait }) => {
-    const behind = async (reason: string) => {
+    const expectBehind = async (reason: string) => {
       await until("Behind", () => record().state === "Behind");
       expect(record().reason).toContain(reason);
       expect(record().copiedAt).toBeDefined();
       expect(await standby.pool.snapshots(ledger.volume)).toHaveLength(1);
     };
     standby.pool.isFull = true;
-    await behind("is full");
+    await expectBehind("is full");
     standby.pool.isFull = false;
     await ledger.converge();
     const send = spyOn(holder.pool, "send").mockImplementation(async function* () {
       yield new TextEncoder().encode('{"id":');
       throw new Error("the stream was cut");
     });
-    await behind("the stream was cut");
+    await expectBehind("the stream was cut");
     send.mockRestore();
     await ledger.converge();
     holder.pool.nested.set(ledger.volume, ["inner"]);
@@ -276,7 +276,7 @@ test("after a slow switchover, the pod is scheduled without a backoff", () =>
 
 test("a power cut of either node at each step of a drain loses nothing", () =>
   run(byHand, async ({ ledger, nodes, cordon, evict, record, until, wait }) => {
-    const named = (name: string | undefined) => nodes.find((node) => node.name === name) as SimulatedNode;
+    const nodeNamed = (name: string | undefined) => nodes.find((node) => node.name === name) as SimulatedNode;
     const steps = [
       ["holder", "snapshot"],
       ["standby", "receive"],
@@ -286,7 +286,7 @@ test("a power cut of either node at each step of a drain loses nothing", () =>
     ] as const;
     for (const [role, method] of steps) {
       const { epoch } = record();
-      const [drained, victim] = [named(record().holder), named(record()[role])];
+      const [drained, victim] = [nodeNamed(record().holder), nodeNamed(record()[role])];
       powerOffAfter(victim, method);
       await wait(1000);
       await cordon(drained, true);
@@ -305,7 +305,7 @@ test("a power cut at each step of a failover loses no more than the failover, an
   run(automatic, async ({ ledger, holder, standby, until, writesOn, wait, cluster }) => {
     const restartAfter = async (node: SimulatedNode, method: "clone" | "writeEpoch" | "retire") => {
       powerOffAfter(node, method);
-      // The power may fail before the node is ready.
+      // Ignore a failed start, because the power may be cut before the node is ready.
       if (!node.isRunning) void node.start().catch(() => undefined);
       await until("running", () => node.isRunning);
       await until(`cut after ${method}`, () => !node.isRunning);

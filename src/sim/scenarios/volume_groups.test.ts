@@ -18,7 +18,7 @@ setDefaultTimeout(simulationTimeoutMs);
 
 type Scene = Parameters<Parameters<typeof run>[1]>[0];
 
-/** Returns a function that puts the pool back as it is now. */
+/** Saves the node's pool, and returns a function that restores it to this state. */
 function saveDisk({ files, pool }: SimulatedNode): () => void {
   const tree = readTree(files, pool.root);
   return () => {
@@ -27,11 +27,11 @@ function saveDisk({ files, pool }: SimulatedNode): () => void {
   };
 }
 
-test("a holder that fails in the middle of a round fails over to the last complete one, and ends a rollback", () =>
+test("a holder that fails while copying fails over to the last complete copy, which cancels a rollback", () =>
   run(
     automatic,
     async ({ holder, standby, third, names, counters, until, runsOn, wait, volumes, sim, wherry, kept }) => {
-      // Writes go on between the snapshots unless the pod is frozen.
+      // Delay the second snapshot, so that the pod would write between the two unless it is frozen.
       const snapshot = holder.pool.snapshot.bind(holder.pool);
       spyOn(holder.pool, "snapshot").mockImplementation(async (volume, name) => {
         if (volume === names[1]) await wait(700);
@@ -51,7 +51,7 @@ test("a holder that fails in the middle of a round fails over to the last comple
       expect(counters(standby)[0]).toBeGreaterThan(0);
       expect((await volumes()).map(holdOf)).toEqual([undefined, undefined]);
       expect((await wherry("get", "events")).stdout).toContain("RollbackCancelled");
-      // The standby keeps its part of the incomplete round, because no reachable node has that data.
+      // The standby keeps its part of the incomplete copy, because no other reachable node has that data.
       await until("kept", async () => (await kept(standby)).length === 1);
     },
   ));
@@ -91,13 +91,13 @@ async function addRivals({ holder, standby, third, patchNode, until, records }: 
       spec: { selector: { matchLabels: labels }, template: { metadata: { labels }, spec } },
     });
   }
-  const count = async () =>
+  const protectedOnStandby = async () =>
     (await records()).filter((each) => each.state === "Protected" && each.standby === standby.name);
-  await until("protected", async () => (await count()).length === 4);
+  await until("protected", async () => (await protectedOnStandby()).length === 4);
   for (const node of [standby, third]) await patchNode(node, { unschedulable: false });
   const filler = { nodeName: standby.name, containers: [container] };
   await client.create(podKind, { metadata: { namespace, name: "filler" }, spec: filler });
-  /** The nodes on which the apps run, apart from the holder. */
+  /** Returns a function that lists the nodes on which the apps run, apart from the holder. */
   return async () =>
     (await client.list(podKind)).items
       .filter(({ metadata, status }) => ["a", "b"].includes(metadata.labels?.app ?? "") && status.phase === "Running")
@@ -122,8 +122,8 @@ test("a failover promotes only the workloads that fit on the standby together", 
     powerOff(holder);
     await until("running", async () => (await running()).length === 1);
     await wait(10_000);
-    const left = (await records()).filter((record) => record.holder === holder.name);
-    expect(left).toMatchObject([{ failoverBlocked: expect.stringContaining("Insufficient cpu") }]);
+    const stillOnHolder = (await records()).filter((record) => record.holder === holder.name);
+    expect(stillOnHolder).toMatchObject([{ failoverBlocked: expect.stringContaining("Insufficient cpu") }]);
     expect((await wherry("status")).stdout).toContain("failover is blocked");
   }));
 
@@ -138,12 +138,12 @@ test("a server that cannot store a copy neither becomes nor stays the standby", 
     expect(await records()).toMatchObject([unchanged, unchanged]);
     await patchNode(standby, { taints: null });
     await patchNode(holder, { unschedulable: false });
-    // An earlier release did not check the node.
+    // Simulate an earlier release, which made a node the standby without checking that it can store a copy.
     for (const name of names) await changeRecord(third.client, name, 0, (record) => withStandby(record, third.name));
     await untilAll("replaced", (record) => record.state === "Protected" && record.standby === standby.name);
   }));
 
-test("the reports take the age from the pool of a standby that returns with an older disk", () =>
+test("reports show the real age of the copy on a standby that returns with an older disk", () =>
   run({}, async ({ holder, standby, wait, untilAll, until, wherry }) => {
     const putBack = saveDisk(standby);
     await wait(130_000);

@@ -64,7 +64,7 @@ test("a drain evicts nothing unless the volumes can follow, and a rollback waits
     expect(await copied()).toEqual(counters(holder));
   }));
 
-test("status promises no failover if one volume of the group is not armed, and forgets an obstacle that is gone", () =>
+test("status promises no failover if one volume of the group is not armed, and omits a resolved obstacle", () =>
   run(automatic, async ({ holder, standby, third, names, wherry, wait, patchNode, untilAll }) => {
     powerOff(holder);
     await wait(1000);
@@ -107,7 +107,7 @@ test("a drain evicts a pod that has a ready replica on every other server, and i
     const drained = await wherry("drain", holder.name, "--ignore-daemonsets");
     expect(drained).toMatchObject({ code: 0, stderr: expect.stringMatching(/queue\/q-q-\d stays on/) });
     await runsOn(standby);
-    // The other replicas are no longer all up.
+    // A second drain fails, because one of the other replicas is now down.
     expect(await wherry("drain", standby.name, "--ignore-daemonsets")).toMatchObject({ code: 1 });
   }));
 

@@ -68,7 +68,7 @@ const onNode = (name: string): Partial<VolumeSpec> => ({
 });
 
 describe("a claim", () => {
-  test("is bound to the smallest volume that fits, and the volume is retained after the claim is deleted", async () => {
+  test("binds to the smallest volume that fits, which is retained after the claim is deleted", async () => {
     await simulate(1, async (sim) => {
       const { createVolume, createClaim, claim, volume, settle, client, complete } = await startCluster(sim);
       await createVolume("large", "10Gi");
@@ -116,13 +116,14 @@ describe("a claim", () => {
       await createClaim("awaited", "1Gi");
       await createClaim("late", "1Gi");
       await settle();
-      const found = [];
-      for (const name of ["a", "b", "c", "d", "e", "awaited", "late"]) found.push((await claim(name)).spec.volumeName);
-      expect(found).toEqual(["fast", "shared", "raw", "blue", "named", "promised", undefined]);
+      const boundVolumes = [];
+      for (const name of ["a", "b", "c", "d", "e", "awaited", "late"])
+        boundVolumes.push((await claim(name)).spec.volumeName);
+      expect(boundVolumes).toEqual(["fast", "shared", "raw", "blue", "named", "promised", undefined]);
     });
   });
 
-  test("that cannot be bound reports why, with Kubernetes' messages", async () => {
+  test("reports why it cannot be bound, with Kubernetes' messages", async () => {
     await simulate(1, async (sim) => {
       const { createVolume, createClaim, createClass, claim, events, settle } = await startCluster(sim);
       await createClass("outside");
@@ -160,7 +161,7 @@ describe("a claim", () => {
     });
   });
 
-  test("without a class gets the default class as soon as there is one", async () => {
+  test("gets the default class as soon as there is one, if it has no class", async () => {
     await simulate(1, async (sim) => {
       const { createClaim, createClass, claim, settle } = await startCluster(sim);
       await createClaim("data", "1Gi");
@@ -175,7 +176,7 @@ describe("a claim", () => {
     });
   });
 
-  test("whose volume is deleted becomes Lost, with a warning about its data", async () => {
+  test("becomes Lost if its volume is deleted, with a warning about its data", async () => {
     await simulate(1, async (sim) => {
       const { createVolume, createClaim, claim, events, settle, client, complete } = await startCluster(sim);
       await createVolume("pv", "1Gi");
@@ -290,7 +291,7 @@ describe("a pod", () => {
     });
   });
 
-  test("with WaitForFirstConsumer claims gets volumes that are all on one node", async () => {
+  test("gets volumes that are all on one node if its claims use WaitForFirstConsumer", async () => {
     await simulate(1, async (sim) => {
       const { addNode, createClass, createVolume, createClaim, createPod, pod, claim, events, settle } =
         await startCluster(sim);
