@@ -173,7 +173,7 @@ step("age and restic read the backup without Wherry", async () => {
   );
 });
 
-step("a restore brings back missing objects and a volume, and is undone", async () => {
+step("a restore brings back missing objects, and a volume as a new claim", async () => {
   await writeAll(original, "changed");
   await original.run("wherry delete -n shop deployment web");
   await original.run(guide.command("wherry restore"));
@@ -181,13 +181,8 @@ step("a restore brings back missing objects and a volume, and is undone", async 
 
   await original.run(guide.command("--new-name data-old", { "2d": "1s" }));
   expect(await original.run("cat data/storage/*_data-old/file")).toBe("web saved\n");
-
-  await original.run(guide.command("--volume data --in-place"));
-  await untilFileHas(original, files.web, "web saved");
-  await untilFileHas(original, files.db, "db changed");
-
-  await original.run(guide.inline("undelete pvc data "));
-  await untilFileHas(original, files.web, "web changed");
+  await original.run("wherry delete -n shop pvc data-old");
+  await original.until("grep -rh saved data/storage/.trash", "web saved");
 });
 
 step("an uninstall removes the objects and keys, and keeps and names all data", async () => {
@@ -229,10 +224,18 @@ step("a new host restores the cluster with its volumes, bind mounts and images",
   await untilAllHave(replacement, "saved");
 });
 
+step("a volume is restored in place, and the restore is undone", async () => {
+  await writeAll(replacement, "newest");
+  await replacement.run(guide.command("--volume data --in-place"));
+  await untilFileHas(replacement, files.web, "web saved");
+  await untilFileHas(replacement, files.db, "db newest");
+  await replacement.run(guide.inline("undelete pvc data "));
+  await untilFileHas(replacement, files.web, "web newest");
+});
+
 const untilInTrash = (pattern: RegExp) => replacement.until(guide.command("undelete --list"), pattern);
 
 step("a deleted namespace and a deleted claim come back with their newest data", async () => {
-  await writeAll(replacement, "newest");
   await replacement.run("wherry delete namespace shop");
   await untilInTrash(/namespace/);
   await replacement.run(guide.command("undelete namespace"));
