@@ -11,7 +11,7 @@ import type { Registry, Subject } from "../registry.ts";
 import { admitSubresource } from "../verbs/admit.ts";
 import { writeOptions } from "../verbs/query.ts";
 import { success } from "../verbs/success.ts";
-import { updateObject } from "../verbs/update.ts";
+import { copyPreconditions, updateObject } from "../verbs/update.ts";
 
 const bindings = { group: "", plural: "pods/binding" };
 
@@ -73,7 +73,7 @@ export function withEphemeralContainers(old: StoredObject, desired: ApiObject): 
   // An empty list and an absent list are the same, so an update without containers must not change the pod.
   if (ephemeralContainers.length > 0 || spec.ephemeralContainers !== undefined)
     draft.spec = { ...spec, ephemeralContainers };
-  draft.metadata.resourceVersion = desired.metadata.resourceVersion;
+  copyPreconditions(draft, desired);
   return draft;
 }
 
@@ -89,7 +89,7 @@ export function withResources(old: StoredObject, desired: ApiObject): ApiObject 
     containers: resized(containers, wantedSpec.containers),
     initContainers: resized(initContainers, wantedSpec.initContainers ?? []),
   };
-  draft.metadata.resourceVersion = desired.metadata.resourceVersion;
+  copyPreconditions(draft, desired);
   return draft;
 }
 

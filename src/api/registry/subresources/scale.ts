@@ -4,9 +4,12 @@ import { checkMessage, TypeMismatch } from "../../../kinds/machinery/check.ts";
 import { badRequest, invalid, invalidValue } from "../../../kinds/meta/status_error.ts";
 import { isRecord } from "../../../lib/record.ts";
 import { type ApiObject, deepFreeze, draftOf, type StoredObject } from "../object.ts";
-import type { AdmissionView } from "../verbs/update.ts";
+import { type AdmissionView, copyPreconditions } from "../verbs/update.ts";
 
 type ScaleAccess = NonNullable<AnyKind["scale"]>;
+
+/** The metadata of an applied Scale that is checked. The rest is ignored. */
+const checkedMetadata: ReadonlySet<string> = new Set(["name", "namespace", "uid", "resourceVersion", "managedFields"]);
 
 /** The object's autoscaling/v1 Scale. */
 export function scaleOf(access: ScaleAccess, object: StoredObject): StoredObject {
@@ -27,11 +30,9 @@ export function scaleConfiguration(kind: AnyKind, access: ScaleAccess, body: unk
     throw badRequest(
       `Incorrect version specified in apply patch. Specified patch version: ${String(apiVersion)}, expected: autoscaling/v1`,
     );
-  const config: ApiObject = {
-    apiVersion: kind.apiVersion,
-    kind: kind.kind,
-    metadata: isRecord(metadata) ? metadata : {},
-  };
+  // Otherwise the applier would conflict with the managers of the parent's metadata, or take their fields.
+  const given = Object.entries(isRecord(metadata) ? metadata : {}).filter(([field]) => checkedMetadata.has(field));
+  const config: ApiObject = { apiVersion: kind.apiVersion, kind: kind.kind, metadata: Object.fromEntries(given) };
   const replicas = isRecord(spec) ? spec.replicas : undefined;
   if (replicas === undefined || replicas === null) return config;
   if (typeof replicas !== "number" || !Number.isInteger(replicas) || replicas < 0)
@@ -41,6 +42,13 @@ export function scaleConfiguration(kind: AnyKind, access: ScaleAccess, body: unk
   config.spec = {};
   access.setReplicas(config, replicas);
   return config;
+}
+
+/** Discards the metadata of an applied Scale, because access to /scale grants no access to the parent's metadata. */
+export function withStoredMetadata(old: StoredObject, applied: ApiObject): ApiObject {
+  const desired = { ...applied, metadata: draftOf(old).metadata };
+  copyPreconditions(desired, applied);
+  return desired;
 }
 
 /** `old` with the replicas of a Scale that a client sent. Throws StatusError 400 or 422. */

@@ -148,6 +148,36 @@ describe("scale", () => {
       'Scale.autoscaling "web" is invalid: spec.replicas: Invalid value: -1: must be greater than or equal to 0',
     );
   });
+
+  test.each(["test", "kubectl"])("changes no metadata in a server-side apply by %s", async (fieldManager) => {
+    const cluster = await TestCluster.started();
+    const annotations = { "kubectl.kubernetes.io/last-applied-configuration": "{}" };
+    await cluster.create("deployments", { ...deployment, metadata: { name: "web", annotations } });
+    const ownerReferences = [{ apiVersion: "v1", kind: "ConfigMap", name: "gone", uid: "1" }];
+    const metadata = { labels: { a: "b" }, annotations: { a: "b" }, finalizers: ["a.b/c"], ownerReferences };
+    const body = { apiVersion: "autoscaling/v1", kind: "Scale", metadata, spec: { replicas: 3 } };
+    const where = { subresource: "scale", query: { fieldManager, force: "true" } };
+    await cluster.patch("deployments", "web", "application/apply-patch+yaml", body, where);
+    const stored = await cluster.get("deployments", "web");
+    expect(valueAt(stored, "spec.replicas")).toBe(3);
+    expect(valueAt(stored, "metadata.annotations")).toEqual(annotations);
+    for (const field of ["labels", "finalizers", "ownerReferences"])
+      expect(valueAt(stored, `metadata.${field}`)).toBeUndefined();
+  });
+});
+
+test.each([
+  ["pods", "web", "resize"],
+  ["pods", "web", "ephemeralcontainers"],
+  ["pods", "web", "status"],
+  ["namespaces", "default", "finalize"],
+])("an update of %s/%s/%s is rejected if it was meant for another object", async (resource, name, subresource) => {
+  const cluster = await TestCluster.started();
+  await cluster.create("pods", pod);
+  const stored = await cluster.get(resource, name);
+  const codeOf = async (metadata: object) =>
+    (await rejectionOf(cluster.update(resource, name, { ...stored, metadata }, { subresource }))).code;
+  expect([await codeOf({ name, uid: "other" }), await codeOf({ name: "other" })]).toEqual([409, 400]);
 });
 
 describe("pods", () => {

@@ -27,19 +27,23 @@ import { lastAppliedOwns, withLastApplied } from "./last_applied.ts";
 import { entriesOf, ownedByCreator, statusField, versionsOf } from "./managed_fields.ts";
 import { isTrue, writeOptions } from "./query.ts";
 import { yamlDuplicateKeyError } from "./strict_decoding.ts";
-import { updateObject } from "./update.ts";
+import { type AdmissionView, updateObject } from "./update.ts";
 
-/**
- * Handles a PATCH of type application/apply-patch+yaml. `part` is the part of the object that the request can change.
- * `limit` discards the changes that the subresource does not allow.
- */
+interface ApplyScope {
+  /** The part of the object that the request can change. */
+  readonly part: "main" | "status";
+  /** Discards the changes that the subresource does not allow. */
+  readonly limit?: ((old: StoredObject, desired: ApiObject) => ApiObject) | undefined;
+  readonly view?: AdmissionView;
+}
+
+/** Handles a PATCH of type application/apply-patch+yaml. */
 export async function applyConfiguration(
   registry: Registry,
   subject: Subject,
   request: CoreRequest,
-  part: "main" | "status",
   warnings: string[],
-  limit: (old: StoredObject, desired: ApiObject) => ApiObject = (_, desired) => desired,
+  { part, limit = (_, desired) => desired, view }: ApplyScope,
 ): Promise<{ readonly object: StoredObject; readonly created: boolean }> {
   const { kind } = subject;
   const { name = "", query, subresource } = request;
@@ -67,6 +71,7 @@ export async function applyConfiguration(
         options,
         part,
         manager: "precomputed",
+        ...(view ? { view } : {}),
         warnings,
         desiredFrom: async (old) => {
           const applied = await appliedTo(kind, application, old);

@@ -11,7 +11,7 @@ import { isResourceUsage, readResourceUsage } from "../resource_usage.ts";
 import { withApproval, withCertificate } from "../subresources/certificate_status.ts";
 import { evictPod } from "../subresources/eviction.ts";
 import { bindPod, withEphemeralContainers, withResources } from "../subresources/pod.ts";
-import { scaleConfiguration, scaled, scaleOf, scaleView } from "../subresources/scale.ts";
+import { scaleConfiguration, scaled, scaleOf, scaleView, withStoredMetadata } from "../subresources/scale.ts";
 import { applyConfiguration } from "./apply.ts";
 import { createObject } from "./create.ts";
 import { type DeleteRequest, deleteObject, parseDeleteOptions } from "./delete.ts";
@@ -20,7 +20,7 @@ import { applyPatch, type Patch, patchedObject } from "./patch.ts";
 import { type WriteOptions, writeOptions } from "./query.ts";
 import { getObject, listByPages, listObjects } from "./read.ts";
 import { success } from "./success.ts";
-import { type Change, updateObject } from "./update.ts";
+import { type Change, copyPreconditions, updateObject } from "./update.ts";
 
 /** Executes an authorized request. Rejects with StatusError or StoreError. */
 export function dispatch(registry: Registry, subject: Subject, request: CoreRequest): Promise<CoreResponse> {
@@ -142,7 +142,7 @@ async function apply(
   limit?: (old: StoredObject, desired: ApiObject) => ApiObject,
 ): Promise<CoreResponse> {
   const { registry, subject, request, warnings } = call;
-  const { object, created } = await applyConfiguration(registry, subject, request, part, warnings, limit);
+  const { object, created } = await applyConfiguration(registry, subject, request, warnings, { part, limit });
   return respond(call, object, created ? 201 : 200);
 }
 
@@ -175,7 +175,11 @@ async function onScale(call: Call, access: NonNullable<AnyKind["scale"]>): Promi
   if (request.verb !== "update" && request.verb !== "patch") throw methodNotAllowed();
   if (isApply(request)) {
     const body = scaleConfiguration(subject.kind, access, request.body);
-    const { object } = await applyConfiguration(registry, subject, { ...request, body }, "main", warnings);
+    const { object } = await applyConfiguration(registry, subject, { ...request, body }, warnings, {
+      part: "main",
+      limit: withStoredMetadata,
+      view: scaleView(access),
+    });
     return respond(call, scaleOf(access, object));
   }
   const options = writeOptions(request.query, optionsKind(request), request.userAgent);
@@ -249,7 +253,7 @@ function withFinalizers(old: StoredObject, desired: ApiObject): ApiObject {
   const draft = draftOf(old);
   const spec = isRecord(desired.spec) ? desired.spec : {};
   draft.spec = { ...(isRecord(draft.spec) ? draft.spec : {}), finalizers: spec.finalizers };
-  draft.metadata.resourceVersion = desired.metadata.resourceVersion;
+  copyPreconditions(draft, desired);
   return draft;
 }
 

@@ -127,6 +127,12 @@ function settled(registry: Registry, key: string, entry: Entry | undefined, last
   return { object: deepFreeze(last), removed: true };
 }
 
+/** Copies the fields with which a request identifies the object that it means to change. */
+export function copyPreconditions(target: ApiObject, { metadata }: ApiObject): void {
+  const { name, uid, resourceVersion } = metadata;
+  Object.assign(target.metadata, { name, uid, resourceVersion });
+}
+
 /** Returns true if `object` specifies a resourceVersion, which makes the update conditional. */
 function checkPreconditions(kind: AnyKind, name: string, object: ApiObject, old: StoredObject): boolean {
   const { uid = "", resourceVersion = "" } = object.metadata;
