@@ -111,8 +111,11 @@ function protect(hosts: readonly HttpHost[], requirementsOf: RequirementsOf, isS
     ...host,
     routes: host.routes.map((route) => {
       if (!isSecure && isOpenOverHttp(route)) return route;
-      const own = requirementsOf(namespaceOfRoute(route), host.name);
-      const all = own.length > 0 ? own : (inherited.get(route.key) ?? []);
+      const namespace = namespaceOfRoute(route);
+      const ofHost = requirementsOf(namespace, host.name);
+      // Only the route's namespace can replace what the route inherits, because any namespace can share a host with it.
+      const isReplaced = ofHost.some(({ cause }) => cause.metadata.namespace === namespace);
+      const all = isReplaced ? ofHost : [...(inherited.get(route.key) ?? []), ...ofHost];
       return all.reduce((guarded, { filter }) => withFilter(guarded, filter), route);
     }),
   }));

@@ -179,6 +179,27 @@ test("cert-manager's HTTP-01 solver stays reachable", async () => {
   expect([await bench.status({}, path), await bench.status({}, `${path}-other`)]).toEqual([200, 403]);
 });
 
+test.each(["team.test", "*.team.test"])("the CA of the shared host %s does not replace a guest's CA", (host) => {
+  const inNamespace = (namespace: string, ingress: ReturnType<typeof annotated>) => ({
+    ...ingress,
+    metadata: { ...ingress.metadata, namespace },
+  });
+  const secret = (namespace: string, ca: string) =>
+    stored<Secret>({ metadata: { namespace, name: "ca" }, data: { "ca.crt": btoa(read(ca)) } });
+  const shared = inNamespace("team", annotated("shared", { "auth-tls-secret": "ca" }, { host, path: "/team" }));
+  const annotations = { ...shared.metadata.annotations, "wherry.io/share-hosts-with": "*" };
+  const ingresses = [
+    inNamespace("shop", annotated("guard", { "auth-tls-secret": "ca" }, { host: "", path: "/a" })),
+    inNamespace("shop", annotated("guarded", {}, { host: "", path: "/b" })),
+    { ...shared, metadata: { ...shared.metadata, annotations } },
+  ];
+  const secrets = [secret("shop", "root.crt"), secret("team", "stranger.crt")];
+  const { secure } = ingressRoutes(clusterOf(ingresses, { secrets }), 0);
+  const route = secure.find(({ name }) => name === host)?.routes.find(({ key }) => key.includes("/guarded/"));
+  const cas = route?.filters?.flatMap((filter) => (filter.type === "clientCertificate" ? filter.ca : []));
+  expect(cas).toEqual([read("stranger.crt"), read("root.crt")]);
+});
+
 test("another namespace's later CA does not lock out the clients of an Ingress without a host", () => {
   const tenant = (namespace: string, ca: string, path: string) => {
     const ingress = annotated("web", { "auth-tls-secret": "ca" }, { host: "", path });
