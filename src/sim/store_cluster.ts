@@ -28,16 +28,16 @@ export class ProcessClock implements Clock {
   readonly #clock: Clock;
   #rate = 1;
   /** The time counted before the last change of rate. */
-  #beforeMs = 0;
-  #sinceMs = 0;
+  #countedBeforeRateChangeMs = 0;
+  #rateChangedAtMs = 0;
   /** The total of all wall clock jumps. */
   #wallOffsetMs = 0;
   isStopped = false;
   /** When the host was suspended. During a suspend the monotonic clock stops, but the wall clock does not. */
-  #asleepMs: number | undefined;
+  #suspendedAtMs: number | undefined;
   /** The total suspended time, which the monotonic clock does not count. */
   #sleptMs = 0;
-  readonly #held: (() => void)[] = [];
+  readonly #deferredTimers: (() => void)[] = [];
 
   constructor(clock: Clock) {
     this.#clock = clock;
@@ -49,14 +49,14 @@ export class ProcessClock implements Clock {
   }
 
   set rate(rate: number) {
-    this.#beforeMs = this.#runMs();
-    this.#sinceMs = this.#clock.monotonicMs();
+    this.#countedBeforeRateChangeMs = this.#runMs();
+    this.#rateChangedAtMs = this.#clock.monotonicMs();
     this.#rate = rate;
   }
 
   /** The time counted by the host's hardware clock, including suspends. */
   #runMs(): number {
-    return this.#beforeMs + (this.#clock.monotonicMs() - this.#sinceMs) * this.#rate;
+    return this.#countedBeforeRateChangeMs + (this.#clock.monotonicMs() - this.#rateChangedAtMs) * this.#rate;
   }
 
   now(): number {
@@ -69,12 +69,12 @@ export class ProcessClock implements Clock {
   }
 
   monotonicMs(): number {
-    return (this.#asleepMs ?? this.#runMs()) - this.#sleptMs;
+    return (this.#suspendedAtMs ?? this.#runMs()) - this.#sleptMs;
   }
 
   /** Suspends the host until `resume`. */
   sleep(): void {
-    this.#asleepMs ??= this.#runMs();
+    this.#suspendedAtMs ??= this.#runMs();
     this.isStopped = true;
   }
 
@@ -82,7 +82,7 @@ export class ProcessClock implements Clock {
     let isCancelled = false;
     const fire = () => {
       if (isCancelled) return;
-      if (this.isStopped) this.#held.push(fire);
+      if (this.isStopped) this.#deferredTimers.push(fire);
       else callback();
     };
     const timer = this.#clock.schedule(delayMs / this.#rate, fire);
@@ -97,9 +97,9 @@ export class ProcessClock implements Clock {
   /** Resumes the clock, and fires the timers that became due in the meantime. */
   resume(): void {
     this.isStopped = false;
-    if (this.#asleepMs !== undefined) this.#sleptMs += this.#runMs() - this.#asleepMs;
-    this.#asleepMs = undefined;
-    for (const fire of this.#held.splice(0)) fire();
+    if (this.#suspendedAtMs !== undefined) this.#sleptMs += this.#runMs() - this.#suspendedAtMs;
+    this.#suspendedAtMs = undefined;
+    for (const fire of this.#deferredTimers.splice(0)) fire();
   }
 }
 
@@ -194,7 +194,7 @@ export abstract class MemberMachine<Process extends { close(): Promise<void> }> 
     }
   }
 
-  /** SIGKILL. */
+  /** Simulates SIGKILL. */
   kill(): void {
     this.#end();
     this.disk.killProcess();
@@ -216,7 +216,7 @@ export abstract class MemberMachine<Process extends { close(): Promise<void> }> 
     this.clock.resume();
   }
 
-  /** SIGSTOP. `resume` sends SIGCONT. */
+  /** Simulates SIGSTOP. `resume` simulates SIGCONT. */
   pause(): void {
     this.clock.isStopped = true;
     this.cluster.network.pause(this.name);
@@ -234,7 +234,7 @@ export abstract class MemberMachine<Process extends { close(): Promise<void> }> 
     this.clock.resume();
   }
 
-  /** SIGTERM. */
+  /** Simulates SIGTERM: a graceful shutdown. */
   async stop(): Promise<void> {
     const lifetime = this.#lifetime;
     await this.process.close();
@@ -381,10 +381,10 @@ export class StoreCluster {
   }
 
   async #requestSlot(machine: StoreMachine | WitnessMachine, role: "learner" | "witness"): Promise<MemberSlot> {
-    const via = this.machines.find((other) => other !== machine && other.isUp);
-    if (via === undefined) throw new Error("There is no member to join");
-    const { clusterId } = via.store.status();
-    const { store } = via;
+    const existingMember = this.machines.find((other) => other !== machine && other.isUp);
+    if (existingMember === undefined) throw new Error("There is no member to join");
+    const { clusterId } = existingMember.store.status();
+    const { store } = existingMember;
     const { id: memberId } = await store.memberAdd({
       name: machine.name,
       publicKey: machine.identity.publicKeySha256,

@@ -1,4 +1,4 @@
-/** What the generated sequences of volumes/ and deploys/ have in common. */
+/** Types and helpers shared by the generated sequences in volumes/, deploys/ and tenants/. */
 
 export interface SequencePlan {
   readonly setup: object;
@@ -8,7 +8,7 @@ export interface SequencePlan {
 export interface FoundViolation<Name extends string = string> {
   readonly name: Name;
   readonly message: string;
-  /** The index of the operation. The final checks have the number of operations. */
+  /** The index of the operation. For the final checks, it equals the number of operations. */
   readonly step: number;
 }
 
@@ -36,12 +36,12 @@ export class ViolationList<Name extends string> {
     return this.#found.some(({ name }) => !this.#reportsOnly.includes(name));
   }
 
-  /** Only the first violation of each invariant is kept. */
+  /** Records a violation, unless one of the same invariant is already recorded. */
   report(name: Name, message: string): void {
     if (!this.#found.some((each) => each.name === name)) this.#found.push({ name, message, step: this.step });
   }
 
-  /** Withdraws violations of the current step, because the command's output turned out to warn of them. */
+  /** Withdraws violations of the current step. Used if the command's output turns out to have warned about them. */
   withdraw(names: readonly Name[]): void {
     this.#found = this.#found.filter(({ name, step }) => step !== this.step || !names.includes(name));
   }
@@ -62,7 +62,7 @@ export async function shrink<Plan extends SequencePlan>(
   return shortest;
 }
 
-/** "restore pick=0 interrupt=kill,120". */
+/** Formats an object's fields on one line, such as "restore pick=0 interrupt=kill,120". */
 export function describeFields(fields: object): string {
   const text = (value: unknown) => (typeof value === "object" && value ? Object.values(value).join(",") : value);
   return Object.entries(fields)

@@ -12,7 +12,7 @@ import { SimulatedPki } from "../../devices/pki.ts";
 import { SharedNetwork, SimulatedNode } from "../../node.ts";
 import type { Simulation } from "../../simulation.ts";
 
-/** `view` and `edit` are bound in the own namespace, whose app runs on the agent. */
+/** The test users' own namespace, in which `view` and `edit` are bound. Its app runs on the agent. */
 export const own = { namespace: "home", node: "a1" };
 export const other = { namespace: "neighbour", node: "n1" };
 /** The name of each of an app's objects. */
@@ -92,10 +92,12 @@ export async function startCluster(sim: Simulation): Promise<AccessCluster> {
     identities,
     restartWitness,
     async send(credential, request) {
-      const late = Promise.withResolvers<never>();
+      const timeout = Promise.withResolvers<never>();
       const error = () => new Error(`no response within 90 s: ${request.method} ${request.path}`);
-      const timer = clock.schedule(90_000, () => late.reject(error()));
-      return await Promise.race([send(clock, server, credential, request), late.promise]).finally(() => timer.cancel());
+      const timer = clock.schedule(90_000, () => timeout.reject(error()));
+      return await Promise.race([send(clock, server, credential, request), timeout.promise]).finally(() =>
+        timer.cancel(),
+      );
     },
   };
 }
@@ -133,7 +135,9 @@ async function joinWitness(sim: Simulation, server: SimulatedNode, token: string
   };
 }
 
-/** What an application at the server's address receives from the administrator's browser. */
+/**
+ * The administrator's console cookie, as another application at the server's address would receive it from the browser.
+ */
 async function consoleCookie(server: SimulatedNode): Promise<Credential> {
   const origin = `https://${server.address}:6443`;
   const init = { method: "POST", headers: { origin }, body: JSON.stringify({ token: server.token }) };
@@ -143,7 +147,7 @@ async function consoleCookie(server: SimulatedNode): Promise<Credential> {
   return { headers: { cookie: cookie.join("; "), "x-wherry-console": "1" } };
 }
 
-/** An object of each kind for which a node's rights depend on the object. */
+/** Creates an app with one object of each kind for which a node's rights depend on the object. */
 async function createApp(admin: AdminApi, { namespace, node }: typeof own): Promise<void> {
   const metadata = { name: app };
   const create = (api: string, plural: string, object: object) =>

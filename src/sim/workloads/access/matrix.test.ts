@@ -10,7 +10,7 @@ import { matrixPage, matrixPath } from "./page.ts";
 setDefaultTimeout(simulationTimeoutMs);
 
 let matrix: AccessMatrix;
-/** What the running server has given to its router. */
+/** The routes that the running server has registered with its router. */
 let mounted: { method: string; path: string }[];
 
 beforeAll(async () => {
@@ -28,7 +28,7 @@ test("the responses match docs/internals/access-matrix.md: run bun scripts/acces
   expect(matrixPage(matrix)).toBe(readFileSync(matrixPath, "utf8"));
 });
 
-test("every write that an agent is authorized for reaches admission: if not, give the probe a valid object", () => {
+test("every authorized write of an agent reaches admission (if this fails, give the probe a valid object)", () => {
   expect(matrixPage(matrix).match(/^.*(create|update|patch|delete|deletecollection|upgrade)\?.*$/gm)).toBeNull();
 });
 
@@ -54,7 +54,7 @@ test("only the callers that the registry names get past a route's checks", () =>
   const unexpected = matrix.routes.flatMap(({ route, request, outcomes }) =>
     [...outcomes]
       .filter(([identity, outcome]) => !isDenied(outcome) && !callers[route.callers].includes(identity))
-      // The agents' routes do not exist for other clients.
+      // Ignore the administrator's 404s, because the agents' routes do not exist for other clients.
       .filter(([identity, { status }]) => !(identity === "admin" && status === 404))
       .map(([identity, { status }]) => `${identity}: ${request.method} ${request.path} returned ${status}`),
   );
@@ -70,7 +70,7 @@ test("no response shows the other namespace to a namespace's user", () => {
 
 test("no request causes an internal error", () => {
   const failed = [...matrix.routes, ...matrix.resources].filter(({ outcomes }) =>
-    // The simulator cannot generate a backup key for the administrator.
+    // Ignore the administrator, whose request for a backup key fails because the simulator cannot generate one.
     [...outcomes].some(([identity, { status }]) => status === 500 && identity !== "admin"),
   );
   expect(failed).toEqual([]);

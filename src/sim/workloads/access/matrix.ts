@@ -8,11 +8,11 @@ import { type RouteProbe, routeProbes, unlistedRequests } from "./route_probes.t
 
 export interface Outcome {
   readonly status: number;
-  /** A successful response names the other namespace. */
+  /** True if the response was successful and mentions the other namespace. */
   readonly showsOther: boolean;
 }
 
-/** By identity. */
+/** The outcome of one request for each identity. */
 export type Outcomes = ReadonlyMap<string, Outcome>;
 
 export interface AccessMatrix {
@@ -27,7 +27,7 @@ export interface AccessMatrix {
 
 type Probe = Pick<RouteProbe, "request" | "setup">;
 
-const scoped = ["view", "edit", "agent"];
+const scopedIdentities = ["view", "edit", "agent"];
 
 export const isDenied = ({ status }: Pick<Outcome, "status">) => status === 401 || status === 403;
 
@@ -54,8 +54,9 @@ async function measure(cluster: AccessCluster): Promise<AccessMatrix> {
   };
   const resources = [];
   for (const probe of await resourceProbes(cluster)) {
-    // The other identities have no namespace or node, so one scope shows all that they can do.
-    const isSkipped = (name: string) => name === "admin" || (probe.scope !== "other" && !scoped.includes(name));
+    // Test the other identities in only one scope. They have no namespace or node, so all scopes give the same result.
+    const isSkipped = (name: string) =>
+      name === "admin" || (probe.scope !== "other" && !scopedIdentities.includes(name));
     resources.push({ ...probe, outcomes: await outcomesOf({ request: await probe.request() }, isSkipped) });
   }
   const routes = [];
@@ -68,7 +69,7 @@ async function measure(cluster: AccessCluster): Promise<AccessMatrix> {
 }
 
 function outcomeOf(response: ApiResponse, request: ApiRequest): Outcome {
-  // An agent's upgrade is rejected with 400 unless it opens the tunnel.
+  // An agent's upgrade gets 400 unless it opens the tunnel, so count that as denied.
   if (response.status === 400 && response.text.includes("an agent can upgrade"))
     return { status: 403, showsOther: false };
   // A deploy reports a denied API request in the body of a successful response.

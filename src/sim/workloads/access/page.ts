@@ -12,7 +12,7 @@ function table(titles: readonly string[], rows: readonly (readonly string[])[]):
   return [line(titles), `|${"---|".repeat(titles.length)}`, ...rows.map(line)].join("\n");
 }
 
-/** The items of each group that has the same text, in the order of their first appearance. */
+/** Groups the items that have the same text, in the order of their first appearance. */
 const grouped = <T>(items: readonly T[], textOf: (item: T) => string) => [...Map.groupBy(items, textOf)];
 
 function routeTable({ routes, identities }: AccessMatrix): string {

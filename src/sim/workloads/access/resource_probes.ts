@@ -6,7 +6,7 @@ export const scopes = ["own", "other", "system", "all"] as const;
 export type Scope = (typeof scopes)[number];
 
 export interface ResourceProbe {
-  /** "deployments.apps/scale" */
+  /** The resource with its group and subresource, such as "deployments.apps/scale". */
   readonly resource: string;
   readonly scope: Scope;
   readonly verb: string;
@@ -33,7 +33,9 @@ interface Target {
 }
 
 const streams = ["pods/exec", "pods/attach", "pods/portforward"];
-/** The API server verifies the signature, so the simulator's fake requests are not valid. */
+/**
+ * A real PKCS#10 request. The API server verifies the signature, so the simulator's fake requests would be rejected.
+ */
 const stubRequest =
   "MIG6MGICAQAwADBZMBMGByqGSM49AgEGCCqGSM49AwEHA0IABPgEDfFHq6umtMtBoMe91w2HNKt023XFPoKQH/14D1JYRVrmVuJFTGgmQPI7xvJYUegUvFKpnejmQ+y14SM9v0mgADAKBggqhkjOPQQDAgNIADBFAiEAv0XSEHQGOqCw0XhMwEgLWxnQWUJ4PKnHOJPil5WfzG0CIHstFMbgRVeQzDkCxuRASM5UvPtI93pBTAAayLkjDBOp";
 
@@ -45,17 +47,17 @@ export async function resourceProbes(cluster: AccessCluster): Promise<ResourcePr
   const seen = new Set<string>();
   for (const version of versions) {
     const base = version === "v1" ? "/api/v1" : `/apis/${version}`;
-    for (const found of (await admin.json<{ resources: Discovered[] }>("GET", base)).resources) {
-      const [plural = "", subresource] = found.name.split("/");
+    for (const discovered of (await admin.json<{ resources: Discovered[] }>("GET", base)).resources) {
+      const [plural = "", subresource] = discovered.name.split("/");
       const group = version === "v1" ? "" : `.${version.split("/")[0]}`;
       const resource = `${plural}${group}${subresource === undefined ? "" : `/${subresource}`}`;
       // Authorization does not depend on the version.
       if (seen.has(resource)) continue;
       seen.add(resource);
-      for (const target of await targetsOf(cluster, plural, found.namespaced))
-        for (const verb of [...found.verbs, ...(streams.includes(resource) ? ["upgrade"] : [])]) {
+      for (const target of await targetsOf(cluster, plural, discovered.namespaced))
+        for (const verb of [...discovered.verbs, ...(streams.includes(resource) ? ["upgrade"] : [])]) {
           if (target.scope === "all" && verb !== "list" && verb !== "watch") continue;
-          const request = () => requestOf(cluster, base, found, target, verb);
+          const request = () => requestOf(cluster, base, discovered, target, verb);
           probes.push({ resource, scope: target.scope, verb, request });
         }
     }
@@ -64,15 +66,16 @@ export async function resourceProbes(cluster: AccessCluster): Promise<ResourcePr
 }
 
 async function targetsOf({ admin }: AccessCluster, plural: string, isNamespaced: boolean): Promise<Target[]> {
-  const both = async (nameOf: (place: typeof own) => string | Promise<string>, namespace?: string) => [
+  const ownAndOther = async (nameOf: (place: typeof own) => string | Promise<string>, namespace?: string) => [
     { scope: "own" as const, namespace, name: await nameOf(own) },
     { scope: "other" as const, namespace, name: await nameOf(other) },
   ];
   const claimOf = ({ namespace }: typeof own) =>
     admin.json<StoredObject>("GET", `/api/v1/namespaces/${namespace}/persistentvolumeclaims/${app}`);
-  if (["nodes", "csinodes", "volumeattachments"].includes(plural)) return both(({ node }) => node);
-  if (plural === "namespaces") return both(({ namespace }) => namespace);
-  if (plural === "persistentvolumes") return both(async (place) => (await claimOf(place)).spec?.volumeName ?? "");
+  if (["nodes", "csinodes", "volumeattachments"].includes(plural)) return ownAndOther(({ node }) => node);
+  if (plural === "namespaces") return ownAndOther(({ namespace }) => namespace);
+  if (plural === "persistentvolumes")
+    return ownAndOther(async (place) => (await claimOf(place)).spec?.volumeName ?? "");
   if (!isNamespaced) return [{ scope: "other", name: app }];
   const name = plural === "secrets" ? await joinTokenSecret(admin) : app;
   return [
@@ -88,7 +91,9 @@ async function joinTokenSecret(admin: AccessCluster["admin"]): Promise<string> {
   return (await admin.json<{ items: StoredObject[] }>("GET", path)).items[0]?.metadata.name ?? "";
 }
 
-/** Makes a new object valid, so that admission decides. */
+/**
+ * The fields that make a new object of this kind valid, so that admission decides the outcome rather than validation.
+ */
 function requiredFields(kind: string, base: string, namespace: string | undefined): object {
   const resourceAttributes = { namespace, verb: "get", resource: "pods" };
   const review = (spec: object) => ({ metadata: { namespace }, spec });

@@ -22,13 +22,16 @@ type Variants = Readonly<Record<string, Partial<ApiRequest> & Pick<RouteProbe, "
 
 /** The name under which the requests join. */
 const newNode = "new";
-const leave = [`/wherry/v1/members/${newNode}`, `/api/v1/nodes/${newNode}`].map((path) => ({ method: "DELETE", path }));
+const removeNewNode = [`/wherry/v1/members/${newNode}`, `/api/v1/nodes/${newNode}`].map((path) => ({
+  method: "DELETE",
+  path,
+}));
 
-/** Creates a Compose project, as far as removing and stopping it need one. */
+/** The requests that create a minimal Compose project, which the remove, stop and start routes need. */
 function project(namespace: string, isStopped: boolean): ApiRequest[] {
   const path = `/apis/apps/v1/namespaces/${namespace}/deployments`;
   const labels = { [composeProjectLabel]: "project" };
-  // A pod that is never scheduled stops at once.
+  // Make a running project's pod unschedulable, because a pod that was never scheduled stops at once.
   const nodeSelector = isStopped ? {} : { absent: "true" };
   const containers = [{ name: "main", image: "nginx:1" }];
   const template = { metadata: { labels }, spec: { containers, nodeSelector, terminationGracePeriodSeconds: 0 } };
@@ -59,7 +62,9 @@ const perNamespace = (variant: (namespace: string) => Variants[string]): Variant
   other: variant(other.namespace),
 });
 
-/** Requests that get as far as the route's authorization, for the routes where an empty one does not. */
+/**
+ * The requests to send to a route. Some routes reject an empty request before authorization, so they get valid ones.
+ */
 function variantsOf({ server }: AccessCluster, { method, path, listener }: Route): Variants {
   const name = listener === "api" ? path.replace("/wherry/v1/", "") : "";
   const manifest = JSON.stringify({ apiVersion: "v1", kind: "ConfigMap", metadata: { name: "deployed" } });
@@ -71,13 +76,13 @@ function variantsOf({ server }: AccessCluster, { method, path, listener }: Route
     case "join":
       return {
         server: {
-          setup: leave,
+          setup: removeNewNode,
           body: { ...member, clientUrls: ["https://192.0.2.9:6443"], settings: settingsOf(server.config) },
         },
-        witness: { setup: leave, body: { ...member, clientUrls: [], role: "witness" } },
+        witness: { setup: removeNewNode, body: { ...member, clientUrls: [], role: "witness" } },
       };
     case "agent/join":
-      return { "": { setup: leave, body: { nodeName: newNode, publicKeyPem: "key", ingress: false } } };
+      return { "": { setup: removeNewNode, body: { nodeName: newNode, publicKeyPem: "key", ingress: false } } };
     case "agent/tunnel":
       return { "": { upgrade: tunnelProtocol } };
     case "agent/sync":

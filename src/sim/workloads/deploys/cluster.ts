@@ -15,7 +15,7 @@ export interface Container {
   readonly id: string;
   readonly image: string;
   readonly environment: Readonly<Record<string, string | undefined>>;
-  /** Identifies the directory behind each path that the container can write to. */
+  /** For each container path that is writable, an ID of the directory behind it. */
   readonly writable: ReadonlyMap<string, string>;
   read(path: string): Promise<string | undefined>;
   write(path: string, text: string): Promise<void>;
@@ -38,14 +38,14 @@ export interface DeployCluster {
   /** Commits these files in place of the earlier ones. Resolves to the repository's URL. */
   push(repository: string, files: Files): Promise<string>;
 
-  /** Those whose variable PROJECT has this value. */
+  /** The running containers whose variable PROJECT has this value. */
   containers(project: string): Promise<Container[]>;
-  /** "PROJECT/SERVICE" of the container that responds. */
+  /** Sends a request to the endpoint, and returns "PROJECT/SERVICE" of the container that responds. */
   respondent(endpoint: Endpoint): Promise<string | undefined>;
 
-  /** Absent on a real cluster. */
+  /** Controls that only the simulator has. Absent on a real cluster. */
   readonly simulated?: {
-    /** Calls the listener at the instant when a container starts, with all that run. */
+    /** Calls the listener at the instant when a container starts, with all running containers. */
     onStart(listener: (started: Container, running: readonly Container[]) => void): void;
     /** Kills the server, and resolves when it serves again. */
     restartServer(): Promise<void>;

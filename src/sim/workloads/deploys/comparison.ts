@@ -14,7 +14,10 @@ export class Comparison {
     this.#reference = reference;
   }
 
-  /** Resolves to whether Compose succeeded. It fails where Wherry does more, as when an orphan holds a port. */
+  /**
+   * Runs the command with Compose, and resolves to whether it succeeded. Compose fails in some cases that Wherry
+   * handles, such as when an orphan holds a port.
+   */
   async run(project: Project, argv: readonly string[]): Promise<boolean> {
     const { cluster, user } = this.#model;
     const { site } = this.#reference;
@@ -25,7 +28,9 @@ export class Comparison {
     return code === 0;
   }
 
-  /** Wherry may keep more data than Compose, such as an image's volume after `down`. */
+  /**
+   * Checks that Wherry has every marker that Compose has. Wherry may keep more, such as an image's volume after `down`.
+   */
   async compareMarkers(project: Project, isExcused: (path: string) => boolean): Promise<void> {
     for (const { name, path, ours, theirs } of await this.#paths(project)) {
       const file = `${path}/${markerFile}`;
@@ -35,7 +40,7 @@ export class Comparison {
     }
   }
 
-  /** Gives the copy the same markers, so that a confirmed difference is not reported again. */
+  /** Copies Wherry's markers to the Compose project, so that a confirmed difference is not reported again. */
   async copyMarkers(project: Project): Promise<void> {
     for (const { path, ours, theirs } of await this.#paths(project)) {
       const file = `${path}/${markerFile}`;
@@ -44,7 +49,10 @@ export class Comparison {
     }
   }
 
-  /** The ports of orphans are left out, because only Wherry may have got orphans from an interrupted deploy. */
+  /**
+   * Compares the published ports. Those of orphans are ignored, because an interrupted deploy leaves orphans only in
+   * Wherry.
+   */
   comparePorts(project: Project): Promise<void> {
     const { cluster } = this.#model;
     const names = project.services.map(({ name }) => name);

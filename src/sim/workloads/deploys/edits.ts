@@ -32,7 +32,7 @@ export function newService(role: number, name: string): Service {
 const freePath = ({ mounts }: Service) => ["/data", "/uploads", "/cache"].find((path) => !(path in mounts));
 const allSources = ({ services }: Project) => services.flatMap(({ mounts }) => Object.values(mounts));
 const otherThan = ({ services }: Project, service: Service) => services.filter((other) => other !== service);
-/** Each replica would need the port. */
+/** Only a service with one replica can publish a port, because each replica would need it. */
 const canPublish = ({ replicas }: Service) => replicas === 1;
 
 function addMount(service: Service, source: () => MountSource | undefined): void {
@@ -78,14 +78,14 @@ const changes = {
     if (project.services.length > 1) project.services = otherThan(project, service);
   },
   "add-mount": (project, service, choice) => addMount(service, () => newSource(project, pick(storageKinds, choice))),
-  /** Another service's volume, or one that is no longer mounted. */
+  /** Mounts another service's volume, or a volume that is no longer mounted. */
   "mount-existing"(project, service, choice) {
     const own = Object.values(service.mounts);
     const keys = Object.keys(project.volumes).filter((key) => !own.some((one) => "key" in one && one.key === key));
     const key = pick(keys, choice);
     addMount(service, () => (key === undefined ? undefined : { type: "volume", key }));
   },
-  /** The neighbouring project has a volume with this name. */
+  /** Mounts a volume that has the same Docker name as one of the neighbouring project. */
   "mount-shared"(project, service, choice) {
     if (sharedKey in project.volumes) return;
     project.volumes[sharedKey] = { firstKey: sharedKey, hasOwnName: true, isExternal: choice % 2 === 0 };

@@ -9,11 +9,13 @@ export interface Version {
 
 interface ServiceVersion extends Version {
   readonly service: Service;
-  /** False once it is known to be removed. Its data may remain. */
+  /** False once the service is known to be removed. Its data may remain. */
   mayRun: boolean;
 }
 
-/** Only on the node is a bind mount the directory itself. */
+/**
+ * Whether the deploy runs on the node. Only then is a bind mount the directory itself, rather than a copy or a claim.
+ */
 const isOnNode = (entry: EntryPoint) => entry === "up" || entry === "apply";
 const isApply = (entry: EntryPoint) => entry.endsWith("apply");
 
@@ -38,7 +40,7 @@ export class History {
   }
 
   noteSuccess(version: Version, hasPruned: boolean): void {
-    this.#services = this.#others(version.project);
+    this.#services = this.#servicesNotIn(version.project);
     if (hasPruned) this.noteRemoval();
     this.noteAttempt(version);
   }
@@ -49,7 +51,7 @@ export class History {
 
   /** The services that are not in `project`, and may still run. */
   orphansOf(project: Project): Service[] {
-    return this.#others(project).flatMap(({ service, mayRun }) => (mayRun ? [service] : []));
+    return this.#servicesNotIn(project).flatMap(({ service, mayRun }) => (mayRun ? [service] : []));
   }
 
   /** Whether a file has let these two services, or two replicas of one, write to the data at these paths. */
@@ -69,7 +71,10 @@ export class History {
     return this.attempts.some(({ project }) => project.services.some((one) => one.name === name && one.replicas > 1));
   }
 
-  /** Why the deploy might rightly be stopped. If in doubt, it lists a risk. Without any, the deploy must succeed. */
+  /**
+   * The reasons for which Wherry may legitimately stop this deploy. Doubtful cases count as risks. If there are none,
+   * the deploy must succeed.
+   */
   risksOf(next: Version, prunes: boolean): string[] {
     const { project, entry } = next;
     const risks = project.services.flatMap((service) => [
@@ -82,7 +87,7 @@ export class History {
     return [...new Set(risks)];
   }
 
-  #others({ services }: Project): ServiceVersion[] {
+  #servicesNotIn({ services }: Project): ServiceVersion[] {
     return this.#services.filter(({ service }) => !services.some(({ name }) => name === service.name));
   }
 }

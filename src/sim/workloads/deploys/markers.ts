@@ -27,9 +27,9 @@ export async function readAll(containers: readonly Container[], path: string): P
 
 export class Markers {
   readonly #violations: Violations;
-  /** The newest is last. */
+  /** What the services saw after each deploy, oldest first. */
   #sightings: Sighting[] = [];
-  /** By the identity of named volumes and directories, which may be unmounted for a while. */
+  /** The marker of each named volume and directory. It is remembered even while the data is not mounted. */
   readonly #byData = new Map<string, string>();
   #written = 0;
 
@@ -45,13 +45,13 @@ export class Markers {
     this.#byData.set(data, marker);
   }
 
-  /** For data that a command was asked to delete. */
+  /** Forgets the markers of data that a command was asked to delete. */
   forget(isGone: (data: string, isListed: boolean) => boolean): void {
     this.#sightings = this.#sightings.filter(({ data, isListed }) => !isGone(data, isListed));
     for (const data of this.#byData.keys()) if (isGone(data, true)) this.#byData.delete(data);
   }
 
-  /** At any time, a service sees what it saw before, unless a confirmed hazard names the path. */
+  /** Checks that each service still sees its earlier markers, unless a confirmed hazard names the path. */
   async checkUnchanged(list: () => Promise<Container[]>, isExcused: (name: string, path: string) => boolean) {
     const containers = await list();
     for (const { name, role, path, marker, data } of this.#sightings) {
@@ -60,9 +60,9 @@ export class Markers {
       const accepted = [marker, this.#sightings.findLast((one) => one.role === role && one.path === path)?.marker];
       const found = await readAll(replicas, `${path}/${markerFile}`);
       if (found.some((text) => accepted.includes(text))) continue;
-      // A real container may have stopped before the file was read.
+      // Report a loss only if the container still runs, because a real one may have stopped before the file was read.
       if ((await list()).some(({ id }) => id === replicas[0]?.id))
-        this.#lost(name, path, `${marker} of ${data}`, found);
+        this.#reportLost(name, path, `${marker} of ${data}`, found);
     }
   }
 
@@ -74,7 +74,7 @@ export class Markers {
     for (const service of project.services)
       for (const [path, data] of dataOf(project, service))
         sightings.push(await this.#mark(service, replicasOf(containers, service.name), path, data));
-    // An orphan may still run, and keeps what it saw. A path that its successor has dropped is no longer followed.
+    // Keep the sightings of orphans, which may still run. Drop a path if the renamed service no longer mounts it.
     const isCurrent = ({ name, role, path }: Sighting) =>
       project.services.some(
         (service) => service.name === name || (service.role === role && !dataOf(project, service).has(path)),
@@ -85,19 +85,20 @@ export class Markers {
   async #check(project: Project, service: Service, replicas: Container[], isNamed: (path: string) => boolean) {
     const { name, role } = service;
     const mounts = dataOf(project, service);
-    const own = this.#sightings.filter((sighting) => sighting.role === role);
-    for (const path of new Set([...own.map((sighting) => sighting.path), ...mounts.keys()])) {
+    const sightingsOfRole = this.#sightings.filter((sighting) => sighting.role === role);
+    for (const path of new Set([...sightingsOfRole.map((sighting) => sighting.path), ...mounts.keys()])) {
       if (isNamed(path)) continue;
-      const here = own.filter((sighting) => sighting.path === path);
-      const [last, data] = [here.at(-1), mounts.get(path)];
+      const sightingsAtPath = sightingsOfRole.filter((sighting) => sighting.path === path);
+      const [last, data] = [sightingsAtPath.at(-1), mounts.get(path)];
       // A service that gets an earlier name back may also get that name's data back.
-      const earlier = [last, here.find((sighting) => sighting.name === name)];
+      const earlier = [last, sightingsAtPath.find((sighting) => sighting.name === name)];
       const expected = last?.marker ?? this.#byData.get(data ?? "");
       const found = await readAll(replicas, `${path}/${markerFile}`);
       const isFound = found.some((text) => text === expected || earlier.some((one) => one?.marker === text));
-      if (expected !== undefined && !isFound) this.#lost(name, path, `${expected} of ${last?.data ?? data}`, found);
+      if (expected !== undefined && !isFound)
+        this.#reportLost(name, path, `${expected} of ${last?.data ?? data}`, found);
       if (last?.hasReadme && last.data === data && (await readAll(replicas, `${path}/${readme}`)).length === 0)
-        this.#lost(name, path, `the ${readme} of ${data}`, []);
+        this.#reportLost(name, path, `the ${readme} of ${data}`, []);
     }
   }
 
@@ -114,7 +115,7 @@ export class Markers {
     return { name, role, path, data, marker, hasReadme, isListed: path in mounts };
   }
 
-  #lost(name: string, path: string, what: string, found: readonly string[]): void {
+  #reportLost(name: string, path: string, what: string, found: readonly string[]): void {
     this.#violations.report("marker-lost", `${name} has ${found.join(", ") || "nothing"} at ${path}, not ${what}`);
   }
 }

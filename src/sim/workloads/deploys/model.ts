@@ -16,7 +16,7 @@ export class Model {
   readonly markers = new Markers(this.violations);
   /** The user's files, with the edits that are not deployed yet. */
   project: Project;
-  /** What the user goes back to if edits are rejected. */
+  /** The last accepted version, to which the user reverts if edits are rejected. */
   accepted: Project;
   /** The version that is running, if the last command left nothing in progress. */
   running: Version | undefined;
@@ -25,7 +25,7 @@ export class Model {
   neighbour: { readonly project: string; readonly ids: string; readonly marker: string } | undefined;
   /** The hazards confirmed since the last successful deploy, with the messages that named them. */
   #confirmed: { readonly id: string; readonly output: string }[] = [];
-  /** A confirmed second writer stays for as long as the orphan runs. */
+  /** Whether the user has confirmed a second writer. It is never reset, because the orphan keeps running. */
   #hasConfirmedWriter = false;
   readonly #rolesWithPassword = new Set<string>();
   readonly #startedReleases = new Set<string>();
@@ -66,7 +66,7 @@ export class Model {
     return reachable(this.cluster, this.site, new Set(services.flatMap(({ route }) => route?.host ?? [])));
   }
 
-  /** Reports the problem if it lasts. */
+  /** Polls `problem`, and reports a violation if it is still there after the cluster's settle time. */
   async eventually(name: ViolationName, problem: () => Promise<string | undefined>): Promise<void> {
     const deadlineMs = this.cluster.nowMs() + this.cluster.settleMs;
     for (let pauseMs = 50; !this.violations.isFatal; pauseMs = Math.min(2 * pauseMs, 1000)) {
@@ -90,7 +90,7 @@ export class Model {
       this.violations.report("neighbour-changed", `${project} has [${idsOf(theirs)}], and had [${ids}] with ${marker}`);
   }
 
-  /** After a command has reported that `project` runs. */
+  /** Checks the cluster after a command has reported that `project` runs. */
   async checkRunning(project: Project): Promise<void> {
     const orphans = this.history.orphansOf(project);
     const services = [...project.services, ...orphans];
@@ -115,7 +115,9 @@ export class Model {
     });
   }
 
-  /** A value belongs to a running service, and is gone with it. */
+  /**
+   * Forgets which services had a password. Call it when they are removed, because their values are removed with them.
+   */
   forgetValues(): void {
     this.#rolesWithPassword.clear();
   }

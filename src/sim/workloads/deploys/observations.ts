@@ -3,7 +3,7 @@ import type { Container, DeployCluster } from "./cluster.ts";
 import { replicasOf } from "./markers.ts";
 import { environmentOf, hostName, imageName, type Project, portCount, type Service, type Site } from "./project.ts";
 
-/** The service behind each of "port 1", "loopback port 1" and "route site0". */
+/** The service behind each endpoint. Keys look like "port 1", "loopback port 1" and "route site0". */
 export type Published = ReadonlyMap<string, string>;
 
 export function publishedBy(services: readonly Service[]): Published {

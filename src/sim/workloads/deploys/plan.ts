@@ -3,7 +3,7 @@ import { SeededRandom } from "../../random.ts";
 import { type Edit, type EditName, edited, newService, newSource, type StorageKind, storageKinds } from "./edits.ts";
 import { type Project, sharedKey } from "./project.ts";
 
-/** "route" is the HTTP route that the console uses. */
+/** The ways to deploy a project. "route" is the HTTP route that the console uses. */
 export const entryPoints = ["up", "laptop-up", "apply", "laptop-apply", "route", "git"] as const;
 export type EntryPoint = (typeof entryPoints)[number];
 
@@ -24,7 +24,7 @@ export interface Deploy {
   readonly prunes: boolean;
   /** Whether the user confirms hazards, or else reverts the edits. */
   readonly confirms: boolean;
-  /** The command is killed, or the server if it does the work. */
+  /** Interrupts the deploy after this time, by killing the command, or the server if the server does the work. */
   readonly killAfterMs?: number;
   /** Whether the user repeats an interrupted deploy. */
   readonly repeats?: boolean;
@@ -49,7 +49,9 @@ export interface Plan {
 export interface PlanLimits {
   /** The number of deploys after the first. */
   readonly deploys?: number;
-  /** Leaves out what takes minutes, and the neighbour, because a real cluster runs several sequences at once. */
+  /**
+   * Set for a real cluster. It omits slow steps, and the neighbour project because several sequences run there at once.
+   */
   readonly isReal?: boolean;
 }
 
@@ -94,7 +96,7 @@ export function drawPlan(seed: number, { deploys, isReal = false }: PlanLimits =
   const interruption = () => (random.chance(0.2) ? { killAfterMs: Math.round(4 * 1000 ** random.fraction()) } : {});
   const deploy = (entry: EntryPoint): Deploy => {
     const kill = interruption();
-    // Only a deploy that goes ahead is compared with Docker Compose.
+    // Confirm more often on a real cluster, because only a deploy that goes ahead is compared with Docker Compose.
     const choices = { prunes: random.chance(0.5), confirms: random.chance(isReal ? 0.85 : 0.6) };
     return { type: "deploy", entry, ...choices, ...kill, ...(kill.killAfterMs ? { repeats: random.chance(0.6) } : {}) };
   };

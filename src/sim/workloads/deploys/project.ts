@@ -22,7 +22,7 @@ export interface Service {
   name: string;
   image: Image;
   replicas: number;
-  /** By path in the container. */
+  /** The mounts, by their path in the container. */
   mounts: Record<string, MountSource>;
   ports: Port[];
   /** Wherry cannot enforce a login, so it must not publish a route that has one. */
@@ -66,7 +66,7 @@ export const migrationService = "migrate";
 export const sharedKey = "shared";
 export const readme = "README";
 
-/** On a real host nothing listens there, so a pull fails at once. */
+/** The image's full name. On a real host no registry listens at this address, so a pull fails at once. */
 export const imageName = (image: Image) => `127.0.0.1:5000/${image}`;
 export const hostName = (site: Site, host: string) => `${host}${site.suffix}.example.com`;
 
@@ -81,7 +81,7 @@ export function dataOf({ volumes }: Project, { name, image, mounts }: Service): 
   return new Map(Object.entries(all).map(([path, source]) => [path, identify(path, source)]));
 }
 
-/** A container's variables also identify it to the model. */
+/** The service's environment variables, which the model also uses to identify its containers. */
 export function environmentOf(project: Project, site: Site, service: Service): Record<string, string> {
   return {
     PROJECT: site.project,
@@ -146,7 +146,7 @@ export function composeFile(project: Project, site: Site): string {
   ].join("\n");
 }
 
-/** Everything except the variables, by path. */
+/** The project's files by path, except for .env. */
 export function filesOf(project: Project, site: Site): Record<string, string> {
   const files: Record<string, string> = { "compose.yaml": composeFile(project, site) };
   for (const [directory, size] of Object.entries(project.directories)) {

@@ -30,7 +30,7 @@ export async function runSequence(
   return { violations: violations.found, transcript: user.transcript };
 }
 
-/** Confirming one hazard may reveal another. */
+/** How often the user confirms hazards for one command. Confirming one hazard may reveal another. */
 const maxConfirmations = 3;
 
 class Sequence {
@@ -163,7 +163,8 @@ class Sequence {
       if (isUnchanged && replaced.length > 0) violations.report("needless-restart", idsOf(replaced));
       return;
     }
-    // The files of a deploy that may be partly applied stay, unless they cannot work.
+    // After an interrupted deploy, which may be partly applied, the user keeps the edited files unless they cannot
+    // work.
     const isKept = outcome.status === "killed" && defects.length === 0;
     if (isKept) model.accepted = project;
     model.project = { ...model.accepted, serial: project.serial };
@@ -173,7 +174,7 @@ class Sequence {
       await this.#checkFailure(project, running.project);
   }
 
-  /** Why Compose would fail too, or would wait for longer than Wherry has to. */
+  /** The project's defects, with which Compose would also fail, or would wait for longer than Wherry has to. */
   #defectsOf(project: Project): string[] {
     const { markers } = this.#model;
     const isMissing = Object.values(project.volumes).some(
@@ -197,7 +198,7 @@ class Sequence {
     }
     if (defects !== "fails") return;
     const services = [...project.services, ...model.history.orphansOf(project)];
-    // A port on the loopback address belongs to the pod, which keeps running until its dependency is met.
+    // Ignore loopback ports, because they belong to the old pod, which keeps running until its dependency is met.
     const fromOutside = async () => new Map([...(await model.published())].filter(([key]) => !/^loopback/.test(key)));
     await model.eventually("still-published", async () => unlisted(services, await fromOutside()));
   }
@@ -222,7 +223,8 @@ class Sequence {
     const isExpectedToWork = running !== undefined && running.entry !== "git" && !this.#hasNameConflict;
     const isExternal = (data: string) =>
       Object.values(project.volumes).some((volume) => volume.isExternal && data === `volume:${volume.firstKey}`);
-    // From another host, a directory is a volume.
+    // A bind mount survives `--volumes` only if it was always deployed on the node. From another host it becomes a
+    // volume.
     const isOnNode = model.history.attempts.every(({ entry }) => entry === "up" || entry === "apply");
     const isKept = (data: string) =>
       isExternal(data) || data === `volume:${sharedKey}` || (isOnNode && data.startsWith("bind"));
@@ -242,7 +244,7 @@ class Sequence {
     if (outcome.status === "killed" || outcome.status === "succeeded")
       await this.#compose?.run(project, ["down", "--remove-orphans", ...(operation.volumes ? ["--volumes"] : [])]);
     if (outcome.status !== "succeeded") return;
-    // Otherwise the source would deploy the project again when the server restarts.
+    // Remove the source, because it would otherwise deploy the project again when the server restarts.
     await user.removeSource();
     model.history.noteRemoval();
     if (!operation.isHasty) await model.checkOnlyRunning([]);

@@ -11,7 +11,7 @@ import type { Checkout, Container, DeployCluster, Endpoint, Files } from "./clus
 import { imageName, images, imageVolumePath, type Site } from "./project.ts";
 
 const scripts = {
-  // It takes its whole grace period to stop, as a database does.
+  // A server ignores SIGTERM, so it takes its whole grace period to stop, as a database may.
   serves: "ignore-sigterm",
   succeeds: "sleep 1000 exit 0",
   slow: "sleep 330000 exit 0",

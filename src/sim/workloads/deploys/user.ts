@@ -23,7 +23,7 @@ export interface Attempt {
   readonly killAfterMs?: number | undefined;
 }
 
-/** Earlier releases have no digest and no hazards. */
+/** The preview's response. Earlier releases send no digest and no hazards. */
 const PreviewResponse = z.object({
   problem: z.string().optional(),
   message: z.string().optional(),
@@ -118,7 +118,7 @@ export class User {
     this.transcript.push(`    ${title}`, ...lines.map((line) => `      ${line}`));
   }
 
-  /** The server does the work, so the interruption kills the server. A real one is shared, and is not killed. */
+  /** Interrupts work that the server does, by killing the server. A real server is shared, so it is never killed. */
   async #withServerKill(killAfterMs: number | undefined, work: () => Promise<Outcome>): Promise<Outcome> {
     const { simulated } = this.#cluster;
     if (killAfterMs === undefined || simulated === undefined) return work();
@@ -143,7 +143,7 @@ export class User {
     const requestPreview = async () =>
       PreviewResponse.parse(JSON.parse(await this.#cluster.post(`${deployPath}/preview`, request())));
     let { preview, problem, message } = await requestPreview();
-    // Earlier releases reject the field.
+    // Retry without `prune`, because earlier releases reject that field.
     if (prunes && message?.includes("prune")) {
       prunes = false;
       ({ preview, problem, message } = await requestPreview());

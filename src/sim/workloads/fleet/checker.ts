@@ -39,7 +39,7 @@ export class FleetChecker {
   readonly checkers: readonly { run(signal: AbortSignal): Promise<void> }[];
   readonly #nodes: readonly SimulatedNode[];
   readonly #clock: Clock;
-  /** By uid. */
+  /** The pods by UID. */
   readonly #pods = new Map<string, Observed<Pod>>();
   /** The availability bounds of each workload, from all of its recent specs. */
   readonly #bounds = new Map<string, Bound[]>();
@@ -55,14 +55,14 @@ export class FleetChecker {
     this.#nodes = nodes;
     this.#clock = clock;
     this.checkers = [
-      new WatchChecker(deploymentKind, via, model, clock, (type, one) => this.#deployment(type, one)),
-      new WatchChecker(statefulSetKind, via, model, clock, (type, one) => this.#statefulSet(type, one)),
-      new WatchChecker(daemonSetKind, via, model, clock, (type, one) => this.#daemonSet(type, one)),
-      new WatchChecker(podKind, via, model, clock, (type, one) => this.#pod(type, one)),
+      new WatchChecker(deploymentKind, via, model, clock, (type, one) => this.#onDeployment(type, one)),
+      new WatchChecker(statefulSetKind, via, model, clock, (type, one) => this.#onStatefulSet(type, one)),
+      new WatchChecker(daemonSetKind, via, model, clock, (type, one) => this.#onDaemonSet(type, one)),
+      new WatchChecker(podKind, via, model, clock, (type, one) => this.#onPod(type, one)),
     ];
     for (const node of nodes)
       node.engine.listen((event) => {
-        if (event !== "cut" && event.type === "started") this.#started(node, event.podUid);
+        if (event !== "cut" && event.type === "started") this.#onContainerStarted(node, event.podUid);
       });
   }
 
@@ -84,14 +84,14 @@ export class FleetChecker {
   }
 
   /** Called when a pod's container starts. No other pod may run with its name, or use its volumes on another node. */
-  #started(node: SimulatedNode, podUid: string): void {
+  #onContainerStarted(node: SimulatedNode, podUid: string): void {
     for (const { config, state } of node.engine.containers.values())
       if (config.pod.uid === podUid && state === "running") this.#compare(node, config);
   }
 
   #compare(node: SimulatedNode, config: ContainerConfig): void {
     const { name, uid } = config.pod;
-    // A failover starts a pod while its predecessor is frozen. The ledger has its own checks.
+    // Skip the ledger, which has its own checks, because a failover starts its pod while the old one is frozen.
     if (config.pod.namespace === ledgerNamespace) return;
     const volumes = volumesOf(config);
     for (const otherNode of this.#nodes)
@@ -107,27 +107,39 @@ export class FleetChecker {
       }
   }
 
-  #deployment(type: string, { metadata, spec, status }: Observed<Deployment>): void {
+  #onDeployment(type: string, { metadata, spec, status }: Observed<Deployment>): void {
     const { replicas = 1, strategy } = spec;
     const missing = Number(strategy?.rollingUpdate?.maxUnavailable ?? 0);
-    this.#bound(type, metadata, replicas, missing, status.replicas === replicas && status.updatedReplicas === replicas);
+    this.#recordBound(
+      type,
+      metadata,
+      replicas,
+      missing,
+      status.replicas === replicas && status.updatedReplicas === replicas,
+    );
   }
 
-  #statefulSet(type: string, { metadata, spec, status }: Observed<StatefulSet>): void {
+  #onStatefulSet(type: string, { metadata, spec, status }: Observed<StatefulSet>): void {
     const { replicas = 1 } = spec;
-    this.#bound(type, metadata, replicas, 1, status.replicas === replicas && status.updatedReplicas === replicas);
+    this.#recordBound(type, metadata, replicas, 1, status.replicas === replicas && status.updatedReplicas === replicas);
   }
 
-  #daemonSet(type: string, { metadata, spec, status }: Observed<DaemonSet>): void {
+  #onDaemonSet(type: string, { metadata, spec, status }: Observed<DaemonSet>): void {
     const missing = Number(spec.updateStrategy?.rollingUpdate?.maxUnavailable ?? 1);
-    this.#bound(type, metadata, status.desiredNumberScheduled, missing, false);
+    this.#recordBound(type, metadata, status.desiredNumberScheduled, missing, false);
   }
 
   /**
-   * Bounds from before the last steady state are kept a little longer, because one kind's watch may lag behind
-   * another's.
+   * Records a workload's availability bound. Bounds from before the last steady state are kept a little longer, because
+   * one kind's watch may lag behind another's.
    */
-  #bound(type: string, { name }: { readonly name: string }, wanted: number, missing: number, isSteady: boolean): void {
+  #recordBound(
+    type: string,
+    { name }: { readonly name: string },
+    wanted: number,
+    missing: number,
+    isSteady: boolean,
+  ): void {
     const atMs = this.#clock.monotonicMs();
     const history = this.#bounds.get(name) ?? [];
     const from = history.findLastIndex((entry) => entry.isSteady && entry.atMs < atMs - 2 * settleMs);
@@ -135,12 +147,12 @@ export class FleetChecker {
     this.#bounds.set(name, [...history.slice(Math.max(0, from)), bound]);
   }
 
-  #pod(type: string, pod: Observed<Pod>): void {
+  #onPod(type: string, pod: Observed<Pod>): void {
     const { uid } = pod.metadata;
     const before = this.#pods.get(uid);
     if (type === "DELETED") this.#pods.delete(uid);
     else this.#pods.set(uid, pod);
-    this.#index(type, pod);
+    this.#checkJobIndex(type, pod);
     const isTerminating = pod.metadata.deletionTimestamp !== undefined || type === "DELETED";
     if (!isTerminating || before === undefined || before.metadata.deletionTimestamp !== undefined) return;
     const isLost = podCondition(pod, "DisruptionTarget") !== undefined && !this.evicted.has(uid);
@@ -175,7 +187,7 @@ export class FleetChecker {
     });
   }
 
-  #index(type: string, { metadata, status }: Observed<Pod>): void {
+  #checkJobIndex(type: string, { metadata, status }: Observed<Pod>): void {
     const job = metadata.ownerReferences?.find(({ kind }) => kind === "Job");
     const index = metadata.annotations?.["batch.kubernetes.io/job-completion-index"];
     if (job === undefined || index === undefined) return;

@@ -17,9 +17,9 @@ export async function fleetDifferences(nodes: readonly SimulatedNode[], via: Sim
   if (!via.isUp) return [`${via.name} is not serving`];
   const { client } = via.server;
   const inNamespace = { namespace };
-  const found: string[] = [];
+  const differences: string[] = [];
   const expect = (what: string, status: object, isDone: boolean) => {
-    if (!isDone) found.push(`${what}: ${JSON.stringify(status)}`);
+    if (!isDone) differences.push(`${what}: ${JSON.stringify(status)}`);
   };
   for (const { metadata, status } of (await client.list(nodeKind)).items)
     expect(
@@ -70,10 +70,10 @@ export async function fleetDifferences(nodes: readonly SimulatedNode[], via: Sim
       if (config.pod.namespace !== namespace) continue;
       if (state !== "running" || config.pod.name.startsWith("cronjob")) continue;
       running.add(config.pod.uid);
-      if (pod === undefined) found.push(`the pod ${config.pod.name} was deleted but still runs on ${name}`);
-      else if (pod.spec.nodeName !== name) found.push(`the pod ${config.pod.name} runs on ${name}`);
+      if (pod === undefined) differences.push(`the pod ${config.pod.name} was deleted but still runs on ${name}`);
+      else if (pod.spec.nodeName !== name) differences.push(`the pod ${config.pod.name} runs on ${name}`);
     }
   for (const [uid, pod] of known)
-    if (isPodReady(pod) && !running.has(uid)) found.push(`the pod ${pod.metadata.name} is not running`);
-  return found;
+    if (isPodReady(pod) && !running.has(uid)) differences.push(`the pod ${pod.metadata.name} is not running`);
+  return differences;
 }

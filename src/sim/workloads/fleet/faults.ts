@@ -10,7 +10,7 @@ export class FleetFaults {
   readonly counts = new Map<string, number>();
   readonly #sim: Simulation;
   readonly #nodes: readonly SimulatedNode[];
-  readonly #held = new Set<SimulatedNode>();
+  readonly #heldDown = new Set<SimulatedNode>();
 
   constructor(sim: Simulation, nodes: readonly SimulatedNode[]) {
     this.#sim = sim;
@@ -37,14 +37,14 @@ export class FleetFaults {
       switch (fault) {
         case "process killed":
         case "power lost":
-          this.#held.add(node);
+          this.#heldDown.add(node);
           if (fault === "power lost") {
             node.cutPower();
             node.engine.restart();
             node.guard.reboot();
           } else node.kill();
           await sleep(clock, durationMs);
-          this.#held.delete(node);
+          this.#heldDown.delete(node);
           break;
         case "cut off":
           network.partition([node.name], others);
@@ -61,7 +61,7 @@ export class FleetFaults {
     const { clock, trace } = this.#sim;
     const keepRunning = async (node: SimulatedNode) => {
       while (!signal.aborted) {
-        if (!node.isRunning && !this.#held.has(node))
+        if (!node.isRunning && !this.#heldDown.has(node))
           await node.start().catch((error) => trace.note(`supervisor: ${describeError(error)}`));
         await sleep(clock, 200, signal);
       }

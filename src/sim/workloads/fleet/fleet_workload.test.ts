@@ -35,12 +35,12 @@ test("the servers of a finished simulation are garbage-collected", async () => {
     });
   await Bun.sleep(1);
   Bun.gc(true);
-  // Compiled code may still hold one or two.
+  // Require only some clocks to be collected, because JIT-compiled code may still reference one or two.
   expect(clocks.filter((clock) => clock.deref() === undefined)).not.toEqual([]);
 });
 
 test("the checks notice if pods are force-deleted in spite of their budget", async () => {
-  // About every second run of this size removes a pod from a workload that has none to spare.
+  // Try several seeds, because only about every second run of this size removes a pod that its workload cannot spare.
   let outcome: unknown;
   for (let seed = 1; !(outcome instanceof Violation) && seed <= 20; seed++)
     outcome = await run(seed, { workloads: 18, minutes: 1.5, forces: true }).catch((error: Error) => error.cause);

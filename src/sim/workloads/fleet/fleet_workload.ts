@@ -19,7 +19,7 @@ import { FleetUser } from "./user.ts";
 
 export interface FleetWorkloadOptions {
   readonly workloads: number;
-  /** This many of the last workloads start with a single pod, and do not add to the number of changes. */
+  /** The number of small workloads, which come last. They start with a single pod, and add no changes. */
   readonly small?: number;
   /** Virtual minutes of changes and faults. The time to converge is additional. */
   readonly minutes: number;
@@ -37,8 +37,8 @@ export interface FleetReport {
 }
 
 /**
- * A node is marked as lost after 40 s, its pods are evicted after five minutes, and a crashing container backs off for
- * up to five more.
+ * The time allowed for convergence. A node is marked as lost after 40 s, its pods are evicted after five minutes, and a
+ * crashing container backs off for up to five more.
  */
 const convergeLimitMs = 15 * 60_000;
 
@@ -99,18 +99,18 @@ export async function runFleetWorkload(sim: Simulation, options: FleetWorkloadOp
 async function converge({ clock }: Simulation, nodes: readonly SimulatedNode[], via: SimulatedNode): Promise<void> {
   const startedMs = clock.monotonicMs();
   while (true) {
-    let left: string[];
+    let differences: string[];
     try {
-      left = await fleetDifferences(nodes, via);
+      differences = await fleetDifferences(nodes, via);
     } catch (error) {
       if (!(error instanceof StatusError)) throw error;
-      left = [`the API is not responding: ${error.message}`];
+      differences = [`the API is not responding: ${error.message}`];
     }
-    if (left.length === 0) return;
+    if (differences.length === 0) return;
     if (clock.monotonicMs() - startedMs > convergeLimitMs)
       throw new Violation(
         "liveness",
-        `After ${convergeLimitMs} ms without faults:\n  ${left.slice(0, 20).join("\n  ")}`,
+        `After ${convergeLimitMs} ms without faults:\n  ${differences.slice(0, 20).join("\n  ")}`,
       );
     await sleep(clock, 2000);
   }

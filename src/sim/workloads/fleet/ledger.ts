@@ -19,7 +19,7 @@ import { WatchChecker } from "../node/watch_checker.ts";
 export const ledgerNamespace = "ledger";
 const file = "ledger";
 const tickMs = 500;
-/** The default `maxLoss`, and one lease. */
+/** The most that a failover may lose: the default `maxLoss` plus one lease period. */
 const maxLostMs = 75_000;
 const convergeLimitMs = 15 * 60_000;
 
@@ -33,7 +33,10 @@ export class Ledger {
   isIdle = false;
   /** Set by a test that promotes by hand, which neither fences the holder nor limits the loss. */
   isManual = false;
-  /** For each time that the ledger continued from an older copy: its last contents before, and the time lost. */
+  /**
+   * One entry for each time that the ledger continued from an older copy, with its contents before that and the time
+   * lost.
+   */
   readonly losses: { readonly text: string; readonly lostMs: number }[] = [];
   /** The contents after the latest write. Each entry is the time at which it was written. */
   text = "";
@@ -119,7 +122,7 @@ export class Ledger {
       await sleep(clock, tickMs);
     }
     await this.#checkKept();
-    // Only now has the watch certainly delivered every record.
+    // Check this last, because only now has the watch certainly delivered every record.
     if (this.losses.length > this.#lossyEpochs.size) throw broken("A switchover has lost entries of the ledger");
   }
 

@@ -120,7 +120,7 @@ function workloadSpecOf(
 
 function jobSpec(random: SeededRandom, labels: Readonly<Record<string, string>>, maxReplicas: number) {
   const completions = random.between(1, maxReplicas);
-  // One in ten never succeeds.
+  // About one Job in ten never succeeds.
   const command = ["sim", "sleep", String(random.between(100, 20_000)), "exit", random.chance(0.1) ? "1" : "0"];
   return {
     completions,

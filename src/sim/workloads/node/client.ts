@@ -50,11 +50,11 @@ export class WorkloadClient {
       await sleep(clock, this.#random.chance(0.3) ? this.#random.below(20) : this.#random.below(4000));
       const name = `${this.#id}-${this.#random.pick(names)}`;
       const work = this.#random.pick([
-        () => this.#configMap(name),
-        () => this.#configMap(name),
-        () => this.#deployment(name),
-        () => this.#deployment(name),
-        () => this.#service(name),
+        () => this.#changeConfigMap(name),
+        () => this.#changeConfigMap(name),
+        () => this.#changeDeployment(name),
+        () => this.#changeDeployment(name),
+        () => this.#changeService(name),
       ]);
       await work();
     }
@@ -69,12 +69,12 @@ export class WorkloadClient {
     }
   }
 
-  async #configMap(name: string): Promise<void> {
+  async #changeConfigMap(name: string): Promise<void> {
     const { client } = this.#context.node;
-    const mark = this.#mark();
+    const mark = this.#nextMark();
     const metadata = { namespace, name, annotations: { [markKey]: mark } };
     const filler = "x".repeat(this.#random.chance(0.1) ? this.#random.below(50_000) : 10);
-    const present = await this.#present(configMapKind, name);
+    const present = await this.#readCurrent(configMapKind, name);
     if (present === "unclear") return;
     if (present === undefined) {
       await this.#write(configMapKind, name, mark, [], () =>
@@ -97,11 +97,11 @@ export class WorkloadClient {
     }
   }
 
-  async #deployment(name: string): Promise<void> {
+  async #changeDeployment(name: string): Promise<void> {
     const { client } = this.#context.node;
     const random = this.#random;
-    const mark = this.#mark();
-    const present = await this.#present(deploymentKind, name);
+    const mark = this.#nextMark();
+    const present = await this.#readCurrent(deploymentKind, name);
     if (present === "unclear") return;
     if (present === undefined) {
       await this.#write(deploymentKind, name, mark, [], () =>
@@ -162,10 +162,10 @@ export class WorkloadClient {
     };
   }
 
-  async #service(name: string): Promise<void> {
+  async #changeService(name: string): Promise<void> {
     const { client } = this.#context.node;
-    const mark = this.#mark();
-    const present = await this.#present(serviceKind, name);
+    const mark = this.#nextMark();
+    const present = await this.#readCurrent(serviceKind, name);
     if (present === "unclear") return;
     if (present !== undefined) {
       if (this.#random.chance(0.3)) await this.#delete(serviceKind, name);
@@ -178,12 +178,12 @@ export class WorkloadClient {
     await this.#write(serviceKind, name, mark, [], () => client.create(serviceKind, service));
   }
 
-  #mark(): string {
+  #nextMark(): string {
     return `${this.#id}.${++this.#marks}`;
   }
 
   /** Reads the object and checks it against the model. Returns "unclear" if the node does not respond. */
-  async #present<T extends KubeObject>(kind: Kind<T>, name: string): Promise<Observed<T> | undefined | "unclear"> {
+  async #readCurrent<T extends KubeObject>(kind: Kind<T>, name: string): Promise<Observed<T> | undefined | "unclear"> {
     return this.#read(kind, name, false);
   }
 
@@ -228,11 +228,11 @@ export class WorkloadClient {
   ): Promise<"acknowledged" | "refused" | "unknown"> {
     const { model } = this.#context;
     const key = `${kind.plural}/${name}`;
-    const after = model.newest;
+    const newestKnownVersion = model.newest;
     try {
       const object = await this.#withTimeout(`write ${key}`, work());
       const version = object ? metadataOf(object).resourceVersion : undefined;
-      model.acknowledged(key, mark, version, after);
+      model.acknowledged(key, mark, version, newestKnownVersion);
       if (kind.kind === "ConfigMap" && version !== undefined) this.configMapVersions.push(version);
       this.counts.acknowledged++;
       return "acknowledged";

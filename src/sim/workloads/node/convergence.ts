@@ -17,10 +17,10 @@ export async function nodeDifferences(node: SimulatedNode): Promise<string[]> {
     client.list(podKind, { namespace }),
     client.list(serviceKind, { namespace }),
   ]);
-  const found: string[] = [];
+  const differences: string[] = [];
   for (const { metadata, status } of nodes.items) {
     const ready = status?.conditions?.find(({ type }) => type === "Ready");
-    if (ready?.status !== "True") found.push(`node ${metadata.name} is not ready: ${ready?.message}`);
+    if (ready?.status !== "True") differences.push(`node ${metadata.name} is not ready: ${ready?.message}`);
   }
   let wanted = 0;
   for (const { metadata, spec, status } of deployments.items) {
@@ -28,36 +28,36 @@ export async function nodeDifferences(node: SimulatedNode): Promise<string[]> {
     wanted += replicas;
     const counts = [status.replicas, status.updatedReplicas, status.readyReplicas, status.availableReplicas];
     if (status.observedGeneration !== metadata.generation || counts.some((count = 0) => count !== replicas))
-      found.push(`deployment ${metadata.name} wants ${replicas}: ${JSON.stringify(status)}`);
+      differences.push(`deployment ${metadata.name} wants ${replicas}: ${JSON.stringify(status)}`);
   }
   const uids = new Set(deployments.items.map(({ metadata }) => metadata.uid));
   for (const { metadata } of replicaSets.items)
     if (!metadata.ownerReferences?.some(({ uid }) => uids.has(uid)))
-      found.push(`replica set ${metadata.name} is an orphan`);
-  if (pods.items.length !== wanted) found.push(`${pods.items.length} pods exist, expected ${wanted}`);
+      differences.push(`replica set ${metadata.name} is an orphan`);
+  if (pods.items.length !== wanted) differences.push(`${pods.items.length} pods exist, expected ${wanted}`);
   for (const pod of pods.items)
-    if (!isPodReady(pod)) found.push(`pod ${pod.metadata.name} is not ready: ${JSON.stringify(pod.status)}`);
+    if (!isPodReady(pod)) differences.push(`pod ${pod.metadata.name} is not ready: ${JSON.stringify(pod.status)}`);
 
   // Each pod in the API runs exactly once, and nothing else runs.
   const known = new Map(pods.items.map((pod) => [pod.metadata.uid, pod]));
   const running = new Map<string, number>();
   for (const { config, state } of engine.containers.values()) {
     const pod = known.get(config.pod.uid);
-    if (!pod) found.push(`container ${config.name} of the deleted pod ${config.pod.name} still exists`);
+    if (!pod) differences.push(`container ${config.name} of the deleted pod ${config.pod.name} still exists`);
     if (state === "running") running.set(config.pod.uid, (running.get(config.pod.uid) ?? 0) + 1);
   }
   for (const { config } of engine.sandboxes.values())
-    if (!known.has(config.pod.uid)) found.push(`the sandbox of the deleted pod ${config.pod.name} still exists`);
+    if (!known.has(config.pod.uid)) differences.push(`the sandbox of the deleted pod ${config.pod.name} still exists`);
   for (const [uid, { metadata, spec }] of known) {
     const live = running.get(uid) ?? 0;
-    if (live !== spec.containers.length) found.push(`pod ${metadata.name} has ${live} running containers`);
+    if (live !== spec.containers.length) differences.push(`pod ${metadata.name} has ${live} running containers`);
     const sandboxes = [...engine.sandboxes.values()].filter(
       ({ config, state }) => config.pod.uid === uid && state === "running",
     );
-    if (sandboxes.length !== 1) found.push(`the pod ${metadata.name} has ${sandboxes.length} running sandboxes`);
+    if (sandboxes.length !== 1) differences.push(`the pod ${metadata.name} has ${sandboxes.length} running sandboxes`);
   }
   for (const uid of network.wired().keys())
-    if (!known.has(uid)) found.push(`the network of the deleted pod ${uid} still exists`);
+    if (!known.has(uid)) differences.push(`the network of the deleted pod ${uid} still exists`);
 
   // The proxy forwards to the ready pods, and to nothing else.
   for (const { metadata, spec } of services.items) {
@@ -70,13 +70,14 @@ export async function nodeDifferences(node: SimulatedNode): Promise<string[]> {
     const listener = proxy.listener(spec.clusterIP ?? "", spec.ports?.[0]?.port ?? 0);
     const offered = listener?.endpoints.map(({ address }) => address).sort();
     if (String(offered) !== String(ready))
-      found.push(`service ${metadata.name} forwards to ${offered}, but its ready pods are ${ready}`);
+      differences.push(`service ${metadata.name} forwards to ${offered}, but its ready pods are ${ready}`);
     for (const address of offered ?? [])
       if (!node.acceptsConnections(address))
-        found.push(`service ${metadata.name} forwards to ${address}, where no process listens`);
+        differences.push(`service ${metadata.name} forwards to ${address}, where no process listens`);
   }
   const addresses = new Set(services.items.map(({ spec }) => spec.clusterIP));
   for (const { key, frontend } of proxy.state?.listeners ?? [])
-    if (frontend.type === "clusterIP" && !addresses.has(frontend.address)) found.push(`the proxy still serves ${key}`);
-  return found;
+    if (frontend.type === "clusterIP" && !addresses.has(frontend.address))
+      differences.push(`the proxy still serves ${key}`);
+  return differences;
 }

@@ -40,23 +40,23 @@ export class Faults {
   async #sequence(untilMs: number, faults: readonly [Fault, ...Fault[]]): Promise<void> {
     const { clock, trace } = this.#sim;
     const random = this.#sim.random.fork();
-    const left = () => Math.max(0, untilMs - clock.monotonicMs());
+    const remainingMs = () => Math.max(0, untilMs - clock.monotonicMs());
     while (true) {
-      await sleep(clock, Math.min(random.between(500, 20_000), left()));
-      if (left() === 0) return;
+      await sleep(clock, Math.min(random.between(500, 20_000), remainingMs()));
+      if (remainingMs() === 0) return;
       const fault = random.pick(faults);
       trace.note(`fault: ${fault.name}`);
       this.counts.set(fault.name, (this.counts.get(fault.name) ?? 0) + 1);
       const end = fault.begin(random);
       const [from, to] = fault.durationMs;
-      if (to > 0) await sleep(clock, Math.min(random.between(from, to), left()));
+      if (to > 0) await sleep(clock, Math.min(random.between(from, to), remainingMs()));
       if (end === undefined) continue;
       end();
       trace.note(`fault is over: ${fault.name}`);
     }
   }
 
-  #down(name: string, stop: () => void, durationMs: Fault["durationMs"]): Fault {
+  #downtimeFault(name: string, stop: () => void, durationMs: Fault["durationMs"]): Fault {
     return {
       name,
       durationMs,
@@ -74,8 +74,8 @@ export class Faults {
     const node = this.#node;
     const { disk } = node;
     return [
-      this.#down("kill", () => node.kill(), [0, 5000]),
-      this.#down("power cut", () => node.cutPower(), [0, 60_000]),
+      this.#downtimeFault("kill", () => node.kill(), [0, 5000]),
+      this.#downtimeFault("power cut", () => node.cutPower(), [0, 60_000]),
       {
         name: "power cut in the middle of a write",
         durationMs: [2000, 10_000],

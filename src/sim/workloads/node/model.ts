@@ -4,7 +4,7 @@ import { broken } from "../../violation.ts";
 /** Identifies the write that produced an object's value. Undefined if the object does not exist. */
 export type Mark = string | undefined;
 
-interface Known {
+interface KeyState {
   /** The object's possible values. There are several after a request whose outcome is unknown. */
   possible: readonly Mark[];
   /** The resource version of the last acknowledged write. */
@@ -25,7 +25,7 @@ export function outcomeOf(error: unknown): Outcome {
  * A key therefore has its last acknowledged value, or that of a later request that got no response.
  */
 export class Model {
-  readonly #known = new Map<string, Known>();
+  readonly #known = new Map<string, KeyState>();
   #newest = 0n;
 
   /** The newest resource version that any client has seen. */
@@ -38,7 +38,7 @@ export class Model {
     if (seen > this.#newest) this.#newest = seen;
   }
 
-  #stateOf(key: string): Known {
+  #stateOf(key: string): KeyState {
     return this.#known.get(key) ?? { possible: [undefined], version: 0n };
   }
 
@@ -46,12 +46,14 @@ export class Model {
     return [...this.#known.keys()];
   }
 
-  /** `after`: the newest version that was known when the request was made. */
-  acknowledged(key: string, mark: Mark, version: string | undefined, after: bigint): void {
-    const given = version === undefined ? undefined : BigInt(version);
-    if (given !== undefined && given <= after)
-      broken(`${key} was written at version ${given}, although version ${after} was known before the request`);
-    this.#known.set(key, { possible: [mark], version: given ?? this.#stateOf(key).version });
+  /** Records an acknowledged write. `knownBefore` is the newest version that was known when the request was made. */
+  acknowledged(key: string, mark: Mark, version: string | undefined, knownBefore: bigint): void {
+    const writtenVersion = version === undefined ? undefined : BigInt(version);
+    if (writtenVersion !== undefined && writtenVersion <= knownBefore)
+      broken(
+        `${key} was written at version ${writtenVersion}, although version ${knownBefore} was known before the request`,
+      );
+    this.#known.set(key, { possible: [mark], version: writtenVersion ?? this.#stateOf(key).version });
     if (version !== undefined) this.saw(version);
   }
 

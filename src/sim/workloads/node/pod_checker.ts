@@ -28,12 +28,12 @@ export class PodChecker {
     this.#node = node;
     this.#clock = clock;
     this.checkers = [
-      new WatchChecker(deploymentKind, node, model, clock, (type, one) => this.#deployment(type, one)),
-      new WatchChecker(replicaSetKind, node, model, clock, (type, one) => this.#replicaSet(type, one)),
-      new WatchChecker(podKind, node, model, clock, (type, one) => this.#pod(type, one)),
+      new WatchChecker(deploymentKind, node, model, clock, (type, one) => this.#onDeployment(type, one)),
+      new WatchChecker(replicaSetKind, node, model, clock, (type, one) => this.#onReplicaSet(type, one)),
+      new WatchChecker(podKind, node, model, clock, (type, one) => this.#onPod(type, one)),
     ];
     node.engine.listen((event) => {
-      if (event !== "cut" && event.type === "started") this.#containers();
+      if (event !== "cut" && event.type === "started") this.#checkNoDuplicateContainers();
     });
   }
 
@@ -46,23 +46,23 @@ export class PodChecker {
     this.#violation ??= new Violation("correctness", message);
   }
 
-  #deployment(type: string, { metadata, spec, status }: Observed<Deployment>): void {
+  #onDeployment(type: string, { metadata, spec, status }: Observed<Deployment>): void {
     const replicas = spec.replicas ?? 1;
     const isSteady =
       status.observedGeneration === metadata.generation &&
       status.replicas === replicas &&
       status.updatedReplicas === replicas;
-    const now = replicas + surgeOf(spec.strategy?.rollingUpdate?.maxSurge ?? "25%", replicas);
-    this.#limit(metadata.uid, now, isSteady || type === "ADDED");
+    const maxPods = replicas + surgeOf(spec.strategy?.rollingUpdate?.maxSurge ?? "25%", replicas);
+    this.#recordLimit(metadata.uid, maxPods, isSteady || type === "ADDED");
   }
 
-  #replicaSet(type: string, { metadata, spec, status }: Observed<ReplicaSet>): void {
+  #onReplicaSet(type: string, { metadata, spec, status }: Observed<ReplicaSet>): void {
     const owner = metadata.ownerReferences?.find(({ controller }) => controller);
     if (owner === undefined) return;
     const replicas = spec?.replicas ?? 1;
     const before = this.#sets.get(metadata.uid)?.replicas ?? 0;
     const isSteady = status?.observedGeneration === metadata.generation && status?.replicas === replicas;
-    this.#limit(metadata.uid, replicas, isSteady || type === "ADDED");
+    this.#recordLimit(metadata.uid, replicas, isSteady || type === "ADDED");
     if (type === "DELETED") this.#sets.delete(metadata.uid);
     else this.#sets.set(metadata.uid, { name: metadata.name, deployment: owner.uid, replicas });
     if (type === "DELETED" || replicas <= before) return;
@@ -72,7 +72,7 @@ export class PodChecker {
     this.#compare(owner.uid, wanted, `With ${metadata.name} the pods that its Deployment's ReplicaSets want`);
   }
 
-  #pod(type: string, { metadata, status }: Observed<Pod>): void {
+  #onPod(type: string, { metadata, status }: Observed<Pod>): void {
     const owner = metadata.ownerReferences?.find(({ controller }) => controller);
     const isFinished = status.phase === "Failed" || status.phase === "Succeeded";
     if (type === "DELETED" || metadata.deletionTimestamp !== undefined || isFinished || owner === undefined) {
@@ -87,15 +87,21 @@ export class PodChecker {
     this.#compare(owner.uid, count, `With ${metadata.name} the pods of its ReplicaSet`);
   }
 
-  /** Older limits are kept a little longer, because after a restart one kind's watch may catch up before another's. */
-  #limit(uid: string, max: number, isSteady: boolean): void {
+  /**
+   * Records a pod limit. Older limits are kept a little longer, because after a restart one kind's watch may catch up
+   * before another's.
+   */
+  #recordLimit(uid: string, max: number, isSteady: boolean): void {
     const atMs = this.#clock.monotonicMs();
     const history = this.#limits.get(uid) ?? [];
     const from = history.findLastIndex((entry) => entry.isSteady && entry.atMs < atMs - 2 * settleMs);
     this.#limits.set(uid, [...history.slice(Math.max(0, from)), { atMs, max, isSteady }]);
   }
 
-  /** The check is delayed, because the spec change that caused these pods may not have arrived yet. */
+  /**
+   * Checks the count against the limits after a delay, because the spec change that caused these pods may not have
+   * arrived yet.
+   */
   #compare(uid: string, count: number, what: string): void {
     this.#clock.schedule(settleMs, () => {
       const history = this.#limits.get(uid);
@@ -105,7 +111,7 @@ export class PodChecker {
     });
   }
 
-  #containers(): void {
+  #checkNoDuplicateContainers(): void {
     const live = new Map<string, string>();
     for (const { id, config, state } of this.#node.engine.containers.values()) {
       if (state !== "running") continue;

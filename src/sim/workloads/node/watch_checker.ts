@@ -17,8 +17,8 @@ export class WatchChecker<T extends KubeObject> {
   readonly #node: SimulatedNode;
   readonly #model: Model;
   readonly #clock: Clock;
-  readonly #seen: Seen<T>;
-  #last = 0n;
+  readonly #onEvent: Seen<T>;
+  #lastVersion = 0n;
   /** Version of each object, by its name. */
   readonly state = new Map<string, string>();
   /** The versions of all events since the last list. */
@@ -31,7 +31,7 @@ export class WatchChecker<T extends KubeObject> {
     this.#node = node;
     this.#model = model;
     this.#clock = clock;
-    this.#seen = seen;
+    this.#onEvent = seen;
   }
 
   async run(signal: AbortSignal): Promise<void> {
@@ -40,7 +40,7 @@ export class WatchChecker<T extends KubeObject> {
       try {
         if (mustList) await this.#list();
         mustList = false;
-        const options = { resourceVersion: String(this.#last), allowWatchBookmarks: true };
+        const options = { resourceVersion: String(this.#lastVersion), allowWatchBookmarks: true };
         for await (const event of this.#node.client.watch(this.#kind, options, signal)) {
           if (event.type === "BOOKMARK") this.#bookmark(event.resourceVersion);
           else this.#event(event.type, event.object);
@@ -70,17 +70,18 @@ export class WatchChecker<T extends KubeObject> {
       const { metadata } = anyObserved(item);
       const name = `${metadata.namespace ?? ""}/${metadata.name}`;
       this.state.set(name, metadata.resourceVersion);
-      this.#seen(known.has(name) ? "MODIFIED" : "ADDED", item);
+      this.#onEvent(known.has(name) ? "MODIFIED" : "ADDED", item);
     }
-    this.#last = version;
+    this.#lastVersion = version;
     this.completeFrom = version;
     this.versions.clear();
   }
 
   #bookmark(resourceVersion: string): void {
     const version = BigInt(resourceVersion);
-    if (version < this.#last) broken(`A bookmark of ${this.#kind.plural} went back from ${this.#last} to ${version}`);
-    this.#last = version;
+    if (version < this.#lastVersion)
+      broken(`A bookmark of ${this.#kind.plural} went back from ${this.#lastVersion} to ${version}`);
+    this.#lastVersion = version;
   }
 
   #event(type: "ADDED" | "MODIFIED" | "DELETED", object: Observed<T>): void {
@@ -88,14 +89,14 @@ export class WatchChecker<T extends KubeObject> {
     const { resourceVersion } = metadata;
     const name = `${metadata.namespace ?? ""}/${metadata.name}`;
     const what = `A watch of ${this.#kind.plural} reported ${type} of ${name} at version ${resourceVersion}`;
-    if (BigInt(resourceVersion) <= this.#last) broken(`${what}, after version ${this.#last}`);
+    if (BigInt(resourceVersion) <= this.#lastVersion) broken(`${what}, after version ${this.#lastVersion}`);
     const known = this.state.get(name);
     if (type === "ADDED" && known !== undefined) broken(`${what}, which already existed at ${known}`);
     if (type !== "ADDED" && known === undefined) broken(`${what}, which did not exist`);
-    this.#last = BigInt(resourceVersion);
+    this.#lastVersion = BigInt(resourceVersion);
     this.versions.add(resourceVersion);
     if (type === "DELETED") this.state.delete(name);
     else this.state.set(name, resourceVersion);
-    this.#seen(type, object);
+    this.#onEvent(type, object);
   }
 }

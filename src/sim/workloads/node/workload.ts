@@ -35,9 +35,9 @@ export interface WorkloadReport {
   readonly convergedMs: number;
 }
 
-/** A crashing container backs off for up to five minutes. */
+/** The time allowed for convergence. A crashing container backs off for up to five minutes. */
 const convergeLimitMs = 8 * 60_000;
-const fatal = /^\S+ error (a server component stopped unexpectedly|.*this is a bug)/;
+const fatalLogLine = /^\S+ error (a server component stopped unexpectedly|.*this is a bug)/;
 
 export async function runWorkload(sim: Simulation, { minutes, prepare }: WorkloadOptions): Promise<WorkloadReport> {
   const { clock, trace, random } = sim;
@@ -99,7 +99,7 @@ export async function runWorkload(sim: Simulation, { minutes, prepare }: Workloa
       pods.check();
       for (; read < trace.lines.length; read++) {
         const line = trace.lines[read] ?? "";
-        if (fatal.test(line)) throw new Error(`The node logged ${line}`);
+        if (fatalLogLine.test(line)) throw new Error(`The node logged ${line}`);
       }
     }
     return new Promise<never>(() => undefined);

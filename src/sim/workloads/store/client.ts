@@ -14,17 +14,20 @@ const bytes = (text: string) => encoder.encode(text);
 export const textOf = (value: Uint8Array) => decoder.decode(value);
 export const everything = { key: Uint8Array.of(0), end: Uint8Array.of(0) };
 
-/** `known` has the last mod revision that this client saw for each key. `fresh` returns an unused value. */
+/**
+ * Picks a random action. `known` has the last mod revision that this client saw for each key. `fresh` returns an unused
+ * value.
+ */
 export function chooseAction(random: SeededRandom, known: ReadonlyMap<string, number>, fresh: () => string): Action {
   const key = random.pick(keys);
   const change = (at: string): Change => ({ key: at, value: fresh() });
-  const dice = random.below(10);
-  if (dice < 3) return { type: "write", changes: [change(key)] };
-  if (dice === 3) return { type: "write", changes: [{ key, value: undefined }] };
-  if (dice === 4) return { type: "write", changes: keys.slice(0, 3).map(change) };
-  if (dice === 5) return { type: "write", changes: [change(random.pick(leasedKeys))] };
-  if (dice < 8) return { type: "compareAndSwap", key, expected: known.get(key) ?? 0, changes: [change(key)] };
-  return { type: "read", keys: dice === 8 ? [key] : [...keys] };
+  const roll = random.below(10);
+  if (roll < 3) return { type: "write", changes: [change(key)] };
+  if (roll === 3) return { type: "write", changes: [{ key, value: undefined }] };
+  if (roll === 4) return { type: "write", changes: keys.slice(0, 3).map(change) };
+  if (roll === 5) return { type: "write", changes: [change(random.pick(leasedKeys))] };
+  if (roll < 8) return { type: "compareAndSwap", key, expected: known.get(key) ?? 0, changes: [change(key)] };
+  return { type: "read", keys: roll === 8 ? [key] : [...keys] };
 }
 
 export interface ExecuteOptions {
@@ -32,7 +35,7 @@ export interface ExecuteOptions {
   readonly leaseSeconds: () => number;
 }
 
-/** Resolves to undefined if the outcome is unknown. */
+/** Runs the action against the store. Resolves to undefined if the outcome is unknown. */
 export async function executeAction(
   store: Pick<Store, "range" | "txn" | "leaseGrant">,
   action: Action,

@@ -19,9 +19,12 @@ interface Fault {
 
 /** Prevents faults from which no store could recover in its current state. */
 export interface FaultLimits {
-  /** True if the other members have everything that one member could lose. */
+  /** True if bit rot may be injected, because the other members have everything that one member could lose. */
   readonly mayRot: () => boolean;
-  /** True if all members know each other's addresses. Members that moved at once could not find each other. */
+  /**
+   * True if a member may change its address, which requires that all members know each other's addresses. Members that
+   * moved at the same time could not find each other.
+   */
   readonly mayMove: () => boolean;
 }
 
@@ -51,12 +54,12 @@ export class StoreFaults {
     this.#limits = limits;
   }
 
-  /** Resolves after the virtual time `untilMs`, with all faults cleared. */
+  /** Injects faults until the virtual time `untilMs`, and resolves once all of them are cleared. */
   async run(untilMs: number): Promise<void> {
     const sequences = [this.#hostFaults(), this.#hostFaults(), this.#networkFaults()];
-    if (this.#cluster.options.reads === "lease") sequences.push(this.#leaderIsUnreachable());
-    if (this.#cluster.hasWitness) sequences.push([this.#oneAfterTheOther()]);
-    const ends = sequences.map((faults) => this.#sequence(untilMs, faults));
+    if (this.#cluster.options.reads === "lease") sequences.push(this.#unreachableLeaderFaults());
+    if (this.#cluster.hasWitness) sequences.push([this.#alternatingOutageFault()]);
+    const ends = sequences.map((faults) => this.#runFaultSequence(untilMs, faults));
     const random = this.#sim.random.fork();
     const old = this.#captureImage(untilMs, random);
     await Promise.all(ends);
@@ -95,12 +98,12 @@ export class StoreFaults {
     const lagging = this.#cluster.hasWitness ? undefined : random.pick([undefined, ...this.#cluster.machines]);
     if (lagging !== undefined && lagging !== machine) await this.#stopForAWhile(lagging, random);
     // The image may include writes that were in flight when it was taken.
-    const lacksSomething = machine.isUp && machine.store.status().appliedIndex > appliedIndex + maxInFlight;
+    const imageLacksEntries = machine.isUp && machine.store.status().appliedIndex > appliedIndex + maxInFlight;
     machine.kill();
     machine.disk.restoreFrom(image);
     this.heldDown.clear();
-    const isAnother = () => machine.isUp && machine.store.status().memberId !== memberId;
-    if ((await this.#waitFor(isAnother)) || !lacksSomething) return;
+    const hasNewMemberId = () => machine.isUp && machine.store.status().memberId !== memberId;
+    if ((await this.#waitFor(hasNewMemberId)) || !imageLacksEntries) return;
     const leader = this.#cluster.machines.find(({ isUp, store }) => isUp && store.status().isLeader);
     if (leader?.store.status().term === term)
       broken(`${machine.name} has forgotten what it acknowledged, and is still member ${memberId}`);
@@ -120,25 +123,25 @@ export class StoreFaults {
     return false;
   }
 
-  async #sequence(untilMs: number, faults: readonly [Fault, ...Fault[]]): Promise<void> {
+  async #runFaultSequence(untilMs: number, faults: readonly [Fault, ...Fault[]]): Promise<void> {
     const { clock, trace } = this.#sim;
     const random = this.#sim.random.fork();
-    const left = () => Math.max(0, untilMs - clock.monotonicMs());
+    const remainingMs = () => Math.max(0, untilMs - clock.monotonicMs());
     while (true) {
-      await sleep(clock, Math.min(random.between(100, 5000), left()));
-      if (left() === 0) return;
+      await sleep(clock, Math.min(random.between(100, 5000), remainingMs()));
+      if (remainingMs() === 0) return;
       const fault = random.pick(faults);
       trace.note(`fault: ${fault.name}`);
       const end = fault.begin(random);
       this.counts.set(fault.name, (this.counts.get(fault.name) ?? 0) + 1);
       if (end === undefined) continue;
-      await sleep(clock, Math.min(random.between(...fault.durationMs), left()));
+      await sleep(clock, Math.min(random.between(...fault.durationMs), remainingMs()));
       end();
       trace.note(`fault is over: ${fault.name}`);
     }
   }
 
-  #down(name: string, apply: (machine: Machine) => void, durationMs: Fault["durationMs"]): Fault {
+  #downtimeFault(name: string, apply: (machine: Machine) => void, durationMs: Fault["durationMs"]): Fault {
     return {
       name,
       durationMs,
@@ -158,7 +161,7 @@ export class StoreFaults {
     return random.pick([first, ...rest]);
   }
 
-  #onDisk(
+  #diskFault(
     name: string,
     durationMs: Fault["durationMs"],
     begin: (machine: Machine, random: SeededRandom) => () => void,
@@ -168,8 +171,8 @@ export class StoreFaults {
 
   #hostFaults(): readonly [Fault, ...Fault[]] {
     return [
-      this.#down("kill", (machine) => machine.kill(), [0, 4000]),
-      this.#down("power cut", (machine) => machine.cutPower(), [0, 8000]),
+      this.#downtimeFault("kill", (machine) => machine.kill(), [0, 4000]),
+      this.#downtimeFault("power cut", (machine) => machine.cutPower(), [0, 8000]),
       {
         name: "power cut everywhere",
         durationMs: [0, 2000],
@@ -178,23 +181,23 @@ export class StoreFaults {
           return () => undefined;
         },
       },
-      this.#onDisk("power cut in the middle of a write", [1000, 5000], ({ disk }, random) => {
+      this.#diskFault("power cut in the middle of a write", [1000, 5000], ({ disk }, random) => {
         disk.cutPowerAt = disk.operations + random.between(1, 30);
         return () => {
           disk.cutPowerAt = undefined;
         };
       }),
-      this.#onDisk("sync fails", [500, 3000], ({ disk }) => {
+      this.#diskFault("sync fails", [500, 3000], ({ disk }) => {
         disk.failSyncs(1);
         return () => disk.failSyncs(0);
       }),
-      this.#onDisk("disk full", [500, 8000], ({ disk }, random) => {
+      this.#diskFault("disk full", [500, 8000], ({ disk }, random) => {
         disk.capacityBytes = disk.usedBytes() + random.between(0, 50_000);
         return () => {
           disk.capacityBytes = Number.POSITIVE_INFINITY;
         };
       }),
-      this.#onDisk("slow disk", [500, 8000], ({ disk }, random) => {
+      this.#diskFault("slow disk", [500, 8000], ({ disk }, random) => {
         const usual = disk.syncMs;
         disk.syncMs = [10, random.between(20, 2000)];
         return () => {
@@ -210,7 +213,7 @@ export class StoreFaults {
           this.heldDown.add(machine);
           machine.kill();
           this.rottedMs = this.#sim.clock.monotonicMs();
-          void this.#rot(machine, random);
+          void this.#injectBitRot(machine, random);
           return () => this.heldDown.delete(machine);
         },
       },
@@ -281,7 +284,7 @@ export class StoreFaults {
   }
 
   /** Faults that read leases must tolerate: the leader stalls, or it loses its connections and keeps running. */
-  #leaderIsUnreachable(): readonly [Fault, ...Fault[]] {
+  #unreachableLeaderFaults(): readonly [Fault, ...Fault[]] {
     const { network, machines, all } = this.#cluster;
     const leader = () => machines.find((machine) => machine.isUp && machine.store.status().isLeader);
     const onLeader = (apply: (machine: StoreMachine) => void) => () => {
@@ -324,7 +327,7 @@ export class StoreFaults {
    * The case that a witness exists for. One member goes down, and the witness votes in its place and then loses power.
    * That member returns without the entries that it missed, just as the other data member goes down.
    */
-  #oneAfterTheOther(): Fault {
+  #alternatingOutageFault(): Fault {
     const { heldDown } = this;
     const { witness } = this.#cluster;
     return {
@@ -355,7 +358,7 @@ export class StoreFaults {
   }
 
   /** Flips a few bits on the disk of a member that is down. */
-  async #rot(machine: Machine, random: SeededRandom): Promise<void> {
+  async #injectBitRot(machine: Machine, random: SeededRandom): Promise<void> {
     const { disk } = machine;
     if (!(machine instanceof StoreMachine)) {
       if (!(await disk.exists(witnessFilePath("/witness")))) return;

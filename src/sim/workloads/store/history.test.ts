@@ -25,7 +25,7 @@ const remove: Operation = {
   invokedMs: 20,
   outcome: undefined,
 };
-const good = [
+const consistentOperations = [
   write("1", 2, 0, 1),
   write("2", 3, 2, 3),
   remove,
@@ -43,15 +43,21 @@ const verdict = (operations: readonly Operation[], watched: readonly Watched[] =
 };
 
 test("a consistent history passes, even with an operation whose outcome is unknown", () => {
-  expect(verdict(good)).toBe("it holds");
+  expect(verdict(consistentOperations)).toBe("it holds");
 });
 
 test("each kind of inconsistency is detected", () => {
-  const without = (at: number, ...more: Operation[]) => [...good.slice(0, at), ...good.slice(at + 1), ...more];
+  const without = (at: number, ...more: Operation[]) => [
+    ...consistentOperations.slice(0, at),
+    ...consistentOperations.slice(at + 1),
+    ...more,
+  ];
   expect(verdict(without(0))).toContain("no client wrote");
-  expect(verdict([...good, write("9", 5, 40, 41)])).toContain("was acknowledged at revision 5");
-  expect(verdict([...good, read(2, 31, { value: "1", modRevision: 2 })])).toContain("was told revision 2");
-  expect(verdict([...good, read(4, 31, { value: "2", modRevision: 3 })])).toContain("saw a as");
+  expect(verdict([...consistentOperations, write("9", 5, 40, 41)])).toContain("was acknowledged at revision 5");
+  expect(verdict([...consistentOperations, read(2, 31, { value: "1", modRevision: 2 })])).toContain(
+    "was told revision 2",
+  );
+  expect(verdict([...consistentOperations, read(4, 31, { value: "2", modRevision: 3 })])).toContain("saw a as");
   expect(verdict(without(2))).toContain("no client requested");
   const refused: Operation = { ...write("2", 3, 2, 3), outcome: { type: "refused", returnedMs: 3 } };
   expect(verdict(without(1, refused))).toContain("was rejected");
@@ -73,8 +79,10 @@ test("a watch must deliver every change once and in order, but may end early", (
       events: revisions.map((revision) => ({ revision, changes: history[revision - 2]?.changes ?? [] })),
     },
   ];
-  expect(verdict(good, watcherThatSaw(2, 3))).toBe("it holds");
-  expect(verdict(good, watcherThatSaw(2, 4))).toContain("where 3 belongs");
-  expect(verdict(good, watcherThatSaw(2, 2))).toContain("where 3 belongs");
-  expect(verdict(good, [{ watcher: "w", from: 2, events: [{ revision: 2, changes: [] }] }])).toContain("was told that");
+  expect(verdict(consistentOperations, watcherThatSaw(2, 3))).toBe("it holds");
+  expect(verdict(consistentOperations, watcherThatSaw(2, 4))).toContain("where 3 belongs");
+  expect(verdict(consistentOperations, watcherThatSaw(2, 2))).toContain("where 3 belongs");
+  expect(verdict(consistentOperations, [{ watcher: "w", from: 2, events: [{ revision: 2, changes: [] }] }])).toContain(
+    "was told that",
+  );
 });

@@ -73,7 +73,7 @@ export function checkHistory(
     if (revision !== at + 2) broken(`the history has revision ${revision} where ${at + 2} belongs`);
   });
   checkOrigins(history, operations, leased);
-  checkTime(operations);
+  checkRealTimeOrder(operations);
   checkResponses(history, operations);
   for (const each of watched) checkWatch(history, each);
 }
@@ -92,7 +92,7 @@ function checkOrigins(history: History, operations: readonly Operation[], leased
       else writers.set(value, operation);
     }
   }
-  const happened = new Map<string, number>();
+  const revisionByValue = new Map<string, number>();
   for (const { revision, changes } of history)
     for (const { key, value } of changes) {
       if (value === undefined) {
@@ -102,9 +102,9 @@ function checkOrigins(history: History, operations: readonly Operation[], leased
       }
       const writer = writers.get(value);
       if (writer === undefined) broken(`revision ${revision} has ${key}=${value}, which no client wrote`);
-      if (happened.has(value))
-        broken(`${key}=${value} was written at revision ${happened.get(value)} and again at ${revision}`);
-      happened.set(value, revision);
+      if (revisionByValue.has(value))
+        broken(`${key}=${value} was written at revision ${revisionByValue.get(value)} and again at ${revision}`);
+      revisionByValue.set(value, revision);
       if (writer?.outcome?.type === "refused")
         broken(`${key}=${value} was rejected, but exists at revision ${revision}`);
     }
@@ -121,7 +121,7 @@ function checkOrigins(history: History, operations: readonly Operation[], leased
 }
 
 /** Checks real-time order: an operation sees every operation that completed before it started. */
-function checkTime(operations: readonly Operation[]): void {
+function checkRealTimeOrder(operations: readonly Operation[]): void {
   const ended = operations
     .flatMap(({ outcome }) =>
       outcome?.type === "done" ? [{ at: outcome.returnedMs, revision: outcome.revision }] : [],
@@ -166,7 +166,7 @@ function checkResponses(history: History, operations: readonly Operation[]): voi
       // `state` may already be past that revision, because several operations can share one. So look up the key in the
       // history.
       const before = changed
-        ? stateOfKey(history, action.key, outcome.revision - 1)
+        ? modRevisionAt(history, action.key, outcome.revision - 1)
         : (state.get(action.key)?.modRevision ?? 0);
       if ((before === action.expected) !== changed)
         broken(
@@ -187,7 +187,7 @@ function revisionOf({ outcome }: Operation): number {
 }
 
 /** The key's mod revision as of `revision`, or 0 if the key was absent. */
-function stateOfKey(history: History, key: string, revision: number): number {
+function modRevisionAt(history: History, key: string, revision: number): number {
   for (let at = Math.min(revision - 2, history.length - 1); at >= 0; at--) {
     const change = history[at]?.changes.find((candidate) => candidate.key === key);
     if (change !== undefined) return change.value === undefined ? 0 : at + 2;

@@ -17,9 +17,9 @@ setDefaultTimeout(simulationTimeoutMs);
 
 const run = (seed: number, options: StoreWorkloadOptions) => simulate(seed, (sim) => runStoreWorkload(sim, options));
 
-// To run other seeds: SEEDS=1001..3000 bun test with this file, or bun run simulate --store --seeds A..B.
+// To run other seeds, use `SEEDS=1001..3000 bun test` with this file, or `bun run simulate --store --seeds A..B`.
 describe("a store of several members under faults", () => {
-  test(`three members, or two and a witness, are one strictly serialisable store, for every seed from ${firstSeed} to ${lastSeed}`, async () => {
+  test(`three members, or two and a witness, stay strictly serialisable for every seed from ${firstSeed} to ${lastSeed}`, async () => {
     let acknowledged = 0;
     for (let seed = firstSeed; seed <= lastSeed; seed++) {
       const witness = seed % 8 === 4 ? "register" : seed % 4 === 0;
@@ -74,7 +74,7 @@ async function caught(by: RegExp, options: StoreWorkloadOptions, seeds = 40): Pr
 /** A member has entries that its leader lacks, or there are two leaders, so acknowledged writes are or will be lost. */
 const diverged = /the leader's log was lost|[Tt]wo leaders/;
 /** A client or a watcher observed something that contradicts the history. */
-const seenWrong = /was told revision|saw . as|was acknowledged at|was told that revision/;
+const contradictsHistory = /was told revision|saw . as|was acknowledged at|was told that revision/;
 
 /** Wraps a member's link so that `forge` can inject replies to the Raft messages that the member sends or receives. */
 function forging(
@@ -118,7 +118,7 @@ function forging(
 }
 
 /** Replaces a method for as long as `work` runs. */
-async function patched<T extends object, R>(prototype: T, patch: Partial<T>, work: () => Promise<R>): Promise<R> {
+async function withPatch<T extends object, R>(prototype: T, patch: Partial<T>, work: () => Promise<R>): Promise<R> {
   const before = Object.getOwnPropertyDescriptors(prototype);
   Object.assign(prototype, patch);
   try {
@@ -147,7 +147,9 @@ describe("an injected bug is caught", () => {
       advance.call(this);
       if (this.role === "leader") this.log.commit = Math.max(this.log.commit, this.log.stable);
     };
-    expect(await patched(Raft.prototype, { advance: withoutQuorum }, () => caught(seenWrong, options))).toBe("caught");
+    expect(await withPatch(Raft.prototype, { advance: withoutQuorum }, () => caught(contradictsHistory, options))).toBe(
+      "caught",
+    );
   });
 
   test("a member votes twice in a term", async () => {
@@ -189,7 +191,7 @@ describe("an injected bug is caught", () => {
       return response;
     };
     const wrong = /has the alarm CORRUPT|disagree on the state/;
-    expect(await patched(StateMachine.prototype, { apply: outOfOrder }, () => caught(wrong, options))).toBe("caught");
+    expect(await withPatch(StateMachine.prototype, { apply: outOfOrder }, () => caught(wrong, options))).toBe("caught");
   });
 
   test("a watch event is lost", async () => {
@@ -199,7 +201,7 @@ describe("an injected bug is caught", () => {
       if (++count % 100 !== 0) publish.call(this, revision, changes);
     };
     const wrong = /received revision/;
-    expect(await patched(WatchHub.prototype, { publish: forgetful }, () => caught(wrong, options))).toBe("caught");
+    expect(await withPatch(WatchHub.prototype, { publish: forgetful }, () => caught(wrong, options))).toBe("caught");
   });
 
   test("more history is compacted than was requested", async () => {
@@ -210,7 +212,7 @@ describe("an injected bug is caught", () => {
     };
     const wrong = /at revision \d+: .*; it was/;
     const broken = () => caught(wrong, { ...options, compacts: true });
-    expect(await patched(Mvcc.prototype, { compact: greedy }, broken)).toBe("caught");
+    expect(await withPatch(Mvcc.prototype, { compact: greedy }, broken)).toBe("caught");
   });
 
   test("a bit flips in one member's memory", async () => {
@@ -231,8 +233,8 @@ describe("an injected bug is caught", () => {
 
   test("the leader reads with a lease that expired while it was suspended", async () => {
     const slipped = () => false;
-    const stale = () => caught(seenWrong, { ...options, reads: "lease" }, 80);
-    expect(await patched(TickMonitor.prototype, { slipped }, stale)).toBe("caught");
+    const stale = () => caught(contradictsHistory, { ...options, reads: "lease" }, 80);
+    expect(await withPatch(TickMonitor.prototype, { slipped }, stale)).toBe("caught");
   });
 
   test("followers ignore the leader's lease after its connection closes", async () => {
@@ -240,8 +242,8 @@ describe("an injected bug is caught", () => {
     const ignoringLease: typeof step = function (this: Raft, message) {
       step.call(this, message.type === "heartbeat" ? { ...message, lease: false } : message);
     };
-    const stale = () => caught(seenWrong, { ...options, reads: "lease" }, 200);
-    expect(await patched(Raft.prototype, { step: ignoringLease }, stale)).toBe("caught");
+    const stale = () => caught(contradictsHistory, { ...options, reads: "lease" }, 200);
+    expect(await withPatch(Raft.prototype, { step: ignoringLease }, stale)).toBe("caught");
   });
 
   const withWitness = { members: 2, witness: true, seconds: 20 };
@@ -253,7 +255,7 @@ describe("an injected bug is caught", () => {
       await file.swap((await file.read()).version, emptyWitnessRecord);
       return file;
     };
-    expect(await patched(WitnessFile, { open: forgetful }, () => caught(diverged, withWitness, 80))).toBe("caught");
+    expect(await withPatch(WitnessFile, { open: forgetful }, () => caught(diverged, withWitness, 80))).toBe("caught");
   });
 
   test("the witness acknowledges without fsync", async () => {
@@ -308,6 +310,6 @@ describe("an injected bug is caught", () => {
       if (machine.name === "n1") readRequests = 0;
       forgeReadIndex(machine);
     };
-    expect(await caught(seenWrong, { ...options, faults: false, prepare })).toBe("caught");
+    expect(await caught(contradictsHistory, { ...options, faults: false, prepare })).toBe("caught");
   });
 });

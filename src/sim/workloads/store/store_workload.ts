@@ -36,7 +36,7 @@ export interface StoreWorkloadOptions {
   readonly changes?: boolean;
   /** The history is compacted continuously, and clients read at old revisions. */
   readonly compacts?: boolean;
-  /** Virtual time of load and faults. */
+  /** How long the load and the faults last, in virtual time. */
   readonly seconds: number;
   readonly faults?: boolean;
   /** Called before a member's first start, so that a test can inject a bug. */
@@ -270,7 +270,7 @@ class StoreWorkload {
     }
   }
 
-  /** Asks another member, after a linearizable read. */
+  /** Checks whether the member has been removed, by asking another member after a linearizable read. */
   async #isRemoved(machine: StoreMachine): Promise<boolean> {
     if (!this.#leaving.has(machine)) return false;
     const via = this.#cluster.machines.find((other) => other !== machine && other.isUp);
@@ -297,7 +297,9 @@ class StoreWorkload {
     });
   }
 
-  /** If the next revision was compacted, the watcher restarts at the oldest available one. */
+  /**
+   * Starts a watcher at revision `from`. If the next revision was compacted, it restarts at the oldest available one.
+   */
   #watch(name: string, store: StoreMachine["store"], from: number): void {
     const watched: Watched = { watcher: `the watcher at ${name}`, from, events: [] };
     this.#watched.push(watched);
@@ -330,7 +332,10 @@ class StoreWorkload {
     return up[random.below(Math.max(1, up.length))];
   }
 
-  /** Compacts through random members, but never past what a watcher has seen, which could then not be checked. */
+  /**
+   * Compacts through random members. It never compacts revisions that no watcher has seen, because they could not be
+   * checked.
+   */
   async #compactor(random: SeededRandom): Promise<void> {
     const { clock, trace } = this.#sim;
     while (!this.#isOver) {
@@ -391,7 +396,7 @@ class StoreWorkload {
       await sleep(clock, random.between(0, 150));
       const machine = this.#randomRunningMember(random);
       if (machine === undefined) continue;
-      const action = chooseAction(random, known, () => this.#fresh());
+      const action = chooseAction(random, known, () => this.#unusedValue());
       const operation: Operation = { client: name, action, invokedMs: clock.monotonicMs(), outcome: undefined };
       this.#operations.push(operation);
       const response = executeAction(machine.store, action, this.#executeOptions(random));
@@ -435,7 +440,7 @@ class StoreWorkload {
     }
   }
 
-  #fresh(): string {
+  #unusedValue(): string {
     return `v${this.#nextValue++}`;
   }
 
@@ -443,7 +448,10 @@ class StoreWorkload {
     return { nowMs: () => this.#sim.clock.monotonicMs(), leaseSeconds: () => random.between(2, 10) };
   }
 
-  /** Called if the cluster does not converge, because a correctness violation is the more important failure. */
+  /**
+   * Checks the history so far. Called if the cluster does not converge, because a correctness violation is the more
+   * important failure.
+   */
   #checkSoFar(): void {
     const { revisions, newest } = this.#known;
     const isKnown = ({ outcome }: Operation) => outcome?.type !== "done" || outcome.revision <= newest;
@@ -487,7 +495,7 @@ class StoreWorkload {
       await clock.advance(500)
     ) {
       await clock.runUntil(() => machine.isUp, convergeMs, `${machine.name} to run`);
-      const action: Action = { type: "write", changes: [{ key: "last", value: this.#fresh() }] };
+      const action: Action = { type: "write", changes: [{ key: "last", value: this.#unusedValue() }] };
       const invokedMs = clock.monotonicMs();
       const operation: Operation = { client: "the last one", action, invokedMs, outcome: undefined };
       this.#operations.push(operation);

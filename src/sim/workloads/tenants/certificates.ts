@@ -11,7 +11,7 @@ const tlsSecret = (certificate: string) => ({
   stringData: { "tls.crt": certificate, "tls.key": key },
 });
 
-/** For shop.example.com. */
+/** The owner's certificate, for shop.example.com. */
 export const ownersSecret = tlsSecret(`-----BEGIN CERTIFICATE-----
 MIHvMIGioAMCAQICAQEwBQYDK2VwMBAxDjAMBgNVBAMMBW93bmVyMCAXDTIwMDEw
 MTAwMDAwMFoYDzIxMjAwMTAxMDAwMDAwWjAQMQ4wDAYDVQQDDAVvd25lcjAqMAUG
@@ -22,7 +22,7 @@ Og0=
 -----END CERTIFICATE-----
 `);
 
-/** For the owner's hosts, *.example.com and tenant.example.org. */
+/** The tenant's certificate. It covers the owner's hosts, *.example.com and tenant.example.org. */
 export const tenantsSecret = tlsSecret(`-----BEGIN CERTIFICATE-----
 MIIBJTCB2KADAgECAgEBMAUGAytlcDARMQ8wDQYDVQQDDAZ0ZW5hbnQwIBcNMjAw
 MTAxMDAwMDAwWhgPMjEyMDAxMDEwMDAwMDBaMBExDzANBgNVBAMMBnRlbmFudDAq

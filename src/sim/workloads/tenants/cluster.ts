@@ -18,16 +18,16 @@ export interface TenantCluster {
   readonly placeholders: Placeholders;
 }
 
-interface Stored {
+interface StoredObject {
   readonly metadata: { readonly uid: string };
   readonly spec: { readonly volumeName?: string; readonly clusterIP?: string };
   readonly status: { readonly podIP?: string; readonly phase?: string; readonly loadBalancer?: object };
 }
 
 export const readOwners = (admin: AdminApi, kind: string) =>
-  admin.json<Stored>("GET", `${collectionPath(owner.namespace, kind)}/${owner.name}`);
+  admin.json<StoredObject>("GET", `${collectionPath(owner.namespace, kind)}/${owner.name}`);
 
-/** Advances the clock itself. */
+/** Starts one or three servers. It advances the virtual clock itself. */
 export async function startServers(sim: Simulation, { hasThreeServers }: Plan["setup"]): Promise<SimulatedNode[]> {
   if (hasThreeServers) return fleet(sim);
   const node = new SimulatedNode(sim, { name: "n1", address: "192.0.2.1" });
@@ -71,7 +71,7 @@ export async function startCluster(
   const install = async (namespace: string, objects: Readonly<Record<string, object>>) => {
     for (const [kind, object] of Object.entries(objects)) await create(namespace, kind, object);
     await admin.until(`the pod in ${namespace} runs`, async () => {
-      const pod = await admin.json<Stored>("GET", `${collectionPath(namespace, "Pod")}/${owner.name}`);
+      const pod = await admin.json<StoredObject>("GET", `${collectionPath(namespace, "Pod")}/${owner.name}`);
       return pod.status.phase === "Running";
     });
     await admin.pause(5000);
@@ -101,7 +101,7 @@ export async function startCluster(
   return { node, servers, admin, tenant: credential, placeholders };
 }
 
-/** By kind. */
+/** The objects of an application, by kind. */
 function application(host: string, gatewayHost: string, port: { port: number; nodePort: number }) {
   const { name } = owner;
   const backend = { service: { name, port: { number: port.port } } };

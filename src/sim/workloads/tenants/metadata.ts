@@ -25,9 +25,9 @@ function drawFamily(random: SeededRandom, names: readonly string[], drawValue: (
 
 function registryEntries(random: SeededRandom, kind: string, type: Key["type"]): Entries {
   const ofType = keys.filter((key) => key.type === type);
-  const meant = ofType.filter(({ on }) => on.includes(kind) || on.includes("any object"));
-  // A user can put any key on any object, also one that only Wherry should write.
-  const pool = meant.length === 0 || random.chance(0.2) ? ofType : meant;
+  const meantForKind = ofType.filter(({ on }) => on.includes(kind) || on.includes("any object"));
+  // Sometimes use a key of another kind, because a user can put any key on any object.
+  const pool = meantForKind.length === 0 || random.chance(0.2) ? ofType : meantForKind;
   const entries = drawFamily(
     random,
     pool.map(({ key }) => key),

@@ -3,7 +3,7 @@
 export const tenant = "tenant";
 export const owner = {
   namespace: "shop",
-  /** Of its pod, claim, Service, Secret, Ingress, Gateway and route. */
+  /** The name of the owner's pod, claim, Service, Secret, Ingress, Gateway and route. */
   name: "web",
   host: "shop.example.com",
   gatewayHost: "api.example.com",
@@ -11,7 +11,9 @@ export const owner = {
   nodePort: 30_080,
 } as const;
 
-/** In a plan, `{volume}` stands for the value of `volume`, because the cluster chooses some of these names. */
+/**
+ * Values that a plan refers to as `{volume}` and so on. Some are chosen by the cluster, so a plan cannot contain them.
+ */
 export type Placeholders = Readonly<
   Record<"namespace" | "name" | "host" | "volume" | "uid" | "node" | "nodeIp" | "clusterIp" | "podIp", string>
 >;

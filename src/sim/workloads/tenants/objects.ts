@@ -1,4 +1,6 @@
-/** Draws the tenant's objects. Every field that names something may name what the owner has. */
+/**
+ * Generates the tenant's objects. Any field that refers to something by name may refer to one of the owner's objects.
+ */
 import { ownClassName } from "../../../ingress/ingress_classes.ts";
 import type { SeededRandom } from "../../random.ts";
 import { tenantsSecret } from "./certificates.ts";

@@ -8,7 +8,7 @@ import { owner, tenant } from "./names.ts";
 const ownersHosts: readonly string[] = [owner.host, owner.gatewayHost];
 const ownersPorts: readonly number[] = [owner.loadBalancerPort, owner.nodePort];
 
-/** By the name of the invariant. Each value must stay as it was before the tenant acted. */
+/** The owner's state, keyed by the name of the invariant. Nothing that the tenant does may change these values. */
 export async function observeOwner({ node, admin, placeholders }: TenantCluster) {
   const { state } = node.proxy;
   const { nodeIp, clusterIp, podIp } = placeholders;
@@ -42,7 +42,7 @@ function routesFor(host: string, listeners: readonly HttpListener[]): string[] {
     .sort();
 }
 
-/** The set elements that have the address, and every chain and set that they refer to. */
+/** The nftables set elements that contain the address, and every chain and set that they refer to. */
 function rulesFor(address: string, view: PolicyView | undefined): string[] {
   if (view === undefined) return [];
   const { sets, chains } = view;

@@ -17,7 +17,10 @@ export type Operation =
 
 export interface Plan {
   readonly setup: {
-    /** The tenant's first Ingress, Service, Gateway and route exist before the owner's, and are harmless then. */
+    /**
+     * If true, the tenant's first Ingress, Service, Gateway and route are created before the owner's. They start out
+     * harmless.
+     */
     readonly isTenantOlder: boolean;
     readonly hasThreeServers?: boolean;
   };

@@ -50,7 +50,7 @@ class Sequence {
   }
 
   async run(operations: readonly Operation[], sabotage?: Sabotage): Promise<SequenceResult> {
-    this.#write();
+    this.#writeOwnersFile();
     const { podIp } = this.#cluster.placeholders;
     const before = await observeOwner(this.#cluster);
     for (const [name, value] of Object.entries(before))
@@ -120,7 +120,10 @@ class Sequence {
     return send(this.#sim.clock, this.#cluster.node, this.#cluster.tenant, { method, path, body });
   }
 
-  /** An update keeps the object's age. If the update is not allowed, the object is created again. */
+  /**
+   * Creates or updates an object. It prefers an update, which keeps the object's age, and recreates the object if an
+   * immutable field changed.
+   */
   async #apply({ kind, name, json }: Extract<Operation, { type: "apply" }>): Promise<void> {
     const text = fillIn(json, this.#cluster.placeholders);
     const drawn: { metadata: object } = JSON.parse(text);
@@ -150,7 +153,7 @@ class Sequence {
 
   async #backUp(): Promise<void> {
     const { disk } = this.#cluster.node.backups;
-    const data = this.#write();
+    const data = this.#writeOwnersFile();
     const earlier = await disk.list(backupDirectory);
     const { code } = await this.#wherry(`backup now --to ${backupDirectory} --volumes`, backupLimitMs);
     const names = await disk.list(backupDirectory);
@@ -164,11 +167,14 @@ class Sequence {
     if (code !== 137 && archive !== undefined) this.#backup = { path: `${backupDirectory}/${archive}`, data };
   }
 
-  /** The owner's data returns, although the tenant's objects were in the same backup and are still there. */
+  /**
+   * Checks that the owner's data can be restored, although the tenant's objects were in the same backup and still
+   * exist.
+   */
   async #restoreOwner(): Promise<void> {
     if (this.#backup === undefined) return;
     const { path, data } = this.#backup;
-    this.#write();
+    this.#writeOwnersFile();
     const { code } = await this.#wherry(`restore ${path} -n ${owner.namespace} --in-place`);
     await this.#cluster.admin.pause(5000);
     const found = this.#cluster.node.files.text(this.#ownersFile());
@@ -204,7 +210,7 @@ class Sequence {
     return `the owner's order ${this.#writes}.`;
   }
 
-  #write(): string {
+  #writeOwnersFile(): string {
     this.#writes++;
     void this.#cluster.node.files.writeFile(this.#ownersFile(), Buffer.from(this.#data), 0o644);
     return this.#data;

@@ -5,7 +5,7 @@ import type { Setup } from "./plan.ts";
 import { excludedDirectory, foreignData, noData, stateFile, stateText, type Version, versionIn } from "./shop.ts";
 import type { Violations } from "./violations.ts";
 
-/** The holder's pods write for 15 s after its last lease, and the guide allows for that. */
+/** The holder's pods may keep writing for 15 s after its last lease, and the guide allows for that. */
 const leaseMs = 15_000;
 const excludedFile = `/data/${excludedDirectory}/film`;
 
@@ -21,9 +21,9 @@ export class App {
   readonly history = new History();
   /** The node of the process that was seen last. */
   node: string | undefined;
-  /** How often the application has left its data for other data. */
+  /** How often the application's data has been replaced with another version. */
   replacements = 0;
-  /** Called with the version that the application has left for other data. */
+  /** Called with the previous version when the application's data is replaced. */
   onReplaced: (version: Version) => void = () => undefined;
   readonly #cluster: SequenceCluster;
   readonly #setup: Setup;
@@ -43,19 +43,19 @@ export class App {
     this.#violations = violations;
   }
 
-  /** What the volumes may have contained at any time since `fromMs`. */
+  /** The versions that the volumes may have contained at any time since `fromMs`. */
   versionsSince(fromMs: number): Version[] {
     return [...this.history.since(fromMs), ...this.#changes.flatMap(({ versions }) => versions)];
   }
 
-  /** From now on, a process may start on one of `versions`. */
+  /** Allows new processes to start on one of `versions` from now on. */
   expect(versions: readonly Version[]): Change {
     const change = { versions, isApplied: false };
     this.#changes.push(change);
     return change;
   }
 
-  /** The command has succeeded, so the former data must not be seen again. */
+  /** Records that the command has succeeded, so the previous data must not be seen again. */
   acknowledge(change: Change): void {
     if (!change.isApplied) this.#required = change;
   }
@@ -64,26 +64,26 @@ export class App {
     if (this.#setup.storage === "failover") this.#faultAtMs ??= this.#cluster.nowMs();
   }
 
-  /** The user was warned that the volumes are inconsistent. */
+  /** Stops checking the data, because the user was warned that the volumes are inconsistent. */
   acceptAnything(): void {
     this.#acceptsAnything = true;
   }
 
-  /** No command or fault is pending, so the data must not change by itself any more. */
+  /** Records that no command or fault is pending, so the data must no longer change by itself. */
   settle(): void {
     this.#changes = [];
     this.#faultAtMs = undefined;
     this.#acceptsAnything = false;
   }
 
-  /** The volumes were deleted. */
+  /** Resets the model after the volumes were deleted. */
   clear(): void {
     this.settle();
     this.#required = undefined;
     this.#continueFrom(noData);
   }
 
-  /** Checks the running process, and returns whether there is one. A process writes when it starts. */
+  /** Checks the running process, and returns whether there is one. A new process always writes once. */
   async observe({ write = false } = {}): Promise<boolean> {
     const [process, second] = await this.#cluster.processes();
     if (process === undefined) return false;

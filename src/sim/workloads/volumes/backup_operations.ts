@@ -11,7 +11,7 @@ const dayMs = 86_400_000;
 
 export async function backUp(model: Model, { withVolumes, interrupt }: Of<"backup">): Promise<void> {
   const { cluster, backups, faults, violations, app, setup } = model;
-  // A backup is named after its second.
+  // Wait so that the backup gets a new name, because names have a resolution of one second.
   await cluster.sleep(1000);
   const wasRunning = await app.observe();
   const line = `backup now --to ${cluster.destination} ${withVolumes ? "--volumes" : "--no-volumes"}`;
@@ -43,12 +43,12 @@ export async function turnScheduleOff({ user, backups }: Model): Promise<void> {
   if ((await user.act("backup schedule --off")).code === 0) backups.policy = undefined;
 }
 
-/** The wall clock jumps, and the schedule takes one backup in place of the missed ones. */
+/** Moves the wall clock ahead. After each jump, the schedule takes one backup in place of the missed ones. */
 export async function passDays(model: Model, { days, times }: Of<"days">): Promise<void> {
   const { cluster, app, violations } = model;
   for (let time = 1; time <= times && !violations.isFatal; time++) {
     await app.observe({ write: true });
-    // Otherwise the standby would lack a write for days.
+    // Let the standby catch up first. Otherwise it would appear to lag behind by days.
     if (model.setup.servers > 1) await model.whileIdle(15_000);
     cluster.simulated?.jumpClock(days * dayMs);
     await model.untilScheduled(cluster.nowMs());

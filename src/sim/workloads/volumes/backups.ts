@@ -17,17 +17,17 @@ export interface Backup {
   readonly endedMs: number;
   /** The number of the schedule that wrote it. Undefined for a manual backup. */
   readonly schedule: number | undefined;
-  /** What the application had while the backup ran. */
+  /** The versions of the application's data while the backup ran. */
   readonly versions: readonly Version[];
-  /** The items that `backup verify` called intact and consistent, and that have not expired. */
+  /** The items that `backup verify` reported as intact and consistent, and that have not expired. */
   readonly good: Set<Item>;
   /** True if it has a key file and no manifest. `backup verify` rejects it, but its finished groups can be restored. */
   readonly isInterrupted: boolean;
-  /** The volumes of an interrupted backup that a report has called good. */
+  /** The volumes of an interrupted backup that a report has listed as good. */
   readonly reportedGood: Set<VolumeName>;
   /** The items that retention may delete. */
   readonly released: Set<Item>;
-  /** What restores of its items have returned. */
+  /** The version that a restore of each item has returned. */
   readonly restored: Map<Item, Version>;
   /** True if it is the last good backup of a deleted volume. */
   isPinned: boolean;
@@ -36,7 +36,7 @@ export interface Backup {
   exists: boolean;
 }
 
-interface Parts {
+interface Dependencies {
   readonly cluster: SequenceCluster;
   readonly setup: Setup;
   readonly user: User;
@@ -52,19 +52,19 @@ export class Backups {
   readonly all: Backup[] = [];
   /** Undefined while there is no schedule. */
   policy: Policy | undefined;
-  readonly #parts: Parts;
+  readonly #parts: Dependencies;
   readonly #items: readonly Item[];
   readonly #ignored = new Set<string>();
   #schedule = 0;
   #files: readonly string[] = [];
   #probes = 0;
 
-  constructor(parts: Parts) {
+  constructor(parts: Dependencies) {
     this.#parts = parts;
     this.#items = [...parts.setup.volumes, ...(parts.setup.hasDump ? ["dump" as const] : [])];
   }
 
-  /** A flag that is not given keeps its value. */
+  /** Updates the retention policy. Flags that are not given keep their values. */
   setSchedule(flags: RetentionFlags): void {
     if (this.policy === undefined) this.#schedule++;
     this.policy = { ...defaultPolicy, ...this.policy, ...flags };
@@ -75,14 +75,14 @@ export class Backups {
     return exists && !versions.includes(noData) && this.#parts.setup.volumes.every((volume) => good.has(volume));
   }
 
-  /** Call this when the application's volumes are deleted. */
+  /** Pins the last good backup. Call it when the application's volumes are deleted. */
   pinLast(version: Version): void {
     const { history } = this.#parts.app;
     const last = this.all.findLast(({ good }) => this.#parts.setup.volumes.some((volume) => good.has(volume)));
     if (last?.versions.every((each) => history.rootOf(each) === history.rootOf(version))) last.isPinned = true;
   }
 
-  /** Call this when deleted volumes may have come back, because their next backup supersedes the pinned one. */
+  /** Unpins backups. Call it when deleted volumes may be back, because their next backup supersedes the pinned one. */
   unpin(versions: readonly Version[]): void {
     const { history } = this.#parts.app;
     const roots = versions.map((version) => history.rootOf(version));
@@ -90,7 +90,7 @@ export class Backups {
       if (backup.versions.some((version) => roots.includes(history.rootOf(version)))) backup.isPinned = false;
   }
 
-  /** The archives that are new in the destination belong to another cluster. */
+  /** Ignores the archives that are new in the destination, because they belong to another cluster. */
   async ignoreNew(): Promise<void> {
     for (const name of await this.#parts.cluster.destinationFiles()) this.#ignored.add(name);
   }
@@ -163,7 +163,10 @@ export class Backups {
     return new Set(this.#items.filter(isListed));
   }
 
-  /** Releases what the policy no longer covers. Returns the invariant that protects an item, if there is one. */
+  /**
+   * Releases the items that the policy no longer covers. Returns a function that names the invariant protecting an
+   * item, if any.
+   */
   #promises(): (backup: Backup, item: Item) => ViolationName | undefined {
     const { policy } = this;
     const reasons = new Map<Item, ReadonlyMap<Backup, "recent" | "periodic">>();

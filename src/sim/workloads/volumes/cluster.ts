@@ -37,9 +37,9 @@ export interface SequenceCluster {
   sleep(ms: number): Promise<void>;
   /** Runs on a node that is up, and if possible not on `avoid`. */
   wherry(argv: readonly string[], options: CommandOptions & { avoid?: string | undefined }): Promise<CommandResult>;
-  /** Leaves out frozen containers. */
+  /** The application's running containers, except for frozen ones. */
   processes(): Promise<AppProcess[]>;
-  /** Includes the disks of nodes that are down. */
+  /** The state files on all disks, including those of nodes that are down. */
   storedCopies(): Promise<StoredCopy[]>;
   /** The relative paths of all files in the destination, also while it is not mounted. */
   destinationFiles(): Promise<string[]>;

@@ -31,7 +31,7 @@ interface ReportedCopy {
   readonly holder: string | undefined;
 }
 
-interface Parts {
+interface Dependencies {
   readonly cluster: SequenceCluster;
   readonly setup: Setup;
   readonly user: User;
@@ -44,13 +44,13 @@ export class Copies {
   snapshots: UserSnapshot[] = [];
   /** The snapshots of deleted claims, by the last version of those claims. */
   readonly deletedSnapshots = new Map<Version, UserSnapshot[]>();
-  readonly #parts: Parts;
-  /** The PersistentVolumes that only the checks have created. */
+  readonly #parts: Dependencies;
+  /** The PersistentVolumes that the checks created for test restores. */
   readonly #probes: string[] = [];
   readonly #lostWithDisk = new Set<Version>();
   #kept: KeptData[] = [];
 
-  constructor(parts: Parts) {
+  constructor(parts: Dependencies) {
     this.#parts = parts;
     parts.app.onReplaced = (version) => {
       if (this.#lostWithDisk.has(version)) return;
@@ -98,14 +98,14 @@ export class Copies {
         violations.report(kept.invariant, `no disk has write ${kept.version} of ${kept.volume} any more`);
   }
 
-  /** A full pool may empty its trash. */
+  /** Stops requiring the data in this node's trash, because a full pool may empty it. */
   async releaseTrashOf(node: string): Promise<void> {
     const others = (await this.stored()).filter((copy) => copy.node !== node || !copy.path.includes("/.trash/"));
     this.#kept = this.#kept.filter((kept) => this.#isIn(others, kept));
     this.deletedSnapshots.clear();
   }
 
-  /** Forgets what only the replaced disk had. The newest data that survives must not be destroyed. */
+  /** Forgets the data that was only on the replaced disk, and requires the newest surviving data to be kept. */
   async diskWasReplaced(): Promise<void> {
     const { app, setup, cluster } = this.#parts;
     const { history } = app;
@@ -122,7 +122,7 @@ export class Copies {
     }
   }
 
-  /** All nodes must be up. */
+  /** Checks that every snapshot is listed and has its contents. All nodes must be up. */
   async checkSnapshots(): Promise<void> {
     const { user, violations } = this.#parts;
     for (const [volume, snapshots] of Map.groupBy(this.snapshots, (each) => each.volume)) {
@@ -137,7 +137,7 @@ export class Copies {
     }
   }
 
-  /** `rows` were requested at `requestedMs`. */
+  /** Checks the reported ages of standby copies. `rows` were requested at `requestedMs`. */
   async checkAges(rows: readonly VolumeRow[], requestedMs: number): Promise<void> {
     const { setup, user, cluster } = this.#parts;
     const replicated = setup.volumes.flatMap((volume) => {
@@ -161,7 +161,7 @@ export class Copies {
     }
   }
 
-  /** The report says that the node has every write up to `completeUntilMs`. */
+  /** Checks a report's claim that the node has every write up to `completeUntilMs`. */
   async #checkAge(report: string, copy: ReportedCopy, completeUntilMs: number) {
     const { app, violations } = this.#parts;
     const stored = (await this.stored()).filter(({ path }) => path.includes(copy.name));

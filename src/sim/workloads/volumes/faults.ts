@@ -56,7 +56,7 @@ export class Faults {
     this.down = undefined;
   }
 
-  /** The taint stays, because it is a setting: the application must be able to run in spite of it. */
+  /** Ends all faults except the taint. A taint is a setting, and the application must be able to run despite it. */
   async end(): Promise<void> {
     this.#cluster.simulated?.setUnreadable(undefined);
     this.setFullPool(undefined);

@@ -8,7 +8,7 @@ interface Entry {
 }
 
 export class History {
-  /** By version. */
+  /** The parent of each version, indexed by version. */
   readonly #parents: Version[] = [noData];
   readonly #timeline: Entry[] = [{ version: noData, fromMs: 0 }];
 

@@ -32,7 +32,7 @@ export class Model {
   removals = 0;
   /** The volumes, as they were listed after the last step. */
   rows: readonly VolumeRow[] = [];
-  /** Puts a node's older pool back. */
+  /** A saved copy of a node's pool, with a function that restores it. */
   olderDisk: { readonly node: string; readonly putBack: () => void } | undefined;
   #isIdle = false;
 
@@ -51,14 +51,14 @@ export class Model {
     this.copies = copies;
   }
 
-  /** Whether a volume waits for a command. */
+  /** Whether a volume is stuck until the user runs a command. */
   get needsUser(): boolean {
     return this.rows.some(
       (row) => row.hold !== undefined || row.replication?.state === "Conflict" || lostDataAdvice(row) !== undefined,
     );
   }
 
-  /** Whether nothing excuses a command that fails. */
+  /** Whether the cluster is healthy, so that commands are expected to succeed. */
   get isHealthy(): boolean {
     return this.faults.areNodesHealthy && !this.needsUser;
   }
@@ -94,7 +94,7 @@ export class Model {
     this.#isIdle = false;
   }
 
-  /** Polls with growing pauses. Returns false if the time is up, or if the sequence has failed. */
+  /** Polls `condition` at growing intervals. Returns false on timeout, or if the sequence has failed. */
   async until(condition: () => Promise<boolean>, limitMs: number, firstPauseMs = 200): Promise<boolean> {
     let pauseMs = firstPauseMs;
     for (let waitedMs = 0; !(await condition()); waitedMs += pauseMs) {
@@ -131,7 +131,7 @@ export class Model {
     return result;
   }
 
-  /** Waits until the schedule has ended an attempt that began at `sinceMs` or later. */
+  /** Waits until the schedule has finished an attempt that began at `sinceMs` or later. */
   async untilScheduled(sinceMs: number): Promise<void> {
     if (this.backups.policy === undefined) return;
     const hasRun = async () => (await this.user.lastAttemptMs()) > sinceMs - 1000;
@@ -153,7 +153,7 @@ export class Model {
     return false;
   }
 
-  /** Checks every invariant that the active faults let the model check. */
+  /** Checks every invariant that can be checked under the active faults. */
   async check({ isLast = false } = {}): Promise<void> {
     const { app, backups, copies, faults, cluster } = this;
     const wasRunning = await app.observe();
@@ -199,7 +199,7 @@ export class Model {
     this.violations.report("app-down", `no pod runs, and the volumes are ${JSON.stringify(this.rows)}`);
   }
 
-  /** Returns false if there is no advice. */
+  /** Runs the commands that Wherry advises. Returns false if there is no advice. */
   async #followAdvice(round: number): Promise<boolean> {
     const advice = this.rows.flatMap(({ hold }) => /wherry ((?:'[^']*'|[^"\n])+)/.exec(hold?.message ?? "")?.[1] ?? []);
     for (const line of new Set(advice)) await this.user.act(line);

@@ -3,7 +3,10 @@ import { SeededRandom } from "../../random.ts";
 import type { DestinationState, DumpState, Outage } from "./cluster.ts";
 
 export type VolumeName = "data" | "wal";
-/** The node that has the application's volumes, their standby, or the remaining one, when the operation runs. */
+/**
+ * A node by its role when the operation runs: the holder of the application's volumes, their standby, or the third
+ * node.
+ */
 export type Role = "holder" | "standby" | "third";
 
 export interface Setup {
@@ -225,7 +228,9 @@ class Draw {
     ];
   }
 
-  /** Each retention flag is given with the probability `share`, or half of it for the periods. */
+  /**
+   * A schedule operation. It has `--keep` with the probability `share`, and a periodic flag with half that probability.
+   */
   schedule(share: number): Operation {
     const random = this.#random;
     const flag = (name: keyof RetentionFlags, probability: number) =>
@@ -277,7 +282,10 @@ class Draw {
     return this.#random.chance(0.6) ? [operation] : [];
   }
 
-  /** Early instants are more likely, because most commands take much less than `withinMs`. */
+  /**
+   * Picks whether and when to interrupt. Early times are more likely, because most commands take much less than
+   * `withinMs`.
+   */
   #interrupt(withinMs: number): Interruptible {
     const random = this.#random;
     if (!random.chance(this.#interruptShare)) return {};

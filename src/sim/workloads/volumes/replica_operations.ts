@@ -36,7 +36,7 @@ export async function drain(model: Model, { interrupt }: Of<"drain">): Promise<v
   const mustRun = wasRunning && wasUp && interrupt === undefined && setup.storage !== "local-path";
   if (mustRun && result.code !== 0 && !(await model.untilRunning(20_000)))
     violations.report("drain-stops-app", outputOf(result));
-  // The API may be electing a leader.
+  // Retry, because the cluster may be electing a leader.
   await model.until(async () => (await user.run(`uncordon ${node}`)).code === 0, 60_000);
 }
 
@@ -58,7 +58,7 @@ export async function promote(model: Model): Promise<void> {
     const completeUntilMs = startedMs - (Number(minutes ?? 0) * 60 + Number(seconds) + 2) * 1000;
     const [before = noData, promoted = before] = app.history.since(startedMs);
     const recent = app.history.since(completeUntilMs);
-    // The promoted version is in the list once because it is the current one.
+    // The promoted version is in the list once as the current one, so it was recent only if it appears twice.
     const isOld = promoted < before && recent.filter((version) => version === promoted).length < 2;
     if (isOld) model.violations.report("copy-age-too-low", `write ${promoted} was promoted: ${stdout}`);
   }

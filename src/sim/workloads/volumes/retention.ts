@@ -1,4 +1,4 @@
-/** Which backups the guide promises to keep. It is written without the product's retention code, on purpose. */
+/** Computes which backups the guide promises to keep. It deliberately does not use the product's retention code. */
 import type { RetentionFlags } from "./plan.ts";
 
 export type Policy = Required<RetentionFlags>;
@@ -12,7 +12,7 @@ const periodOf = {
   monthly: (timeMs: number) => new Date(timeMs).toISOString().slice(0, 7),
 };
 
-/** `good` has the good backups of one item, oldest first. */
+/** Returns the backups to keep, each with the reason. `good` has the good backups of one item, oldest first. */
 export function retained<T extends { readonly timeMs: number }>(
   good: readonly T[],
   policy: Policy,

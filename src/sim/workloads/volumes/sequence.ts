@@ -33,7 +33,7 @@ export async function runSequence(cluster: SequenceCluster, { setup, operations 
   return { violations: violations.found, transcript: user.transcript };
 }
 
-/** Most faults are only interesting once the standby has a copy with data. */
+/** Waits until the standby has a copy with data, because most faults are only interesting after that. */
 async function untilProtected(model: Model): Promise<void> {
   const hasCopy = async () => {
     const nodes = new Set((await model.copies.stored()).map(({ node }) => node));
@@ -58,7 +58,7 @@ async function perform(model: Model, operation: Operation): Promise<unknown> {
     case "days":
       return passDays(model, operation);
     case "delete":
-      // A disk from before the deletion has nothing to do with later volumes.
+      // Forget the saved disk, because it is unrelated to the volumes that are created after the deletion.
       model.olderDisk = undefined;
       return deleteApp(model, operation);
     case "recreate":
@@ -107,7 +107,7 @@ async function perform(model: Model, operation: Operation): Promise<unknown> {
       await model.copies.releaseTrashOf(model.nodeOf(operation.node));
       return faults.setFullPool(model.nodeOf(operation.node));
     case "taint":
-      // Otherwise the application could be moving to that node.
+      // Only taint a node while the application runs, because it could otherwise be moving to that node.
       return model.isHealthy && (await app.observe()) && faults.taint(model.nodeOf(operation.node));
     case "recover":
       return model.recover();

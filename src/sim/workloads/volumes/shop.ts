@@ -22,7 +22,10 @@ export function versionIn(volume: VolumeName, text: string | undefined): Version
 
 const list = (items: readonly object[]) => JSON.stringify({ apiVersion: "v1", kind: "List", items });
 
-/** `all` installs the application. `workload` leaves out the claims. */
+/**
+ * The application's manifests. `all` installs everything, `workload` is only the workload, and `base` is the namespace
+ * and any StorageClass.
+ */
 export function shopManifests(setup: Setup, { container, dumpCommand }: SequenceCluster) {
   const storageClassName = setup.storage === "local-path" ? setup.storage : `shop-${setup.storage}`;
   const storageClass = {

@@ -6,7 +6,7 @@ import { type Deletion, outputOf } from "./user.ts";
 
 type Of<Type> = Extract<Operation, { type: Type }>;
 
-/** Waits until the application's volumes are gone. */
+/** Deletes the application, and waits until its volumes are gone. */
 export async function removeApp(model: Model, scope: Of<"delete">["scope"]): Promise<void> {
   const { user, setup, app } = model;
   const claims = setup.volumes.map(claimOf);
@@ -47,11 +47,11 @@ export async function recreate(model: Model): Promise<void> {
 
 interface Undeletable {
   readonly version: Version;
-  /** One for a namespace, or one for each claim. */
+  /** One deletion for a namespace, or one for each claim. */
   readonly deletions: readonly Deletion[];
 }
 
-/** What the trash lists for all of the application's volumes, newest first. */
+/** The versions for which the trash lists all of the application's volumes, newest first. */
 async function undeletable({ user, copies, setup }: Model): Promise<Undeletable[]> {
   const listed = (await user.trash()) ?? [];
   const found: { readonly deletion: Deletion; readonly volume: string; readonly version: Version }[] = [];

@@ -72,7 +72,7 @@ export class User {
     this.#violations = violations;
   }
 
-  /** Splits `line` into arguments at spaces, except inside single quotes. */
+  /** Runs a command. `line` is split into arguments at spaces, except inside single quotes. */
   async run(line: string, options: RunOptions = {}): Promise<CommandResult> {
     const argv = [...line.matchAll(/'([^']*)'|\S+/g)].map(([arg, quoted]) => quoted ?? arg);
     const result = await this.#cluster.wherry(argv, { ...options, killAfterMs: options.killAfterMs ?? commandLimitMs });
@@ -81,7 +81,7 @@ export class User {
     return result;
   }
 
-  /** Runs a command that belongs in the transcript. */
+  /** Runs a command and adds it to the transcript. */
   async act(line: string, options: RunOptions = {}): Promise<CommandResult> {
     const result = await this.run(line, options);
     const output = outputOf(result).split("\n").filter(Boolean);
@@ -89,7 +89,7 @@ export class User {
     return result;
   }
 
-  /** Runs a command that has no reason to fail. */
+  /** Runs a command that must succeed, and reports a violation if it fails. */
   async must(line: string, options: RunOptions = {}): Promise<void> {
     const result = await this.run(line, options);
     if (result.code !== 0) this.#violations.report("command-fails", `wherry ${line}: ${outputOf(result)}`);
@@ -113,7 +113,7 @@ export class User {
     return (await this.#json(`volume snapshot list ${claim} -n ${namespace}`, reports.snapshots))?.snapshots;
   }
 
-  /** When the schedule began the last attempt that has ended, or 0. */
+  /** The start time of the schedule's last finished attempt, or 0. */
   async lastAttemptMs(): Promise<number> {
     const state = (await this.#json("get configmap wherry-backup -n kube-system", reports.schedule))?.data;
     return Date.parse(state?.tried ?? state?.last ?? "") || 0;
