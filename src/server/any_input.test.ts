@@ -31,14 +31,14 @@ import { ConfigError } from "./config/settings.ts";
 
 const object = { metadata: { name: "a", labels: { "b.c/d": "e" } }, items: [{ n: 1, s: "x" }, { n: 2 }], empty: null };
 
-async function all<T>(source: AsyncIterable<T>): Promise<T[]> {
-  const found: T[] = [];
-  for await (const each of source) found.push(each);
-  return found;
+async function collect<T>(source: AsyncIterable<T>): Promise<T[]> {
+  const items: T[] = [];
+  for await (const each of source) items.push(each);
+  return items;
 }
 
 async function* inChunks(bytes: Uint8Array): AsyncGenerator<Uint8Array> {
-  for (let at = 0; at < bytes.length; at += 7) yield bytes.subarray(at, at + 7);
+  for (let offset = 0; offset < bytes.length; offset += 7) yield bytes.subarray(offset, offset + 7);
 }
 
 interface Parser<T> {
@@ -65,7 +65,7 @@ const inspected = {
   HostConfig: {},
 };
 
-const texts: Readonly<Record<string, Parser<string>>> = {
+const textParsers: Readonly<Record<string, Parser<string>>> = {
   YAML: {
     valid: ["a: &x [1, 'b', {c: d}]\ne: *x\nf: |\n  g\n", "- a\n- <<: {b: 1}\n  c: 0x1f\n"],
     read: parseYaml,
@@ -146,7 +146,8 @@ const texts: Readonly<Record<string, Parser<string>>> = {
   "Docker's events": {
     valid: ['{"Type":"container","Action":"die","Actor":{"ID":"a","Attributes":{}},"timeNano":1}\n{}\n'],
     read: async (text) => {
-      for (const each of await all(jsonLines(inChunks(new TextEncoder().encode(text))))) DockerEvent.safeParse(each);
+      for (const each of await collect(jsonLines(inChunks(new TextEncoder().encode(text)))))
+        DockerEvent.safeParse(each);
     },
     errors: [SyntaxError],
   },
@@ -173,7 +174,7 @@ const txn = {
   failure: [],
 } as const;
 
-const binary: Readonly<Record<string, Parser<Uint8Array>>> = {
+const binaryParsers: Readonly<Record<string, Parser<Uint8Array>>> = {
   "another server's frame": {
     valid: [
       encodeFrame({ kind: "version", version: 1, asks: true }),
@@ -195,7 +196,7 @@ const binary: Readonly<Record<string, Parser<Uint8Array>>> = {
   },
   "Docker's multiplexed container output": {
     valid: [Uint8Array.of(1, 0, 0, 0, 0, 0, 0, 2, 65, 66, 2, 0, 0, 0, 0, 0, 0, 0)],
-    read: (bytes) => all(demultiplex(inChunks(bytes))),
+    read: (bytes) => collect(demultiplex(inChunks(bytes))),
     errors: [],
   },
   "a certificate request": {
@@ -241,7 +242,7 @@ function editedBytes(
   return edited;
 }
 
-async function check<T>(
+async function fuzzParser<T>(
   { valid, read, errors }: Parser<T>,
   edited: (input: T) => fc.Arbitrary<T>,
   empty: T,
@@ -260,8 +261,8 @@ async function check<T>(
   );
 }
 
-test.each(Object.entries(texts))("%s is parsed, or rejected with the parser's own error", (_name, parser) =>
-  check(
+test.each(Object.entries(textParsers))("%s is parsed, or rejected with the parser's own error", (_name, parser) =>
+  fuzzParser(
     parser,
     (text) =>
       fc.oneof(
@@ -272,6 +273,6 @@ test.each(Object.entries(texts))("%s is parsed, or rejected with the parser's ow
   ),
 );
 
-test.each(Object.entries(binary))("%s is parsed, or rejected with the parser's own error", (_name, parser) =>
-  check(parser, (bytes) => edits.map((changes) => editedBytes(bytes, changes)), new Uint8Array(0)),
+test.each(Object.entries(binaryParsers))("%s is parsed, or rejected with the parser's own error", (_name, parser) =>
+  fuzzParser(parser, (bytes) => edits.map((changes) => editedBytes(bytes, changes)), new Uint8Array(0)),
 );

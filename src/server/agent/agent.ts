@@ -40,14 +40,14 @@ const retryMs = 2000;
 export async function startAgent(config: Config, env: ServerEnv): Promise<Server> {
   const lifecycle = new Lifecycle(env);
   try {
-    return await startParts(config, env, lifecycle);
+    return await startComponents(config, env, lifecycle);
   } catch (error) {
     await lifecycle.stop();
     throw error;
   }
 }
 
-async function startParts(flagConfig: Config, env: ServerEnv, lifecycle: Lifecycle): Promise<Server> {
+async function startComponents(flagConfig: Config, env: ServerEnv, lifecycle: Lifecycle): Promise<Server> {
   const { clock } = env;
   const { stopSignal } = lifecycle;
   const log = env.log.with({ area: "agent" });
@@ -87,8 +87,8 @@ async function startParts(flagConfig: Config, env: ServerEnv, lifecycle: Lifecyc
   });
   const failure = rejected.promise.then((error) => cache.clear().then(() => error));
   // A rejected agent must not start pods from its cache. An agent that reaches no server continues after a few seconds.
-  const first = await Promise.race([failure, pool.preferred().catch(() => undefined)]);
-  if (first instanceof ConfigError) throw first;
+  const serverOrError = await Promise.race([failure, pool.preferred().catch(() => undefined)]);
+  if (serverOrError instanceof ConfigError) throw serverOrError;
   void failure.then(env.failed);
   lifecycle.run("cluster settings", syncWithCluster(pool, identity, config, { ...env, log }, stopSignal));
 
@@ -103,7 +103,7 @@ async function startParts(flagConfig: Config, env: ServerEnv, lifecycle: Lifecyc
   return {
     url: config.server ?? identity.settings.servers[0] ?? "",
     client: access.client,
-    // The cached Node is Ready too, so a connection is needed as well.
+    // The Ready status may come from the offline cache, so also wait for a connection to a server.
     ready: node.ready.then(() => pool.untilConnected(stopSignal)),
     stop: () => lifecycle.stop(),
   };
@@ -121,8 +121,8 @@ function withClusterSettings(config: Config, settings: AgentSettings): Config {
 }
 
 function serverUrls({ server }: Config, { servers, entryPoint }: AgentSettings): string[] {
-  const first = server ?? entryPoint;
-  return [...new Set([...(first === undefined ? [] : [first]), ...servers])];
+  const joinUrl = server ?? entryPoint;
+  return [...new Set([...(joinUrl === undefined ? [] : [joinUrl]), ...servers])];
 }
 
 function agentAccess(pool: ServerPool, cache: OfflineCache, settings: AgentSettings, env: ServerEnv): NodeAccess {
@@ -141,7 +141,7 @@ function agentAccess(pool: ServerPool, cache: OfflineCache, settings: AgentSetti
       clock: env.clock,
       others: () => pool.connected().map(({ url }) => url),
       async request(url, signal) {
-        const server = pool.connected().find((one) => url.startsWith(`${one.url}/`));
+        const server = pool.connected().find((candidate) => url.startsWith(`${candidate.url}/`));
         if (server === undefined) throw new Error("it is no longer connected");
         return tunnelClient(server).fetch(url, { signal });
       },
@@ -215,7 +215,10 @@ async function syncWithCluster(
   }
 }
 
-/** Two processes get the same ID only if they share a data directory, whose lock stops them from running at once. */
+/**
+ * Identifies this host to the servers, which use the ID to detect clones. Two processes get the same ID only if they
+ * share a data directory, and its lock stops them from running at the same time.
+ */
 function hostIdOf({ dataDir, nodeIp }: Config, bootId: string): string {
   return createHash("sha256").update(`${bootId} ${nodeIp} ${dataDir}`).digest("hex").slice(0, 32);
 }

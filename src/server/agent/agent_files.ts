@@ -6,7 +6,7 @@ import { ConfigError } from "../config/settings.ts";
 
 export const agentStatePath = (dataDir: string) => `${dataDir}/${agentStateFile}`;
 
-/** Under /run, because it holds Secrets and must not outlive a restart of the host. */
+/** The offline cache is under /run, because it holds Secrets and must not survive a reboot. */
 export const offlineCacheDirectory = (dataDir: string) =>
   `/run/wherry-agent-${createHash("sha256").update(dataDir).digest("hex").slice(0, 16)}`;
 

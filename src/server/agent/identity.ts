@@ -57,12 +57,12 @@ export class AgentIdentity {
       );
     }
     if (!canJoin || !wantsIngress(config) || grant.settings.ingress) return new AgentIdentity(config, env, key, grant);
-    const limit = abortAfter(env.clock, regainTimeoutMs);
-    const regained = await join(config, env, key, limit.signal).catch((error: unknown) => {
+    const timeout = abortAfter(env.clock, regainTimeoutMs);
+    const regained = await join(config, env, key, timeout.signal).catch((error: unknown) => {
       env.log.warn("cannot regain the right to serve Ingresses", { error: describeError(error) });
       return grant;
     });
-    limit.cancel();
+    timeout.cancel();
     return new AgentIdentity(config, env, key, regained);
   }
 
@@ -74,7 +74,7 @@ export class AgentIdentity {
     return this.#settings;
   }
 
-  /** Writes only on a change. */
+  /** Saves the settings from a server if they have changed. The agent's own `entryPoint` is preserved. */
   async setSettings(received: AgentSettings): Promise<void> {
     const { entryPoint } = this.#settings;
     const settings = entryPoint === undefined ? received : { ...received, entryPoint };
@@ -89,7 +89,7 @@ export class AgentIdentity {
     return this.#env.clock.now() > (notBefore + notAfter) / 2;
   }
 
-  /** The key stays the same, so the certificate is replaced in one atomic step. */
+  /** Saves a renewed certificate. A renewal keeps the private key, so one atomic write is enough. */
   async setCertificate(certificatePem: string): Promise<void> {
     await writeText(this.#env, `${this.#config.dataDir}/pki/node.crt`, certificatePem);
     this.#tls = { ...this.#tls, certificatePem };
@@ -104,7 +104,10 @@ function saveState({ dataDir, nodeName }: Config, env: IdentityEnv, settings: Ag
   return writeText(env, agentStatePath(dataDir), `${JSON.stringify({ version: 1, nodeName, settings }, null, 2)}\n`);
 }
 
-/** The key is on disk before a server sees it, so that an interrupted join can be repeated. */
+/**
+ * Reads the agent's private key, or creates it. A new key is saved before it is used to join, so that an interrupted
+ * join can be repeated with the same key.
+ */
 async function loadKey(dataDir: string, env: IdentityEnv): Promise<string> {
   const path = `${dataDir}/pki/node.key`;
   if (await env.disk.exists(path)) return readText(env, path);
@@ -123,20 +126,21 @@ async function load({ dataDir, nodeName }: Config, env: IdentityEnv) {
       throw new Error("pki/node.crt does not belong to pki/node.key");
     return { joinedAs: state.nodeName, key, grant: { caPem, certificatePem, settings: state.settings } };
   };
-  const found = await read().catch((cause: unknown) => {
+  const saved = await read().catch((cause: unknown) => {
     throw new ConfigError(
       `Cannot use the agent's files in ${dataDir}: ${describeError(cause)}. To join again, delete ` +
         `${agentStatePath(dataDir)} and start this agent with --server and a new --token`,
     );
   });
-  if (found.joinedAs === nodeName) return found;
+  if (saved.joinedAs === nodeName) return saved;
   throw new ConfigError(
-    `${dataDir} belongs to the agent "${found.joinedAs}", but this node is named "${nodeName}": start it with --node-name ${found.joinedAs}`,
+    `${dataDir} belongs to the agent "${saved.joinedAs}", but this node is named "${nodeName}": start it with --node-name ${saved.joinedAs}`,
   );
 }
 
 /**
- * Rejects with ConfigError if `--server` or the token's CA is new, and the server responds with another cluster's CA.
+ * Rejects with ConfigError if `--server` belongs to another cluster. The server's CA is fetched and compared only if
+ * the agent does not know that URL, or if the token names a different CA.
  */
 async function rejectForeignServer(
   { server, token, dataDir }: Config,
@@ -144,13 +148,13 @@ async function rejectForeignServer(
   { caPem, settings }: AgentGrant,
 ) {
   if (server === undefined) return;
-  const named = parseJoinToken(token ?? "")?.caSha256;
+  const tokenCaHash = parseJoinToken(token ?? "")?.caSha256;
   const isKnown = server === settings.entryPoint || settings.servers.includes(server);
-  if (isKnown && (named === undefined || named === caHash(caPem))) return;
-  const limit = abortAfter(env.clock, probeTimeoutMs);
-  const presented = await fetchCa(server, env, limit.signal).catch(() => undefined);
-  limit.cancel();
-  if (presented === undefined || caHash(presented) === caHash(caPem)) return;
+  if (isKnown && (tokenCaHash === undefined || tokenCaHash === caHash(caPem))) return;
+  const timeout = abortAfter(env.clock, probeTimeoutMs);
+  const serverCaPem = await fetchCa(server, env, timeout.signal).catch(() => undefined);
+  timeout.cancel();
+  if (serverCaPem === undefined || caHash(serverCaPem) === caHash(caPem)) return;
   throw new ConfigError(
     `--server ${server} is in a different cluster than the one that ${dataDir} belongs to. To stay in this cluster, ` +
       `remove --server. To move this host, remove it from this cluster (wherry member remove), and run ` +

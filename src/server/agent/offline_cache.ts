@@ -75,9 +75,9 @@ function entryOf({ verb, resource: { plural }, namespace = "", name = "", subres
 export class OfflineCache implements Transport {
   readonly #inner: Transport;
   readonly #options: OfflineCacheOptions;
-  /** By file name. */
+  /** The cached entries, by file name. */
   readonly #index = new Map<string, IndexEntry>();
-  /** Changes of the files run one at a time. */
+  /** The last queued file operation. Operations are chained on this promise, so that they run one at a time. */
   #lastChange: Promise<unknown>;
   /** True if the kubelet's pods came from the cache, and so have no resourceVersion to watch from. */
   #isListStale = false;
@@ -86,7 +86,7 @@ export class OfflineCache implements Transport {
   constructor(inner: Transport, options: OfflineCacheOptions) {
     this.#inner = inner;
     this.#options = options;
-    this.#lastChange = this.#load().catch((error: unknown) => this.#fail(error));
+    this.#lastChange = this.#load().catch((error: unknown) => this.#resetAfterError(error));
   }
 
   async send(call: ApiCall, signal?: AbortSignal): Promise<unknown> {
@@ -96,13 +96,14 @@ export class OfflineCache implements Transport {
     const { subject, file } = entry;
     try {
       const object = await this.#inner.send(call, signal);
-      // A CSI volume's object specifies which node may use it, so a stale copy must not start a pod.
+      // Do not cache CSI volumes: the object specifies which node may use the volume, so a stale copy could start a pod
+      // on the wrong node.
       const isCsi = subject.plural === "persistentvolumes" && fieldOf(fieldOf(object, "spec"), "csi") !== undefined;
-      if (!isCsi) await this.#change(() => this.#put(file, subject, object));
+      if (!isCsi) await this.#runExclusive(() => this.#put(file, subject, object));
       return object;
     } catch (error) {
-      if (isNotFound(error)) await this.#change(() => this.#put(file, subject, null));
-      const cached = isUnavailable(error) ? await this.#change(() => this.#get(file)) : undefined;
+      if (isNotFound(error)) await this.#runExclusive(() => this.#put(file, subject, null));
+      const cached = isUnavailable(error) ? await this.#runExclusive(() => this.#get(file)) : undefined;
       if (cached === undefined) throw error;
       if (cached !== null) return cached;
       throw new StatusError(404, "NotFound", `${subject.plural} "${subject.name}" not found`, {});
@@ -112,7 +113,8 @@ export class OfflineCache implements Transport {
   async *watch(call: WatchCall, signal: AbortSignal): AsyncIterable<TransportEvent> {
     if (call.resource.plural !== "pods") return yield* this.#inner.watch(call, signal);
     if (this.#isListStale) {
-      // This watch waits for a connection, and its first event proves that a server can serve a list again.
+      // Open a watch only to wait for a server. Once an event arrives, fail with 410, so that the kubelet lists its
+      // pods again.
       const query = {
         ...call.query,
         resourceVersion: "",
@@ -125,15 +127,15 @@ export class OfflineCache implements Transport {
     }
     for await (const event of this.#inner.watch(call, signal)) {
       const pod = asPod(event.object);
-      if (event.type === "DELETED") await this.#change(() => this.#dropPods([fileOf(podSubject(pod))]));
-      else if (event.type !== "BOOKMARK") await this.#change(() => this.#putPod(pod));
+      if (event.type === "DELETED") await this.#runExclusive(() => this.#dropPods([fileOf(podSubject(pod))]));
+      else if (event.type !== "BOOKMARK") await this.#runExclusive(() => this.#putPod(pod));
       yield event;
     }
   }
 
   /** Deletes all entries. */
   async clear(): Promise<void> {
-    await this.#change(() => this.#remove([...this.#index.keys()]));
+    await this.#runExclusive(() => this.#remove([...this.#index.keys()]));
   }
 
   async #listPods(call: ApiCall, signal: AbortSignal | undefined): Promise<unknown> {
@@ -142,9 +144,10 @@ export class OfflineCache implements Transport {
     try {
       list = await this.#inner.send({ ...call, query }, signal);
     } catch (error) {
-      const items = isUnavailable(error) ? await this.#change(() => this.#cachedPods()) : undefined;
+      const items = isUnavailable(error) ? await this.#runExclusive(() => this.#cachedPods()) : undefined;
       if (!isUnavailable(error)) throw error;
-      // A list with a `limit` waits for a connection (see pool_transport.ts). The value 0 means no limit.
+      // No pods are cached, so wait for a server: pool_transport.ts makes any list with a `limit` wait for a
+      // connection. The value 0 means no limit.
       if (items === undefined)
         return this.#recordPods(await this.#inner.send({ ...call, query: { ...query, limit: "0" } }, signal));
       this.#isListStale = true;
@@ -157,7 +160,7 @@ export class OfflineCache implements Transport {
     this.#isListStale = false;
     const items = fieldOf(list, "items");
     const pods = Array.isArray(items) ? items.map(asPod) : [];
-    await this.#change(async () => {
+    await this.#runExclusive(async () => {
       for (const pod of pods) await this.#putPod(pod);
       const listed = new Set(pods.map((pod) => fileOf(podSubject(pod))));
       await this.#dropPods(this.#filesOf("pods").filter((file) => !listed.has(file)));
@@ -175,7 +178,8 @@ export class OfflineCache implements Transport {
     const subject = podSubject(pod);
     const file = fileOf(subject);
     if (!this.#index.has(file)) {
-      // A volume may have been put on hold since it was cached, and a new pod must then not start on it.
+      // Evict the new pod's claims and volumes from the cache. A volume may have been put on hold since it was cached,
+      // and the pod must not start on it in that case.
       const { claims } = podReferences(pod.spec, pod.metadata.name);
       for (const name of claims) {
         const claim = fileOf({ plural: "persistentvolumeclaims", namespace: subject.namespace, name });
@@ -190,20 +194,20 @@ export class OfflineCache implements Transport {
     await this.#put(file, subject, pod);
   }
 
-  /** Also deletes the entries that no remaining pod needs. */
+  /** Deletes these pod entries, and then every entry that no remaining pod needs. */
   async #dropPods(files: readonly string[]): Promise<void> {
     await this.#remove(files);
     const entries = [...this.#index];
     const pods = entries.flatMap(([, { subject, references }]) => (references ? [{ ...subject, ...references }] : []));
     const isNeeded = ({ plural, namespace, name }: Subject): boolean => {
-      const own = pods.filter((pod) => pod.namespace === namespace);
-      if (plural === "secrets") return own.some(({ secrets }) => secrets.has(name));
-      if (plural === "configmaps") return own.some(({ configMaps }) => configMaps.has(name));
-      if (plural === "persistentvolumeclaims") return own.some(({ claims }) => claims.has(name));
+      const namespacePods = pods.filter((pod) => pod.namespace === namespace);
+      if (plural === "secrets") return namespacePods.some(({ secrets }) => secrets.has(name));
+      if (plural === "configmaps") return namespacePods.some(({ configMaps }) => configMaps.has(name));
+      if (plural === "persistentvolumeclaims") return namespacePods.some(({ claims }) => claims.has(name));
       if (plural === "persistentvolumes")
         return entries.some(([, one]) => one.volumeName === name && isNeeded(one.subject));
-      if (plural === "tokens") return own.some((pod) => pod.name === name);
-      return plural !== "services" || name !== "" || own.length > 0;
+      if (plural === "tokens") return namespacePods.some((pod) => pod.name === name);
+      return plural !== "services" || name !== "" || namespacePods.length > 0;
     };
     await this.#remove(entries.flatMap(([file, { subject }]) => (isNeeded(subject) ? [] : [file])));
   }
@@ -220,9 +224,11 @@ export class OfflineCache implements Transport {
 
   async #put(file: string, subject: Subject, object: unknown): Promise<void> {
     const { disk, directory, epoch } = this.#options;
-    // A list's own resourceVersion changes with every write to the store.
-    const stable = subject.plural === "services" && subject.name === "" ? { items: fieldOf(object, "items") } : object;
-    const text = JSON.stringify({ epoch, subject, object: stable });
+    // Omit the Service list's resourceVersion, which changes with every write to the store and would cause needless
+    // writes to the file.
+    const stableObject =
+      subject.plural === "services" && subject.name === "" ? { items: fieldOf(object, "items") } : object;
+    const text = JSON.stringify({ epoch, subject, object: stableObject });
     if (this.#index.get(file)?.digest === hash(text)) return;
     await disk.writeFileAtomic(`${directory}/${file}`, new TextEncoder().encode(text));
     this.#addToIndex(file, subject, object, text);
@@ -249,7 +255,7 @@ export class OfflineCache implements Transport {
     await disk.makeDirectory(directory);
     for (const file of await disk.list(directory)) {
       const path = `${directory}/${file}`;
-      // Other names are temporary files of a write that was interrupted.
+      // A file whose name is not a hash is a temporary file from an interrupted write, and is deleted.
       const text = /^[0-9a-f]{32}$/.test(file) ? new TextDecoder().decode(await disk.readFile(path)) : undefined;
       const entry = text === undefined ? undefined : Entry.parse(JSON.parse(text));
       if (text !== undefined && entry?.epoch === epoch) this.#addToIndex(file, entry.subject, entry.object, text);
@@ -257,15 +263,15 @@ export class OfflineCache implements Transport {
     }
   }
 
-  /** Resolves with undefined if the work fails. */
-  #change<T>(work: () => Promise<T>): Promise<T | undefined> {
-    const result = this.#lastChange.then(work).catch((error: unknown) => this.#fail(error));
+  /** Runs `work` after all earlier file operations. If it fails, clears the cache and resolves with undefined. */
+  #runExclusive<T>(work: () => Promise<T>): Promise<T | undefined> {
+    const result = this.#lastChange.then(work).catch((error: unknown) => this.#resetAfterError(error));
     this.#lastChange = result;
     return result;
   }
 
   /** Deletes all entries, because one may now be missing or stale. The next list caches the pods again. */
-  async #fail(error: unknown): Promise<undefined> {
+  async #resetAfterError(error: unknown): Promise<undefined> {
     const { disk, log, directory } = this.#options;
     if (!this.#hasWarned)
       log.warn("cannot use the offline cache; containers may not restart while no server is reachable", {

@@ -1,4 +1,4 @@
-/** The API over the agent's tunnels. A request is sent once, to one server. */
+/** Sends API requests through the agent's tunnels. Each request goes to one server, and is not retried. */
 import { httpTransport } from "../../client/http_transport.ts";
 import type { Transport } from "../../client/transport.ts";
 import type { HttpClient } from "../../env/http.ts";
@@ -11,7 +11,10 @@ import type { ConnectedServer, ServerPool } from "./server_pool.ts";
 /** The statuses with which a server reports that it has no quorum, or that its disk is full. */
 const serverFailures: ReadonlySet<number> = new Set([503, 504, 507]);
 
-/** Sends every request to that server. `rewrite` maps a request's path, without its query. */
+/**
+ * An HTTP client that sends every request through one server's tunnel. `rewrite` can change the path, but not the
+ * query.
+ */
 export function tunnelClient({ tunnel }: ConnectedServer, rewrite = (path: string) => path): HttpClient {
   return {
     fetch(url, init = {}) {
@@ -23,15 +26,16 @@ export function tunnelClient({ tunnel }: ConnectedServer, rewrite = (path: strin
 
 /** `userAgent` becomes the field manager of writes. */
 export function poolTransport(pool: ServerPool, userAgent: string, rewrite?: (path: string) => string): Transport {
-  const over = (server: ConnectedServer) =>
+  const transportTo = (server: ConnectedServer) =>
     httpTransport({ http: tunnelClient(server, rewrite), server: server.url, userAgent });
   return {
     async send(call, signal) {
-      // Only informers send paged lists. Like a watch, such a list waits for a connection, to avoid their back-off.
+      // Only informers send paged lists. Wait for a connection instead of failing, so that the informer does not back
+      // off.
       if (call.query?.limit !== undefined) await pool.untilConnected(signal ?? new AbortController().signal);
       const server = await pool.preferred();
       try {
-        return await over(server).send(call, signal);
+        return await transportTo(server).send(call, signal);
       } catch (error) {
         if (signal?.aborted) throw error;
         if (!(error instanceof StatusError)) {
@@ -53,7 +57,7 @@ export function poolTransport(pool: ServerPool, userAgent: string, rewrite?: (pa
       server.superseded.addEventListener("abort", end);
       if (server.superseded.aborted) end();
       try {
-        yield* over(server).watch(call, watch.signal);
+        yield* transportTo(server).watch(call, watch.signal);
       } catch (error) {
         if (!watch.signal.aborted) throw error;
       } finally {

@@ -13,7 +13,7 @@ export interface ServerPoolOptions extends Pick<Env, "clock" | "random" | "log" 
   /** The agent's current credentials. */
   tls(): ClientTls;
   readonly serve: TunnelOptions["serve"];
-  /** See `hostHeader`. */
+  /** Identifies this host to the servers, which use it to detect clones. It is sent in `hostHeader`. */
   readonly hostId: string;
   /** Called if a server reports that this agent was removed from the cluster, or that it is a clone. */
   rejected(error: StatusError): void;
@@ -45,14 +45,14 @@ export class ServerPool {
   readonly #connected = new Map<string, Tunnel>();
   #preferred: { readonly server: PreferredServer; readonly abort: AbortController } | undefined;
   /** When `#preferred` last changed. */
-  #chosenMs: number;
+  #preferredSinceMs: number;
   readonly #waiting = new Set<() => void>();
 
   /** No call waits for a connection once `signal` is aborted. The tunnels stay open until `close`. */
   constructor(options: ServerPoolOptions, signal: AbortSignal) {
     this.#options = options;
     this.#signal = signal;
-    this.#chosenMs = options.clock.monotonicMs();
+    this.#preferredSinceMs = options.clock.monotonicMs();
   }
 
   /** Connects to these servers, and disconnects from all others. */
@@ -85,10 +85,10 @@ export class ServerPool {
   /** Waits briefly for a connection. Rejects with StatusError 503 if there is none. */
   async preferred(): Promise<PreferredServer> {
     const { clock } = this.#options;
-    const remainingMs = this.#chosenMs + reconnectGraceMs - clock.monotonicMs();
+    const remainingMs = this.#preferredSinceMs + reconnectGraceMs - clock.monotonicMs();
     if (this.#preferred === undefined && remainingMs > 0) {
-      const limit = abortAfter(clock, remainingMs);
-      await this.untilConnected(limit.signal).finally(() => limit.cancel());
+      const timeout = abortAfter(clock, remainingMs);
+      await this.untilConnected(timeout.signal).finally(() => timeout.cancel());
     }
     if (this.#preferred !== undefined) return this.#preferred.server;
     throw new StatusError(503, "ServiceUnavailable", `no server is reachable (${this.urls().join(", ")})`);
@@ -101,11 +101,11 @@ export class ServerPool {
     return new Promise((resolve) => {
       const done = () => {
         this.#waiting.delete(done);
-        for (const one of signals) one.removeEventListener("abort", done);
+        for (const abortSignal of signals) abortSignal.removeEventListener("abort", done);
         resolve();
       };
       this.#waiting.add(done);
-      for (const one of signals) one.addEventListener("abort", done);
+      for (const watchedSignal of signals) watchedSignal.addEventListener("abort", done);
     });
   }
 
@@ -113,18 +113,18 @@ export class ServerPool {
   reportFailure(server: PreferredServer): void {
     const urls = [...this.#connected.keys()];
     if (server.superseded.aborted || urls.length < 2) return;
-    if (this.#options.clock.monotonicMs() - this.#chosenMs < minSwitchIntervalMs) return;
+    if (this.#options.clock.monotonicMs() - this.#preferredSinceMs < minSwitchIntervalMs) return;
     this.#prefer(urls[(urls.indexOf(server.url) + 1) % urls.length]);
   }
 
   #prefer(url: string | undefined): void {
     const { clock, log } = this.#options;
-    const before = this.#preferred;
+    const previous = this.#preferred;
     const tunnel = url === undefined ? undefined : this.#connected.get(url);
     const abort = new AbortController();
     this.#preferred = url && tunnel ? { server: { url, tunnel, superseded: abort.signal }, abort } : undefined;
-    this.#chosenMs = clock.monotonicMs();
-    before?.abort.abort();
+    this.#preferredSinceMs = clock.monotonicMs();
+    previous?.abort.abort();
     if (this.#signal.aborted) return;
     if (this.#preferred === undefined) log.warn("no server is reachable; pods keep running");
     else {
@@ -133,7 +133,10 @@ export class ServerPool {
     }
   }
 
-  /** Never rejects. */
+  /**
+   * Connects to the server, and reconnects with backoff, until `signal` is aborted or the agent is rejected. Never
+   * throws.
+   */
   async #stayConnected(url: string, signal: AbortSignal): Promise<void> {
     const { clock, random, log, rejected } = this.#options;
     for (let failures = 0; !signal.aborted; ) {
@@ -165,7 +168,7 @@ export class ServerPool {
     signal.removeEventListener("abort", close);
     if (this.#connected.get(url) === tunnel) this.#connected.delete(url);
     if (this.#preferred?.server.tunnel === tunnel) {
-      // At random, so that the agents of a failed server spread over the others.
+      // Pick the next server at random, so that the agents of a failed server spread over the remaining ones.
       const urls = [...this.#connected.keys()];
       this.#prefer(urls[Math.floor(random.fraction() * urls.length)]);
     }

@@ -53,14 +53,14 @@ export interface AgentFront {
 export async function openAgentHub(
   datastore: Datastore,
   config: Config,
-  given: Env,
+  serverEnv: Env,
   lifecycle: Lifecycle,
 ): Promise<AgentHub> {
-  const env = { ...given, log: given.log.with({ area: "agents" }) };
+  const env = { ...serverEnv, log: serverEnv.log.with({ area: "agents" }) };
   const { nodeName, clusterDomain } = config;
   const registry = new AgentRegistry(datastore.store, env);
   await registry.load();
-  if (registry.get(nodeName) !== undefined) throw new ConfigError(nameOfAgent(nodeName));
+  if (registry.get(nodeName) !== undefined) throw new ConfigError(nameTakenMessage(nodeName));
   lifecycle.run("agents", registry.run(lifecycle.stopSignal));
   const tunnels = new AgentTunnels({ ...env, registry, servers: datastore.servers, nodeName });
   lifecycle.run("agent tunnels", tunnels.run(lifecycle.stopSignal));
@@ -74,7 +74,7 @@ export async function openAgentHub(
     return admin;
   };
   const records = new NodeRecords(datastore, registry);
-  // With an external etcd, a server that is down has no URL.
+  // Also check reachability: with an external etcd, a server that is down has no URL, and so has no record.
   const isServer = (name: string) =>
     name === nodeName || records.get(name)?.role === "server" || datastore.servers.reachability(name) !== undefined;
   const podCidrs = new PodCidrs({ registry, client, clusterCidr: config.clusterCidr, isServer });
@@ -133,15 +133,25 @@ export async function openAgentHub(
         servesIngress: (agent) => registry.get(agent)?.ingress === true,
         isForPod: (...secret) => nodeIndex?.needsSecret(...secret) === true,
       });
-      const parts = { ...env, routeSecrets, enrollment, registry, tunnels, hosts, volumeCalls, volumes, client: admin };
+      const routeOptions = {
+        ...env,
+        routeSecrets,
+        enrollment,
+        registry,
+        tunnels,
+        hosts,
+        volumeCalls,
+        volumes,
+        client: admin,
+      };
       return {
-        handler: (inner) => withAgentRoutes(inner, parts),
+        handler: (inner) => withAgentRoutes(inner, routeOptions),
         clusterService: (members) => ({
           ...members,
           // Agents need a token with an external etcd too, although servers do not.
           createToken: (request) =>
             request.role === "agent"
-              ? createJoinToken({ ...parts, ca: api.ca }, request)
+              ? createJoinToken({ ...routeOptions, ca: api.ca }, request)
               : members.createToken(request),
           agents: () =>
             registry.list().map(({ name, ingress, joinedAt, clone }) => ({
@@ -151,7 +161,7 @@ export async function openAgentHub(
               servers: tunnels.serversOf(name),
               ...(clone && { clone: { address: clone.address, refusedAt: clone.refusedAt } }),
             })),
-          // If an earlier release let a member take an agent's name, the agent is removed first.
+          // An earlier release may have let a member take an agent's name. In that case, remove only the agent.
           async remove(name) {
             if (!(await asStatus(removeAgent(name)))) await members.remove(name);
           },
@@ -161,6 +171,6 @@ export async function openAgentHub(
   };
 }
 
-const nameOfAgent = (name: string) =>
+const nameTakenMessage = (name: string) =>
   `an agent named "${name}" is already in the cluster: choose another name, or, if that agent is permanently gone, ` +
   `remove it first: wherry member remove ${name}`;

@@ -10,7 +10,7 @@ import { ruleAllows } from "../../api/rbac/rules.ts";
 import { dnsConfigMapNames } from "../../proxy/observed_dns.ts";
 import type { AgentRegistry } from "./registry.ts";
 
-/** None of these resources holds credentials. */
+/** The rules that apply to every agent. None of these resources holds credentials. */
 const rules = [
   on(read, "", "nodes namespaces services persistentvolumes persistentvolumeclaims"),
   on(read, "discovery.k8s.io", "endpointslices"),
@@ -49,14 +49,14 @@ export class AgentAuthorizer implements Authorizer {
     const { registry, index, isRouteReference } = this.#options;
     const { verb, group, resource, subresource, namespace = "", name = "" } = attributes;
     if (subresource) return false;
-    const reads = verb === "get" || verb === "list" || verb === "watch";
+    const isRead = verb === "get" || verb === "list" || verb === "watch";
     const isForRoutes = () => registry.get(agent)?.ingress === true && isRouteReference(namespace, name);
     switch (`${group}/${resource}`) {
       case "/configmaps":
-        return reads && ((namespace === "kube-system" && dnsConfigMapNames.includes(name)) || isForRoutes());
+        return isRead && ((namespace === "kube-system" && dnsConfigMapNames.includes(name)) || isForRoutes());
       case "coordination.k8s.io/leases":
         // Leases record which node holds each load balancer address.
-        return reads && namespace === "kube-system";
+        return isRead && namespace === "kube-system";
       case "apps/deployments":
         // A node that finds image volumes in a Compose service switches its Deployment to the Recreate strategy.
         return (verb === "get" || verb === "patch") && index.runsComposeService(agent, namespace, name);

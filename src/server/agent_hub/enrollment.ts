@@ -30,9 +30,9 @@ export interface EnrollmentOptions extends Pick<Env, "clock" | "random" | "log" 
 const idGroupPrefix = "system:wherry:agent:";
 const userPrefix = "system:node:";
 const validDays = 365;
-const attempts = 20;
+const maxAttempts = 20;
 
-const busy = () =>
+const busyError = () =>
   new StatusError(503, "ServiceUnavailable", "too many agents are being changed at once; try again", {});
 
 export function isAgent({ certificate }: Peer): boolean {
@@ -48,7 +48,8 @@ export class Enrollment {
   }
 
   /**
-   * The caller has checked the token. An agent may join again with its key, which renews its certificate and rights.
+   * Registers an agent and issues its certificate. The caller must have checked the join token. An existing agent may
+   * join again with the same key, which renews its certificate and its rights.
    */
   async join(request: AgentJoinRequest): Promise<AgentGrant> {
     const { datastore, client, ca, log } = this.#options;
@@ -78,9 +79,10 @@ export class Enrollment {
     const stored = await registry.read(name);
     if (stored !== undefined) {
       const record = { ...stored.record, ingress };
-      // A server of an earlier release does not lock the name.
-      if (record.publicKeyPem !== publicKeyPem) throw busy();
-      if (ingress !== stored.record.ingress && !(await registry.replace(stored, record))) throw busy();
+      // Another agent may have taken the name meanwhile, through a server of an earlier release that does not lock
+      // names.
+      if (record.publicKeyPem !== publicKeyPem) throw busyError();
+      if (ingress !== stored.record.ingress && !(await registry.replace(stored, record))) throw busyError();
       return record;
     }
     const [id, joinedAt] = [nameSuffix(random, 20), rfc3339(clock.now())];
@@ -109,8 +111,8 @@ export class Enrollment {
   settingsOf({ podCidr, ingress }: AgentRecord): AgentSettings {
     const { config, clusterUid, datastore } = this.#options;
     const { clusterCidr, serviceCidr, nodePortRange, clusterDomain, clusterDns } = config;
-    const own = `https://${config.nodeIp}:${config.httpsListenPort}`;
-    const servers = [...new Set([own, ...datastore.servers.others()])].sort();
+    const ownUrl = `https://${config.nodeIp}:${config.httpsListenPort}`;
+    const servers = [...new Set([ownUrl, ...datastore.servers.others()])].sort();
     return {
       clusterUid,
       clusterCidr,
@@ -129,35 +131,38 @@ export class Enrollment {
     const { registry } = this.#options;
     const name = certificate?.commonName.slice(userPrefix.length) ?? "";
     const matches = ({ id }: AgentRecord) => certificate?.organizations.includes(idGroupPrefix + id) === true;
-    const known = registry.get(name);
-    if (known !== undefined && matches(known)) return known;
+    const cached = registry.get(name);
+    if (cached !== undefined && matches(cached)) return cached;
     const stored = await registry.read(name);
     if (stored === undefined || !matches(stored.record))
       throw new StatusError(401, removedReason, `the agent "${name}" was removed from the cluster`);
-    // Authorization and revocation use the in-memory record, which the watch will deliver shortly.
+    // The agent is in the store, but not yet in the in-memory registry that authorization and revocation use. Make the
+    // agent retry until the watch has delivered its record.
     throw new StatusError(503, "ServiceUnavailable", `this server does not know the agent "${name}" yet`, {});
   }
 
   /** Revokes the agent's access to the Secrets of Ingresses, and resolves with the updated record. */
   async dropIngress(record: AgentRecord): Promise<AgentRecord> {
-    await this.#change(record.name, (stored) => (stored.id === record.id ? { ...stored, ingress: false } : stored));
+    await this.#updateRecord(record.name, (stored) =>
+      stored.id === record.id ? { ...stored, ingress: false } : stored,
+    );
     return { ...record, ingress: false };
   }
 
   /** Resolves with false if there is no such agent. */
   async remove(name: string): Promise<boolean> {
-    const isRemoved = await this.#change(name, () => undefined);
+    const isRemoved = await this.#updateRecord(name, () => undefined);
     if (isRemoved) this.#options.log.info("an agent was removed", { agent: name });
     return isRemoved;
   }
 
-  async #change(name: string, next: (record: AgentRecord) => AgentRecord | undefined): Promise<boolean> {
+  async #updateRecord(name: string, next: (record: AgentRecord) => AgentRecord | undefined): Promise<boolean> {
     const { registry } = this.#options;
-    for (let attempt = 0; attempt < attempts; attempt++) {
+    for (let attempt = 0; attempt < maxAttempts; attempt++) {
       const stored = await registry.read(name);
       if (stored === undefined) return false;
       if (await registry.replace(stored, next(stored.record))) return true;
     }
-    throw busy();
+    throw busyError();
   }
 }

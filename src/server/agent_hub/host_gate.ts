@@ -30,14 +30,17 @@ const retryLater = (message: string) => new StatusError(503, "ServiceUnavailable
 export class HostGate {
   readonly #options: HostGateOptions;
   readonly #startedMs: number;
-  /** By agent name: the recorded host, when this server first saw that host, and when the last tunnel was lost. */
-  readonly #seen = new Map<string, { host: string | undefined; sinceMs: number; lostMs: number | undefined }>();
+  /**
+   * For each agent: the ID of its recorded host, when this server first saw that ID, and when the agent lost its last
+   * tunnel.
+   */
+  readonly #hostStates = new Map<string, { host: string | undefined; sinceMs: number; lostMs: number | undefined }>();
 
   constructor(options: HostGateOptions) {
     this.#options = options;
     this.#startedMs = options.clock.monotonicMs();
-    this.#observe();
-    options.registry.onChange(() => this.#observe());
+    this.#updateHostStates();
+    options.registry.onChange(() => this.#updateHostStates());
   }
 
   /** Resolves if the host may open a tunnel now. Rejects with 409 if it is a clone, and with 503 if it must retry. */
@@ -52,16 +55,16 @@ export class HostGate {
     if ((recorded?.id ?? "") === host.id) return;
     if (recorded !== undefined) this.#requireSettled(agent, recorded, host);
     const stored = await registry.read(name);
-    const changed = retryLater(`the record of the agent "${name}" has just changed`);
-    if (stored?.record.id !== agent.id) throw changed;
+    const recordChangedError = retryLater(`the record of the agent "${name}" has just changed`);
+    if (stored?.record.id !== agent.id) throw recordChangedError;
     if (stored.record.host?.id === host.id) return;
-    if (stored.record.host?.id !== recorded?.id) throw changed;
+    if (stored.record.host?.id !== recorded?.id) throw recordChangedError;
     const isRecorded = await registry.replace(stored, { ...stored.record, host }).catch((error: unknown) => {
       // A full disk must not keep a rebooted agent from starting its pods.
       if (error instanceof StoreError && error.code === "NoSpace") return true;
       throw error;
     });
-    if (!isRecorded) throw changed;
+    if (!isRecorded) throw recordChangedError;
   }
 
   /** Waits until this server's tunnels to other hosts of the agent close. Rejects if one of those hosts is alive. */
@@ -91,11 +94,12 @@ export class HostGate {
     throw new StatusError(409, clonedReason, message, {});
   }
 
+  /** Throws 503 if it is too early for `host` to replace the recorded host, which may still reconnect. */
   #requireSettled({ name, clone }: AgentRecord, recorded: AgentHost, host: AgentHost): void {
     // Refresh first: tunnels are also lost when their server fails, and that causes no change in the store.
-    this.#observe();
+    this.#updateHostStates();
     const nowMs = this.#options.clock.monotonicMs();
-    const { sinceMs = this.#startedMs, lostMs = nowMs } = this.#seen.get(name) ?? {};
+    const { sinceMs = this.#startedMs, lostMs = nowMs } = this.#hostStates.get(name) ?? {};
     if (nowMs - sinceMs < settleMs) throw retryLater(`waiting for the last host of the agent "${name}" to connect`);
     if (clone?.id === host.id && nowMs - lostMs < cloneWaitMs)
       throw retryLater(
@@ -104,15 +108,15 @@ export class HostGate {
       );
   }
 
-  #observe(): void {
+  #updateHostStates(): void {
     const { registry, tunnels, clock } = this.#options;
     const nowMs = clock.monotonicMs();
-    for (const name of this.#seen.keys()) if (registry.get(name) === undefined) this.#seen.delete(name);
+    for (const name of this.#hostStates.keys()) if (registry.get(name) === undefined) this.#hostStates.delete(name);
     for (const { name, host } of registry.list()) {
-      const before = this.#seen.get(name);
+      const before = this.#hostStates.get(name);
       const sinceMs = before !== undefined && before.host === host?.id ? before.sinceMs : nowMs;
       const lostMs = tunnels.serversOf(name).length > 0 ? undefined : (before?.lostMs ?? nowMs);
-      this.#seen.set(name, { host: host?.id, sinceMs, lostMs });
+      this.#hostStates.set(name, { host: host?.id, sinceMs, lostMs });
     }
   }
 }

@@ -10,7 +10,7 @@ import type { Observed } from "../../kinds/kind.ts";
 import { StatusError } from "../../kinds/meta/status_error.ts";
 
 /** Retains only the fields that policy/policy_pod.ts reads. */
-function reduced({ metadata, spec, status }: Observed<Pod>) {
+function withPolicyFieldsOnly({ metadata, spec, status }: Observed<Pod>) {
   const { namespace, name, uid, resourceVersion, labels } = metadata;
   const containers = [...spec.containers, ...(spec.initContainers ?? [])].map(({ name, ports }) => ({ name, ports }));
   return {
@@ -20,14 +20,14 @@ function reduced({ metadata, spec, status }: Observed<Pod>) {
   };
 }
 
-const line = (type: string, object: unknown) => Buffer.from(`${JSON.stringify({ type, object })}\n`);
+const watchEventLine = (type: string, object: unknown) => Buffer.from(`${JSON.stringify({ type, object })}\n`);
 
-/** A list or a watch, in Kubernetes' format. */
+/** Responds to a list or watch request for pods, in the Kubernetes API's format. */
 export async function servePolicyPods(client: Client, query: URLSearchParams): Promise<Response> {
   if (query.get("watch") !== "true") {
     const page = await client.list(podKind, { limit: 500, continue: query.get("continue") ?? undefined });
     const metadata = { resourceVersion: page.resourceVersion, continue: page.continue };
-    return jsonResponse(200, { metadata, items: page.items.map(reduced) });
+    return jsonResponse(200, { metadata, items: page.items.map(withPolicyFieldsOnly) });
   }
   const watch = new AbortController();
   const options = { resourceVersion: query.get("resourceVersion") ?? undefined, allowWatchBookmarks: true };
@@ -36,9 +36,9 @@ export async function servePolicyPods(client: Client, query: URLSearchParams): P
       source: client.watch(podKind, options, watch.signal),
       encode: (event) =>
         event.type === "BOOKMARK"
-          ? line(event.type, { metadata: { resourceVersion: event.resourceVersion } })
-          : line(event.type, reduced(event.object)),
-      encodeError: (error) => line("ERROR", error instanceof StatusError ? error.toStatus() : {}),
+          ? watchEventLine(event.type, { metadata: { resourceVersion: event.resourceVersion } })
+          : watchEventLine(event.type, withPolicyFieldsOnly(event.object)),
+      encodeError: (error) => watchEventLine("ERROR", error instanceof StatusError ? error.toStatus() : {}),
       release: () => watch.abort(),
     }),
   );

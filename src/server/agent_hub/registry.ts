@@ -10,7 +10,10 @@ const prefix = "/wherry/agents/";
 const afterPrefix = "/wherry/agents0";
 const membersPrefix = `${prefix}members/`;
 const tunnelsPrefix = `${prefix}tunnels/`;
-/** Claimed in the transaction that adds an agent, so that two agents never get the same pod CIDR. */
+/**
+ * The pod CIDR claims of agents. Each is written in the transaction that adds its agent, so that two agents never get
+ * the same CIDR.
+ */
 const cidrsPrefix = `${prefix}cidrs/`;
 /**
  * The pod CIDR claims of all other nodes. They use a separate prefix, because older versions would never delete them.
@@ -18,7 +21,7 @@ const cidrsPrefix = `${prefix}cidrs/`;
 const claimsPrefix = `${prefix}claims/`;
 const retryMs = 1000;
 
-/** `id` is empty for an agent of a release that sends none. */
+/** The host that an agent runs on. `id` is empty if the agent's release does not send a host ID. */
 const AgentHost = z.object({ id: z.string(), address: z.string() });
 export type AgentHost = z.infer<typeof AgentHost>;
 
@@ -32,7 +35,7 @@ const AgentRecord = z.looseObject({
   /** Whether it may read the Secrets of Ingresses and Gateways. */
   ingress: z.boolean(),
   joinedAt: z.string(),
-  /** The only host that may have tunnels. */
+  /** The only host that may open tunnels as this agent. */
   host: AgentHost.optional(),
   /** The last host that was rejected as a clone because `host` was connected. */
   clone: AgentHost.extend({ refusedAt: z.string() }).optional(),
@@ -47,23 +50,26 @@ export interface StoredAgent {
 export interface PodCidrClaim {
   readonly podCidr: string;
   readonly name: string;
-  /** An agent's claim is released with its record. Any other is replaced once its node is gone. */
+  /**
+   * An agent's claim is deleted with the agent's record. Any other claim stays until its node is gone and another node
+   * claims the CIDR.
+   */
   readonly isAgent: boolean;
   readonly modRevision: number;
 }
 
-/** The ID of each connected agent's host, by agent. Undefined if the server's release does not check hosts. */
+/** Maps each connected agent to its host ID. The ID is undefined if the server's release does not check hosts. */
 export type ConnectedAgents = ReadonlyMap<string, string | undefined>;
 
-/** `hosts` is in the order of `agents`. */
+/** The stored list of the agents that are connected to one server. `hosts[i]` is the host ID of `agents[i]`. */
 const Tunnels = z.object({ version: z.literal(1), agents: z.array(z.string()), hosts: z.array(z.string()).optional() });
 
 const text = (bytes: Uint8Array) => new TextDecoder().decode(bytes);
 const json = (value: unknown) => new TextEncoder().encode(JSON.stringify(value));
 
-const nameIn = (kv: KeyValue) => z.string().parse(JSON.parse(text(kv.value)));
+const nodeNameOf = (kv: KeyValue) => z.string().parse(JSON.parse(text(kv.value)));
 
-/** Linearizable. */
+/** Reads an agent's record with a linearizable read. */
 export async function readAgent(store: Store, name: string): Promise<StoredAgent | undefined> {
   const [kv] = (await store.range({ key: keyBytes(membersPrefix + name) })).kvs;
   return kv && { record: AgentRecord.parse(JSON.parse(text(kv.value))), modRevision: kv.modRevision };
@@ -78,13 +84,14 @@ function isUnclaimed(podCidr: string, stale: PodCidrClaim | undefined): Compare[
 }
 
 /**
- * Reads come from memory and may lag behind the store, except for those named `read`. Methods reject with StoreError.
+ * An in-memory copy of the agents' keys, which may lag behind the store. Only the methods whose names start with `read`
+ * query the store itself. Methods reject with StoreError.
  */
 export class AgentRegistry {
   readonly #store: Store;
   readonly #env: Pick<Env, "clock" | "log">;
   readonly #agents = new Map<string, AgentRecord>();
-  /** By server. */
+  /** The connected agents, by server name. */
   readonly #tunnels = new Map<string, ConnectedAgents>();
   /** The names of the nodes other than agents, by pod CIDR. */
   readonly #claims = new Map<string, string>();
@@ -100,7 +107,7 @@ export class AgentRegistry {
     return this.#agents.get(name);
   }
 
-  /** Sorted by name. */
+  /** Returns all agents, sorted by name. */
   list(): AgentRecord[] {
     return [...this.#agents.values()].sort((a, b) => (a.name < b.name ? -1 : 1));
   }
@@ -114,7 +121,7 @@ export class AgentRegistry {
     return this.#tunnels.get(server) ?? new Map();
   }
 
-  /** For a node that is not an agent. */
+  /** Returns the pod CIDR that a node other than an agent has claimed. */
   claimedPodCidr(name: string): string | undefined {
     for (const [podCidr, owner] of this.#claims) if (owner === name) return podCidr;
     return undefined;
@@ -126,26 +133,26 @@ export class AgentRegistry {
     return () => this.#listeners.delete(listener);
   }
 
-  /** Linearizable. */
+  /** Reads an agent's record with a linearizable read. */
   read(name: string): Promise<StoredAgent | undefined> {
     return readAgent(this.#store, name);
   }
 
-  /** Linearizable. */
+  /** Reads the pod CIDR claims of all nodes with linearizable reads. */
   async readPodCidrs(): Promise<PodCidrClaim[]> {
-    const under = async (start: string) => {
+    const readClaimsUnder = async (start: string) => {
       const { kvs } = await this.#store.range({ key: keyBytes(start), end: keyBytes(`${start.slice(0, -1)}0`) });
       return kvs.map((kv) => ({
         podCidr: text(kv.key).slice(start.length),
-        name: nameIn(kv),
+        name: nodeNameOf(kv),
         isAgent: start === cidrsPrefix,
         modRevision: kv.modRevision,
       }));
     };
-    return (await Promise.all([under(cidrsPrefix), under(claimsPrefix)])).flat();
+    return (await Promise.all([readClaimsUnder(cidrsPrefix), readClaimsUnder(claimsPrefix)])).flat();
   }
 
-  /** For a node that is not an agent. Resolves with false if the pod CIDR is taken. */
+  /** Claims a pod CIDR for a node that is not an agent. Resolves with false if the CIDR is taken. */
   async claimPodCidr(name: string, podCidr: string, stale: PodCidrClaim | undefined): Promise<boolean> {
     const { succeeded } = await this.#store.txn({
       compare: isUnclaimed(podCidr, stale),
@@ -253,7 +260,7 @@ export class AgentRegistry {
         this.#tunnels.set(name, new Map(agents.map((agent, index) => [agent, hosts?.[index]])));
       } else if (key.startsWith(claimsPrefix)) {
         const podCidr = key.slice(claimsPrefix.length);
-        if (type === "put") this.#claims.set(podCidr, nameIn(kv));
+        if (type === "put") this.#claims.set(podCidr, nodeNameOf(kv));
         else this.#claims.delete(podCidr);
       }
     } catch (error) {

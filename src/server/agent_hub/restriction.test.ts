@@ -6,12 +6,12 @@ import { firstReplicaRecord, replicaAnnotation, replicatedDriver } from "../../k
 import { holdAnnotation } from "../../kinds/storage/volume_hold.ts";
 import { AgentRestriction, type AgentRestrictionOptions } from "./restriction.ts";
 
-/** The volume "own" is the agent's, and every other is a server's. */
-const get = async (_: unknown, { name }: { name: string }) => replicated(name === "own" ? "worker" : "n1");
+/** A fake `client.get`. The agent holds the volume named "own", and the server n1 holds all others. */
+const get = async (_: unknown, { name }: { name: string }) => replicatedVolume(name === "own" ? "worker" : "n1");
 const restriction = new AgentRestriction({ client: () => ({ get }) } as unknown as AgentRestrictionOptions);
 const identity = { name: "system:node:worker", groups: ["system:nodes", agentsGroup] };
 
-/** "allowed", or the error's message. */
+/** Validates the agent's update of a volume. Resolves with "allowed", or with the error message. */
 async function update(old: object | undefined, object: object): Promise<string> {
   const request = { kind: persistentVolumeKind, operation: "UPDATE", name: "pv", identity, old, object };
   const result = restriction.validate(request as unknown as AdmissionRequest);
@@ -19,7 +19,7 @@ async function update(old: object | undefined, object: object): Promise<string> 
   return Promise.resolve(result).then(() => "allowed", String);
 }
 
-function replicated(holder: string, changes: object = {}) {
+function replicatedVolume(holder: string, changes: object = {}) {
   const record = { ...firstReplicaRecord(holder, 0), standby: "n2", state: "Protected", armed: true, ...changes };
   return {
     metadata: { name: "pv", annotations: { [replicaAnnotation]: JSON.stringify(record) } },
@@ -28,7 +28,7 @@ function replicated(holder: string, changes: object = {}) {
   };
 }
 
-function local(node: string, spec: object = {}, annotations: object = {}) {
+function localVolume(node: string, spec: object = {}, annotations: object = {}) {
   const nodeSelectorTerms = [{ matchExpressions: [{ key: "kubernetes.io/hostname", operator: "In", values: [node] }] }];
   return {
     metadata: { name: "pv", annotations },
@@ -42,16 +42,20 @@ const requests = [
   { requested: { node: "n3", action: "switchover" } },
 ];
 
-describe("on another node's replicated volume, an agent", () => {
+describe("an agent that writes another node's replicated volume", () => {
   const conflict = { state: "Conflict", reason: "the epochs differ", sequence: 2 };
 
   const standby = { standby: "worker" };
 
-  test("can report a conflict only if the record gives it a copy", async () => {
-    expect(await update(replicated("n1", standby), replicated("n1", { ...standby, ...conflict }))).toBe("allowed");
-    expect(await update(replicated("n1", requests[0]), replicated("n1", conflict))).toBe("allowed");
-    expect(await update(replicated("n1"), replicated("n1", conflict))).toContain("on its own disk");
-    expect(await update(replicated("n1"), replicated("n1", { ...standby, ...conflict }))).toContain("on its own disk");
+  test("can report a conflict only if it is the standby or the requested node", async () => {
+    expect(await update(replicatedVolume("n1", standby), replicatedVolume("n1", { ...standby, ...conflict }))).toBe(
+      "allowed",
+    );
+    expect(await update(replicatedVolume("n1", requests[0]), replicatedVolume("n1", conflict))).toBe("allowed");
+    expect(await update(replicatedVolume("n1"), replicatedVolume("n1", conflict))).toContain("on its own disk");
+    expect(await update(replicatedVolume("n1"), replicatedVolume("n1", { ...standby, ...conflict }))).toContain(
+      "on its own disk",
+    );
   });
 
   test.each([
@@ -63,44 +67,45 @@ describe("on another node's replicated volume, an agent", () => {
     { armed: false },
     { promotion: { from: "n1", at: "2100-01-01T00:00:00Z", kind: "chosen" } },
     { state: "Fencing" },
-  ])("cannot add %j to the report", async (change) => {
-    const report = replicated("n1", { ...standby, ...conflict, ...change });
-    expect(await update(replicated("n1", standby), report)).toContain('agent "worker"');
+  ])("cannot add %j to a conflict report", async (change) => {
+    const report = replicatedVolume("n1", { ...standby, ...conflict, ...change });
+    expect(await update(replicatedVolume("n1", standby), report)).toContain('agent "worker"');
   });
 });
 
-describe("on the replicated volume that it holds, an agent", () => {
+describe("an agent that writes a replicated volume that it holds", () => {
   test("can change the state, and keep or clear a request", async () => {
     const [request] = requests;
-    const old = replicated("worker", request);
-    expect(await update(old, replicated("worker", { ...request, armed: false }))).toBe("allowed");
-    expect(await update(old, replicated("worker", { state: "Behind" }))).toBe("allowed");
+    const old = replicatedVolume("worker", request);
+    expect(await update(old, replicatedVolume("worker", { ...request, armed: false }))).toBe("allowed");
+    expect(await update(old, replicatedVolume("worker", { state: "Behind" }))).toBe("allowed");
   });
 
   test.each([...requests, { standby: "n3" }, { holder: "n3" }])("cannot set %j", async (change) => {
-    expect(await update(replicated("worker"), replicated("worker", change))).toContain("cannot");
+    expect(await update(replicatedVolume("worker"), replicatedVolume("worker", change))).toContain("cannot");
   });
 });
 
-describe("through the record of its own volume, an agent", () => {
+describe("an agent that writes the group or promotion of its own volume", () => {
   const group = ["foreign", "own", "pv"];
   const promotion = (volume: string) => ({ from: "n1", at: "", kind: "switchover", followers: [{ volume }] });
   const old = { group, promotion: promotion("foreign") };
-  const change = (before: object, after: object) => update(replicated("worker", before), replicated("worker", after));
+  const change = (before: object, after: object) =>
+    update(replicatedVolume("worker", before), replicatedVolume("worker", after));
 
   test.each([{ group: ["other", "pv"] }, { epoch: 9 }, { state: "Promoting" }, { promotion: promotion("other") }])(
-    "cannot reach another node's volume with %j",
+    "cannot affect another node's volume by setting %j",
     async (fields) => expect(await change(old, { ...old, ...fields })).toContain("cannot"),
   );
 
-  test("can finish a promotion, also if its release drops the group", async () => {
+  test("can finish a promotion, even if it runs an earlier release that drops the group field", async () => {
     const promoting = { ...old, state: "Promoting" };
     expect(await change(promoting, { ...promoting, reason: "no copy" })).toBe("allowed");
     expect(await change(promoting, { ...old, state: "Copying" })).toBe("allowed");
     expect(await change(promoting, { state: "Copying" })).toBe("allowed");
   });
 
-  test("hands over only the volumes of the group that it holds", async () => {
+  test("can hand over only those volumes of the group that it holds", async () => {
     const handover = { holder: "n2", standby: "worker", state: "Promoting", epoch: 2 };
     expect(await change({ group }, { ...handover, group, promotion: promotion("own") })).toBe("allowed");
     expect(await change({ group }, { ...handover, group, promotion: promotion("foreign") })).toContain("hand over");
@@ -110,7 +115,7 @@ describe("through the record of its own volume, an agent", () => {
   test.each([{ standby: "n2" }, { group }, { promotion: promotion("foreign") }, ...requests])(
     "cannot create a volume with %j",
     async (fields) => {
-      const volume = replicated("worker", { standby: undefined, ...fields });
+      const volume = replicatedVolume("worker", { standby: undefined, ...fields });
       const spec = { ...volume.spec, claimRef: { namespace: "shop", name: "data" } };
       expect(await update(undefined, { ...volume, spec })).toContain("without a standby");
     },
@@ -118,10 +123,10 @@ describe("through the record of its own volume, an agent", () => {
 });
 
 test("an agent can resize its local volume, but cannot hold, move or redirect it", async () => {
-  const old = local("worker");
-  expect(await update(old, local("worker", { capacity: { storage: "2Gi" } }))).toBe("allowed");
-  expect(await update(old, local("worker", {}, { [holdAnnotation]: "{}" }))).toContain("cannot change the hold");
-  expect(await update(old, local("n1"))).toContain("can only change the capacity");
-  expect(await update(old, local("worker", { local: { path: "/" } }))).toContain("can only change the capacity");
-  expect(await update(local("n1"), local("worker"))).toContain("on its own disk");
+  const old = localVolume("worker");
+  expect(await update(old, localVolume("worker", { capacity: { storage: "2Gi" } }))).toBe("allowed");
+  expect(await update(old, localVolume("worker", {}, { [holdAnnotation]: "{}" }))).toContain("cannot change the hold");
+  expect(await update(old, localVolume("n1"))).toContain("can only change the capacity");
+  expect(await update(old, localVolume("worker", { local: { path: "/" } }))).toContain("can only change the capacity");
+  expect(await update(localVolume("n1"), localVolume("worker"))).toContain("on its own disk");
 });

@@ -41,7 +41,7 @@ export interface AgentRestrictionOptions extends Pick<AddressUsers, "serverName"
   readonly tunnelAddresses: (agent: string) => readonly string[];
   readonly registry: Pick<AgentRegistry, "get">;
   readonly index: NodeIndex;
-  /** With an administrator's rights. */
+  /** Returns a client with administrator rights. */
   readonly client: () => Client;
 }
 
@@ -65,7 +65,8 @@ export class AgentRestriction implements AdmissionPlugin {
   }
 
   /**
-   * Updates the annotation that lists the taints an agent may remove, in the same write as the taints, for any user.
+   * Prunes the annotation that lists the taints that an agent may remove. This runs on every user's Node writes, so
+   * that the annotation changes in the same write as the taints.
    */
   mutate(request: AdmissionRequest): void {
     const { kind, object, identity } = request;
@@ -102,18 +103,20 @@ export class AgentRestriction implements AdmissionPlugin {
       case "/persistentvolumeclaims":
         return this.#claimProblem(agent, request.subresource, ...objectsOf<PersistentVolumeClaim>(request));
       case "storage.k8s.io/csistoragecapacities": {
-        const own = { matchLabels: { [hostnameLabel]: agent } };
-        const isOwn = objectsOf<CSIStorageCapacity>(request).every((one) => !one || equalJson(one.nodeTopology, own));
+        const ownTopology = { matchLabels: { [hostnameLabel]: agent } };
+        const isOwn = objectsOf<CSIStorageCapacity>(request).every(
+          (one) => !one || equalJson(one.nodeTopology, ownTopology),
+        );
         return isOwn && request.name.endsWith(`-${agent}`) ? undefined : "can only report its own storage capacity";
       }
       case "apps/deployments": {
-        const [now, old] = objectsOf<Deployment>(request).map(
-          (one) => one && [owned(one), { ...one.spec, strategy: null }],
+        const [updated, old] = objectsOf<Deployment>(request).map(
+          (one) => one && [writableMetadata(one), { ...one.spec, strategy: null }],
         );
-        return equalJson(now, old) ? undefined : "can only change the strategy of a Deployment";
+        return equalJson(updated, old) ? undefined : "can only change the strategy of a Deployment";
       }
       case "certificates.k8s.io/certificatesigningrequests":
-        // Such a certificate would outlive the agent's removal.
+        // A certificate issued through a CSR would remain valid after the agent is removed.
         return "cannot request other certificates than its own";
       default:
         return undefined;
@@ -137,7 +140,10 @@ export class AgentRestriction implements AdmissionPlugin {
     return other && `has the pod CIDR ${podCidr}, which node "${other}" uses: remove this agent, and join it again`;
   }
 
-  /** Only new addresses are checked, so a heartbeat costs nothing, and no other object can make one fail. */
+  /**
+   * Checks only the addresses that this write adds. A heartbeat therefore needs no lookups, and cannot be rejected
+   * because another object has started to use one of the node's addresses.
+   */
   async #addressesProblem(agent: string, node: Observed<Node> | undefined, old: Observed<Node> | undefined) {
     const before = old?.status?.addresses ?? [];
     const added = (node?.status?.addresses ?? []).filter((one) => !before.some((known) => equalJson(known, one)));
@@ -161,9 +167,10 @@ export class AgentRestriction implements AdmissionPlugin {
         })),
       serviceAddresses: services.items.flatMap(({ spec }) => spec.externalIPs ?? []),
     };
-    for (const one of added) {
-      const problem = addressProblem(one, users);
-      if (problem !== undefined) return `cannot use the address ${one.address}, because ${problem}: check --node-ip`;
+    for (const nodeAddress of added) {
+      const problem = addressProblem(nodeAddress, users);
+      if (problem !== undefined)
+        return `cannot use the address ${nodeAddress.address}, because ${problem}: check --node-ip`;
     }
     return undefined;
   }
@@ -173,7 +180,7 @@ export class AgentRestriction implements AdmissionPlugin {
     // A reference to a Secret would let the agent read it.
     const hasSecret = Object.keys(csi ?? {}).some((field) => field.endsWith("SecretRef"));
     const isHeld = volume.metadata.annotations?.[holdAnnotation] !== undefined;
-    if (!isOn(agent, volume) || isHeld || hasSecret || namespace === "" || name === "")
+    if (!isStoredOn(agent, volume) || isHeld || hasSecret || namespace === "" || name === "")
       return "can only create volumes on its own disk, each for a claim";
     const { standby, requested, group, promotion } = replicaRecordOf(volume) ?? {};
     if ((standby ?? requested ?? group ?? promotion) !== undefined)
@@ -189,12 +196,13 @@ export class AgentRestriction implements AdmissionPlugin {
   }
 
   /**
-   * The leader applies a record in the state Promoting to its followers, so they must not include other nodes' volumes.
+   * Checks changes to a replicated volume's group and promotion. The leader applies a promotion to every volume listed
+   * in `followers`, so an agent must not be able to list other nodes' volumes there.
    */
   async #groupProblem(agent: string, volume: Volume | undefined, old: Volume): Promise<Problem> {
     const [before, after] = [replicaRecordOf(old), volume && replicaRecordOf(volume)];
     if (before === undefined || after === undefined) return undefined;
-    // An earlier release drops the group and the followers from the records that it writes.
+    // Allow the group and the followers to be missing, because agents of an earlier release drop those fields.
     if (after.group !== undefined && !equalJson(after.group, before.group))
       return "cannot choose the group of a replicated volume";
     const followers = after.promotion?.followers;
@@ -207,7 +215,7 @@ export class AgentRestriction implements AdmissionPlugin {
     }
     for (const { volume: name } of followers ?? []) {
       const follower = before.group?.includes(name) ? await this.#find(persistentVolumeKind, { name }) : undefined;
-      if (follower === undefined || !isOn(agent, follower))
+      if (follower === undefined || !isStoredOn(agent, follower))
         return "can only hand over the volumes of the group that it holds";
     }
     return undefined;
@@ -223,7 +231,10 @@ export class AgentRestriction implements AdmissionPlugin {
     const { namespace = "", name } = claim.metadata;
     if (old !== undefined && subresource === undefined) {
       const { [volumeAnnotations.selectedNode]: _, ...annotations } = old.metadata.annotations ?? {};
-      const isHandedBack = equalJson([owned(claim), claim.spec], [{ ...owned(old), annotations }, old.spec]);
+      const isHandedBack = equalJson(
+        [writableMetadata(claim), claim.spec],
+        [{ ...writableMetadata(old), annotations }, old.spec],
+      );
       return selectedNodeOf(old) === agent && isHandedBack ? undefined : "can only hand a claim back to the scheduler";
     }
     if (old !== undefined && this.#options.index.needs(agent, namespace, ({ claims }) => claims.has(name)))
@@ -231,7 +242,7 @@ export class AgentRestriction implements AdmissionPlugin {
     const { volumeName } = claim.spec;
     const volume = volumeName ? await this.#find(persistentVolumeKind, { name: volumeName }) : undefined;
     const reference = volume?.spec.claimRef;
-    const isOwn = volume && isOn(agent, volume) && reference?.namespace === namespace && reference.name === name;
+    const isOwn = volume && isStoredOn(agent, volume) && reference?.namespace === namespace && reference.name === name;
     return isOwn ? undefined : "can only write the claims of the volumes on its own disk";
   }
 
@@ -245,38 +256,44 @@ export class AgentRestriction implements AdmissionPlugin {
   }
 }
 
-/** `volume` is undefined for a deletion. */
+/** Checks an update or deletion of a PersistentVolume. `volume` is undefined for a deletion. */
 function volumeProblem(agent: string, volume: Volume | undefined, old: Volume): Problem {
   if (volume === undefined) {
     const isReleased = old.status.phase === "Released" || old.metadata.deletionTimestamp !== undefined;
     // A host path under /tmp belongs to no node, so any node reclaims it once it is released.
-    const isOurs = isOn(agent, old) || (deletableHostPath(old) !== undefined && isReleased);
+    const isOurs = isStoredOn(agent, old) || (deletableHostPath(old) !== undefined && isReleased);
     return isOurs && old.status.phase !== "Bound" ? undefined : "can only delete unbound volumes on its own disk";
   }
   const [before, after] = [replicaRecordOf(old), replicaRecordOf(volume)];
-  if (!isOn(agent, old) && !isConflictReport(agent, before, after))
+  if (!isStoredOn(agent, old) && !isConflictReport(agent, before, after))
     return "can only change the volumes on its own disk";
-  // The leader executes a request without checking who wrote it.
+  // Agents must not set `requested`, because the leader executes it without checking who wrote it.
   if (after?.requested !== undefined && !equalJson(after.requested, before?.requested))
     return "cannot request a promotion or a move";
-  // The holder completes a switchover. Only the leader chooses a standby, which receives the data and may get the pods.
-  const isKnown = (node: string | undefined) =>
+  // An agent may swap the holder and the standby to complete a switchover, but may not name a new node. Only the leader
+  // chooses a standby, because the standby receives the data and may later run the pods.
+  const isHolderOrStandby = (node: string | undefined) =>
     node === undefined || node === before?.holder || node === before?.standby;
-  if (!isKnown(after?.holder) || !isKnown(after?.standby)) return "cannot choose the nodes of a replicated volume";
+  if (!isHolderOrStandby(after?.holder) || !isHolderOrStandby(after?.standby))
+    return "cannot choose the nodes of a replicated volume";
   const metadataOf = (one: Volume) => ({
-    ...owned(one),
+    ...writableMetadata(one),
     annotations: { ...one.metadata.annotations, [replicaAnnotation]: "" },
   });
-  if (!isOn(agent, old) && !equalJson([metadataOf(volume), volume.spec], [metadataOf(old), old.spec]))
+  if (!isStoredOn(agent, old) && !equalJson([metadataOf(volume), volume.spec], [metadataOf(old), old.spec]))
     return "can only report a conflict on another node's volume";
-  // A hold permits a change of the volume's node, and names pods that an administrator's command will create.
+  // Agents must not change a hold: it allows the volume to move to another node, and it lists pods that an
+  // administrator's command will create.
   if (volume.metadata.annotations?.[holdAnnotation] !== old.metadata.annotations?.[holdAnnotation])
     return "cannot change the hold on a volume";
   const isSame = equalJson({ ...volume.spec, capacity: null }, { ...old.spec, capacity: null });
   return isSame ? undefined : "can only change the capacity and the metadata of a volume";
 }
 
-/** A conflict stops pods from starting, so only a node that the servers chose to have a copy can report one. */
+/**
+ * Whether the update only sets the state to Conflict, and comes from the standby or the requested node. Other nodes may
+ * not report a conflict, because it stops pods from starting.
+ */
 function isConflictReport(agent: string, before: ReplicaRecord | undefined, after: ReplicaRecord | undefined): boolean {
   if (before === undefined || after?.state !== "Conflict") return false;
   if (before.standby !== agent && before.requested?.node !== agent) return false;
@@ -286,16 +303,18 @@ function isConflictReport(agent: string, before: ReplicaRecord | undefined, afte
 }
 
 /** Whether the volume's data is on the node, and no other node can mount it. */
-function isOn(nodeName: string, volume: Volume): boolean {
+function isStoredOn(nodeName: string, volume: Volume): boolean {
   if (isReplicated(volume)) return replicaRecordOf(volume)?.holder === nodeName;
-  const own = [{ matchExpressions: [{ key: hostnameLabel, operator: "In", values: [nodeName] }] }];
-  return volume.spec.local !== undefined && equalJson(volume.spec.nodeAffinity?.required?.nodeSelectorTerms, own);
+  const ownNodeTerms = [{ matchExpressions: [{ key: hostnameLabel, operator: "In", values: [nodeName] }] }];
+  return (
+    volume.spec.local !== undefined && equalJson(volume.spec.nodeAffinity?.required?.nodeSelectorTerms, ownNodeTerms)
+  );
 }
 
 const selectedNodeOf = ({ metadata }: Claim) => metadata.annotations?.[volumeAnnotations.selectedNode];
 
 /** The metadata that a client can set. */
-function owned({ metadata }: Claim | Volume | Observed<Deployment>) {
+function writableMetadata({ metadata }: Claim | Volume | Observed<Deployment>) {
   const { labels = {}, annotations = {}, finalizers = [], ownerReferences = [] } = metadata;
   return { labels, annotations, finalizers, ownerReferences };
 }

@@ -23,12 +23,12 @@ export class RouteReferences {
   }
 
   has(resource: "secrets" | "configmaps", namespace: string, name: string): boolean {
-    return this.#current().refersTo(resource, namespace, name);
+    return this.#upToDateRoutes().refersTo(resource, namespace, name);
   }
 
   async usedSecret(namespace: string, name: string): Promise<ReturnType<ObservedRoutes["usedSecret"]>> {
-    await this.#current().secretsLoaded();
-    return this.#current().usedSecret(namespace, name);
+    await this.#upToDateRoutes().secretsLoaded();
+    return this.#upToDateRoutes().usedSecret(namespace, name);
   }
 
   /** Returns a function that unsubscribes. */
@@ -37,7 +37,7 @@ export class RouteReferences {
     return () => this.#listeners.delete(listener);
   }
 
-  #current(): ObservedRoutes {
+  #upToDateRoutes(): ObservedRoutes {
     if (this.#isStale) {
       this.#isStale = false;
       this.#routes.routes();

@@ -12,7 +12,7 @@ import { StatusError } from "../../kinds/meta/status_error.ts";
 import type { RouteReferences } from "./route_references.ts";
 
 export interface RouteSecretsOptions {
-  /** With an administrator's rights. */
+  /** A client with administrator rights. */
   readonly client: Client;
   readonly clock: Clock;
   /** Undefined while no agent serves Ingresses. */
@@ -28,7 +28,7 @@ interface Target {
   readonly name: string;
 }
 
-const type = { apiVersion: "v1", kind: "Secret" };
+const typeMeta = { apiVersion: "v1", kind: "Secret" };
 /** Changes within this time recompute the routes only once. */
 const coalesceMs = 100;
 
@@ -39,7 +39,9 @@ export class RouteSecrets {
     this.#options = options;
   }
 
-  /** Undefined if the request is for the API to authorize and serve. */
+  /**
+   * Serves an agent's read of a Secret that a route uses. Returns undefined for other requests, which the API handles.
+   */
   async serve(agent: string, method: string, { pathname, searchParams }: URL): Promise<Response | undefined> {
     const [, namespace, item] = /^\/api\/v1\/namespaces\/([^/]+)\/secrets(?:\/([^/]+))?$/.exec(pathname) ?? [];
     if (method !== "GET" || namespace === undefined) return undefined;
@@ -51,7 +53,7 @@ export class RouteSecrets {
     const secret = await this.#read(target);
     if (item === undefined) {
       const metadata = { resourceVersion: secret?.metadata.resourceVersion ?? "0" };
-      return jsonResponse(200, { ...type, kind: "SecretList", metadata, items: secret ? [secret] : [] });
+      return jsonResponse(200, { ...typeMeta, kind: "SecretList", metadata, items: secret ? [secret] : [] });
     }
     if (secret === undefined) throw new StatusError(404, "NotFound", `secrets "${name}" not found`, {});
     return jsonResponse(200, secret);
@@ -62,7 +64,10 @@ export class RouteSecrets {
     return servesIngress(agent) && references()?.has("secrets", namespace, name) === true;
   }
 
-  /** Reads the pods from the store, because a new pod must not start with a reduced Secret while a cache lags. */
+  /**
+   * Whether a pod on the agent uses the Secret, and so needs all of its data. Falls back to listing the pods, because
+   * the index may lag, and a new pod must not start with a reduced Secret.
+   */
   async #mayBeForKubelet({ agent, namespace, name }: Target): Promise<boolean> {
     const { client, isForPod } = this.#options;
     if (isForPod(agent, namespace, name)) return true;
@@ -75,10 +80,15 @@ export class RouteSecrets {
     const used = await references()?.usedSecret(namespace, name);
     if (used === undefined) return undefined;
     const { secret, data } = used;
-    if (isForPod(agent, namespace, name)) return { ...secret, ...type };
+    if (isForPod(agent, namespace, name)) return { ...secret, ...typeMeta };
     // Omit the annotations: they can contain a copy of the data, such as the one that `kubectl apply` writes.
     const { uid, resourceVersion, creationTimestamp } = secret.metadata;
-    return { ...type, metadata: { namespace, name, uid, resourceVersion, creationTimestamp }, type: secret.type, data };
+    return {
+      ...typeMeta,
+      metadata: { namespace, name, uid, resourceVersion, creationTimestamp },
+      type: secret.type,
+      data,
+    };
   }
 
   /**
@@ -90,15 +100,15 @@ export class RouteSecrets {
     const ended = new AbortController();
     let changed = Promise.withResolvers<void>();
     const unsubscribe = references()?.onChange(() => changed.resolve());
-    const absent = { ...type, metadata: { namespace: target.namespace, name: target.name, resourceVersion: "0" } };
-    let sent = "";
+    const absent = { ...typeMeta, metadata: { namespace: target.namespace, name: target.name, resourceVersion: "0" } };
+    let lastSentLine = "";
     const next = async (): Promise<IteratorResult<string>> => {
       while (!ended.signal.aborted && this.#isAllowed(target)) {
         changed = Promise.withResolvers();
         const secret = await this.#read(target);
         const line = JSON.stringify({ type: secret ? "MODIFIED" : "DELETED", object: secret ?? absent });
-        if (line !== sent) {
-          sent = line;
+        if (line !== lastSentLine) {
+          lastSentLine = line;
           return { value: line };
         }
         await changed.promise;

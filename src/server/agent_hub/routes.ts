@@ -38,12 +38,12 @@ export interface AgentRoutesOptions {
   readonly hosts: HostGate;
   readonly volumeCalls: AgentVolumeCalls;
   readonly volumes: VolumeService;
-  /** With an administrator's rights. */
+  /** A client with administrator rights. */
   readonly client: Client;
   readonly clock: Clock;
 }
 
-/** `api`, extended for agents. The requests of all other clients pass through unchanged. */
+/** Wraps the `api` handler with the routes for agents. The requests of all other clients pass through unchanged. */
 export function withAgentRoutes(api: HttpHandler, options: AgentRoutesOptions): HttpHandler {
   const { enrollment, registry, tunnels, hosts, volumeCalls, volumes, client, clock } = options;
 
@@ -79,8 +79,8 @@ export function withAgentRoutes(api: HttpHandler, options: AgentRoutesOptions): 
   /** Calls `revoke` once the agent is removed or loses a right. Returns a function that cancels that. */
   const onRevoked = ({ name, id, ingress }: AgentRecord, revoke: () => void) => {
     const check = () => {
-      const now = registry.get(name);
-      if (now?.id !== id || (ingress && !now.ingress)) revoke();
+      const record = registry.get(name);
+      if (record?.id !== id || (ingress && !record.ingress)) revoke();
     };
     check();
     return registry.onChange(check);
@@ -88,11 +88,11 @@ export function withAgentRoutes(api: HttpHandler, options: AgentRoutesOptions): 
 
   /** Calls `revoke` once the agent's record changes to another host. Returns a function that cancels that. */
   const onReplaced = ({ name, host: before }: AgentRecord, hostId: string, revoke: () => void) => {
-    let last = before?.id;
+    let lastHostId = before?.id;
     const check = () => {
-      const now = registry.get(name)?.host?.id;
-      if (now !== last && now !== hostId) revoke();
-      last = now;
+      const currentHostId = registry.get(name)?.host?.id;
+      if (currentHostId !== lastHostId && currentHostId !== hostId) revoke();
+      lastHostId = currentHostId;
     };
     check();
     return registry.onChange(check);
@@ -123,7 +123,9 @@ export function withAgentRoutes(api: HttpHandler, options: AgentRoutesOptions): 
           clock,
           isDialer: false,
           serve: async (header, stream) =>
-            serveHttpStream(HttpStreamHeader.parse(header), stream, origin, (one) => serve(one, peer).catch(rejection)),
+            serveHttpStream(HttpStreamHeader.parse(header), stream, origin, (one) =>
+              serve(one, peer).catch(toErrorResponse),
+            ),
         });
         const unsubscribe = onRevoked(agent, () => tunnel.close("its rights were revoked"));
         const unsubscribeHost = onReplaced(agent, host.id, () => tunnel.close("another host has taken its place"));
@@ -134,20 +136,22 @@ export function withAgentRoutes(api: HttpHandler, options: AgentRoutesOptions): 
 
   return {
     fetch(request, peer) {
-      if (request.method === "POST" && request.url.endsWith(agentPaths.join)) return join(request).catch(rejection);
-      return isAgent(peer) ? serveDirectly(request, peer).catch(rejection) : api.fetch(request, peer);
+      if (request.method === "POST" && request.url.endsWith(agentPaths.join))
+        return join(request).catch(toErrorResponse);
+      return isAgent(peer) ? serveDirectly(request, peer).catch(toErrorResponse) : api.fetch(request, peer);
     },
-    upgrade: (request, peer) => (isAgent(peer) ? accept(request, peer).catch(rejection) : api.upgrade(request, peer)),
+    upgrade: (request, peer) =>
+      isAgent(peer) ? accept(request, peer).catch(toErrorResponse) : api.upgrade(request, peer),
   };
 }
 
-function rejection(error: unknown): Response {
+function toErrorResponse(error: unknown): Response {
   if (error instanceof StatusError) return errorResponse(error);
   if (error instanceof StoreError) return errorResponse(storeUnavailable(error));
   throw error;
 }
 
-/** The same response, whose body ends when `subscribe` calls back. */
+/** Wraps a streaming response, so that its body ends when the `revoke` callback given to `subscribe` is called. */
 function revocable(response: Response, subscribe: (revoke: () => void) => () => void): Response {
   const reader = (response.body ?? new ReadableStream<Uint8Array>()).getReader();
   const cancel = () => void reader.cancel().catch(() => undefined);

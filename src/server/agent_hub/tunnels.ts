@@ -18,13 +18,18 @@ export interface HeldTunnel {
   readonly host: AgentHost;
 }
 
-/** After a restart of this server, all agents reconnect at once and share a few writes. */
+/**
+ * The minimum time between writes of the agent list. It batches the writes when all agents reconnect after a restart.
+ */
 const publishEveryMs = 250;
 const retryMs = 2000;
 
 export class AgentTunnels {
   readonly #options: AgentTunnelsOptions;
-  /** Oldest first. An agent has several if it knows this server by several addresses, or has just reconnected. */
+  /**
+   * The open tunnels of each agent, oldest first. An agent has several if it knows this server by several addresses, or
+   * has just reconnected.
+   */
   readonly #tunnels = new Map<string, readonly HeldTunnel[]>();
   #wake = () => {};
 
@@ -32,7 +37,7 @@ export class AgentTunnels {
     this.#options = options;
   }
 
-  /** Resolves when the tunnel has closed. */
+  /** Registers the tunnel for as long as it is open. Resolves when it has closed. */
   async hold(agent: string, host: AgentHost, tunnel: Tunnel): Promise<void> {
     const { log } = this.#options;
     const { address } = host;
@@ -47,7 +52,7 @@ export class AgentTunnels {
     this.#wake();
   }
 
-  /** This server's own tunnel to the agent. */
+  /** Returns this server's newest tunnel to the agent. */
   to(agent: string): Tunnel | undefined {
     return this.#tunnels.get(agent)?.at(-1)?.tunnel;
   }
@@ -57,7 +62,7 @@ export class AgentTunnels {
     return this.#tunnels.get(agent) ?? [];
   }
 
-  /** Whether a reachable server has a tunnel to the agent from another host than this one. */
+  /** Whether a reachable server has a tunnel to the agent from a host other than `hostId`. */
   hasOtherHost(agent: string, hostId: string): boolean {
     const { registry, nodeName } = this.#options;
     const elsewhere = this.serversOf(agent).filter((server) => server !== nodeName);
@@ -82,13 +87,14 @@ export class AgentTunnels {
   /** The URL of another server that can reach the agent. */
   forwardUrl(agent: string): string | undefined {
     const { registry, servers, nodeName } = this.#options;
-    // Others still forward to this server, so forwarding from here could make a loop.
+    // While the store lists this server as connected to the agent, other servers forward requests here. Forwarding them
+    // again could create a loop.
     if (registry.tunnelsOf(nodeName).has(agent)) return undefined;
     const server = this.serversOf(agent).find((name) => name !== nodeName);
     return server === undefined ? undefined : servers.urlOf(server);
   }
 
-  /** Publishes the connected agents whenever the store has another list, until `signal` is aborted. */
+  /** Keeps this server's list of connected agents up to date in the store, until `signal` is aborted. */
   async run(signal: AbortSignal): Promise<void> {
     const { registry, nodeName, clock, log } = this.#options;
     const wake = () => this.#wake();

@@ -12,20 +12,20 @@ import { replicaRecordOf } from "../../kinds/storage/replicated.ts";
 /**
  * Maps an operation that a server runs on an agent to the operations that the agent may call for that volume meanwhile.
  */
-const delegated: ReadonlyMap<string, readonly string[]> = new Map([
+const delegatedOperations: ReadonlyMap<string, readonly string[]> = new Map([
   ["move-copy", ["move-read"]],
   ["move-finish", ["move-read", "move-summarize"]],
   ["move-discard", ["directory-inspect"]],
 ]);
 /** Any agent may call these. They list volume names and epochs, from which a node detects that its copy is stale. */
-const unrestricted: ReadonlySet<string> = new Set(["replica-volumes", "replica-status"]);
+const unrestrictedOperations: ReadonlySet<string> = new Set(["replica-volumes", "replica-status"]);
 
 const MoveRequest = z.object({ volumeName: z.string() });
 const ReplicaRequest = z.object({ volume: z.string() });
 
 export class AgentVolumeCalls {
   readonly #client: () => Client;
-  /** The delegating operations that are in flight. */
+  /** The requests that this server is running on agents, if their operation is a key of `delegatedOperations`. */
   readonly #running = new Set<NodeOperationRequest>();
 
   /** `client` has an administrator's rights. */
@@ -33,12 +33,15 @@ export class AgentVolumeCalls {
     this.#client = client;
   }
 
-  /** Runs an operation on an agent with `send`. Until it ends, the agent may make the calls that it needs for it. */
+  /**
+   * Runs an operation on an agent by calling `send`. Until the response ends, the agent may call the operations that
+   * `delegatedOperations` lists for it.
+   */
   delegating(
     request: NodeOperationRequest,
     send: () => Promise<AsyncIterable<Uint8Array>>,
   ): Promise<AsyncIterable<Uint8Array>> {
-    if (!delegated.has(request.operation)) return send();
+    if (!delegatedOperations.has(request.operation)) return send();
     const end = () => {
       this.#running.delete(request);
       request.signal.removeEventListener("abort", end);
@@ -61,11 +64,16 @@ export class AgentVolumeCalls {
   /** Rejects with StatusError 403 unless the agent may make the call. */
   async authorize(agent: string, call: Pick<NodeOperationRequest, "nodeName" | "operation" | "body">): Promise<void> {
     const { nodeName, operation, body } = call;
-    if (unrestricted.has(operation)) return;
-    const moved = MoveRequest.safeParse(body).data?.volumeName;
+    if (unrestrictedOperations.has(operation)) return;
+    const movedVolumeName = MoveRequest.safeParse(body).data?.volumeName;
     for (const running of this.#running) {
-      const isDelegated = running.nodeName === agent && delegated.get(running.operation)?.includes(operation);
-      if (isDelegated && moved !== undefined && MoveRequest.safeParse(running.body).data?.volumeName === moved) return;
+      const isDelegated = running.nodeName === agent && delegatedOperations.get(running.operation)?.includes(operation);
+      if (
+        isDelegated &&
+        movedVolumeName !== undefined &&
+        MoveRequest.safeParse(running.body).data?.volumeName === movedVolumeName
+      )
+        return;
     }
     if (operation === "replica-sync" || operation === "replica-stream") {
       const record = await this.#replicaRecord(ReplicaRequest.safeParse(body).data?.volume);

@@ -46,7 +46,7 @@ export interface FindingSources extends Pick<Env, "clock" | "pki"> {
   readonly caPem: string;
 }
 
-/** Rejects when the cluster cannot be read. */
+/** Collects the current findings. Rejects if the cluster cannot be read. */
 export async function alertFindings(sources: FindingSources): Promise<Finding[]> {
   const { client, clock, servers } = sources;
   const [
@@ -117,12 +117,12 @@ async function backupState(client: Client, nowMs: number): Promise<ClusterSnapsh
     return state.success ? { problem: backupProblem(state.data, nowMs), state: state.data } : undefined;
   } catch (error) {
     if (!isNotFound(error)) throw error;
-    // A schedule may exist that has not run yet.
-    const isSet = await client.get(secretKind, scheduleObject).then(
+    // There is no backup state yet. Check the Secret, because a schedule may exist that has not run yet.
+    const hasSchedule = await client.get(secretKind, scheduleObject).then(
       () => true,
       () => false,
     );
-    return isSet ? undefined : "none";
+    return hasSchedule ? undefined : "none";
   }
 }
 
@@ -135,9 +135,9 @@ interface CertificateQuery {
 /** Returns the cluster's CA certificate and the certificates in TLS Secrets. */
 export async function servedCertificates(
   { client, pki, caPem }: Pick<FindingSources, "client" | "pki" | "caPem">,
-  { isVisible = () => true, ...from }: CertificateQuery = {},
+  { isVisible = () => true, ...listOptions }: CertificateQuery = {},
 ): Promise<CertificateView[]> {
-  const secrets = await client.list(secretKind, { ...from, fieldSelector: "type=kubernetes.io/tls" });
+  const secrets = await client.list(secretKind, { ...listOptions, fieldSelector: "type=kubernetes.io/tls" });
   const items = secrets.items.filter(({ metadata }) => isVisible(metadata.namespace ?? ""));
   const read = async ({ metadata, data }: (typeof items)[number]): Promise<CertificateView[]> => {
     const { namespace = "", name } = metadata;
@@ -154,13 +154,13 @@ export async function servedCertificates(
     ];
   };
   const ca = await pki.inspect(caPem);
-  const own = {
+  const caCertificate = {
     name: clusterCaName,
     notBeforeMs: ca.notBefore,
     notAfterMs: ca.notAfter,
     command: "wherry doctor",
   };
-  return [own, ...(await Promise.all(items.map(read))).flat()];
+  return [caCertificate, ...(await Promise.all(items.map(read))).flat()];
 }
 
 const Summary = z.object({

@@ -37,15 +37,15 @@ const deliveryGraceMs = 1000;
 export async function runAlerts(options: AlertOptions, signal: AbortSignal): Promise<void> {
   const { clock, log } = options;
   const loop = new AlertLoop(options);
-  let failure = "";
+  let lastError = "";
   while (!signal.aborted) {
     try {
       await loop.sync(signal);
-      failure = "";
+      lastError = "";
     } catch (error) {
       const reason = describeError(error);
-      if (reason !== failure) log.warn("cannot evaluate or send alerts; retrying", { error: reason });
-      failure = reason;
+      if (reason !== lastError) log.warn("cannot evaluate or send alerts; retrying", { error: reason });
+      lastError = reason;
     }
     await nextAlignedTick(clock, syncIntervalMs, signal);
   }
@@ -56,9 +56,9 @@ class AlertLoop {
   readonly #events: EventRecorder;
   readonly #notifier: Notifier;
   /** The ConfigMap's data as JSON; "" if it does not exist, and undefined before it is read. */
-  #written: string | undefined;
+  #storedJson: string | undefined;
   #report: AlertReport = { state: undefined, problem: undefined, trial: undefined };
-  #invalidVersion = "";
+  #invalidSecretVersion = "";
   #evaluatedMs = Number.NEGATIVE_INFINITY;
   #heartbeatMs = Number.NEGATIVE_INFINITY;
   #isSendingHeartbeat = false;
@@ -75,7 +75,7 @@ class AlertLoop {
   async sync(signal: AbortSignal): Promise<void> {
     const { client, clock } = this.#options;
     const secret = await client.get(secretKind, alertsObject).catch(ignoreNotFound);
-    if (this.#written === undefined) await this.#read();
+    if (this.#storedJson === undefined) await this.#read();
     if (secret === undefined) return this.#deleteState();
     const settings = this.#settingsOf(secret);
     if (settings === undefined) return this.#write();
@@ -83,7 +83,7 @@ class AlertLoop {
     await this.#record(secret, settings);
     if (clock.monotonicMs() - this.#evaluatedMs < Math.min(evaluationIntervalMs, settings.for)) return;
     const findings = await this.#options.findings();
-    // Another server may be the leader by now.
+    // Stop if this server lost leadership while it collected the findings.
     if (signal.aborted) return;
     this.#evaluatedMs = clock.monotonicMs();
     const targets = settings.to.map((target) => this.#notifier.idOf(target));
@@ -114,15 +114,15 @@ class AlertLoop {
   #settingsOf(secret: Observed<Secret>): AlertSettings | undefined {
     try {
       const settings = readSettings(secret.data);
-      if (this.#invalidVersion !== "") this.#report = { ...this.#report, problem: undefined };
-      this.#invalidVersion = "";
+      if (this.#invalidSecretVersion !== "") this.#report = { ...this.#report, problem: undefined };
+      this.#invalidSecretVersion = "";
       return settings;
     } catch (error) {
       if (!(error instanceof InvalidSettingsError)) throw error;
       const problem = `invalid alert settings: ${error.message}`;
       const { resourceVersion } = secret.metadata;
-      if (resourceVersion !== this.#invalidVersion) this.#warn(secret, "AlertsMisconfigured", problem);
-      this.#invalidVersion = resourceVersion;
+      if (resourceVersion !== this.#invalidSecretVersion) this.#warn(secret, "AlertsMisconfigured", problem);
+      this.#invalidSecretVersion = resourceVersion;
       this.#report = { ...this.#report, problem };
       return undefined;
     }
@@ -139,7 +139,7 @@ class AlertLoop {
     await this.#waitBriefly(trial);
   }
 
-  /** Never rejects. */
+  /** Sends a heartbeat if one is configured and due. Never rejects. */
   async #sendHeartbeat({ heartbeat }: AlertSettings, secret: Observed<Secret>): Promise<void> {
     const startedMs = this.#options.clock.monotonicMs();
     if (
@@ -165,35 +165,38 @@ class AlertLoop {
   }
 
   async #read(): Promise<void> {
-    const known = await this.#options.client.get(configMapKind, alertsObject).catch(ignoreNotFound);
-    this.#report = readReport(known?.data);
-    this.#written = known === undefined ? "" : JSON.stringify(reportData(this.#report));
+    const configMap = await this.#options.client.get(configMapKind, alertsObject).catch(ignoreNotFound);
+    this.#report = readReport(configMap?.data);
+    this.#storedJson = configMap === undefined ? "" : JSON.stringify(reportData(this.#report));
   }
 
-  /** Stores only the alerts that were already sent. The next leader detects the others again. */
+  /**
+   * Saves the report in the ConfigMap if it has changed. Alerts that were not sent yet are left out, because the next
+   * leader detects them again.
+   */
   async #write(): Promise<void> {
     const { client } = this.#options;
     const { state } = this.#report;
     const alerts = state?.alerts.filter(({ told }) => Object.keys(told).length > 0) ?? [];
     const data = reportData({ ...this.#report, state: { ...(state ?? noAlerts), alerts } });
     const text = JSON.stringify(data);
-    if (text === this.#written) return;
+    if (text === this.#storedJson) return;
     const object = { metadata: { ...alertsObject }, data };
     const create = () => client.create(configMapKind, object);
-    if (this.#written === "") await create();
+    if (this.#storedJson === "") await create();
     else
       await client.update(configMapKind, object).catch((error: unknown) => {
-        // The ConfigMap was deleted.
+        // Re-create the ConfigMap if it was deleted.
         if (isNotFound(error)) return create();
         throw error;
       });
-    this.#written = text;
+    this.#storedJson = text;
   }
 
   /** Deletes the alert state after the Secret was deleted. */
   async #deleteState(): Promise<void> {
-    if (this.#written !== "") await this.#options.client.delete(configMapKind, alertsObject).catch(ignoreNotFound);
-    this.#written = "";
+    if (this.#storedJson !== "") await this.#options.client.delete(configMapKind, alertsObject).catch(ignoreNotFound);
+    this.#storedJson = "";
     this.#startedTestId = undefined;
     this.#report = { state: undefined, problem: undefined, trial: undefined };
     this.#evaluatedMs = Number.NEGATIVE_INFINITY;

@@ -31,14 +31,17 @@ const maxRetryAfterMs = 3_600_000;
 export class Notifier {
   readonly #context: DeliveryContext;
   readonly #failures = new Map<string, Failure>();
-  /** By target. An entry stays until `collect` has taken its result. */
+  /** The deliveries by target ID. An entry stays until `collect` has taken its result. */
   readonly #deliveries = new Map<string, Delivery>();
 
   constructor(context: DeliveryContext) {
     this.#context = context;
   }
 
-  /** Hashes the address, because it may be secret and the ID is stored in a ConfigMap. */
+  /**
+   * Returns a target's ID. It is a hash of the address, because the address may be secret and the ID is stored in a
+   * ConfigMap.
+   */
   idOf(target: Target): string {
     return createHash("sha256").update(addressOf(target)).digest("hex").slice(0, 12);
   }

@@ -38,12 +38,12 @@ export async function watchAddedNames(
   const select = { namespace, fieldSelector: `metadata.name=${name}` };
   const informer = new Informer(configMapKind, { client, clock, random, log, select });
   const report = () => {
-    const given = [...new Set(Object.values(informer.get(namespace, name)?.data ?? {}))].sort();
-    const names = given.filter(isCertificateName).slice(0, maxNames);
-    if (names.length < given.length)
+    const requestedNames = [...new Set(Object.values(informer.get(namespace, name)?.data ?? {}))].sort();
+    const names = requestedNames.filter(isCertificateName).slice(0, maxNames);
+    if (names.length < requestedNames.length)
       log.warn(`some values are not added to the certificate: at most ${maxNames} DNS names or IPs are allowed`, {
         configMap: `${namespace}/${name}`,
-        ignored: given.length - names.length,
+        ignored: requestedNames.length - names.length,
       });
     changed(names);
   };

@@ -8,13 +8,15 @@ import { podKind } from "../../kinds/core/pod.ts";
 import { fleet, membersAt } from "../../sim/fleet.ts";
 import { type Simulation, simulate } from "../../sim/simulation.ts";
 
-const at = (name: string) => ({ namespace: "default", name });
+const inDefaultNamespace = (name: string) => ({ namespace: "default", name });
 const podOnSecond = (name: string) => ({
-  metadata: at(name),
+  metadata: inDefaultNamespace(name),
   spec: { nodeName: "n2", restartPolicy: "Never", containers: [{ name: "c", image: "nginx:1" }] },
 });
 
-/** Three servers, and a running pod "web" on the second, whose store has no space left and has fallen behind. */
+/**
+ * Starts three servers and a pod "web" on the second. Then fills that server's disk, so that its store falls behind.
+ */
 async function withFullDisk(sim: Simulation) {
   const { clock } = sim;
   const [first, second, third] = await fleet(sim);
@@ -25,7 +27,7 @@ async function withFullDisk(sim: Simulation) {
       if (clock.monotonicMs() > endMs) throw new Error(`not within ${limitMs} ms: ${what}`);
   };
   const { client } = third;
-  const statusOf = async (name: string) => (await run(client.get(podKind, at(name)))).status;
+  const statusOf = async (name: string) => (await run(client.get(podKind, inDefaultNamespace(name)))).status;
   const isReady = async (name: string) =>
     (await statusOf(name)).conditions?.some(({ type, status }) => type === "Ready" && status === "True") === true;
   const nodeStatus = async () =>
@@ -35,11 +37,18 @@ async function withFullDisk(sim: Simulation) {
 
   second.disk.capacityBytes = second.disk.usedBytes() + 100_000;
   for (let count = 0; count < 12; count++) {
-    await run(client.create(configMapKind, { metadata: at(`large-${count}`), data: { v: "x".repeat(900_000) } }));
+    await run(
+      client.create(configMapKind, {
+        metadata: inDefaultNamespace(`large-${count}`),
+        data: { v: "x".repeat(900_000) },
+      }),
+    );
     await clock.advance(100);
   }
   await clock.advance(3000);
-  const rejection = await run(second.client.create(configMapKind, { metadata: at("refused") }).catch(String));
+  const rejection = await run(
+    second.client.create(configMapKind, { metadata: inDefaultNamespace("refused") }).catch(String),
+  );
   expect(rejection).toContain("is full");
   return { first, second, third, client, run, until, statusOf, isReady, nodeStatus };
 }
@@ -49,10 +58,22 @@ test("a node with a full disk keeps running and reporting its pods, and is liste
     const { first, second, client, run, until, statusOf, isReady, nodeStatus } = await withFullDisk(sim);
     const servers = await membersAt(first, sim);
     expect(servers).toMatchObject({ tolerates: 0, hasQuorum: true });
-    const nothing = { nodes: [], leases: [], pods: [], claims: [], services: [], certificates: [], backups: undefined };
-    expect(clusterFindings({ ...nothing, nowMs: 0, servers })).toMatchObject([{ id: "MemberDiskFull", about: "n2" }]);
+    const emptySnapshot = {
+      nodes: [],
+      leases: [],
+      pods: [],
+      claims: [],
+      services: [],
+      certificates: [],
+      backups: undefined,
+    };
+    expect(clusterFindings({ ...emptySnapshot, nowMs: 0, servers })).toMatchObject([
+      { id: "MemberDiskFull", about: "n2" },
+    ]);
     const apiAddresses = async () =>
-      (await run(client.get(endpointsKind, at("kubernetes")))).subsets?.[0]?.addresses?.map(({ ip }) => ip);
+      (await run(client.get(endpointsKind, inDefaultNamespace("kubernetes")))).subsets?.[0]?.addresses?.map(
+        ({ ip }) => ip,
+      );
     expect(await apiAddresses()).toEqual(["192.0.2.1", "192.0.2.3"]);
 
     for (const id of second.running()) second.engine.kill(id, 1);
@@ -71,7 +92,7 @@ test("a node with a full disk keeps running and reporting its pods, and is liste
     await until("all three can write", async () => (await membersAt(first, sim)).tolerates === 1);
     await until("the API has three endpoints", async () => (await apiAddresses())?.length === 3);
     first.kill();
-    await run(client.delete(podKind, at("new")));
+    await run(client.delete(podKind, inDefaultNamespace("new")));
     await until("the deleted pod is stopped", async () => second.running().length === 0, 60_000);
   });
 });

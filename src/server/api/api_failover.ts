@@ -17,14 +17,14 @@ export interface ApiFailoverOptions extends Pick<Env, "clock" | "log"> {
   readonly rpc: Pick<Rpc, "apiAt">;
 }
 
-/** Longer than the other server waits for a quorum, so that its own error arrives first. */
+/** Longer than the other server's quorum timeout, so that the caller gets that server's more specific error. */
 const requestTimeoutMs = 15_000;
 const checkEveryMs = 1000;
 const checkAloneEveryMs = 5000;
 
 export class ApiFailover {
   readonly #options: ApiFailoverOptions;
-  /** The server that each open watch reads from; undefined is this one. */
+  /** Maps each open watch to the URL of the server that it reads from, or to undefined if it reads from this server. */
   readonly #watches = new Map<AbortController, string | undefined>();
 
   constructor(options: ApiFailoverOptions) {
@@ -45,7 +45,8 @@ export class ApiFailover {
   }
 
   /**
-   * Ends the watches that read from the wrong server, until `signal` is aborted. Informers resume them by themselves.
+   * Until `signal` is aborted, closes the open watches whenever this node fails over or back. Informers then reopen
+   * their watches on the right server.
    */
   async run(signal: AbortSignal): Promise<void> {
     const { servers, clock, log } = this.#options;

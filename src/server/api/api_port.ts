@@ -78,9 +78,9 @@ export async function serveApi(
   const { core, ca } = api;
   const { clock, disk, random, log } = env;
   const certificate = await loadCertificate(options, config, env);
-  let isNew = true;
+  let isCreatingDefaultRoles = true;
   void api.defaultRoles.then(() => {
-    isNew = false;
+    isCreatingDefaultRoles = false;
   });
   const clientAs: ClientAs = (identity, options) =>
     identityClient(handler, identity, { signal: lifecycle.stopSignal, ...options });
@@ -130,12 +130,12 @@ export async function serveApi(
       store: datastore.store,
       problem: datastore.problem,
       isLoading: () => core.authorizer.loading !== undefined,
-      isNew: () => isNew,
+      isNew: () => isCreatingDefaultRoles,
       stopSignal: lifecycle.stopSignal,
     }),
     metrics: async () =>
       exposition([...options.meters.families(), ...api.requests.families(), ...front.families()]) +
-      // The other metrics are most needed when the store cannot be read.
+      // Omit the volume metrics if the store cannot be read, because that is when the other metrics are needed most.
       (await volumeMetricsText(api.admin, env.clock).catch(() => "")),
     jsonBytes: createJsonBytes(),
   });
@@ -143,7 +143,7 @@ export async function serveApi(
   const oidc = await oidcSettings(config.oidc, disk);
   const clientSecret = await readOidcClientSecret(config, disk);
   const cookieKey = { caKeyPem: ca.privateKeyPem, clock, random };
-  const served =
+  const handlerWithConsole =
     consoleApp === undefined
       ? handler
       : withConsole({
@@ -162,7 +162,7 @@ export async function serveApi(
       port: config.httpsListenPort,
       tls: { ...certificate, clientCaPem: ca.certificatePem },
     },
-    withPublicHost(rpc.serve(options.agents.handler(served), handler), sessionCookie(cookieKey)),
+    withPublicHost(rpc.serve(options.agents.handler(handlerWithConsole), handler), sessionCookie(cookieKey)),
   );
   lifecycle.closeFirst("https", () => listening.close(1000));
   lifecycle.run(
@@ -177,14 +177,14 @@ export async function serveApi(
     ),
   );
 
-  const local = config.bindAddress === "0.0.0.0" ? "127.0.0.1" : config.bindAddress;
-  const server = `https://${local}:${listening.port}`;
+  const localAddress = config.bindAddress === "0.0.0.0" ? "127.0.0.1" : config.bindAddress;
+  const server = `https://${localAddress}:${listening.port}`;
   const access = { server, caPem: ca.certificatePem, token: api.adminToken };
   await writeKubeconfig(disk, config.writeKubeconfig, access);
   return { port: listening.port, clientAs };
 }
 
-/** For example, returns "10.43.0.1" for "10.43.0.0/16". */
+/** Returns the first usable address of a CIDR, such as "10.43.0.1" for "10.43.0.0/16". */
 function firstAddress(cidr: string): string {
   return formatIpv4(ipv4ToNumber(cidr.split("/")[0] ?? "") + 1);
 }
@@ -235,11 +235,11 @@ export async function renewCertificate(
 ): Promise<void> {
   const { clock, disk, log } = env;
   let currentPem = certificatePem;
-  let added: readonly string[] = await readAddedNames(disk, config.dataDir);
+  let addedNames: readonly string[] = await readAddedNames(disk, config.dataDir);
   let pause = abortedWith(signal);
   const changed = (names: readonly string[]) => {
-    if (names.join() === added.join()) return;
-    added = names;
+    if (names.join() === addedNames.join()) return;
+    addedNames = names;
     pause.abort();
   };
   const watching = options.admin && watchAddedNames(options.admin, env, changed, signal);
@@ -248,7 +248,7 @@ export async function renewCertificate(
     if (signal.aborted) break;
     if (pause.signal.aborted) pause = abortedWith(signal);
     try {
-      if (watching !== undefined) await saveAddedNames(disk, config.dataDir, added);
+      if (watching !== undefined) await saveAddedNames(disk, config.dataDir, addedNames);
       const renewed = await loadCertificate(options, config, env);
       if (renewed.certificatePem === currentPem) continue;
       listening.renew(renewed);

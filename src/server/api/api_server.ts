@@ -64,7 +64,7 @@ export async function openApiServer(
   lifecycle: Lifecycle,
 ): Promise<ApiServer> {
   const { clock, random, log } = env;
-  // Sensitive values are encrypted before they reach the store.
+  // Load the encryption keys first, because sensitive values are encrypted before they reach the store.
   const ca = await loadCa(env.pki, credentials);
   const encryptionKeys = await loadEncryptionKeys(credentials, ca.privateKeyPem);
   const cipher = new ValueCipher(random, keyBytes(encryptionKeys), [
@@ -115,7 +115,7 @@ export async function openApiServer(
   const requests = new ClientMetrics(clock, `${config.nodeIp}:${config.httpsListenPort}`);
   const failover = new ApiFailover({ ...env, servers, rpc });
   lifecycle.run("api failover", failover.run(lifecycle.stopSignal));
-  // Tokens are verified with these keys, and a full disk would prevent reading them later.
+  // Load the token signing keys now, because a full disk would prevent reading them when a token must be verified.
   core.authentication.keys.load().catch(() => undefined);
   const clientOf = (name: string, group?: string) => {
     const local = inProcessTransport(

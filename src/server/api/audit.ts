@@ -16,13 +16,13 @@ export async function openAudit(
   { disk, clock, log }: Pick<Env, "disk" | "clock" | "log">,
 ): Promise<{ readonly audit: Audit; readonly file: AuditFile }> {
   const { policyFile } = config;
-  let text: unknown;
+  let document: unknown;
   try {
-    text = parseYaml(new TextDecoder().decode(await disk.readFile(policyFile)));
+    document = parseYaml(new TextDecoder().decode(await disk.readFile(policyFile)));
   } catch (error) {
     throw new ConfigError(`Cannot read --audit-policy-file ${policyFile}: ${describeError(error)}`);
   }
-  const policy = AuditPolicy.safeParse(text);
+  const policy = AuditPolicy.safeParse(document);
   if (!policy.success) {
     const problems = policy.error.issues.map(({ path, message }) => `${path.join(".") || "it"}: ${message}`);
     throw new ConfigError(

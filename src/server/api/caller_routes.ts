@@ -12,7 +12,7 @@ import type { ClientAs } from "./identity_client.ts";
 
 export interface Caller {
   readonly identity: Identity;
-  /** Acts as the caller. It stays usable after the response, until the server stops. */
+  /** An API client with the caller's rights. It stays usable after the response, until the server stops. */
   readonly api: RestClient;
 }
 
@@ -45,7 +45,10 @@ export function callerRoutes(env: CallerRoutesEnv, lifecycle: Lifecycle): Caller
 
 const isNotUser = (group: string) => /^system:(unauthenticated|nodes|bootstrappers)(:|$)/.test(group);
 
-/** Admits users and ServiceAccounts, but no nodes, join tokens or anonymous requests. */
+/**
+ * Gives each route an API client with its caller's rights. Only users and ServiceAccounts may call these routes; nodes,
+ * join tokens and anonymous requests are rejected.
+ */
 export function actingAsCaller(routes: readonly CallerRoute[], clientAs: ClientAs): AuthenticatedRoute[] {
   return routes.map(({ path, handle }) => ({
     path,

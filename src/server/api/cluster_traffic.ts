@@ -22,7 +22,7 @@ export interface ClusterTrafficOptions {
 }
 
 const responseTimeoutMs = 3000;
-/** Reads from this server's cache, which is recent enough and works without a quorum. */
+/** List options that read from this server's cache, which is recent enough and works without a quorum. */
 const fromMemory = { resourceVersion: "0" };
 
 /** `isVisible` returns whether the client may see the pods of a namespace. */

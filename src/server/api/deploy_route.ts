@@ -25,7 +25,8 @@ export function deployRoute(options: DeployServiceOptions) {
     const id = url.searchParams.get(runParameter) ?? "";
     if (!/^[\w-]{0,64}$/.test(id)) throw badRequest(`${runParameter} must be at most 64 letters, digits and hyphens`);
     const respond = (run: Run) => streamResponse(run.stream(), [], "application/x-ndjson");
-    const events = (start: () => Run) => respond(id === "" ? start() : runs.findOrStart(identity.name, id, start));
+    const streamRunEvents = (start: () => Run) =>
+      respond(id === "" ? start() : runs.findOrStart(identity.name, id, start));
     const follow = () => {
       const run = runs.find(identity.name, id);
       if (run === undefined)
@@ -35,14 +36,14 @@ export function deployRoute(options: DeployServiceOptions) {
     const handle = new Map<string, (body: Uint8Array) => Response | Promise<Response>>([
       ["inspect", async (body) => jsonResponse(200, await service.inspect(caller, parseRequest(body)))],
       ["preview", async (body) => jsonResponse(200, await service.preview(caller, parseRequest(body)))],
-      ["apply", (body) => events(() => service.apply(caller, parseRequest(body)))],
+      ["apply", (body) => streamRunEvents(() => service.apply(caller, parseRequest(body)))],
       [
         "preview-removal",
         async (body) => jsonResponse(200, await service.previewRemoval(caller, parseRemoveRequest(body))),
       ],
-      ["remove", (body) => events(() => service.remove(caller, parseRemoveRequest(body)))],
-      ["stop", (body) => events(() => service.stop(caller, parseProjectRequest(body)))],
-      ["start", (body) => events(() => service.start(caller, parseStartRequest(body)))],
+      ["remove", (body) => streamRunEvents(() => service.remove(caller, parseRemoveRequest(body)))],
+      ["stop", (body) => streamRunEvents(() => service.stop(caller, parseProjectRequest(body)))],
+      ["start", (body) => streamRunEvents(() => service.start(caller, parseStartRequest(body)))],
       ["follow", follow],
     ]).get(action);
     if (handle === undefined) return pathNotFound();

@@ -15,15 +15,15 @@ test("a server without a leader fails its readiness check, but not its liveness 
     isNew: () => false,
     stopSignal: signal,
   });
-  const failing = async () => {
-    const found = await Promise.all(
+  const failingChecks = async () => {
+    const results = await Promise.all(
       checks.map(async ({ name, live, check }) => ((await check()) ? [{ name, live }] : [])),
     );
-    return found.flat();
+    return results.flat();
   };
-  expect(await failing()).toEqual([]);
+  expect(await failingChecks()).toEqual([]);
   for (const other of others) other.kill();
   await cluster.until(() => store.status().leaderId === 0n);
-  expect(await failing()).toEqual([{ name: "etcd-readiness", live: false }]);
+  expect(await failingChecks()).toEqual([{ name: "etcd-readiness", live: false }]);
   await cluster.close();
 });

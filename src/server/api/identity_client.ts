@@ -7,7 +7,7 @@ import { readStatus } from "../../kinds/meta/read_status.ts";
 import { parseJson, stringifyJson } from "../../lib/json/text.ts";
 
 export interface IdentityClientOptions {
-  /** For the audit log, and the default field manager (default: "wherry"). */
+  /** Appears in the audit log, and is the default field manager of writes (default: "wherry"). */
   readonly userAgent?: string | undefined;
   /** The source IP in the audit log (default: 127.0.0.1). */
   readonly address?: string | undefined;
@@ -53,8 +53,8 @@ export function identityClient(
   return {
     server,
     json: async (request, signal) => parseJson(await textOf(await send(request, signal))),
-    stream: async (request, given) => {
-      const signal = AbortSignal.any([lifetime, given].filter((one) => one !== undefined));
+    stream: async (request, requestSignal) => {
+      const signal = AbortSignal.any([lifetime, requestSignal].filter((one) => one !== undefined));
       const response = await send(request, signal);
       return (async function* () {
         try {

@@ -10,7 +10,7 @@ export function inProcessTransport(
   core: ApiCore,
   identity: Identity,
   fieldManager: string,
-  /** If set, writes are rejected once another term has begun. */
+  /** The leader's term. If set, writes are rejected once another term has begun. */
   term?: number,
 ): Transport {
   return {
@@ -23,7 +23,7 @@ export function inProcessTransport(
         name: call.name,
         subresource: call.subresource,
         query: call.query ?? {},
-        // The caller may continue to use parts of the body, and may have built it from shared objects.
+        // Copy the body, because the caller may continue to use it, and may have built it from shared objects.
         body: copyJson(call.body),
         patchType: call.patchType,
         userAgent: fieldManager,

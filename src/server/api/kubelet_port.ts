@@ -13,7 +13,10 @@ import { type ApiPortOptions, loadCertificate, renewCertificate } from "./api_po
 
 const retryMs = 30_000;
 
-/** Never rejects. If the port is in use, this retries in the background, because only metrics are affected. */
+/**
+ * Serves the port until the server stops, and never rejects. If the port is in use, this keeps retrying instead of
+ * failing the server, because only metrics are affected.
+ */
 export async function serveKubelet(
   options: Pick<ApiPortOptions, "api" | "credentials">,
   kubelet: () => KubeletLink | undefined,
@@ -27,7 +30,7 @@ export async function serveKubelet(
   const handler = createKubeletHandler({
     nodeName: config.nodeName,
     authenticate(request, peer) {
-      // Only the API port checks whether an agent was removed, and agents have no use for this port.
+      // Reject agents. They do not need this port, and only the API port checks whether an agent was removed.
       if (isAgent(peer)) throw unauthorized();
       return authenticate(request, peer);
     },

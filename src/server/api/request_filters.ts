@@ -33,7 +33,7 @@ export interface RequestFilters {
     readonly flowControl: FlowControl;
     readonly audit?: Audit;
   } & Required<Pick<HttpOptions, "readPod">>;
-  /** For the controller of APIServices. */
+  /** Checks whether an APIService's extension server is available. The APIService controller calls this. */
   checkExtension(apiService: Observed<APIService>): Promise<Availability>;
   /** For autoscalers: gets a path from an extension server. Resolves with undefined if none is registered for it. */
   readExtension(path: string): Promise<unknown>;
@@ -62,10 +62,10 @@ export async function createRequestFilters(
   const auditing = config.audit === undefined ? undefined : await openAudit(config.audit, core, env);
 
   // Cache the objects that are needed to route and classify every request.
-  const watched = new Informers({ client, clock, random, log });
-  const apiServices = watched.of(apiServiceKind);
-  const flowSchemas = watched.of(flowSchemaKind);
-  const priorityLevels = watched.of(priorityLevelConfigurationKind);
+  const informers = new Informers({ client, clock, random, log });
+  const apiServices = informers.of(apiServiceKind);
+  const flowSchemas = informers.of(flowSchemaKind);
+  const priorityLevels = informers.of(priorityLevelConfigurationKind);
   const flowControl = new FlowControl({
     clock,
     flowSchemas: () => flowSchemas.list(),
@@ -94,7 +94,7 @@ export async function createRequestFilters(
     },
     delete: updateReplacedKinds,
   });
-  watched.start(signal);
+  informers.start(signal);
 
   const extensions: ExtensionOptions = {
     core,

@@ -2,7 +2,7 @@ import { expect, test } from "bun:test";
 import type { NodeTraffic } from "../../additions/wherry_api/metrics/traffic_report.ts";
 import { namedTraffic, type TrafficObjects } from "./traffic_names.ts";
 
-const owned = (uid: string, kind: string, name: string) => [
+const ownedBy = (uid: string, kind: string, name: string) => [
   { apiVersion: "apps/v1", controller: true, uid, kind, name },
 ];
 const pod = (namespace: string, app: string, podIP: string) => ({
@@ -10,7 +10,7 @@ const pod = (namespace: string, app: string, podIP: string) => ({
     namespace,
     name: `${app}-x`,
     labels: { app },
-    ownerReferences: owned(`rs-${app}`, "ReplicaSet", `${app}-1`),
+    ownerReferences: ownedBy(`rs-${app}`, "ReplicaSet", `${app}-1`),
   },
   spec: { containers: [] },
   status: { phase: "Running", podIP },
@@ -32,7 +32,7 @@ const objects = {
     metadata: {
       uid: `rs-${app}`,
       namespace: app === "safe" ? "bank" : "shop",
-      ownerReferences: owned(app, "Deployment", app),
+      ownerReferences: ownedBy(app, "Deployment", app),
     },
   })),
 } as unknown as TrafficObjects;
@@ -77,8 +77,8 @@ test("traffic is reported between workloads, and DNS queries are omitted", () =>
 });
 
 test("names are hidden in the namespaces whose pods the client may not see", () => {
-  const seen = flows((namespace) => namespace === "shop");
-  expect(seen).toContainEqual(["Deployment shop/cart", "hidden", 1, 10, undefined]);
-  expect(JSON.stringify(seen)).not.toMatch(/bank|safe|kubernetes/);
+  const visibleFlows = flows((namespace) => namespace === "shop");
+  expect(visibleFlows).toContainEqual(["Deployment shop/cart", "hidden", 1, 10, undefined]);
+  expect(JSON.stringify(visibleFlows)).not.toMatch(/bank|safe|kubernetes/);
   expect(flows(() => false)).toEqual([]);
 });

@@ -31,20 +31,20 @@ export function namedTraffic(
   isVisible: (namespace: string) => boolean,
 ): TrafficFlow[] {
   const index = new WorkloadIndex(objects);
-  const found = new Map<string, TrafficFlow>();
+  const flowsByPeers = new Map<string, TrafficFlow>();
   const redact = (peer: TrafficPeer): TrafficPeer =>
     "name" in peer && !isVisible(peer.namespace) ? { kind: "hidden" } : peer;
   const add = (peers: Pick<TrafficFlow, "from" | "to">, counts: Omit<TrafficFlow, "from" | "to">) => {
     const [from, to] = [redact(peers.from), redact(peers.to)];
     if (!("name" in from || "name" in to)) return;
     const key = JSON.stringify([from, to]);
-    const known = found.get(key);
-    const requests = (known?.requestsPerSecond ?? 0) + (counts.requestsPerSecond ?? 0);
-    found.set(key, {
+    const existingFlow = flowsByPeers.get(key);
+    const requests = (existingFlow?.requestsPerSecond ?? 0) + (counts.requestsPerSecond ?? 0);
+    flowsByPeers.set(key, {
       from,
       to,
-      connections: (known?.connections ?? 0) + counts.connections,
-      bytesPerSecond: (known?.bytesPerSecond ?? 0) + counts.bytesPerSecond,
+      connections: (existingFlow?.connections ?? 0) + counts.connections,
+      bytesPerSecond: (existingFlow?.bytesPerSecond ?? 0) + counts.bytesPerSecond,
       ...(requests === 0 ? {} : { requestsPerSecond: requests }),
     });
   };
@@ -62,7 +62,9 @@ export function namedTraffic(
       add({ from: { kind: "outside" }, to: index.workloadBehind(namespace, service) }, counts);
     }
   }
-  return [...found.values()].sort((a, b) => b.bytesPerSecond - a.bytesPerSecond || b.connections - a.connections);
+  return [...flowsByPeers.values()].sort(
+    (a, b) => b.bytesPerSecond - a.bytesPerSecond || b.connections - a.connections,
+  );
 }
 
 /** Traffic to the cluster's DNS server is omitted, because every pod uses it. */
@@ -98,23 +100,25 @@ class WorkloadIndex {
     return this.#pods.get(address);
   }
 
-  /** The workload that served the call. If its pod is gone, the workload that the Service selects now. */
+  /**
+   * Returns the workload that served the call. If the pod is gone, returns the workload that the Service selects now.
+   */
   targetOf({ to, endpoint }: Call): NamedPeer | undefined {
     const service = this.#services.get(to);
     if (service !== undefined && isDnsService(service)) return undefined;
     const pod = endpoint === undefined ? undefined : this.#pods.get(endpoint);
     if (pod !== undefined || service === undefined) return pod;
-    return this.#selectedBy(service);
+    return this.#workloadSelectedBy(service);
   }
 
   workloadBehind(namespace: string, name: string): NamedPeer {
     const service = this.#objects.services.find(
       ({ metadata }) => metadata.namespace === namespace && metadata.name === name,
     );
-    return service === undefined ? { kind: "Service", namespace, name } : this.#selectedBy(service);
+    return service === undefined ? { kind: "Service", namespace, name } : this.#workloadSelectedBy(service);
   }
 
-  #selectedBy({ metadata, spec }: Observed<Service>): NamedPeer {
+  #workloadSelectedBy({ metadata, spec }: Observed<Service>): NamedPeer {
     const selector = Object.entries(spec.selector ?? {});
     const pod = this.#objects.pods.find(
       (one) =>
@@ -128,9 +132,9 @@ class WorkloadIndex {
   }
 
   #workloadOf({ metadata }: Observed<Pod>): NamedPeer {
-    const own = { kind: "Pod", namespace: metadata.namespace ?? "default", name: metadata.name };
+    const podItself = { kind: "Pod", namespace: metadata.namespace ?? "default", name: metadata.name };
     const controller = metadata.ownerReferences?.find(({ controller }) => controller === true);
-    return this.#owners.get(controller?.uid ?? "") ?? ownerOf(metadata) ?? own;
+    return this.#owners.get(controller?.uid ?? "") ?? ownerOf(metadata) ?? podItself;
   }
 }
 

@@ -32,8 +32,8 @@ async function previousAddress(config: Config, { disk }: Env): Promise<string> {
 }
 
 /**
- * Runs before the server joins, so that a mistake leaves no member behind. Rejects with ConfigError if a new address
- * cannot be announced from this host.
+ * Prepares the floating address on this host. This runs before the server joins, so that a wrong address does not leave
+ * a member behind. Rejects with ConfigError if a newly configured address cannot be announced from this host.
  */
 export async function openApiAddress(
   config: Config,
@@ -54,7 +54,10 @@ export async function openApiAddress(
   return link;
 }
 
-/** Rejects with ConfigError if this is the only server, and another host already uses a new address. */
+/**
+ * Starts the election for the address. Rejects with ConfigError if this is the only server, the address is newly
+ * configured, and another host already uses it.
+ */
 export async function startApiAddress(
   link: FloatingAddressLink | undefined,
   api: ApiServer,
@@ -80,17 +83,17 @@ export async function startApiAddress(
   if (link === undefined) return;
 
   const get = async (url: string) => {
-    const limit = abortAfter(clock, requestTimeoutMs);
+    const timeout = abortAfter(clock, requestTimeoutMs);
     try {
       const tls = { caPem: api.ca.certificatePem };
-      const response = await env.httpClient.fetch(url, { tls, signal: limit.signal });
+      const response = await env.httpClient.fetch(url, { tls, signal: timeout.signal });
       await response.arrayBuffer();
       if (!response.ok) throw new Error(`HTTP status ${response.status}`);
     } finally {
-      limit.cancel();
+      timeout.cancel();
     }
   };
-  let verified = { mac: "", atMs: Number.NEGATIVE_INFINITY, failures: 0 };
+  let holderCheck = { mac: "", atMs: Number.NEGATIVE_INFINITY, failures: 0 };
   const election = runElection(
     {
       link,
@@ -107,9 +110,10 @@ export async function startApiAddress(
       },
       onHolderDetected(mac) {
         const atMs = clock.monotonicMs();
-        if (mac !== verified.mac) verified = { mac, atMs: Number.NEGATIVE_INFINITY, failures: 0 };
-        const current = verified;
-        // The first failure may come from a server that was stopping, so check again soon.
+        if (mac !== holderCheck.mac) holderCheck = { mac, atMs: Number.NEGATIVE_INFINITY, failures: 0 };
+        const current = holderCheck;
+        // Check that the holder serves this cluster's API. Retry soon after the first failure, because the holder may
+        // be a server that was shutting down.
         if (atMs - current.atMs < (current.failures === 1 ? 2 * requestTimeoutMs : verifyHolderEveryMs)) return;
         current.atMs = atMs;
         get(`https://${address}:${config.httpsListenPort}/cacerts`).then(
@@ -157,12 +161,12 @@ async function recordAddress(
     await disk.writeFileAtomic(markerPath(config), encode(apiAddress), { mode: 0o600 });
   }
   const { kvs } = await store.range({ key: encode(keyPrefix), end: encode(`${keyPrefix}\x7f`) });
-  const different = kvs
+  const serversWithOtherAddress = kvs
     .map(({ key, value }) => ({ name: decode(key).slice(keyPrefix.length), address: decode(value) }))
     .filter(({ name, address }) => address !== "" && address !== apiAddress && servers.urlOf(name) !== undefined);
-  if (apiAddress !== "" && different.length > 0)
+  if (apiAddress !== "" && serversWithOtherAddress.length > 0)
     log.error(
       "the servers disagree on --api-address, so each address fails over only among the servers that have it; set the same address on every server",
-      { others: different.map(({ name, address }) => `${name}=${address}`).join() },
+      { others: serversWithOtherAddress.map(({ name, address }) => `${name}=${address}`).join() },
     );
 }

@@ -23,17 +23,17 @@ export interface ElectionOptions {
 const tickMs = 200;
 const confirmEveryMs = 400;
 const takeAfterMs = 600;
-/** A server whose last confirmed read is older than this may be cut off. */
-const doubtMs = 800;
-/** Longer than an election. */
+/** A server whose last quorum-confirmed read is older than this may be partitioned from the others. */
+const staleQuorumMs = 800;
+/** A server releases the address after this long without a quorum-confirmed read. It outlasts a Raft election. */
 const unconfirmedLimitMs = 5000;
 /** Neighbours may miss an announcement, so it is repeated after these numbers of ticks. */
-const announceAt: ReadonlySet<number> = new Set([0, 1, 5, 25]);
+const announceAtTicks: ReadonlySet<number> = new Set([0, 1, 5, 25]);
 
 interface ElectionState {
   readonly isHolding: boolean;
   readonly isEligible: boolean;
-  /** This server's position among the `servers`. */
+  /** This server's index when all servers are sorted by IP address. A lower rank takes the address sooner. */
   readonly rank: number;
   readonly servers: number;
   /** The time since a quorum last confirmed a read. */
@@ -50,9 +50,12 @@ function shouldHold(state: ElectionState): boolean {
   const { rank, servers, unconfirmedMs, conflicts } = state;
   if (!state.isEligible || unconfirmedMs > unconfirmedLimitMs) return false;
   if (!state.isHolding) return state.isOnNetwork && state.silentMs >= takeAfterMs + rank * tickMs;
-  // Each server has a different limit, so one of them keeps the address even if neither can confirm a quorum.
-  const byRank = 2 * (servers - 1 - rank);
-  return conflicts <= (unconfirmedMs < doubtMs ? byRank + 2 * servers - 1 : byRank);
+  // If two servers hold the address, each gives it up after a number of conflicts that depends on its rank. One of them
+  // therefore keeps it, even if neither can confirm a quorum.
+  const conflictsAllowedByRank = 2 * (servers - 1 - rank);
+  return (
+    conflicts <= (unconfirmedMs < staleQuorumMs ? conflictsAllowedByRank + 2 * servers - 1 : conflictsAllowedByRank)
+  );
 }
 
 /** Repeats a check at a limited rate, without waiting for it, and records when the last successful one began. */
@@ -80,7 +83,7 @@ export async function runElection(options: ElectionOptions, signal: AbortSignal)
   const { link, clock, own } = options;
   const ownQuorum = new RepeatedCheck(options.confirmOwnQuorum);
   const otherQuorum = new RepeatedCheck(options.confirmOtherQuorum);
-  const holding = new Holding(options);
+  const holding = new AddressHolder(options);
   let silentTicks = 0;
   let silentSinceMs = clock.monotonicMs();
   let neighbourMs = Number.NEGATIVE_INFINITY;
@@ -91,17 +94,18 @@ export async function runElection(options: ElectionOptions, signal: AbortSignal)
     const isEligible = options.isEligible();
     const unconfirmedMs = nowMs - ownQuorum.passedMs;
     ownQuorum.runIfDue(nowMs);
-    if (holding.isHeld && isEligible && unconfirmedMs >= doubtMs) otherQuorum.runIfDue(nowMs);
+    if (holding.isHeld && isEligible && unconfirmedMs >= staleQuorumMs) otherQuorum.runIfDue(nowMs);
     const { holder, anyHost } = link.poll(!holding.isHeld && silentTicks > 0 ? others : []);
     if (anyHost) neighbourMs = nowMs;
-    // Polls are counted, not time, so that a process that was paused listens before it takes the address.
+    // Count polls instead of elapsed time, so that a process that was paused listens for a holder again before it takes
+    // the address.
     silentTicks = holder === undefined && !holding.isHeld ? silentTicks + 1 : 0;
     if (silentTicks === 0) silentSinceMs = nowMs;
     conflicts = holder !== undefined && holding.isHeld ? conflicts + 1 : 0;
     if (holder !== undefined) options.onHolderDetected(holder);
-    const wanted = shouldHold({
+    const wantsAddress = shouldHold({
       isHolding: holding.isHeld,
-      isEligible: isEligible && otherQuorum.passedMs - ownQuorum.passedMs < doubtMs,
+      isEligible: isEligible && otherQuorum.passedMs - ownQuorum.passedMs < staleQuorumMs,
       rank: others.filter((other) => other < own).length,
       servers: others.length + 1,
       unconfirmedMs,
@@ -109,25 +113,25 @@ export async function runElection(options: ElectionOptions, signal: AbortSignal)
       isOnNetwork: Math.max(neighbourMs, ownQuorum.passedMs) > silentSinceMs,
       conflicts,
     });
-    await holding.set(wanted, conflicts > 0);
+    await holding.set(wantsAddress, conflicts > 0);
     await sleep(clock, tickMs, signal);
   }
   await holding.set(false, false);
 }
 
-/** Applies decisions to the host. After a failure, the next call tries again. */
-class Holding {
+/** Adds the address to this host or removes it. After a failure, the next call to `set` tries again. */
+class AddressHolder {
   readonly #options: Pick<ElectionOptions, "link" | "log">;
-  /** Undefined while the address is not held. */
-  #ticks: number | undefined;
-  #failure = "";
+  /** The ticks since the address was taken or last contested. Undefined while the address is not held. */
+  #heldTicks: number | undefined;
+  #lastError = "";
 
   constructor(options: Pick<ElectionOptions, "link" | "log">) {
     this.#options = options;
   }
 
   get isHeld(): boolean {
-    return this.#ticks !== undefined;
+    return this.#heldTicks !== undefined;
   }
 
   async set(wanted: boolean, isContested: boolean): Promise<void> {
@@ -136,18 +140,18 @@ class Holding {
       if (wanted) {
         await link.hold();
         if (!this.isHeld) log.info("this server now holds the API address");
-        this.#ticks = this.#ticks === undefined || isContested ? 0 : this.#ticks + 1;
-        if (announceAt.has(this.#ticks)) link.announce();
+        this.#heldTicks = this.#heldTicks === undefined || isContested ? 0 : this.#heldTicks + 1;
+        if (announceAtTicks.has(this.#heldTicks)) link.announce();
       } else if (this.isHeld) {
         await link.release();
-        this.#ticks = undefined;
+        this.#heldTicks = undefined;
         log.info("this server has released the API address");
       }
-      this.#failure = "";
+      this.#lastError = "";
     } catch (error) {
       const failure = describeError(error);
-      if (failure !== this.#failure) log.error("cannot configure the API address; retrying", { error: failure });
-      this.#failure = failure;
+      if (failure !== this.#lastError) log.error("cannot configure the API address; retrying", { error: failure });
+      this.#lastError = failure;
     }
   }
 }

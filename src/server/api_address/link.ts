@@ -4,7 +4,7 @@ export interface FloatingAddressLink {
   problem(): Promise<string | undefined>;
   /** Adds the address, or extends its lifetime. It is removed unless this is called at least once a second. */
   hold(): Promise<void>;
-  /** Also removes an address that an earlier process left behind. */
+  /** Removes the address from this host, even if an earlier process added it. */
   release(): Promise<void>;
   /** Sends gratuitous ARP. */
   announce(): void;

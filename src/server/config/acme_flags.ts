@@ -27,7 +27,7 @@ export const acmeFlagShapes = {
   "acme-ca-file": absolutePath.optional(),
   "acme-email": z.email({ error: "must be an address such as ops@example.com" }).optional(),
   "acme-eab-kid": z.string().min(1).optional(),
-  // Checked in acmeSettingsOf, because errors of this schema quote the value.
+  // The key is validated in acmeSettingsOf, because a schema error would print its secret value.
   "acme-eab-hmac-key": z.string().optional(),
 };
 

@@ -21,25 +21,27 @@ const clusterSettings = ["cluster-cidr", "service-cidr", "service-node-port-rang
 /** Throws ConfigError if a setting was given that an agent would ignore. */
 export function checkAgentSettings(
   { groups }: ServerCommand,
-  given: readonly string[],
+  givenSettingNames: readonly string[],
   disabled: readonly string[],
   sourceOf: (name: string) => string,
 ): void {
   const reject = (what: string, why: string) =>
     new ConfigError(`${what} cannot be used with ${sourceOf("agent")}: ${why}`);
-  const inGroups = groups.filter(({ title }) => serverGroups.includes(title)).flatMap(({ settings }) => settings);
-  for (const name of given) {
+  const serverGroupSettings = groups
+    .filter(({ title }) => serverGroups.includes(title))
+    .flatMap(({ settings }) => settings);
+  for (const name of givenSettingNames) {
     if (clusterSettings.includes(name)) throw reject(sourceOf(name), "an agent gets this setting from the servers");
     if (
       serverSettings.includes(name) ||
       name.startsWith("restore") ||
-      inGroups.some((setting) => setting.name === name)
+      serverGroupSettings.some((setting) => setting.name === name)
     )
       throw reject(sourceOf(name), "it applies only to servers");
   }
-  for (const part of disabled) {
-    if (part === "kubelet") throw reject(`${sourceOf("disable")} kubelet`, "an agent exists to run pods");
-    if (part === "scheduler" || part === "controllers")
-      throw reject(`${sourceOf("disable")} ${part}`, "it runs only on servers");
+  for (const component of disabled) {
+    if (component === "kubelet") throw reject(`${sourceOf("disable")} kubelet`, "an agent exists to run pods");
+    if (component === "scheduler" || component === "controllers")
+      throw reject(`${sourceOf("disable")} ${component}`, "it runs only on servers");
   }
 }

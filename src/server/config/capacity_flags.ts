@@ -23,21 +23,21 @@ export const capacityFlags: readonly Setting[] = [
 
 /** The addresses in a /24, minus the network, gateway and broadcast addresses. */
 const podAddresses = 253;
-const podCount = `must be a whole number from 1 to ${podAddresses}, because a node's pod CIDR is a /24`;
+const podCountError = `must be a whole number from 1 to ${podAddresses}, because a node's pod CIDR is a /24`;
 
 export const capacityFlagShapes = {
   "max-pods": z.coerce
-    .number({ error: podCount })
-    .int(podCount)
-    .min(1, podCount)
-    .max(podAddresses, podCount)
+    .number({ error: podCountError })
+    .int(podCountError)
+    .min(1, podCountError)
+    .max(podAddresses, podCountError)
     .default(defaultNodeSettings.maxPods),
   "system-reserved": listed.default([]),
   "kube-reserved": listed.default([]),
 };
 
 const Values = z.object(capacityFlagShapes);
-const fields = new Map<string, keyof Reserved>([
+const fieldByResourceName = new Map<string, keyof Reserved>([
   ["cpu", "cpuMillis"],
   ["memory", "memoryBytes"],
   ["ephemeral-storage", "storageBytes"],
@@ -54,7 +54,7 @@ export function capacitySettingsOf(
     for (const text of values[flag]) {
       const reject = (why: string) => new ConfigError(`${flag} "${text}": ${why}`);
       const [, name = "", amount = ""] = /^\s*([^=]*)=(.*)$/.exec(text) ?? [];
-      const [field, quantity] = [fields.get(name), tryParseQuantity(amount.trim())];
+      const [field, quantity] = [fieldByResourceName.get(name), tryParseQuantity(amount.trim())];
       if (field === undefined) throw reject("must be cpu=AMOUNT, memory=AMOUNT or ephemeral-storage=AMOUNT");
       if (quantity === undefined || milliValue(quantity) < 0)
         throw reject("the amount must be a quantity that is not negative, such as 100m or 200Mi");
@@ -72,21 +72,24 @@ export function capacitySettingsOf(
 export function checkReserved(settings: NodeSettings, host: HostInfo): void {
   const allocatable = allocatableOf(host, settings);
   const capacity = { cpuMillis: host.cpus * 1000, memoryBytes: host.memoryBytes, storageBytes: host.storageBytes };
-  for (const [name, field] of fields) {
+  for (const [name, field] of fieldByResourceName) {
     if (settings.reserved[field] === 0 || allocatable[field] > 0) continue;
-    const shown = (amount: number) => (name === "cpu" ? `${amount}m` : formatCapacity(amount));
+    const formatAmount = (amount: number) => (name === "cpu" ? `${amount}m` : formatCapacity(amount));
     throw new ConfigError(
       `system-reserved, kube-reserved and eviction-hard leave no ${name} for pods: ` +
-        `${shown(settings.reserved[field])} of this host's ${shown(capacity[field])} is reserved; reserve less`,
+        `${formatAmount(settings.reserved[field])} of this host's ${formatAmount(capacity[field])} is reserved; reserve less`,
     );
   }
 }
 
-/** As with the kubelet, the limit includes the eviction threshold, so that eviction comes before the OOM killer. */
+/**
+ * Returns the limits of the cgroup that contains all pods, or undefined if no CPU or memory is reserved. As in the
+ * kubelet, the eviction threshold is not subtracted, so that pods are evicted before the OOM killer acts.
+ */
 export function podsLimitsOf(settings: NodeSettings, host: HostInfo) {
   const { reserved } = settings;
   if (reserved.memoryBytes === 0 && reserved.cpuMillis === 0) return undefined;
-  // A limit near zero would kill the running pods.
+  // Reject excessive reservations, because a limit near zero would kill the running pods.
   checkReserved(settings, host);
   return {
     memoryBytes: host.memoryBytes - reserved.memoryBytes,

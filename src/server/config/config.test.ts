@@ -140,9 +140,9 @@ describe("readConfig", () => {
       { zone: "corp.example", servers: ["192.0.2.53:53"] },
       { zone: ".", servers: ["192.0.2.54:5353"] },
     ];
-    const given = ["Corp.example=192.0.2.53", ".=192.0.2.54:5353"];
-    expect(read(given.flatMap((zone) => ["--dns-forward", zone])).dnsForward).toEqual(forwards);
-    expect(read([], { WHERRY_DNS_FORWARD: given.join(",") }).dnsForward).toEqual(forwards);
+    const flagValues = ["Corp.example=192.0.2.53", ".=192.0.2.54:5353"];
+    expect(read(flagValues.flatMap((zone) => ["--dns-forward", zone])).dnsForward).toEqual(forwards);
+    expect(read([], { WHERRY_DNS_FORWARD: flagValues.join(",") }).dnsForward).toEqual(forwards);
     for (const wrong of ["corp.example", "corp.example=dns.corp", "a b=192.0.2.1", "=192.0.2.1", "a=192.0.2.1:0"])
       expect(() => read(["--dns-forward", wrong])).toThrow("must be ZONE=IP or ZONE=IP:PORT");
   });
@@ -150,9 +150,9 @@ describe("readConfig", () => {
   test("--load-balancer-pool accepts ranges and CIDRs that do not overlap the cluster's networks", () => {
     const poolOf = (...flags: string[]) => read(flags).loadBalancerPool?.toString();
     expect(poolOf()).toBeUndefined();
-    const parts = ["192.0.2.100-192.0.2.120", "192.0.2.128/28"];
-    expect(poolOf("--load-balancer-pool", parts.join(","))).toBe(parts.join(","));
-    expect(poolOf(...parts.flatMap((part) => ["--load-balancer-pool", part]))).toBe(parts.join(","));
+    const ranges = ["192.0.2.100-192.0.2.120", "192.0.2.128/28"];
+    expect(poolOf("--load-balancer-pool", ranges.join(","))).toBe(ranges.join(","));
+    expect(poolOf(...ranges.flatMap((part) => ["--load-balancer-pool", part]))).toBe(ranges.join(","));
     expect(() => poolOf("--load-balancer-pool", "192.0.2.9-192.0.2.1")).toThrow("must be ranges or networks of IPv4");
     expect(() => poolOf("--load-balancer-pool", "10.43.9.0/24")).toThrow("overlaps service-cidr 10.43.0.0/16");
   });
@@ -206,15 +206,15 @@ describe("readConfig", () => {
   });
 
   test("a host without an address throws NoAddressYet, unless --node-ip is set or a setting is invalid", () => {
-    const early = {
+    const sourcesWithoutAddress = {
       environment: {},
       readYaml: () => undefined,
       hostName: () => "boat",
       hostAddress: () => undefined,
     };
-    expect(() => readConfig({ ...early, argv: [] })).toThrow(NoAddressYet);
-    expect(() => readConfig({ ...early, argv: ["--oidc-client-id", "x"] })).toThrow(ConfigError);
-    expect(readConfig({ ...early, argv: ["--node-ip", "10.0.0.5"] }).nodeIp).toBe("10.0.0.5");
+    expect(() => readConfig({ ...sourcesWithoutAddress, argv: [] })).toThrow(NoAddressYet);
+    expect(() => readConfig({ ...sourcesWithoutAddress, argv: ["--oidc-client-id", "x"] })).toThrow(ConfigError);
+    expect(readConfig({ ...sourcesWithoutAddress, argv: ["--node-ip", "10.0.0.5"] }).nodeIp).toBe("10.0.0.5");
   });
 
   test.each([

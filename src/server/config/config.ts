@@ -7,6 +7,7 @@ import type { AcmeSettings } from "./acme_flags.ts";
 import type { AddressSettings } from "./address_flags.ts";
 import type { NetworkSettings } from "./network_flags.ts";
 
+/** The components that `--disable` can turn off. */
 export const parts = [
   "scheduler",
   "controllers",
@@ -20,7 +21,7 @@ export const parts = [
 export type Part = (typeof parts)[number];
 
 export interface DatastoreConfig {
-  /** "https://192.0.2.7:2379" */
+  /** The etcd client URLs, such as "https://192.0.2.7:2379". */
   readonly endpoints: readonly string[];
   /** Paths of PEM files. */
   readonly caFile?: string | undefined;
@@ -53,7 +54,7 @@ export interface Config extends AddressSettings, NetworkSettings {
   readonly token: string | undefined;
   readonly disable: readonly Part[];
   readonly localStoragePath: string;
-  /** 0 turns the trash off. */
+  /** How long deleted volumes, claims and namespaces can be undeleted. 0 turns the trash off. */
   readonly trashRetentionMs: number;
   readonly volumePoolPath?: string | undefined;
   /** How reads are made linearizable (store/DESIGN.md). */
@@ -68,7 +69,7 @@ export interface Config extends AddressSettings, NetworkSettings {
   readonly tokenAuthFile: string | undefined;
   /** OpenID Connect authentication; see api/authentication/oidc_users.ts. */
   readonly oidc: (Omit<OidcSettings, "caPem"> & { readonly caFile: string | undefined }) | undefined;
-  /** For the console's sign-in. Absent for a public client. */
+  /** The OIDC client secret for the console's sign-in. Absent for a public client. */
   readonly oidcClientSecret?: { readonly file: string } | { readonly value: string } | undefined;
   /** The resources that are encrypted at rest. */
   readonly encryptResources: readonly { readonly group: string; readonly plural: string }[];

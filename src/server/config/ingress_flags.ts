@@ -76,23 +76,23 @@ const cidrs = listed
   )
   .default([]);
 
-/** A number that `parse` reads from the text, and that is at least `minimum`. */
-function parsed(parse: (text: string) => number | undefined, minimum: number, error: string) {
+/** A schema that converts its input with `parse`, and reports `error` unless the result is at least `minimum`. */
+function numberSchema(parse: (text: string) => number | undefined, minimum: number, error: string) {
   return z.union([z.string(), z.number()], error).transform((given, context) => {
-    const value = parse(String(given));
-    if (value !== undefined && value >= minimum) return value;
+    const parsedValue = parse(String(given));
+    if (parsedValue !== undefined && parsedValue >= minimum) return parsedValue;
     context.addIssue(error);
     return z.NEVER;
   });
 }
 
-const timeout = parsed(durationMs, 1000, "must be a duration of at least 1s, as in 90s, 5m or 1h");
-const count = parsed(
+const timeout = numberSchema(durationMs, 1000, "must be a duration of at least 1s, as in 90s, 5m or 1h");
+const count = numberSchema(
   (text) => (/^\d+$/.test(text) ? Number(text) : undefined),
   1,
   "must be a whole number of at least 1",
 );
-const size = parsed(
+const size = numberSchema(
   (text) => {
     const quantity = tryParseQuantity(text);
     return quantity && integerValue(quantity);

@@ -29,9 +29,13 @@ interface Values {
 /** Throws ConfigError. */
 export function labelSettingsOf(values: Values): Pick<NodeSettings, "labels" | "taints"> {
   const taints = values["node-taint"].map(taintOf);
-  const twice = taints.find((one, at) => taints.findIndex((it) => it.key === one.key && it.effect === one.effect) < at);
-  if (twice !== undefined)
-    throw new ConfigError(`node-taint has the key "${twice.key}" twice with the effect ${twice.effect}: remove one`);
+  const duplicate = taints.find(
+    (one, index) => taints.findIndex((it) => it.key === one.key && it.effect === one.effect) < index,
+  );
+  if (duplicate !== undefined)
+    throw new ConfigError(
+      `node-taint has the key "${duplicate.key}" twice with the effect ${duplicate.effect}: remove one`,
+    );
   return { labels: Object.fromEntries(values["node-label"].map((text) => labelOf(text, values.agent))), taints };
 }
 

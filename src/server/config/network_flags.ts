@@ -135,15 +135,19 @@ export function networkSettingsOf(values: z.infer<typeof Values>, sourceOf: (nam
 }
 
 function clusterDnsOf(values: z.infer<typeof Values>, sourceOf: (name: string) => string): string {
-  const { "service-cidr": cidr, "cluster-dns": given } = values;
+  const { "service-cidr": cidr, "cluster-dns": clusterDnsFlag } = values;
   const [network = ""] = cidr.split("/");
   // No prefix is longer than /24, so the last octet of the network is 0.
-  if (given === undefined) return network.replace(/\d+$/, "10");
-  if (!cidrsOverlap(cidr, `${given}/32`) || given === network || given === network.replace(/\d+$/, "1"))
+  if (clusterDnsFlag === undefined) return network.replace(/\d+$/, "10");
+  if (
+    !cidrsOverlap(cidr, `${clusterDnsFlag}/32`) ||
+    clusterDnsFlag === network ||
+    clusterDnsFlag === network.replace(/\d+$/, "1")
+  )
     throw new ConfigError(
-      `${sourceOf("cluster-dns")} ${given} cannot be the DNS server's address: choose an address in service-cidr ${cidr} other than the first two, which are reserved`,
+      `${sourceOf("cluster-dns")} ${clusterDnsFlag} cannot be the DNS server's address: choose an address in service-cidr ${cidr} other than the first two, which are reserved`,
     );
-  return given;
+  return clusterDnsFlag;
 }
 
 function loadBalancerPoolOf(

@@ -31,11 +31,11 @@ const endpoint = z
   .regex(/^https?:\/\/(\[[0-9a-fA-F:.]+\]|[^/:@[\]]+):\d{1,5}\/?$/, "must be URLs such as https://192.0.2.7:2379")
   .transform((url) => url.replace(/\/$/, ""));
 
-const wholeSeconds = "must be a whole number of seconds from 0 to 999999999, such as 30";
-/** Not z.coerce, which reads an empty value as 0 and would evict pods immediately. */
+const wholeSecondsError = "must be a whole number of seconds from 0 to 999999999, such as 30";
+/** This avoids z.coerce, which would read an empty value as 0 and so evict pods immediately. */
 const tolerationSeconds = z
-  .union([z.string(), z.number()], { error: wholeSeconds })
-  .refine((value) => /^\d{1,9}$/.test(String(value)), wholeSeconds)
+  .union([z.string(), z.number()], { error: wholeSecondsError })
+  .refine((value) => /^\d{1,9}$/.test(String(value)), wholeSecondsError)
   .transform(Number)
   .default(300);
 
@@ -133,7 +133,7 @@ function oidcOf(values: z.infer<typeof Settings>, sourceOf: (name: string) => st
   };
 }
 
-/** The secret has no flag, because every user of the host can read a process's arguments. */
+/** Takes the secret from a file or a variable. No flag holds it, because any user can read a process's arguments. */
 function oidcClientSecretOf(
   values: z.infer<typeof Settings>,
   { WHERRY_OIDC_CLIENT_SECRET: value }: SettingSources["environment"],
@@ -156,10 +156,10 @@ function oidcClientSecretOf(
 export function readConfig(sources: ConfigSources): Config {
   const { values, sourceOf, given: names } = readSettings(upCommand, Settings, sources);
   if (values.agent) checkAgentSettings(upCommand, names, values.disable, sourceOf);
-  const given = values["node-ip"];
-  if (given !== undefined && !isReachable(given))
+  const nodeIpFlag = values["node-ip"];
+  if (nodeIpFlag !== undefined && !isReachable(nodeIpFlag))
     throw new ConfigError(
-      `${sourceOf("node-ip")} ${given}: pods reach the API server at this address, so it cannot be loopback, link-local, multicast or 0.0.0.0; ` +
+      `${sourceOf("node-ip")} ${nodeIpFlag}: pods reach the API server at this address, so it cannot be loopback, link-local, multicast or 0.0.0.0; ` +
         'use the address of one of this host\'s interfaces (see "ip -4 address"), such as --node-ip 192.0.2.7',
     );
   if (values["audit-log-path"] !== undefined && values["audit-policy-file"] === undefined)
@@ -170,16 +170,16 @@ export function readConfig(sources: ConfigSources): Config {
     ...(datastore === undefined ? (["peer-port", "etcd-port"] as const) : []),
   ] as const;
   const nodePorts = values["service-node-port-range"];
-  for (const [index, one] of portSettings.entries()) {
-    const port = values[one];
+  for (const [index, portSetting] of portSettings.entries()) {
+    const port = values[portSetting];
     if (port !== undefined && port >= nodePorts.from && port <= nodePorts.to)
       throw new ConfigError(
-        `${one} ${port} is within service-node-port-range ${nodePorts.from}-${nodePorts.to}: a NodePort Service could take the port; choose a port outside that range`,
+        `${portSetting} ${port} is within service-node-port-range ${nodePorts.from}-${nodePorts.to}: a NodePort Service could take the port; choose a port outside that range`,
       );
     for (const other of portSettings.slice(index + 1))
-      if (values[one] === values[other])
+      if (values[portSetting] === values[other])
         throw new ConfigError(
-          `${one} and ${other} are both ${values[one]}: two listeners cannot share a port; choose different ports`,
+          `${portSetting} and ${other} are both ${values[portSetting]}: two listeners cannot share a port; choose different ports`,
         );
   }
   const networks = networkSettingsOf(values, sourceOf);
@@ -189,14 +189,14 @@ export function readConfig(sources: ConfigSources): Config {
   const acme = acmeSettingsOf(values, sourceOf);
   const node = nodeSettingsOf(values);
   // Look up the address last, so that invalid settings are reported without waiting for the network.
-  const nodeIp = given ?? sources.hostAddress();
+  const nodeIp = nodeIpFlag ?? sources.hostAddress();
   if (nodeIp === undefined) throw new NoAddressYet();
   return {
     datastore,
     dataDir: values["data-dir"],
     nodeName: values["node-name"] ?? validName(sources.hostName()),
     nodeIp,
-    isNodeIpGiven: given !== undefined,
+    isNodeIpGiven: nodeIpFlag !== undefined,
     bindAddress: values["bind-address"],
     httpsListenPort: values["https-listen-port"],
     dockerHost: values["docker-host"] ?? (sources.environment.DOCKER_HOST || undefined),
@@ -259,9 +259,9 @@ function datastoreOf(
     if (stray === undefined) return undefined;
     throw new ConfigError(`${sourceOf(stray)} requires --datastore-endpoint`);
   }
-  const given = sourceOf("datastore-endpoint");
+  const endpointSource = sourceOf("datastore-endpoint");
   if (new Set(endpoints.map((url) => new URL(url).protocol)).size > 1)
-    throw new ConfigError(`${given} mixes http and https URLs: use the same scheme for all`);
+    throw new ConfigError(`${endpointSource} mixes http and https URLs: use the same scheme for all`);
   // These settings apply only to the embedded store.
   const conflicts = {
     server: "to add a server, start it with the same --datastore-endpoint",
@@ -272,12 +272,12 @@ function datastoreOf(
   };
   for (const name of ["server", "etcd-port", "recover", "restore", "store-reads"] as const)
     if (values[name] !== undefined)
-      throw new ConfigError(`${sourceOf(name)} cannot be used with ${given}: ${conflicts[name]}`);
+      throw new ConfigError(`${sourceOf(name)} cannot be used with ${endpointSource}: ${conflicts[name]}`);
   const [caFile, certFile, keyFile] = files.map((name) => values[name]);
   if ((certFile === undefined) !== (keyFile === undefined))
     throw new ConfigError("--datastore-certfile and --datastore-keyfile must be set together");
-  const hasFile = files.find((name) => values[name] !== undefined);
-  if (hasFile !== undefined && endpoints.some((url) => url.startsWith("http:")))
-    throw new ConfigError(`${sourceOf(hasFile)} requires https URLs in ${given}`);
+  const tlsFileSetting = files.find((name) => values[name] !== undefined);
+  if (tlsFileSetting !== undefined && endpoints.some((url) => url.startsWith("http:")))
+    throw new ConfigError(`${sourceOf(tlsFileSetting)} requires https URLs in ${endpointSource}`);
   return { endpoints, caFile, certFile, keyFile };
 }

@@ -50,10 +50,10 @@ export function restoreArgumentsOf(
   sourceOf: (name: string) => string,
 ): string[] | undefined {
   const options = ["at", "passphrase-file", "identity", "map-node"] as const;
-  const given = options.filter((name) => values[`restore-${name}`] !== undefined);
+  const givenOptions = options.filter((name) => values[`restore-${name}`] !== undefined);
   if (values.restore !== undefined)
-    return [values.restore, ...given.map((name) => `--${name}=${values[`restore-${name}`]}`)];
-  if (given.length > 0) throw new ConfigError(`${sourceOf(`restore-${given[0]}`)} requires --restore`);
+    return [values.restore, ...givenOptions.map((name) => `--${name}=${values[`restore-${name}`]}`)];
+  if (givenOptions.length > 0) throw new ConfigError(`${sourceOf(`restore-${givenOptions[0]}`)} requires --restore`);
   return undefined;
 }
 

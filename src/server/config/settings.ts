@@ -118,15 +118,17 @@ export interface SettingSources {
   readonly inherited?: { readonly source: string; readonly values: Settings } | undefined;
 }
 
-function unknownSetting(command: ServerCommand, given: string, shown: string): ConfigError {
+function unknownSetting(command: ServerCommand, settingName: string, displayName: string): ConfigError {
   const names = settingsOf(command).map(({ name }) => name);
-  return new ConfigError(`unknown setting ${shown}${didYouMean(given, names)} (see wherry ${command.name} --help)`);
+  return new ConfigError(
+    `unknown setting ${displayName}${didYouMean(settingName, names)} (see wherry ${command.name} --help)`,
+  );
 }
 
 function fromFlags(command: ServerCommand, argv: readonly string[]): Record<string, unknown> {
   const values: Record<string, unknown> = {};
-  for (let at = 0; at < argv.length; at++) {
-    const argument = argv[at] ?? "";
+  for (let index = 0; index < argv.length; index++) {
+    const argument = argv[index] ?? "";
     const match = /^--([^=]+)(?:=([\s\S]*))?$/.exec(argument);
     if (!match)
       throw new ConfigError(
@@ -135,7 +137,7 @@ function fromFlags(command: ServerCommand, argv: readonly string[]): Record<stri
     const name = match[1] ?? "";
     const setting = settingsOf(command).find((one) => one.name === name);
     if (setting === undefined) throw unknownSetting(command, name, `--${name}`);
-    const value = match[2] ?? (setting.value === "" ? "true" : argv[++at]);
+    const value = match[2] ?? (setting.value === "" ? "true" : argv[++index]);
     if (value === undefined) throw new ConfigError(`--${name} needs a value; see wherry ${command.name} --help`);
     // Repeatable flags accumulate. For any other flag, the last value wins.
     values[name] =
@@ -198,10 +200,10 @@ export function readSettings<T>(
   const ownPath = flags.config ?? variables.config;
   const path = ownPath ?? inherited.config;
   const file = typeof path === "string" ? fromFile(command, path, sources.readYaml) : {};
-  const lower = ownPath === undefined ? { ...file, ...inherited } : { ...inherited, ...file };
-  const merged: Record<string, unknown> = { ...sources.defaults, ...lower, ...variables, ...flags };
+  const fileAndInherited = ownPath === undefined ? { ...file, ...inherited } : { ...inherited, ...file };
+  const merged: Record<string, unknown> = { ...sources.defaults, ...fileAndInherited, ...variables, ...flags };
   const fileOf = (name: string) =>
-    name in inherited && lower[name] === inherited[name]
+    name in inherited && fileAndInherited[name] === inherited[name]
       ? `the settings of ${sources.inherited?.source}`
       : name in file
         ? String(path)
@@ -213,8 +215,8 @@ export function readSettings<T>(
   const texts = parsed.error.issues.map((issue) => {
     const name = String(issue.path[0] ?? "");
     // Never print a token, or a password in a URL.
-    const shown = name === "token" ? "" : ` ${JSON.stringify(merged[name])?.replace(/\/\/[^/@]*@/g, "//...@")}`;
-    return `${sourceOf(name)}${shown} ${issue.message}`;
+    const quotedValue = name === "token" ? "" : ` ${JSON.stringify(merged[name])?.replace(/\/\/[^/@]*@/g, "//...@")}`;
+    return `${sourceOf(name)}${quotedValue} ${issue.message}`;
   });
   throw new ConfigError(texts.join("; "));
 }

@@ -25,7 +25,7 @@ export function whyNoUpgrade({ disableUpgrade, recover }: UpgradeSettings, isCom
   if (disableUpgrade === true)
     return "upgrades are turned off on this node (--disable-upgrade, which the container image sets); upgrade it manually";
   if (!isCompiled) return "this node runs from source; update the sources there, and restart Wherry";
-  // An upgrade restarts the process with the same flags.
+  // An upgrade restarts the process with the same flags, so it would run the recovery again.
   if (recover !== undefined) return "this node was started with --recover; restart it without that flag first";
   return undefined;
 }

@@ -79,7 +79,7 @@ export function clusterStats(options: ClusterStatsOptions): StatsService {
 async function queryNodes<T>({ client, kubelets, clock }: ClusterStatsOptions, path: string, schema: z.ZodType<T>) {
   const names = (await client.list(nodeKind, fromMemory)).items.map(({ metadata }) => metadata.name);
   const timeout = abortAfter(clock, responseTimeoutMs);
-  // The in-process kubelet ignores the signal.
+  // Race each query against the timeout, because the in-process kubelet ignores the abort signal.
   const timedOut = new Promise<[]>((resolve) => timeout.signal.addEventListener("abort", () => resolve([])));
   const queryNode = async (name: string) => {
     const response = await kubelets(name)?.serve("GET", path, timeout.signal);

@@ -5,15 +5,15 @@ import { certificateIn, matchesHost } from "../../ingress/certificates.ts";
 import { secretKind } from "../../kinds/core/secret.ts";
 import { ingressKind } from "../../kinds/networking/ingress.ts";
 
-/** The console's hostname, if it has a valid certificate. Reads this server's copy, so it needs no quorum. */
+/** Returns the console's hostname, if it has a valid certificate. Reads this server's cache, so it needs no quorum. */
 export async function readConsoleHost(client: Client, nowMs: number): Promise<string | undefined> {
   const { namespace } = consoleIngress;
-  const named = (name: string) => ({ namespace, fieldSelector: `metadata.name=${name}`, resourceVersion: "0" });
-  const [ingress] = (await client.list(ingressKind, named(consoleIngress.name))).items;
+  const selectByName = (name: string) => ({ namespace, fieldSelector: `metadata.name=${name}`, resourceVersion: "0" });
+  const [ingress] = (await client.list(ingressKind, selectByName(consoleIngress.name))).items;
   const [host] = ingress === undefined ? [] : consoleHosts(ingress);
   const secretName = ingress && host && tlsSecretName(ingress, host);
   if (!secretName || host === undefined) return undefined;
-  const [secret] = (await client.list(secretKind, named(secretName))).items;
+  const [secret] = (await client.list(secretKind, selectByName(secretName))).items;
   const certificate = secret && certificateIn(secret);
   if (certificate === undefined || "problem" in certificate) return undefined;
   return certificate.notAfterMs > nowMs && matchesHost(certificate.names, host) ? host : undefined;

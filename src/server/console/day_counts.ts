@@ -29,9 +29,9 @@ export class DayCounts {
       this.#increases.set(key, minutes);
     }
     for (const [key, minutes] of this.#increases) {
-      for (const old of minutes.keys()) {
-        if (old > minute - dayMinutes) break;
-        minutes.delete(old);
+      for (const recordedMinute of minutes.keys()) {
+        if (recordedMinute > minute - dayMinutes) break;
+        minutes.delete(recordedMinute);
       }
       if (minutes.size === 0) this.#increases.delete(key);
     }
@@ -46,13 +46,16 @@ export class DayCounts {
     return [...(this.#increases.get(key)?.values() ?? [])].reduce((sum, count) => sum + count, 0);
   }
 
-  /** Returns a series for each key that starts with `prefix`, named without it. The last step ends at `minute`. */
+  /**
+   * Returns a series for each key that starts with `prefix`. Its name is the rest of the key, and its last step ends at
+   * `minute`.
+   */
   timeSeries(prefix: string, minute: number, stepMinutes: number, steps: number): CountSeries[] {
     return [...this.#increases].flatMap(([key, minutes]) => {
       if (!key.startsWith(prefix)) return [];
       const counts = new Array<number>(steps).fill(0);
-      for (const [at, count] of minutes) {
-        const step = steps - 1 - Math.floor((minute - at) / stepMinutes);
+      for (const [recordedMinute, count] of minutes) {
+        const step = steps - 1 - Math.floor((minute - recordedMinute) / stepMinutes);
         if (step >= 0) counts[step] = (counts[step] ?? 0) + count;
       }
       return [{ name: key.slice(prefix.length), counts }];

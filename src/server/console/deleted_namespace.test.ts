@@ -8,29 +8,29 @@ import { simulate } from "../../sim/simulation.ts";
 import { DayCounts } from "./day_counts.ts";
 
 test(
-  "a namespace that is created again has no usage of its predecessor's pods",
+  "a re-created namespace does not show the usage of the deleted namespace's pods",
   () =>
     simulate(1, async (sim) => {
       const node = new SimulatedNode(sim);
-      const now = <T>(work: Promise<T>) => sim.clock.complete(work, 60_000);
-      await now(node.start());
-      await now(node.server.ready);
+      const complete = <T>(work: Promise<T>) => sim.clock.complete(work, 60_000);
+      await complete(node.start());
+      await complete(node.server.ready);
       const token = new TextDecoder().decode(await node.disk.readFile("/var/lib/wherry/pki/admin.token")).trim();
       const pods = async () => {
         const path = `/api/v1/nodes/${node.name}/proxy${usageTimeSeriesPath}?namespace=team&minutes=10&steps=10`;
         const request = new Request(`https://n1:6443${path}`, { headers: { authorization: `Bearer ${token}` } });
-        return (await now((await now(node.http.fetch(6443, request))).json())).pods;
+        return (await complete((await complete(node.http.fetch(6443, request))).json())).pods;
       };
       const team = { metadata: { name: "team" } };
-      await now(node.client.create(namespaceKind, team));
+      await complete(node.client.create(namespaceKind, team));
       await sim.clock.advance(2000);
       const spec = { terminationGracePeriodSeconds: 1, containers: [{ name: "main", image: "nginx:1" }] };
-      await now(node.client.create(podKind, { metadata: { namespace: "team", name: "web" }, spec }));
+      await complete(node.client.create(podKind, { metadata: { namespace: "team", name: "web" }, spec }));
       await sim.clock.advance(130_000);
       expect(await pods()).toMatchObject([{ name: "web" }]);
-      await now(node.client.delete(namespaceKind, team.metadata));
+      await complete(node.client.delete(namespaceKind, team.metadata));
       await sim.clock.advance(30_000);
-      await now(node.client.create(namespaceKind, team));
+      await complete(node.client.create(namespaceKind, team));
       expect(await pods()).toEqual([]);
     }),
   simulationTimeoutMs,

@@ -1,10 +1,10 @@
-/** How fast a disk fills. Pure. */
+/** Estimates how fast a disk fills. It does no I/O. */
 import { dayMinutes } from "./day_counts.ts";
 
-/** A shorter measurement gives no meaningful estimate. */
+/** No estimate is given until there are more samples than this. */
 const minMinutes = 10;
-/** In a shorter measurement, one image pull would dominate the slope. */
-const settledMinutes = 120;
+/** With fewer samples than this, one image pull would dominate a slope that is fitted to all of them. */
+const singleSlopeMinutes = 120;
 
 export class DiskGrowth {
   /** The available bytes, by minute. */
@@ -19,13 +19,13 @@ export class DiskGrowth {
   }
 
   /**
-   * The least-squares slope over the last day, so that a temporary file hardly counts. A short measurement yields the
-   * lowest slope of its thirds, so that only sustained growth counts.
+   * Returns the least-squares slope over the last day, on which a temporary file has little effect. In the first two
+   * hours, splits the samples into thirds and returns the lowest slope, so that only sustained growth is reported.
    */
   bytesPerDay(): number | undefined {
     const points = [...this.#available];
     if (points.length <= minMinutes) return undefined;
-    if (points.length >= settledMinutes) return growthPerDay(points);
+    if (points.length >= singleSlopeMinutes) return growthPerDay(points);
     const bound = (third: number) => Math.round((third * points.length) / 3);
     return Math.min(...[0, 1, 2].map((third) => growthPerDay(points.slice(bound(third), bound(third + 1)))));
   }
@@ -35,7 +35,7 @@ type Point = readonly [minute: number, availableBytes: number];
 
 function growthPerDay(points: readonly Point[]): number {
   const mean = (of: (point: Point) => number) => points.reduce((sum, point) => sum + of(point), 0) / points.length;
-  const [minute, bytes] = [mean(([at]) => at), mean(([, left]) => left)];
-  const slope = mean(([at, left]) => (at - minute) * (bytes - left)) / mean(([at]) => (at - minute) ** 2);
+  const [meanMinute, meanBytes] = [mean(([at]) => at), mean(([, left]) => left)];
+  const slope = mean(([at, left]) => (at - meanMinute) * (meanBytes - left)) / mean(([at]) => (at - meanMinute) ** 2);
   return Math.round(slope * dayMinutes);
 }

@@ -9,32 +9,32 @@ const [minuteMs, giga] = [60_000, 1e9];
 
 function node() {
   const clock = new VirtualClock();
-  const now = { restarts: 7, requests: 1000 as number | undefined, availableBytes: 50 * giga, writtenBytes: 4096 };
+  const current = { restarts: 7, requests: 1000 as number | undefined, availableBytes: 50 * giga, writtenBytes: 4096 };
   const serve = async (_: string, path: string) => {
     const steps = Number(new URLSearchParams(path.split("?")[1]).get("steps"));
     return Response.json({ stepMinutes: 5, node: { cpuMillis: new Array(steps).fill(0) }, pods: [], path });
   };
   const pod = (namespace: string) => ({
     metadata: { namespace, name: "web" },
-    status: { containerStatuses: [{ restartCount: now.restarts }] },
+    status: { containerStatuses: [{ restartCount: current.restarts }] },
   });
   const stats = new NodeStatsRecorder({
     clock,
     kubelet: { serve } as unknown as KubeletLink,
     kernelFiles: {
       read: (path) =>
-        path === "/proc/self/io" ? `write_bytes: ${now.writtenBytes}\ncancelled_write_bytes: 1\n` : undefined,
+        path === "/proc/self/io" ? `write_bytes: ${current.writtenBytes}\ncancelled_write_bytes: 1\n` : undefined,
       directories: () => [],
     },
     diskStats: {
       fileSystem: async (path) =>
         path === "/gone"
           ? undefined
-          : { sizeBytes: 100 * giga, freeBytes: 0, availableBytes: now.availableBytes, inodes: 0, freeInodes: 0 },
+          : { sizeBytes: 100 * giga, freeBytes: 0, availableBytes: current.availableBytes, inodes: 0, freeInodes: 0 },
     },
     dataDirectories: async () => ["/data", "/images", "/gone"],
     pods: () => [pod("shop"), pod("other")] as unknown as Observed<Pod>[],
-    requests: async () => (now.requests === undefined ? undefined : new Map([["shop/web", now.requests]])),
+    requests: async () => (current.requests === undefined ? undefined : new Map([["shop/web", current.requests]])),
     revision: () => 42,
   });
   const { signal } = new AbortController();
@@ -48,7 +48,7 @@ function node() {
   };
   return {
     stats,
-    now,
+    now: current,
     advance,
     signal,
     timeSeries: () => stats.timeSeries({ namespace: "shop", minutes: 15, steps: 3 }, signal),

@@ -46,7 +46,7 @@ export class NodeStatsRecorder {
   readonly #restarts = new DayCounts();
   readonly #requests = new DayCounts();
   readonly #written = new DayCounts();
-  /** By the size of the file system. */
+  /** The growth of each file system, keyed by its size in bytes (see `#fileSystems`). */
   readonly #growth = new Map<number, DiskGrowth>();
   #disks: readonly (FileSystemStats & { readonly path: string })[] = [];
   #sampling: Promise<void> | undefined;
@@ -114,12 +114,12 @@ export class NodeStatsRecorder {
     );
     // The cast is safe, because the response comes from this process.
     const { stepMinutes, node, pods } = (await response.json()) as UsageTimeSeries;
-    const steps = [`${range.namespace}/`, this.#minute(), stepMinutes, node.cpuMillis.length] as const;
+    const seriesArguments = [`${range.namespace}/`, this.#minute(), stepMinutes, node.cpuMillis.length] as const;
     return {
       stepMinutes,
       pods,
-      restarts: this.#restarts.timeSeries(...steps),
-      requests: this.#requests.timeSeries(...steps),
+      restarts: this.#restarts.timeSeries(...seriesArguments),
+      requests: this.#requests.timeSeries(...seriesArguments),
     };
   }
 
@@ -138,12 +138,12 @@ export class NodeStatsRecorder {
     return this.#sampling ?? Promise.resolve();
   }
 
-  /** Never rejects. */
+  /** Records the restarts, written bytes, requests and disk usage of the current minute. Never rejects. */
   async #takeSample(): Promise<void> {
     const { pods, requests, kernelFiles } = this.#options;
     const minute = this.#minute();
-    const own = pods();
-    if (own !== undefined) this.#restarts.record(minute, new Map(own.map(restartsOf)));
+    const nodePods = pods();
+    if (nodePods !== undefined) this.#restarts.record(minute, new Map(nodePods.map(restartsOf)));
     this.#written.record(minute, writtenBytes(kernelFiles));
     const totals = await requests().catch(() => undefined);
     if (totals !== undefined) this.#requests.record(minute, totals);
@@ -158,12 +158,12 @@ export class NodeStatsRecorder {
   /** Directories whose file systems have exactly the same size are assumed to share one file system. */
   async #fileSystems() {
     const { dataDirectories, diskStats } = this.#options;
-    const found = new Map<number, FileSystemStats & { readonly path: string }>();
+    const bySize = new Map<number, FileSystemStats & { readonly path: string }>();
     for (const path of await dataDirectories()) {
       const stats = await diskStats.fileSystem(path);
-      if (stats?.sizeBytes && !found.has(stats.sizeBytes)) found.set(stats.sizeBytes, { path, ...stats });
+      if (stats?.sizeBytes && !bySize.has(stats.sizeBytes)) bySize.set(stats.sizeBytes, { path, ...stats });
     }
-    return [...found.values()];
+    return [...bySize.values()];
   }
 }
 
@@ -174,9 +174,9 @@ function restartsOf({ metadata, status }: Observed<Pod>): [string, number] {
 }
 
 function writtenBytes(files: KernelFiles): Map<string, number> {
-  const number = (path: string, line: RegExp) => Number(line.exec(files.read(path) ?? "")?.[1] ?? 0);
+  const readCounter = (path: string, line: RegExp) => Number(line.exec(files.read(path) ?? "")?.[1] ?? 0);
   return new Map([
-    ["own", number("/proc/self/io", /^write_bytes: (\d+)$/m)],
-    ["machine", number("/proc/vmstat", /^pgpgout (\d+)$/m) * 1024],
+    ["own", readCounter("/proc/self/io", /^write_bytes: (\d+)$/m)],
+    ["machine", readCounter("/proc/vmstat", /^pgpgout (\d+)$/m) * 1024],
   ]);
 }

@@ -26,11 +26,13 @@ const pollMs = 15_000;
 const retryMs = 10 * 60_000;
 /** An attempt that finds the earlier backups missing writes nothing, so it can be repeated sooner. */
 const vanishedRetryMs = 60_000;
-/** Keeps the state far below the size limit of a ConfigMap. Only the oldest retained backups are listed. */
-const maxKeptListed = 500;
+/** The state lists at most this many of the oldest retained backups, to stay far below the ConfigMap size limit. */
+const maxListedKeptBackups = 500;
 /** An attempt that moves no data for this long fails. Requests to a bucket have shorter timeouts of their own. */
 const stallMs = 20 * 60_000;
-/** A backup of volumes can take hours. It is recorded as active this often, so that it is not reported as missed. */
+/**
+ * How often a running backup is recorded as active, so that a volume backup that takes hours is not reported as missed.
+ */
 const activeMs = 10 * 60_000;
 
 /** When the next backup is due; undefined if never. A `state` that belongs to another schedule is ignored. */
@@ -67,7 +69,7 @@ class Scheduler {
   readonly #signal: AbortSignal;
   readonly #events: EventRecorder;
   /** Directories with an unfinished attempt. A call into a hung file system cannot be cancelled and holds a thread. */
-  readonly #busy = new Set<string>();
+  readonly #busyDirectories = new Set<string>();
 
   constructor(options: ScheduledBackupsOptions, signal: AbortSignal) {
     const { client, clock, log, nodeName } = options;
@@ -85,17 +87,17 @@ class Scheduler {
     if (due === undefined || clock.now() < due) return;
     const startedAt = rfc3339(clock.now());
     const outcome = await this.#supervise(schedule, before?.set === schedule.set ? before : undefined);
-    // The state belongs to the new schedule, or was deleted with the old one.
+    // Record nothing if the schedule was changed or turned off meanwhile, because the state no longer belongs to it.
     if (outcome === undefined || (await this.#reread(schedule)) === undefined) return;
     if ("result" in outcome) await this.#recordSuccess(schedule, startedAt, outcome.result);
     else await this.#recordFailure(schedule, startedAt, before, outcome.error);
   }
 
-  /** The stored schedule, or undefined if it was changed or turned off. An adoption is not a change. */
+  /** Reads the schedule again. Returns undefined if it was turned off, or if any field except `adopted` has changed. */
   async #reread(schedule: BackupSchedule): Promise<BackupSchedule | undefined> {
     const current = await findSchedule(this.#options.client);
-    const settings = (one: BackupSchedule) => JSON.stringify({ ...one, adopted: undefined });
-    return current !== undefined && settings(current) === settings(schedule) ? current : undefined;
+    const settingsJson = (one: BackupSchedule) => JSON.stringify({ ...one, adopted: undefined });
+    return current !== undefined && settingsJson(current) === settingsJson(schedule) ? current : undefined;
   }
 
   /** Runs one attempt. Returns undefined, without waiting for it, if the schedule changes or leadership is lost. */
@@ -103,7 +105,7 @@ class Scheduler {
     const options = this.#options;
     const { clock, save = (attempt: Attempt) => runScheduledBackup(options, attempt) } = options;
     const { to } = schedule;
-    if (this.#busy.has(to))
+    if (this.#busyDirectories.has(to))
       return { error: new BackupError(`an earlier backup to ${to} is still blocked: check that it responds`) };
     const ended = new AbortController();
     const signal = AbortSignal.any([this.#signal, ended.signal]);
@@ -113,7 +115,7 @@ class Scheduler {
     };
     let outcome: Outcome | undefined;
     let recordedMs = progressMs;
-    if (schedule.s3 === undefined) this.#busy.add(to);
+    if (schedule.s3 === undefined) this.#busyDirectories.add(to);
     void save({ schedule, before, signal, progressed, reread: () => this.#reread(schedule) })
       .then(
         (result): Outcome => ({ result }),
@@ -121,7 +123,7 @@ class Scheduler {
       )
       .then((settled) => {
         outcome = settled;
-        this.#busy.delete(to);
+        this.#busyDirectories.delete(to);
         ended.abort();
       });
     try {
@@ -129,7 +131,8 @@ class Scheduler {
         await nextAlignedTick(clock, pollMs, signal);
         if (this.#signal.aborted) return undefined;
         if (outcome !== undefined) return outcome;
-        // A short API outage is no reason to give up an upload.
+        // If the schedule cannot be read, assume that it is unchanged, so that a short API outage does not abort the
+        // upload.
         if ((await this.#reread(schedule).catch(() => schedule)) === undefined) return undefined;
         if (clock.monotonicMs() - progressMs >= stallMs)
           return { error: new BackupError(`${to} did not respond for ${stallMs / 60_000} minutes`) };
@@ -159,10 +162,10 @@ class Scheduler {
     const next = dueAt(schedule, state, clock.timeZone ?? "UTC");
     const subject = await this.#writeState({
       ...state,
-      // A schedule with no next time is never late.
+      // If the schedule has no next time, use a date in the far future, so that it is never reported as late.
       due: next === undefined ? "9999-12-31T23:59:59Z" : rfc3339(next),
       pruneProblem: pruned?.problem,
-      kept: kept.length === 0 ? undefined : JSON.stringify(kept.slice(-maxKeptListed)),
+      kept: kept.length === 0 ? undefined : JSON.stringify(kept.slice(-maxListedKeptBackups)),
       unadopted: pruned?.unadopted ? String(pruned.unadopted) : undefined,
     });
     log.info("the cluster was backed up", { to, file: name });
@@ -190,7 +193,7 @@ class Scheduler {
     const { set, to } = schedule;
     const problem = `on ${nodeName}: ${describeError(error)}`;
     const due = before?.set === set ? before.due : set;
-    // A change to the schedule resets the state.
+    // Changing the schedule resets the state, so fall back to the time in the last archive's name.
     const last = before?.last ?? parseBackupName((await lastArchive(client, to)) ?? "")?.created;
     const { file, kept, volumeProblem, checked, checkedPart, checkProblem } = before ?? {};
     const earlier = { last, file, kept, volumeProblem, checked, checkedPart, checkProblem };
@@ -203,10 +206,10 @@ class Scheduler {
     const { client } = this.#options;
     const data: Record<string, string> = {};
     for (const [name, value] of Object.entries(state)) if (value !== undefined) data[name] = value;
-    const known = await findState(client);
-    const object = await (known === undefined
+    const existing = await findState(client);
+    const object = await (existing === undefined
       ? client.create(configMapKind, { metadata: scheduleObject, data })
-      : client.update(configMapKind, { ...editable(known), data }));
+      : client.update(configMapKind, { ...editable(existing), data }));
     return { ...object, apiVersion: "v1", kind: "ConfigMap" };
   }
 }

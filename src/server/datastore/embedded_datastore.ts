@@ -127,7 +127,7 @@ async function rejectTakenName(sources: NameSources, name: string, publicKey: st
   const problem = await readNameProblem(sources, { name, role: "server", publicKey });
   if (problem === undefined) return;
   const message = recorded ? `Cannot rename the server "${recorded}": ${problem}` : problem;
-  // This can happen after a restore on a former agent's host.
+  // A single server can clash with an agent's name after a restore on that agent's host, and needs extra advice.
   const isAlone = sources.cluster?.members().length === 1;
   const advice = ". That command needs a running server, so start this server with another --node-name first";
   throw new ConfigError(isAlone ? message + advice : message);

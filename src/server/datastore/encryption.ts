@@ -84,12 +84,12 @@ export class KeyRing {
     if (this.#rotating) throw new StatusError(409, "Conflict", "an encryption key rotation is already in progress", {});
     this.#rotating = true;
     try {
-      const added = Buffer.from(this.#options.credentials.random.bytes(32)).toString("base64");
-      const old = this.#keys;
-      await this.#distribute([...old, added]);
-      await this.#distribute([added, ...old]);
+      const newKey = Buffer.from(this.#options.credentials.random.bytes(32)).toString("base64");
+      const oldKeys = this.#keys;
+      await this.#distribute([...oldKeys, newKey]);
+      await this.#distribute([newKey, ...oldKeys]);
       const rewritten = await this.#options.reencrypt();
-      await this.#distribute([added]);
+      await this.#distribute([newKey]);
       this.#options.log.info("the encryption key was rotated", { rewritten });
       return rewritten;
     } finally {
@@ -98,7 +98,7 @@ export class KeyRing {
   }
 
   async #distribute(keys: readonly string[]): Promise<void> {
-    // Wait for all of them, so that no call of this rotation overlaps with the next one.
+    // Wait for every server even if one fails, so that no call of this rotation overlaps with the next rotation.
     const outcomes = await Array.fromAsync(this.#options.callServers(adoptEncryptionKeys, [...keys], requestTimeoutMs));
     for (const outcome of outcomes)
       if (!outcome.ok) throw distributionError(outcome.nodeName, describeError(outcome.error), outcome.error);

@@ -196,7 +196,7 @@ test("a removed server's client certificate is rejected, and its open connection
     expect([await open("n2").outcome, await open("n1").outcome]).toEqual(["closed", "served"]);
     const removedMs = realClock.monotonicMs();
     await before.closed;
-    // An idle HTTP/1.1 connection would be closed too, but only after five seconds.
+    // Check the time, because the server would also close an idle HTTP/1.1 connection, but only after five seconds.
     expect(realClock.monotonicMs() - removedMs).toBeLessThan(4000);
   } finally {
     shutdown.abort();

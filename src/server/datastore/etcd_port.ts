@@ -43,7 +43,8 @@ export async function serveEtcd(
   const { clock } = env;
   const log = env.log.with({ area: "etcd" });
   const { bindAddress: address, etcdPort: port } = config;
-  // Certificates that an administrator signed with other names belong to no member, and stay valid.
+  // Reject the client certificates of removed servers. A certificate without the prefix was signed by an administrator,
+  // belongs to no member, and stays valid.
   const admits = (commonName: string) =>
     !commonName.startsWith(clientPrefix) ||
     [config.nodeName, ...serverNames()].includes(commonName.slice(clientPrefix.length));
@@ -62,7 +63,7 @@ export async function serveEtcd(
       try {
         renewed = await loadEtcdCredentials(store, config, env);
       } catch (error) {
-        // The store may have no leader just now.
+        // Retry at the next check, because the store may only be without a leader for a moment.
         log.warn("cannot check or renew the etcd API's certificate; retrying", {
           error: describeError(error),
         });
@@ -75,11 +76,11 @@ export async function serveEtcd(
     }
   };
   const closeRemovedClients = async () => {
-    for (let before = serverNames().join(); !signal.aborted; ) {
+    for (let previousNames = serverNames().join(); !signal.aborted; ) {
       await nextAlignedTick(clock, store.members().length === 1 ? checkAloneEveryMs : checkEveryMs, signal);
-      const now = serverNames().join();
-      if (now !== before && !signal.aborted) server.setTls(tls);
-      before = now;
+      const currentNames = serverNames().join();
+      if (currentNames !== previousNames && !signal.aborted) server.setTls(tls);
+      previousNames = currentNames;
     }
   };
   const renewing = Promise.all([renew(), closeRemovedClients()]).then(() => undefined);

@@ -21,12 +21,12 @@ const pki = realPki(realClock, realRandom);
 /** The store that all servers share. An embedded store replaces etcd, because the transport is not under test. */
 let etcd: Store;
 let directory: string;
-let opened: EtcdStoreOptions[];
+let openedStoreOptions: EtcdStoreOptions[];
 let shutdown: AbortController;
 
 beforeEach(async () => {
   directory = mkdtempSync(join(tmpdir(), "wherry-shared-"));
-  opened = [];
+  openedStoreOptions = [];
   shutdown = new AbortController();
   const random = new SeededRandom(1);
   const disk = new SimulatedDisk({ random });
@@ -59,7 +59,7 @@ async function openAs(config: Config, log: Log = silentLog) {
   const env = {
     ...{ disk: realDisk, clock: realClock, random: realRandom, log, pki },
     openEtcdStore: async (options: EtcdStoreOptions): Promise<Store> => {
-      opened.push(options);
+      openedStoreOptions.push(options);
       // Ignore `close`, because the test closes the shared store itself.
       return new Proxy(etcd, {
         get: (target, name) => {
@@ -108,9 +108,9 @@ test("a server that does not match the cluster in etcd is rejected, and keeps it
   await openAs(configOf("c"));
   // A server certificate marks the data directory as one that has served a cluster.
   writeFileSync(join(directory, "a", "pki", "apiserver.crt"), "");
-  const own = pkiFile("a", "ca.crt");
+  const originalCa = pkiFile("a", "ca.crt");
   await expect(openAs(configOf("a"))).rejects.toThrow("is not the CA of the cluster in that etcd");
-  expect(pkiFile("a", "ca.crt")).toBe(own);
+  expect(pkiFile("a", "ca.crt")).toBe(originalCa);
 });
 
 test("a data directory that belongs to another store cannot be used with an empty etcd", async () => {
@@ -196,15 +196,15 @@ test("certificate files are read, and a missing or invalid one is reported", asy
   const ca = file("ca.crt", "-----BEGIN CERTIFICATE-----\nca\n");
   const https = ["--datastore-endpoint", "https://192.0.2.1:2379"];
   await openAs(configOf("a", ...https, "--datastore-cafile", ca));
-  expect(opened[0]).toMatchObject({ endpoints: ["https://192.0.2.1:2379"], name: "a" });
-  expect(opened[0]?.tls).toEqual({ authority: "-----BEGIN CERTIFICATE-----\nca\n" });
+  expect(openedStoreOptions[0]).toMatchObject({ endpoints: ["https://192.0.2.1:2379"], name: "a" });
+  expect(openedStoreOptions[0]?.tls).toEqual({ authority: "-----BEGIN CERTIFICATE-----\nca\n" });
   const none = join(directory, "none.crt");
   await expect(openAs(configOf("b", ...https, "--datastore-cafile", none))).rejects.toThrow(
     `Cannot read ${none} (--datastore-cafile)`,
   );
   const empty = file("empty.crt", "");
   await expect(openAs(configOf("b", ...https, "--datastore-cafile", empty))).rejects.toThrow("is not PEM");
-  expect(opened).toHaveLength(1);
+  expect(openedStoreOptions).toHaveLength(1);
 });
 
 test("member operations are rejected with an external etcd", async () => {

@@ -27,7 +27,7 @@ import { backupsOverview, changeSchedule, generateKey } from "./schedule.ts";
 
 export interface DataServiceOptions extends JobsOptions, Pick<Env, "disk" | "httpClient"> {
   readonly authorizer: Authorizer;
-  /** With the server's own rights. Only the two lists use it. */
+  /** Cluster access with the server's own rights. It is used only to list the volumes and the trash. */
   readonly reader: VolumeCluster;
 }
 
@@ -135,7 +135,7 @@ export class DataService {
         api.stream({ method: "GET", path: archivePath(hasVolumeData), accept: "*/*" }, stopSignal),
       withDecryptionLock: (work) => {
         const result = this.#decrypting.then(work);
-        // The chain must not retain a decrypted backup.
+        // Discard the result, so that the promise chain does not keep a decrypted backup in memory.
         this.#decrypting = result.then(() => undefined).catch(() => undefined);
         return result;
       },

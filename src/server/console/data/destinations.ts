@@ -10,14 +10,17 @@ const defaultTimeoutMs = 20_000;
 
 export class Destinations {
   readonly #env: Pick<Env, "clock" | "disk" | "httpClient">;
-  /** Counts overdue calls by directory. A call into a hung file system holds a thread that the store also needs. */
-  readonly #blocked = new Map<string, number>();
+  /**
+   * The number of calls to each destination that have timed out but not returned. Such a destination gets no new calls,
+   * because each call into a hung file system blocks a thread that the store also needs.
+   */
+  readonly #overdueCalls = new Map<string, number>();
 
   constructor(env: Pick<Env, "clock" | "disk" | "httpClient">) {
     this.#env = env;
   }
 
-  /** Without a time limit, for work that has its own. */
+  /** Opens a destination without a timeout, for callers that enforce their own. */
   open({ to, s3 }: Target, signal: AbortSignal): Destination {
     return destinationAt(to, s3, this.#env, signal);
   }
@@ -26,16 +29,16 @@ export class Destinations {
   async use<T>(target: Target, work: (destination: Destination) => Promise<T>, timeoutMs = defaultTimeoutMs) {
     const { to } = target;
     const advice = "check that it is reachable from the servers";
-    if (this.#blocked.get(to)) throw new BackupError(`${to} is still not responding: ${advice}`);
-    const count = (step: number) => void this.#blocked.set(to, (this.#blocked.get(to) ?? 0) + step);
+    if (this.#overdueCalls.get(to)) throw new BackupError(`${to} is still not responding: ${advice}`);
+    const addOverdueCalls = (step: number) => void this.#overdueCalls.set(to, (this.#overdueCalls.get(to) ?? 0) + step);
     const stop = new AbortController();
     const working = work(this.open(target, stop.signal));
     const { promise: overdue, reject } = Promise.withResolvers<never>();
     const timer = this.#env.clock.schedule(timeoutMs, () => {
       reject(new BackupError(`${to} did not respond within ${timeoutMs / 1000} s: ${advice}`));
       stop.abort();
-      count(1);
-      const release = () => count(-1);
+      addOverdueCalls(1);
+      const release = () => addOverdueCalls(-1);
       working.then(release, release);
     });
     return Promise.race([working, overdue]).finally(() => timer.cancel());

@@ -4,10 +4,10 @@ import { simulate } from "../../../sim/simulation.ts";
 import { Destinations } from "./destinations.ts";
 import { Jobs, type JobsOptions, type JobWork } from "./jobs.ts";
 
-const about = { kind: "restore", subject: "namespace shop", user: "ada" } as const;
-const forever: JobWork = () => new Promise(() => {});
+const jobInfo = { kind: "restore", subject: "namespace shop", user: "ada" } as const;
+const neverFinishes: JobWork = () => new Promise(() => {});
 
-/** Servers that share a store with one key. */
+/** Creates a fake store, and a factory for servers that share it. */
 function cluster({ clock, random }: Pick<JobsOptions, "clock" | "random">) {
   const state = { writes: 0, isDown: false, clusterId: "c1" };
   const values = new Map<string, { value: Uint8Array; modRevision: number }>();
@@ -34,7 +34,7 @@ test("every server shows a job's progress and result, and nothing is written aft
   await simulate(1, async (sim) => {
     const { server, state } = cluster(sim);
     const [first, second] = [server("n1"), server("n2")];
-    await first.jobs.start(about, async ({ print, warn, showProgress }) => {
+    await first.jobs.start(jobInfo, async ({ print, warn, showProgress }) => {
       await warn("an early warning");
       for (let line = 0; line < 150; line++) await print(`line ${line}`);
       showProgress({ text: "copying" });
@@ -43,7 +43,7 @@ test("every server shows a job's progress and result, and nothing is written aft
     });
     await sim.clock.advance(200_000);
     expect(await second.jobs.list()).toMatchObject([{ state: "running", progress: { text: "copying" } }]);
-    expect(await second.jobs.start(about, forever).catch(String)).toContain("started by ada) is running");
+    expect(await second.jobs.start(jobInfo, neverFinishes).catch(String)).toContain("started by ada) is running");
     state.isDown = true;
     await sim.clock.advance(110_000);
     state.isDown = false;
@@ -60,12 +60,12 @@ test("a job whose server stopped is interrupted and can be started again; a rest
   await simulate(1, async (sim) => {
     const { server, state } = cluster(sim);
     const [first, second] = [server("n1"), server("n2")];
-    await first.jobs.start(about, forever);
+    await first.jobs.start(jobInfo, neverFinishes);
     first.stop();
     expect([await server("n1").state(), await second.state()]).toEqual(["interrupted", "running"]);
     await sim.clock.advance(62_000);
     expect(await second.state()).toBe("interrupted");
-    await second.jobs.start(about, () => Promise.reject(new Error("the disk is full")));
+    await second.jobs.start(jobInfo, () => Promise.reject(new Error("the disk is full")));
     await sim.clock.advance(1000);
     expect(await server("n1").jobs.list()).toMatchObject([{ state: "failed", error: "the disk is full" }]);
     state.clusterId = "c2";

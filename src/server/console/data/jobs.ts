@@ -39,8 +39,8 @@ const keyOf = (kind: Kind) => keyBytes(`/wherry/data-jobs/${kind}`);
 
 export class Jobs {
   readonly #options: JobsOptions;
-  /** This process's jobs, until their results are stored. They are newer than their records. */
-  readonly #own = new Map<string, DataJob>();
+  /** This process's jobs by ID, until their results are stored. These copies are newer than the stored records. */
+  readonly #localJobs = new Map<string, DataJob>();
 
   constructor(options: JobsOptions) {
     this.#options = options;
@@ -51,19 +51,27 @@ export class Jobs {
   }
 
   /** Resolves once the job is recorded. Rejects with 409 if one of its kind is running. */
-  async start(about: Pick<DataJob, "kind" | "subject" | "user">, work: JobWork): Promise<DataJob> {
+  async start(jobInfo: Pick<DataJob, "kind" | "subject" | "user">, work: JobWork): Promise<DataJob> {
     const { clock, random, nodeName: server } = this.#options;
     const busy = (which: string) => new StatusError(409, "Conflict", `${which} is running. Wait until it has finished`);
-    const { job: last, revision } = await this.#load(about.kind);
+    const { job: last, revision } = await this.#load(jobInfo.kind);
     if (last?.state === "running") throw busy(`another ${last.kind} (${last.subject}, started by ${last.user})`);
     const startedAt = rfc3339(clock.now());
     const times = { startedAt, updatedAt: startedAt };
-    const job: DataJob = { ...about, ...times, id: uuid(random), server, state: "running", lines: [], omittedLines: 0 };
-    this.#own.set(job.id, job);
+    const job: DataJob = {
+      ...jobInfo,
+      ...times,
+      id: uuid(random),
+      server,
+      state: "running",
+      lines: [],
+      omittedLines: 0,
+    };
+    this.#localJobs.set(job.id, job);
     try {
-      if (!(await this.#save(job, revision))) throw busy(`another ${about.kind}`);
+      if (!(await this.#save(job, revision))) throw busy(`another ${jobInfo.kind}`);
     } catch (error) {
-      this.#own.delete(job.id);
+      this.#localJobs.delete(job.id);
       throw error;
     }
     void this.#run(job, work);
@@ -75,9 +83,9 @@ export class Jobs {
     let job = started;
     const change = (changes: Partial<DataJob>) => {
       job = { ...job, ...changes, updatedAt: rfc3339(clock.now()) };
-      this.#own.set(job.id, job);
+      this.#localJobs.set(job.id, job);
     };
-    const add = (isWarning: boolean) => async (text: string) =>
+    const lineAppender = (isWarning: boolean) => async (text: string) =>
       change(withLine(job, { text: text.slice(0, maxLineLength), isWarning }));
     const finished = abortedWith(stopSignal);
     const recording = (async () => {
@@ -90,8 +98,8 @@ export class Jobs {
     })();
     try {
       const output = {
-        print: add(false),
-        warn: add(true),
+        print: lineAppender(false),
+        warn: lineAppender(true),
         showProgress: (progress) => change({ progress }),
       } satisfies JobOutput;
       change({ state: (await work(output)) ? "succeeded" : "incomplete", progress: undefined });
@@ -105,10 +113,10 @@ export class Jobs {
     const { kind, subject, user, state } = job;
     log.info("an operation from the console has finished", { kind, subject, user, state });
     while (!stopSignal.aborted && !(await this.#update(job))) await sleep(clock, saveEveryMs, stopSignal);
-    this.#own.delete(job.id);
+    this.#localJobs.delete(job.id);
   }
 
-  /** Resolves to false if it should be tried again. A later job's record is left as it is. */
+  /** Saves the job, unless a later job has replaced its record. Resolves to false if the save should be retried. */
   async #update(job: DataJob): Promise<boolean> {
     try {
       const { job: stored, revision } = await this.#load(job.kind);
@@ -120,8 +128,9 @@ export class Jobs {
 
   async #load(kind: Kind): Promise<{ readonly job: DataJob | undefined; readonly revision: number }> {
     const { store, clock, nodeName, clusterId } = this.#options;
-    // A job that finishes during the read leaves `#own` before its older record arrives here.
-    const ownBefore = new Map(this.#own);
+    // Copy the local jobs first. A job that finishes during the read is removed from `#localJobs`, while the read may
+    // still return its older record.
+    const localJobsBeforeRead = new Map(this.#localJobs);
     const [stored] = (await store.range({ key: keyOf(kind) })).kvs;
     if (stored === undefined) return { job: undefined, revision: 0 };
     const revision = stored.modRevision;
@@ -129,8 +138,8 @@ export class Jobs {
     const record = JSON.parse(new TextDecoder().decode(stored.value)) as { clusterId: string; job: DataJob };
     const { job } = record;
     if (record.clusterId !== clusterId()) return { job: undefined, revision };
-    const own = this.#own.get(job.id) ?? ownBefore.get(job.id);
-    if (own !== undefined || job.state !== "running") return { job: own ?? job, revision };
+    const localJob = this.#localJobs.get(job.id) ?? localJobsBeforeRead.get(job.id);
+    if (localJob !== undefined || job.state !== "running") return { job: localJob ?? job, revision };
     const isLost = job.server === nodeName || clock.now() - Date.parse(job.updatedAt) > staleMs;
     return { job: isLost ? { ...job, state: "interrupted", progress: undefined } : job, revision };
   }
@@ -148,7 +157,7 @@ export class Jobs {
   }
 }
 
-/** Warnings are the last lines to be dropped. */
+/** Appends a line to the job's output. At the limit, drops the oldest line, but keeps warnings as long as possible. */
 function withLine({ lines, omittedLines }: DataJob, line: DataJob["lines"][number]): Partial<DataJob> {
   const all = [...lines, line];
   if (all.length <= maxLines) return { lines: all };

@@ -11,7 +11,10 @@ import { namespaceKind } from "../../../kinds/core/namespace.ts";
 /** `namespace` is undefined to check access to all namespaces, which a volume without a claim also requires. */
 export type IsVisible = (namespace: string | undefined) => boolean;
 
-/** A user of one namespace does not see what an earlier namespace of the same name left behind. */
+/**
+ * Returns a predicate for whether the caller may see an item from a given time. A user without cluster-wide access does
+ * not see items that predate their namespace, because those belong to an earlier namespace of the same name.
+ */
 async function visibleSince({ client }: VolumeCluster, isVisible: IsVisible) {
   const namespaces = isVisible(undefined) ? [] : (await client.listAll(namespaceKind)).items;
   const createdMs = new Map(namespaces.map(({ metadata }) => [metadata.name, Date.parse(metadata.creationTimestamp)]));
@@ -24,20 +27,20 @@ export async function visibleVolumes(
   isVisible: IsVisible,
   namespace: string | undefined,
 ): Promise<DataList<VolumeSummary>> {
-  const isOwn = await visibleSince(cluster, isVisible);
+  const isVisibleAt = await visibleSince(cluster, isVisible);
   const { volumes, warnings } = await listVolumes(cluster, namespace, ({ metadata, spec, status }) =>
-    isOwn(spec.claimRef?.namespace, status.phase === "Bound" ? Infinity : Date.parse(metadata.creationTimestamp)),
+    isVisibleAt(spec.claimRef?.namespace, status.phase === "Bound" ? Infinity : Date.parse(metadata.creationTimestamp)),
   );
   return { items: volumes, warnings, isFiltered: !isVisible(undefined) };
 }
 
 export async function visibleTrash(cluster: VolumeCluster, isVisible: IsVisible): Promise<DataList<TrashItem>> {
   const isFiltered = !isVisible(undefined);
-  // Sizes are measured for a node's entire trash, which a user of one namespace must not be able to cause.
+  // Measure sizes only for users with cluster-wide access, because that scans each node's entire trash.
   const { deletions, unreachable } = await listDeletions(cluster, !isFiltered);
-  const isOwn = await visibleSince(cluster, isVisible);
+  const isVisibleAt = await visibleSince(cluster, isVisible);
   const items = deletions
-    .filter(({ namespace, deletedAtMs }) => isOwn(namespace || undefined, deletedAtMs))
+    .filter(({ namespace, deletedAtMs }) => isVisibleAt(namespace || undefined, deletedAtMs))
     .map(({ id, kind, namespace, name, reason, deletedAtMs, expiresAtMs, keptBecause, kept, entries }) => {
       const sizes = entries.flatMap(({ bytes }) => bytes ?? []);
       return {

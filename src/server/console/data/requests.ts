@@ -1,5 +1,6 @@
 /**
- * The request bodies of `/wherry/v1/data/`. No message repeats a value, because a field may hold a misplaced secret.
+ * The request bodies of `/wherry/v1/data/`. Error messages never quote a value, because a user may have pasted a secret
+ * into the wrong field.
  */
 import { z } from "zod";
 import { parseBackupName } from "../../../additions/backup/names.ts";
@@ -7,14 +8,14 @@ import { InnerPath } from "../../../additions/volumes/restore/operations.ts";
 import { scheduleProblem } from "../../../kinds/batch/cron_schedule.ts";
 import { dnsLabelProblems, dnsSubdomainProblems } from "../../../kinds/machinery/names.ts";
 
-const checked = (problemOf: (text: string) => string | undefined) =>
+const validatedString = (problemOf: (text: string) => string | undefined) =>
   z.string().superRefine((text, context) => {
     const message = problemOf(text);
     if (message !== undefined) context.addIssue({ code: "custom", message });
   });
 
-const NamespaceName = checked((text) => dnsLabelProblems(text)[0]);
-const ObjectName = checked((text) => dnsSubdomainProblems(text)[0]);
+const NamespaceName = validatedString((text) => dnsLabelProblems(text)[0]);
+const ObjectName = validatedString((text) => dnsSubdomainProblems(text)[0]);
 const Count = z.int().min(0).max(10_000);
 
 const Location = z
@@ -28,10 +29,10 @@ const Location = z
 
 export const ScheduleRequest = z.strictObject({
   /** A setting that is absent stays as it is. */
-  schedule: checked(scheduleProblem).optional(),
+  schedule: validatedString(scheduleProblem).optional(),
   to: Location.optional(),
   createDirectory: z.boolean().default(false),
-  /** The backups that have vanished from the destination were removed on purpose. */
+  /** Confirms that the backups missing from the destination were removed on purpose. */
   acceptMissing: z.boolean().default(false),
   retention: z
     .strictObject({ last: Count.min(1), daily: Count, weekly: Count, monthly: Count })
@@ -39,7 +40,7 @@ export const ScheduleRequest = z.strictObject({
     .optional(),
   volumes: z.boolean().optional(),
   bindMounts: z.boolean().optional(),
-  /** Default: the key of the current schedule. */
+  /** The age public key to encrypt with. Default: the key of the current schedule. */
   recipient: z
     .string()
     .regex(/^age1[0-9a-z]+$/, "must be an age public key, which starts with age1")

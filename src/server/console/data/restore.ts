@@ -56,12 +56,12 @@ export async function prepareRestore(
     output.showProgress({ text: "Reading the backup" });
     const data = await openData(context, source, output);
     output.showProgress(undefined);
-    const restoring = restoreContext(context, output);
+    const contextWithOutput = restoreContext(context, output);
     if (claimName === undefined)
-      return restoreNamespace(restoring, source.backup, namespace, undefined, { ...request, data });
-    const planned = await planClaim(restoring, source, data, request);
+      return restoreNamespace(contextWithOutput, source.backup, namespace, undefined, { ...request, data });
+    const planned = await planClaim(contextWithOutput, source, data, request);
     for (const line of [planned.origin.text, ...describePlan(planned.plan)]) await output.warn(line);
-    await runPlan(restoring, planned.data, planned.plan);
+    await runPlan(contextWithOutput, planned.data, planned.plan);
     return true;
   };
   const what = claimName === undefined ? `namespace ${namespace}` : `volume ${namespace}/${claimName}`;

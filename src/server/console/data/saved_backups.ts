@@ -33,7 +33,7 @@ import type { SavedBackup } from "./requests.ts";
 const readTimeoutMs = 50_000;
 const silent: JobOutput = { print: async () => {}, warn: async () => {}, showProgress: () => {} };
 
-/** The console asks for the key when it gets this code. */
+/** The console prompts for the key when it gets a 422 response. */
 const needsKey = (message: string) => new StatusError(422, "Invalid", message);
 
 export function restoreContext(context: BackupContext, { print, warn, showProgress } = silent): RestoreContext {
@@ -58,7 +58,10 @@ function decryptionFor({ seal }: BackupSchedule, key: string | undefined): Decry
   throw needsKey("This backup is encrypted, and the cluster does not store its private key.");
 }
 
-/** Both the archive and its key file use the work factor that the archive's header names. */
+/**
+ * Rejects a backup whose scrypt work factor is so high that decrypting it would stall the server. Checking the
+ * archive's header is enough, because its key file uses the same work factor.
+ */
 async function checkWorkFactor(destination: Destination, name: string): Promise<void> {
   let header = "";
   for await (const chunk of destination.read(name)) {
@@ -77,13 +80,13 @@ export async function openBackup(context: BackupContext, { backup: name, key }: 
   const open = async (destination: Destination) => {
     await checkWorkFactor(destination, name);
     const decryption = decryptionFor(schedule, key);
-    const paced = async function* () {
+    const readWithPauses = async function* () {
       for await (const chunk of destination.read(name)) {
         yield chunk;
         await sleep(context.clock, 0);
       }
     };
-    const backup = await readArchive(name, await decryptBackup(name, paced(), decryption));
+    const backup = await readArchive(name, await decryptBackup(name, readWithPauses(), decryption));
     return readSource({ destination, to, s3, name, backup, decryption, random: context.random });
   };
   try {
@@ -98,7 +101,7 @@ export async function openBackup(context: BackupContext, { backup: name, key }: 
   }
 }
 
-/** Undefined if the backup has no volume data. */
+/** Opens the backup's volume data. Resolves with undefined if it has none. */
 export function openData(context: BackupContext, source: RestoreSource, output = silent) {
   return DataRestore.open(restoreContext(context, output), source, parseNodeMap([], []));
 }
@@ -114,17 +117,17 @@ export async function backupContents(
   if (namespace === undefined) return { namespaces, objects: [], claims: [] };
   const { objects } = objectsOf(backup, namespace, undefined, context.random);
   const savedClaims = objectsOfKind(objects, persistentVolumeClaimKind);
-  const chosen = new Map<string, ChosenSnapshot | undefined>();
+  const snapshotByClaim = new Map<string, ChosenSnapshot | undefined>();
   let dataProblem: string | undefined;
   try {
     const saved = savedClaims.length > 0 ? (await openData(context, source))?.saved(namespace) : undefined;
     for (const item of saved?.items ?? [])
-      if (saved && item.claim) chosen.set(item.claim.metadata.name, dataOf(saved, item));
+      if (saved && item.claim) snapshotByClaim.set(item.claim.metadata.name, dataOf(saved, item));
   } catch (error) {
     dataProblem = describeError(error);
   }
   const claims = savedClaims.map(({ metadata: { name }, spec: { volumeName: volume } }) => {
-    const data = chosen.get(name);
+    const data = snapshotByClaim.get(name);
     return { name, volume, hasData: data !== undefined, warnings: data?.warnings ?? [] };
   });
   return { namespaces, objects: restorableObjects(objects).map(labelOf), claims, dataProblem };

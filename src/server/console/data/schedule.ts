@@ -49,12 +49,12 @@ export async function backupsOverview({ client, clock, destinations }: BackupCon
     });
   const hasFailedForLoss = state?.problem?.includes(vanishedPhrase) === true;
   if (loss !== undefined && !hasFailedForLoss) problems.push(`The ${loss}`);
-  const late = state && backupProblem(state, clock.now());
-  if (late !== undefined) problems.push(late);
-  const gaps = await gapsOf(client, { problem: late, state }, clock.now());
+  const scheduleProblem = state && backupProblem(state, clock.now());
+  if (scheduleProblem !== undefined) problems.push(scheduleProblem);
+  const gaps = await gapsOf(client, { problem: scheduleProblem, state }, clock.now());
   const textOf = ({ finding }: Finding) => finding.charAt(0).toUpperCase() + finding.slice(1);
-  // A late schedule makes every item overdue, and is reported once.
-  const failures = gaps.filter(({ id }) => !isLeftOut(id) && late === undefined).map(textOf);
+  // If the schedule itself has a problem, every item is overdue, so report only that problem.
+  const failures = gaps.filter(({ id }) => !isLeftOut(id) && scheduleProblem === undefined).map(textOf);
   if (failures.length > 0) problems.push(...failures);
   else if (state?.volumeProblem) problems.push(`The last scheduled backup is incomplete: ${state.volumeProblem}`);
   if (state?.checkProblem) problems.push(`Volume data cannot be read back: ${state.checkProblem}`);
@@ -63,20 +63,22 @@ export async function backupsOverview({ client, clock, destinations }: BackupCon
     ...gaps.filter(({ id }) => isLeftOut(id)).map((gap) => `${textOf(gap)}. For the remedy, run: wherry doctor`),
     ...(state?.pruneProblem ? [`Old backups cannot be deleted: ${state.pruneProblem}`] : []),
   ];
-  const kept = new Map(keptBackupsOf(state).map(({ backup, reason }) => [backup, reason]));
+  const keepReasons = new Map(keptBackupsOf(state).map(({ backup, reason }) => [backup, reason]));
   const names = new Set(files.map(({ name }) => name));
   const backups = files.toReversed().flatMap(({ name, bytes }) => {
     const { created, owner } = parseBackupName(name) ?? {};
     if (created === undefined) return [];
     const hasVolumeData = names.has(keyFileName(name));
-    return [{ name, bytes, created, isScheduled: owner !== undefined, hasVolumeData, keptBecause: kept.get(name) }];
+    return [
+      { name, bytes, created, isScheduled: owner !== undefined, hasVolumeData, keptBecause: keepReasons.get(name) },
+    ];
   });
   const hasVanished = hasFailedForLoss || loss !== undefined;
   const { due, last } = state ?? {};
   return { schedule: summaryOf(schedule), due, last, problems, warnings, hasVanished, backups };
 }
 
-/** The findings about single items, and about the items that are left out. */
+/** Returns the backup findings that concern one specific item, or items that backups leave out. */
 async function gapsOf(client: Client, backups: Backups, nowMs: number): Promise<Finding[]> {
   if (scheduleOf(backups)?.volumes !== "on") return [];
   const { volumes, claims, pods, ...known } = await readInventoryInput(client);
@@ -97,7 +99,7 @@ function summaryOf(stored: BackupSchedule): ScheduleSummary {
   };
 }
 
-/** The schedule is unchanged unless the key is valid, restic is installed and the destination can be written. */
+/** Sets the schedule, after checking that the key is valid, restic is installed and the destination is writable. */
 export async function changeSchedule(context: BackupContext, request: ScheduleRequest): Promise<void> {
   const { client, disk } = context;
   const { recipient, bindMounts, acceptMissing } = request;
@@ -108,14 +110,14 @@ export async function changeSchedule(context: BackupContext, request: ScheduleRe
   if (seal !== undefined) await Array.fromAsync(await encryptBackup(testContent(), seal));
   if (settings.volumes) await checkRestic(context);
   await context.destinations.use(settings, async (destination) => {
-    const isCreated = request.createDirectory && s3 === undefined && !(await disk.exists(to));
+    const mustCreateDirectory = request.createDirectory && s3 === undefined && !(await disk.exists(to));
     if (!acceptMissing)
-      await checkDestination(client, isCreated ? { ...destination, list: async () => [] } : destination);
-    if (isCreated) await disk.makeDirectory(to);
+      await checkDestination(client, mustCreateDirectory ? { ...destination, list: async () => [] } : destination);
+    if (mustCreateDirectory) await disk.makeDirectory(to);
     await destination.list();
     const name = `wherry-write-test-${uuid(context.random)}`;
     await destination.write(name, testContent(), async (content) => void (await Array.fromAsync(content)));
-    // A bucket may deny deletions, so that an intruder cannot destroy the backups.
+    // Ignore a failed deletion: a bucket may deny deletions, so that an intruder cannot destroy the backups.
     await destination.remove(name).catch(() => undefined);
   });
   await setSchedule(context, before, settings, { acceptMissing });
@@ -125,19 +127,24 @@ async function* testContent(): AsyncGenerator<Uint8Array> {
   yield new TextEncoder().encode("Wherry wrote this file to test the destination. You can delete it.\n");
 }
 
-/** Rejects if a node with volumes lacks restic, or if every node does. A backup reports unreachable nodes itself. */
+/**
+ * Rejects if a node with volumes lacks restic, or if every node does. Unreachable nodes are ignored, because the backup
+ * reports them.
+ */
 export async function checkRestic({ client, caller, clock }: BackupContext): Promise<void> {
   const [nodes, volumes] = await Promise.all([client.listAll(nodeKind), client.listAll(persistentVolumeKind)]);
-  const withData = new Set(volumes.items.map(nodeOfVolume));
+  const nodesWithVolumes = new Set(volumes.items.map(nodeOfVolume));
   const { signal, cancel } = abortAfter(clock, surveyTimeoutMs);
   const surveys = nodes.items.map(async ({ metadata: { name } }) => {
     const survey = await caller.call(name, surveyOperation, { images: [] }, { signal }).catch(() => undefined);
     return survey?.resticProblem === undefined ? [] : [{ name, problem: survey.resticProblem }];
   });
-  const lacking = (await Promise.all(surveys).finally(cancel)).flat();
-  const needed = lacking.filter(({ name }) => withData.has(name) || lacking.length === nodes.items.length);
-  if (needed.length === 0) return;
-  const problems = needed.map(({ name, problem }) => `on node ${name}, ${problem}`).join("; ");
+  const nodesWithoutRestic = (await Promise.all(surveys).finally(cancel)).flat();
+  const blockingNodes = nodesWithoutRestic.filter(
+    ({ name }) => nodesWithVolumes.has(name) || nodesWithoutRestic.length === nodes.items.length,
+  );
+  if (blockingNodes.length === 0) return;
+  const problems = blockingNodes.map(({ name, problem }) => `on node ${name}, ${problem}`).join("; ");
   throw new BackupError(`volumes cannot be backed up, so nothing was changed: ${problems}`);
 }
 
