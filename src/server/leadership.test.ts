@@ -4,17 +4,17 @@ import { runWhileLeader } from "./leadership.ts";
 /** A fake store whose leadership the test controls. */
 function fakeStore() {
   const listeners = new Set<(term: number | undefined) => void>();
-  let now: number | undefined;
+  let currentTerm: number | undefined;
   return {
     store: {
       onLeadership: (listener: (term: number | undefined) => void) => {
         listeners.add(listener);
-        listener(now);
+        listener(currentTerm);
         return () => listeners.delete(listener);
       },
     },
     setTerm(term: number | undefined) {
-      now = term;
+      currentTerm = term;
       for (const listener of listeners) listener(term);
     },
     listeners,

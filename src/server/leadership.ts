@@ -10,7 +10,7 @@ export async function runWhileLeader(
   signal: AbortSignal,
   work: (term: number, signal: AbortSignal) => Promise<void>,
 ): Promise<void> {
-  let wanted: number | undefined;
+  let currentTerm: number | undefined;
   let running: AbortController | undefined;
   let wake = () => {};
   const changed = () => {
@@ -18,14 +18,14 @@ export async function runWhileLeader(
     wake();
   };
   const unsubscribe = store.onLeadership((term) => {
-    if (term === wanted) return;
-    wanted = term;
+    if (term === currentTerm) return;
+    currentTerm = term;
     changed();
   });
   signal.addEventListener("abort", changed, { once: true });
   try {
     while (!signal.aborted) {
-      const term = wanted;
+      const term = currentTerm;
       if (term === undefined) {
         await new Promise<void>((resolve) => {
           wake = resolve;
@@ -36,7 +36,7 @@ export async function runWhileLeader(
       await work(term, running.signal);
       running = undefined;
       // If the work returned early, do not run it again in the same term.
-      while (wanted === term && !signal.aborted)
+      while (currentTerm === term && !signal.aborted)
         await new Promise<void>((resolve) => {
           wake = resolve;
         });

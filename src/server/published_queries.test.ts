@@ -8,7 +8,7 @@ import { SimulatedNode } from "../sim/node.ts";
 import { simulate } from "../sim/simulation.ts";
 
 /** By port and path: one metric per line, followed by the labels that the queries select or group by. */
-const queried: Readonly<Record<string, string>> = {
+const queriedMetrics: Readonly<Record<string, string>> = {
   "6443/metrics": `
     aggregator_unavailable_apiservice name
     apiserver_request_sli_duration_seconds_bucket verb resource scope subresource le
@@ -131,17 +131,17 @@ const scraped = simulate(21, async (sim) => {
   // The API's request metrics appear only after its first response.
   await clock.complete(client.list(podKind), 1000);
   const responses = new Map<string, string>();
-  for (const endpoint of Object.keys(queried)) responses.set(endpoint, await scrape(endpoint));
+  for (const endpoint of Object.keys(queriedMetrics)) responses.set(endpoint, await scrape(endpoint));
   await clock.complete(node.stop(), 12_000);
   return responses;
 });
 
-const served = scraped.then(({ value }) => value);
+const responsesByEndpoint = scraped.then(({ value }) => value);
 
 describe("the metrics for kube-prometheus", () => {
-  for (const [endpoint, names] of Object.entries(queried))
+  for (const [endpoint, names] of Object.entries(queriedMetrics))
     test(`include every queried series at ${endpoint}`, async () => {
-      const lines = ((await served).get(endpoint) ?? "").split("\n");
+      const lines = ((await responsesByEndpoint).get(endpoint) ?? "").split("\n");
       const missing = names
         .trim()
         .split(/\n */)
@@ -157,7 +157,7 @@ describe("the metrics for kube-prometheus", () => {
     });
 
   test("have no duplicate families, and only numeric values", async () => {
-    for (const text of (await served).values()) {
+    for (const text of (await responsesByEndpoint).values()) {
       const names = [...text.matchAll(/^# TYPE (\S+) /gm)].map(([, name]) => name);
       expect(names).toEqual([...new Set(names)]);
       expect(text.split("\n").filter((line) => / (NaN|undefined|null)( |$)/.test(line))).toEqual([]);

@@ -38,11 +38,11 @@ test("a follower whose disk was rolled back rejoins with one start, and no ackno
 });
 
 /** A server whose parts only record their starts and stops. */
-async function recorded({ clock, log }: Simulation) {
+async function startRecordingServer({ clock, log }: Simulation) {
   const events: string[] = [];
   const runs: ServerEnv[] = [];
   const failed = (error: Error) => void events.push(`failed: ${error.message}`);
-  // startRejoining uses only these three.
+  // Safe cast: startRejoining uses only these three fields.
   const env = { clock, log, failed } as unknown as ServerEnv;
   const server = await startRejoining(env, async (own, lifecycle) => {
     const run = runs.push(own);
@@ -55,7 +55,7 @@ async function recorded({ clock, log }: Simulation) {
 
 test("a running server restarts when its membership is lost, and only then", async () => {
   await simulate(1, async (sim) => {
-    const { events, runs, server } = await recorded(sim);
+    const { events, runs, server } = await startRecordingServer(sim);
     runs[0]?.failed(new RejoinRequiredError("rolled back"));
     await sim.clock.advance(10);
     runs[1]?.failed(new Error("a sync failed"));
@@ -66,7 +66,7 @@ test("a running server restarts when its membership is lost, and only then", asy
 
 test("a server that is being stopped does not restart", async () => {
   await simulate(1, async (sim) => {
-    const { runs, server } = await recorded(sim);
+    const { runs, server } = await startRecordingServer(sim);
     runs[0]?.failed(new RejoinRequiredError("rolled back"));
     await sim.clock.complete(server.stop(), 1000);
     await sim.clock.advance(10);

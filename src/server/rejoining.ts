@@ -18,8 +18,8 @@ export async function startRejoining(
   let isStopped = false;
 
   const start = async (): Promise<Server> => {
-    const own = new Lifecycle(env);
-    lifecycle = own;
+    const runLifecycle = new Lifecycle(env);
+    lifecycle = runLifecycle;
     const lost = Promise.withResolvers<void>();
     let isLost = false;
     const failed = (error: Error) => {
@@ -28,21 +28,21 @@ export async function startRejoining(
       lost.resolve();
     };
     const restart = async () => {
-      await own.stop();
+      await runLifecycle.stop();
       if (isStopped) return undefined;
       env.log.warn("restarting this server to rejoin the cluster as a new member; pods keep running");
       return start();
     };
     let server: Server;
     try {
-      server = await startParts({ ...env, failed }, own);
+      server = await startParts({ ...env, failed }, runLifecycle);
     } catch (error) {
-      const next = isLost ? await restart() : await own.stop().catch(() => undefined);
+      const next = isLost ? await restart() : await runLifecycle.stop().catch(() => undefined);
       if (next === undefined) throw error;
       return next;
     }
-    // Stopped during a restart: the parts that started since then are still running.
-    if (isStopped) await own.stop();
+    // If `stop` was called during this restart, also stop the components that have started since that call.
+    if (isStopped) await runLifecycle.stop();
     server.ready.then(ready.resolve, (error: unknown) => isLost || ready.reject(error));
     lost.promise.then(restart).then(
       (next) => {

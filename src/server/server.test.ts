@@ -32,9 +32,9 @@ test("a node stops in time although the container runtime hangs, and works after
     await clock.complete(node.stop(), 12_000, "the shutdown of a node whose container runtime hangs");
     node.engine.fail("create", 0);
     await start();
-    const runs = async () => (await client.get(podKind, name)).status.phase === "Running";
-    for (let tries = 0; tries < 100 && !(await clock.complete(runs(), 1000)); tries++) await clock.advance(200);
-    expect(await clock.complete(runs(), 1000)).toBe(true);
+    const isRunning = async () => (await client.get(podKind, name)).status.phase === "Running";
+    for (let tries = 0; tries < 100 && !(await clock.complete(isRunning(), 1000)); tries++) await clock.advance(200);
+    expect(await clock.complete(isRunning(), 1000)).toBe(true);
     await clock.complete(node.stop(), 12_000);
   }));
 

@@ -50,12 +50,12 @@ export interface AdmissionPlugin {
   validate?(request: AdmissionRequest): void | Promise<void>;
 }
 
-type Given = "identity" | "namespace" | "warnings" | "auditAnnotations" | "conditions" | "reinvocation";
+type PrefilledField = "identity" | "namespace" | "warnings" | "auditAnnotations" | "conditions" | "reinvocation";
 
 /** Builds an AdmissionRequest for the given user and namespace. */
 export function admissionRequest(
   { identity, namespace, auditAnnotations = new Map() }: AdmissionSubject,
-  about: Omit<AdmissionRequest, Given> & Partial<Pick<AdmissionRequest, "warnings">>,
+  about: Omit<AdmissionRequest, PrefilledField> & Partial<Pick<AdmissionRequest, "warnings">>,
 ): AdmissionRequest {
   const reinvocation = { wanted: false, again: false };
   return { warnings: [], ...about, identity, namespace, auditAnnotations, conditions: [], reinvocation };
@@ -95,11 +95,16 @@ export function admissionForbidden(
   why: string,
   causes?: StatusDetails["causes"],
 ): StatusError {
-  const shown = name || object?.metadata.name || object?.metadata.generateName || "Unknown";
-  return new StatusError(403, "Forbidden", `${qualifiedResource(kind)} ${JSON.stringify(shown)} is forbidden: ${why}`, {
-    name: shown,
-    group: kind.group,
-    kind: kind.plural,
-    ...(causes === undefined ? {} : { causes }),
-  });
+  const displayName = name || object?.metadata.name || object?.metadata.generateName || "Unknown";
+  return new StatusError(
+    403,
+    "Forbidden",
+    `${qualifiedResource(kind)} ${JSON.stringify(displayName)} is forbidden: ${why}`,
+    {
+      name: displayName,
+      group: kind.group,
+      kind: kind.plural,
+      ...(causes === undefined ? {} : { causes }),
+    },
+  );
 }

@@ -85,7 +85,7 @@ describe("a ClusterTrustBundle", () => {
     );
   });
 
-  test("of a signer requires the attest permission, also to change the labels that pods select it by", async () => {
+  test("with a signer requires the attest permission, even to change only its labels", async () => {
     const [name, spec] = ["example.com:signer:a", { signerName, trustBundle: ca }];
     expect(await messageOf(create(name, spec, user("writer")))).toContain("not permitted to attest");
     await create(name, spec);
@@ -106,7 +106,7 @@ describe("a ClusterTrustBundle", () => {
 
 describe("a PodCertificateRequest", () => {
   const plural = "podcertificaterequests";
-  const as = { identity: boat };
+  const asNode = { identity: boat };
 
   async function request(more: Fields = {}, pod = "mine", keyType = "ECDSAP256"): Promise<Fields> {
     const uid = async (of: string, name: string, where = {}) =>
@@ -122,7 +122,7 @@ describe("a PodCertificateRequest", () => {
       stubPKCS10Request: (await createStubRequest(keyType)).requestBase64,
       ...more,
     };
-    return cluster.create(plural, { metadata: { generateName: "req-" }, spec }, as);
+    return cluster.create(plural, { metadata: { generateName: "req-" }, spec }, asNode);
   }
 
   const condition = (type: string) => ({
@@ -132,7 +132,7 @@ describe("a PodCertificateRequest", () => {
     message: "",
     lastTransitionTime: "2026-01-01T00:00:00Z",
   });
-  const decide = (object: Fields, status: Fields, identity = user("signer")) =>
+  const updateStatus = (object: Fields, status: Fields, identity = user("signer")) =>
     cluster.update(
       plural,
       String(valueAt(object, "metadata.name")),
@@ -140,7 +140,10 @@ describe("a PodCertificateRequest", () => {
       { subresource: "status", identity },
     );
 
-  async function issued(object: Fields, { fromMinutes = 0, minutes = 60, refreshMinutes = 30 } = {}): Promise<Fields> {
+  async function issuedStatus(
+    object: Fields,
+    { fromMinutes = 0, minutes = 60, refreshMinutes = 30 } = {},
+  ): Promise<Fields> {
     const at = (offset: number) =>
       new Date(Math.floor(cluster.clock.now() / 1000) * 1000 + (fromMinutes + offset) * 60_000);
     const { publicKey } = new x509.Pkcs10CertificateRequest(String(valueAt(object, "spec.stubPKCS10Request")));
@@ -163,11 +166,13 @@ describe("a PodCertificateRequest", () => {
   }
 
   test.each([...podKeyTypes])(
-    "for a %s key is accepted and issued",
+    "is accepted and issued for a %s key",
     async (keyType) => {
       const created = await request({}, "mine", keyType);
       expect(valueAt(created, "spec.maxExpirationSeconds")).toBe(86_400);
-      expect(valueAt(await decide(created, await issued(created)), "status.conditions.0.type")).toBe("Issued");
+      expect(valueAt(await updateStatus(created, await issuedStatus(created)), "status.conditions.0.type")).toBe(
+        "Issued",
+      );
     },
     60_000,
   );
@@ -182,7 +187,7 @@ describe("a PodCertificateRequest", () => {
     expect(await messageOf(request({ unverifiedUserAnnotations: { plain: "" } }))).toContain("domain-prefixed");
   });
 
-  test("from a node must match that node's pod in every field", async () => {
+  test("is rejected if any field does not match the requesting node's pod", async () => {
     expect(await messageOf(request({}, "theirs"))).toContain('is not running on node "boat"');
     expect(await messageOf(request({ nodeName: "ship" }, "theirs"))).toContain("not the requesting node");
     expect(await messageOf(request({ serviceAccountName: "theirs" }))).toContain("differs from running pod");
@@ -195,36 +200,36 @@ describe("a PodCertificateRequest", () => {
     const own = await request();
     const name = String(valueAt(own, "metadata.name"));
     const fieldSelector = `spec.nodeName=boat,metadata.name=${name}`;
-    expect(await cluster.list(plural, { fieldSelector }, as)).toHaveLength(1);
-    await cluster.get(plural, name, as);
+    expect(await cluster.list(plural, { fieldSelector }, asNode)).toHaveLength(1);
+    await cluster.get(plural, name, asNode);
     const ship = { identity: { ...boat, name: "system:node:ship" } };
     const denied = [
       () => cluster.get(plural, name, ship),
       () => cluster.list(plural, { fieldSelector }, ship),
-      () => cluster.list(plural, {}, as),
-      () => decide(own, { conditions: [condition("Denied")] }, boat),
+      () => cluster.list(plural, {}, asNode),
+      () => updateStatus(own, { conditions: [condition("Denied")] }, boat),
     ];
     for (const send of denied) expect((await rejectionOf(send())).code).toBe(403);
   });
 
   test("is issued or denied once, by a user with the sign permission, and the certificate must match", async () => {
     const [own, other] = [await request(), await request()];
-    const good = await issued(own);
-    expect(await messageOf(decide(own, good, user("writer")))).toContain('is not permitted to "sign"');
+    const good = await issuedStatus(own);
+    expect(await messageOf(updateStatus(own, good, user("writer")))).toContain('is not permitted to "sign"');
     const cases: [string, Fields][] = [
-      ["not issued to the requested public key", await issued(other)],
-      ["within 5 minutes", await issued(own, { fromMinutes: -6 })],
-      ["must be >= 1 hour", await issued(own, { minutes: 59 })],
-      ["<= spec.maxExpirationSeconds", await issued(own, { minutes: 1441 })],
-      ["10 minutes before status.notAfter", await issued(own, { refreshMinutes: 55 })],
+      ["not issued to the requested public key", await issuedStatus(other)],
+      ["within 5 minutes", await issuedStatus(own, { fromMinutes: -6 })],
+      ["must be >= 1 hour", await issuedStatus(own, { minutes: 59 })],
+      ["<= spec.maxExpirationSeconds", await issuedStatus(own, { minutes: 1441 })],
+      ["10 minutes before status.notAfter", await issuedStatus(own, { refreshMinutes: 55 })],
       ["NotAfter time encoded", { ...good, notAfter: "2099-01-01T00:00:00Z" }],
       ["must be empty when denying", { ...good, conditions: [condition("Denied")] }],
       ["at most one condition", { conditions: [condition("Denied"), condition("Failed")] }],
       ["immutable unless transitioning", { ...good, conditions: [] }],
     ];
-    for (const [message, status] of cases) expect(await messageOf(decide(own, status))).toContain(message);
-    const denied = await decide(own, { conditions: [condition("Denied")] });
-    expect(await messageOf(decide(denied, good))).toContain("immutable after");
+    for (const [message, status] of cases) expect(await messageOf(updateStatus(own, status))).toContain(message);
+    const denied = await updateStatus(own, { conditions: [condition("Denied")] });
+    expect(await messageOf(updateStatus(denied, good))).toContain("immutable after");
   });
 });
 

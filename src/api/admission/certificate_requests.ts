@@ -131,9 +131,10 @@ export function nodeRequestProblem(node: string, request: Readonly<Fields> | und
   if (signer !== builtInSigners.kubeletClient && signer !== builtInSigners.kubeletServing) return undefined;
   const der = derOf(request);
   if (der === undefined) return "unable to parse csr";
-  const wanted = `system:node:${node}`;
+  const expectedName = `system:node:${node}`;
   // Each OID is followed by its value: a type byte, a length byte and the content.
   const names = der.split(commonName).slice(1);
-  const isOwn = names.length > 0 && names.every((rest) => rest.slice(2, 2 + rest.charCodeAt(1)) === wanted);
-  return isOwn ? undefined : `can only create a node CSR with CN=${wanted}`;
+  const hasOnlyNodeName =
+    names.length > 0 && names.every((rest) => rest.slice(2, 2 + rest.charCodeAt(1)) === expectedName);
+  return hasOnlyNodeName ? undefined : `can only create a node CSR with CN=${expectedName}`;
 }

@@ -17,7 +17,7 @@ export class CustomResourceRules implements AdmissionPlugin {
   async validate({ kind, object, old, subresource, name }: AdmissionRequest): Promise<void> {
     if (kind !== customResourceDefinitionKind || object === undefined || subresource !== undefined) return;
     if (!needsCompiler(object.spec)) return;
-    // Safe: both objects were checked against the kind's descriptors.
+    // Safe cast: both objects were checked against the kind's descriptors.
     const definition = object as unknown as CustomResourceDefinition;
     const before = old as unknown as Observed<CustomResourceDefinition> | undefined;
     const errors = validateDefinition(definition, before, await loadSchemaCompiler());

@@ -6,7 +6,7 @@ import type { AdmissionPlugin, AdmissionRequest } from "./admission.ts";
 /** Describes how a resource refers to its class, and how a class is marked as the default. */
 export interface ClassUse {
   readonly plugin: string;
-  /** "persistentvolumeclaims." or "ingresses.networking.k8s.io" */
+  /** The resource as "PLURAL.GROUP", such as "persistentvolumeclaims." or "ingresses.networking.k8s.io". */
   readonly resource: string;
   readonly field: string;
   /** The legacy annotation for the class name. */

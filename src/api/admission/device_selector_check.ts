@@ -32,8 +32,8 @@ export function selectorProblems(selectors: readonly DeviceSelector[]): FieldErr
     if ("problems" in compiled) return [invalidValue(path, expression, `compilation failed: ${compiled.problems}`)];
     const { program } = compiled;
     if (program.type.kind !== "bool" && program.type.kind !== "dyn") {
-      const found = typeText(program.type);
-      return [invalidValue(path, expression, `must evaluate to bool or the unknown type, not ${found}`)];
+      const actualType = typeText(program.type);
+      return [invalidValue(path, expression, `must evaluate to bool or the unknown type, not ${actualType}`)];
     }
     return program.estimate(sizes).max > maxCost ? [forbiddenValue(path, "too complex, exceeds cost limit")] : [];
   });

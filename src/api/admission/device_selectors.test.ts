@@ -7,13 +7,13 @@ const problems = (object: unknown) =>
   selectorProblems(deviceSelectors(object)).map(({ field, message }) => `${field}: ${message.split("\n")[0]}`);
 
 test("a claim's device selectors are compiled at every position", () => {
-  const right = [
+  const validExpressions = [
     `device.driver == "gpu.example.com" && device.attributes["gpu.example.com"].model == "a100"`,
     `device.capacity["gpu.example.com"].memory.isGreaterThan(quantity("10Gi"))`,
     `cel.bind(gpu, device.attributes["gpu.example.com"], gpu.fast && gpu.version.isGreaterThan(semver("1.0.0")))`,
   ];
   const requests = [
-    { name: "a", exactly: { deviceClassName: "gpu", selectors: selectors(...right, "device.model == 1") } },
+    { name: "a", exactly: { deviceClassName: "gpu", selectors: selectors(...validExpressions, "device.model == 1") } },
     { name: "b", firstAvailable: [{ selectors: selectors("device.driver") }] },
   ];
   const config = [{ opaque: { parameters: { cel: { expression: "not ours" } } } }];

@@ -10,10 +10,11 @@ export function deviceSelectors(value: unknown, path = ""): DeviceSelector[] {
   if (Array.isArray(value)) return value.flatMap((item, index) => deviceSelectors(item, `${path}[${index}]`));
   if (!isRecord(value)) return [];
   return Object.entries(value).flatMap(([name, inner]) => {
-    const at = path === "" ? name : `${path}.${name}`;
+    const fieldPath = path === "" ? name : `${path}.${name}`;
     // Metadata and opaque driver parameters are not selectors.
     if (name === "metadata" || name === "parameters") return [];
-    if (name !== "cel" || !isRecord(inner) || typeof inner.expression !== "string") return deviceSelectors(inner, at);
-    return [{ path: `${at}.expression`, expression: inner.expression }];
+    if (name !== "cel" || !isRecord(inner) || typeof inner.expression !== "string")
+      return deviceSelectors(inner, fieldPath);
+    return [{ path: `${fieldPath}.expression`, expression: inner.expression }];
   });
 }

@@ -1,7 +1,7 @@
 import { describe, expect, test } from "bun:test";
 import { rejectionOf, TestCluster, valueAt } from "../registry/cluster.test_support.ts";
 
-async function limited(...limits: object[]): Promise<TestCluster> {
+async function clusterWithLimits(...limits: object[]): Promise<TestCluster> {
   const cluster = await TestCluster.started();
   await cluster.create("limitranges", { metadata: { name: "limits" }, spec: { limits } });
   return cluster;
@@ -12,7 +12,7 @@ const pod = (resources?: object) => ({
 });
 
 test("a container gets the namespace's default resources, and an annotation records them", async () => {
-  const cluster = await limited({
+  const cluster = await clusterWithLimits({
     type: "Container",
     default: { memory: "512Mi", cpu: "1" },
     defaultRequest: { memory: "1Mi" },
@@ -53,14 +53,14 @@ describe("a pod is rejected", () => {
   ];
   for (const [item, resources, text] of cases)
     test(text, async () => {
-      const cluster = await limited(item);
+      const cluster = await clusterWithLimits(item);
       const error = await rejectionOf(cluster.create("pods", pod(resources)));
       expect(error.message).toBe(`pods "web" is forbidden: ${text}`);
     });
 });
 
 test("a pod cannot be resized beyond the limits", async () => {
-  const cluster = await limited({ type: "Container", max: { memory: "1Gi" } });
+  const cluster = await clusterWithLimits({ type: "Container", max: { memory: "1Gi" } });
   await cluster.create("pods", pod({ limits: { memory: "1Gi" } }));
   const resized = pod({ limits: { memory: "2Gi" }, requests: { memory: "2Gi" } });
   const type = "application/strategic-merge-patch+json";
@@ -69,7 +69,7 @@ test("a pod cannot be resized beyond the limits", async () => {
 });
 
 test("a LimitRange does not affect other namespaces", async () => {
-  const cluster = await limited({ type: "Pod", max: { cpu: "1" } });
+  const cluster = await clusterWithLimits({ type: "Pod", max: { cpu: "1" } });
   await cluster.create("namespaces", { metadata: { name: "free" } }, { namespace: undefined });
   await cluster.create("pods", pod(), { namespace: "free" });
 });

@@ -112,7 +112,7 @@ test("a problem and its resolution are each sent once to every target, even acro
     expect(harness.mails[0]).toMatchObject({ to: ["ops@example.com"], mustEncrypt: true });
   }));
 
-test("a webhook gets both severity and gravity, and the stored state keeps the keys that earlier releases read", () =>
+test("a webhook gets the severity in its new and legacy fields, and the stored keys suit earlier releases", () =>
   withHarness(async (harness) => {
     await harness.set(settings);
     harness.startLeader();

@@ -35,7 +35,7 @@ export interface ExternalEtcdEnv extends Pick<Env, "disk" | "clock" | "random" |
 
 const credentialsKey = "/wherry/credentials";
 const serversPrefix = "/wherry/servers/";
-const afterServers = "/wherry/servers0";
+const serversRangeEnd = "/wherry/servers0";
 
 const bytes = (text: string) => new TextEncoder().encode(text);
 const text = (value: Uint8Array) => new TextDecoder().decode(value);
@@ -77,8 +77,8 @@ export async function openExternalEtcd(
   });
   try {
     await shareCredentials(store, config, env, credentials);
-    const own = { name: config.nodeName, url: `https://${config.nodeIp}:${config.httpsListenPort}` };
-    const servers = new EtcdServers(store, { ...own, publicKey: identity.publicKeySha256 }, env);
+    const nameAndUrl = { name: config.nodeName, url: `https://${config.nodeIp}:${config.httpsListenPort}` };
+    const servers = new EtcdServers(store, { ...nameAndUrl, publicKey: identity.publicKeySha256 }, env);
     await servers.read();
     return {
       store,
@@ -119,8 +119,8 @@ async function shareCredentials(
   credentials: CredentialOptions,
 ): Promise<void> {
   const key = bytes(credentialsKey);
-  // The server's certificate is issued last. Without it, no client trusts the local CA yet, so it can be replaced.
-  const isNew = !(await disk.exists(`${config.dataDir}/pki/apiserver.crt`));
+  // apiserver.crt is issued last. If it is missing, no client trusts the local CA yet, so that CA can be replaced.
+  const isFirstStart = !(await disk.exists(`${config.dataDir}/pki/apiserver.crt`));
   let shared = (await store.range({ key })).kvs[0];
   if (shared === undefined) {
     if (await disk.exists(clusterUidPath(config.dataDir)))
@@ -147,7 +147,7 @@ async function shareCredentials(
   if (config.token !== undefined && config.token !== adminToken)
     throw new JoinError("--token does not match the token of the cluster in that etcd: omit --token");
   // Clients already trust the local CA, so it must not be replaced silently.
-  if (!isNew && (await loadCa(pki, credentials)).certificatePem !== authority.certificatePem)
+  if (!isFirstStart && (await loadCa(pki, credentials)).certificatePem !== authority.certificatePem)
     throw new CaError(
       `${config.dataDir}/pki/ca.crt is not the CA of the cluster in that etcd: use a different --datastore-endpoint, or an empty --data-dir`,
     );
@@ -173,7 +173,7 @@ const retryMs = 1000;
 /** Tracks the servers. Each server has a key in etcd that exists as long as it renews its lease. */
 export class EtcdServers implements Servers {
   readonly #store: Store;
-  readonly #own: ServerRecord;
+  readonly #thisServer: ServerRecord;
   readonly #env: Pick<Env, "clock" | "log">;
   /** Every server seen so far, by name. The value is undefined while that server is down. */
   readonly #servers = new Map<string, ServerRecord | undefined>();
@@ -182,7 +182,7 @@ export class EtcdServers implements Servers {
 
   constructor(store: Store, own: ServerRecord, env: Pick<Env, "clock" | "log">) {
     this.#store = store;
-    this.#own = own;
+    this.#thisServer = own;
     this.#env = env;
   }
 
@@ -196,22 +196,22 @@ export class EtcdServers implements Servers {
   }
 
   otherNames(): string[] {
-    return [...this.#servers].flatMap(([name, server]) => (server && name !== this.#own.name ? [name] : []));
+    return [...this.#servers].flatMap(([name, server]) => (server && name !== this.#thisServer.name ? [name] : []));
   }
 
-  /** The store is not on this server's disk. */
+  /** There is never a server to fail over to, because a full disk on this server does not affect an external etcd. */
   failoverUrl(): undefined {
     return undefined;
   }
 
   reachability(nodeName: string): boolean | undefined {
-    if (nodeName === this.#own.name) return true;
+    if (nodeName === this.#thisServer.name) return true;
     return this.#servers.has(nodeName) ? this.#servers.get(nodeName) !== undefined : undefined;
   }
 
   apiAddresses(): string[] {
     const others = [...this.#servers.values()].flatMap((server) => (server === undefined ? [] : [server.url]));
-    return [...new Set([this.#own.url, ...others].map((url) => new URL(url).hostname))].sort();
+    return [...new Set([this.#thisServer.url, ...others].map((url) => new URL(url).hostname))].sort();
   }
 
   problem(): string | undefined {
@@ -227,17 +227,17 @@ export class EtcdServers implements Servers {
    * Reads the servers, and returns the revision of that read. Throws JoinError if another server has this one's name.
    */
   async read(): Promise<number> {
-    const found = await this.#store.range({ key: bytes(serversPrefix), end: bytes(afterServers) });
+    const response = await this.#store.range({ key: bytes(serversPrefix), end: bytes(serversRangeEnd) });
     this.#recordResponse();
     for (const name of this.#servers.keys()) this.#servers.set(name, undefined);
-    for (const kv of found.kvs) this.#recordServer(kv);
-    const sameName = this.#servers.get(this.#own.name);
-    if (sameName !== undefined && sameName.publicKey !== this.#own.publicKey)
+    for (const kv of response.kvs) this.#recordServer(kv);
+    const sameName = this.#servers.get(this.#thisServer.name);
+    if (sameName !== undefined && sameName.publicKey !== this.#thisServer.publicKey)
       throw new JoinError(
-        `A server named "${this.#own.name}" with a different data directory already uses that etcd: choose another --node-name` +
+        `A server named "${this.#thisServer.name}" with a different data directory already uses that etcd: choose another --node-name` +
           `. If that server is permanently gone, its name is released ${ttlSeconds} s after it stopped`,
       );
-    return found.revision;
+    return response.revision;
   }
 
   #recordServer(kv: KeyValue): void {
@@ -258,12 +258,12 @@ export class EtcdServers implements Servers {
 
   async #register(signal: AbortSignal): Promise<void> {
     const { clock, log } = this.#env;
-    const key = bytes(serversPrefix + this.#own.name);
+    const key = bytes(serversPrefix + this.#thisServer.name);
     while (!signal.aborted) {
       let lease = 0n;
       try {
         lease = (await this.#store.leaseGrant(ttlSeconds)).id;
-        const value = bytes(JSON.stringify(this.#own));
+        const value = bytes(JSON.stringify(this.#thisServer));
         await this.#store.txn({ compare: [], success: [{ type: "put", key, value, lease }], failure: [] });
         while (!signal.aborted) {
           this.#recordResponse();
@@ -296,7 +296,7 @@ export class EtcdServers implements Servers {
   /** Resolves when `signal` is aborted, and rejects if the watch ends first. */
   #watch(startRevision: number, signal: AbortSignal): Promise<void> {
     return new Promise((resolve, reject) => {
-      const range = { key: bytes(serversPrefix), end: bytes(afterServers), startRevision };
+      const range = { key: bytes(serversPrefix), end: bytes(serversRangeEnd), startRevision };
       const watch = this.#store.watch(range, {
         events: (_revision, events) => {
           for (const { type, kv } of events)

@@ -59,7 +59,7 @@ export async function startWithQuorumRecovery(
 }
 
 function logRecovery(log: EmbeddedStoreOptions["log"], { aside, left, newest }: ForcedClusterResult): void {
-  // Objects contain the time of their last write, unless they are encrypted.
+  // Estimate when the newest change was written from the timestamps in its object. An encrypted object shows none.
   const times = new TextDecoder().decode(newest?.value).match(/\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d/g) ?? [];
   const names = left.map(({ id, name }) => name || id.toString(16)).join(", ");
   log.warn(

@@ -89,22 +89,22 @@ describe.each(["directory", "bucket"])("pruning a %s", (kind) => {
   test("counts and deletes only the schedule's own backups", async () => {
     const { nameOf, files, put } = await setUp(kind);
     const first = await nameOf(1, { keep: 2 });
-    // Manual backups, and scheduled ones of earlier releases, have the same form.
+    // Manual backups, and the scheduled backups of earlier releases, have no owner in their names.
     const others = [backupName(dayMs(0)), backupName(dayMs(9)), `${first}.copy`, "notes.txt"];
     for (const name of others) await put(name);
     const kept = [await nameOf(2, { keep: 2 }), await nameOf(3, { keep: 2 })];
     expect(await files()).toEqual([...others, ...kept].sort());
   });
 
-  test("spares another cluster that writes to it in the same second", async () => {
+  test("keeps the backup that another cluster writes there in the same second", async () => {
     const { nameOf, files } = await setUp(kind);
     const other = await nameOf(1, { cluster: 2, incarnation: "other" });
     await nameOf(1);
-    const own = await nameOf(2, { adopted: { incarnation: "first", until: rfc3339(dayMs(2)), files: [] } });
-    expect(await files()).toEqual([other, own]);
+    const ownBackup = await nameOf(2, { adopted: { incarnation: "first", until: rfc3339(dayMs(2)), files: [] } });
+    expect(await files()).toEqual([other, ownBackup]);
   });
 
-  test("spares the original's backups after a restore, until they are adopted", async () => {
+  test("keeps the original cluster's backups after a restore, until they are adopted", async () => {
     const { backUp, nameOf, files } = await setUp(kind);
     const original = [await nameOf(1, { keep: 2 }), await nameOf(2, { keep: 2 })];
     await nameOf(3, { incarnation: "restored" });
@@ -127,7 +127,7 @@ describe.each(["directory", "bucket"])("pruning a %s", (kind) => {
     expect(await files()).toEqual([unnamed, latest]);
   });
 
-  test("continues when the schedule is changed, but not when it was turned off in between", async () => {
+  test("deletes earlier backups after the schedule is changed, but not after it is turned off and set again", async () => {
     const { nameOf, files } = await setUp(kind);
     await nameOf(1);
     const changed = await nameOf(2, { id: rfc3339(dayMs(0)), set: rfc3339(dayMs(2)) });

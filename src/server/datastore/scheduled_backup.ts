@@ -25,7 +25,7 @@ export interface BackupSources extends Pick<Env, "clock" | "log" | "disk" | "htt
   readonly archive: (hasVolumeData: boolean) => AsyncIterable<Uint8Array>;
   /** The store's cluster ID: the same on every server, and new after a restore. */
   readonly incarnation: () => string;
-  /** Starts the volume half of a backup. */
+  /** Prepares the backup of volume data, which is saved after the archive. */
   readonly volumes?: (
     options: Omit<ScheduledVolumesOptions, "client" | "caller" | "clock" | "random">,
   ) => ReturnType<typeof prepareScheduledVolumes>;
@@ -36,7 +36,7 @@ export interface Attempt {
   readonly signal: AbortSignal;
   /** The state after the schedule's previous backup. */
   readonly before?: VolumeState | undefined;
-  /** To be called whenever data was moved. */
+  /** Call this whenever data was transferred, so that the attempt is not treated as stalled. */
   readonly progressed: () => void;
   /** The schedule as it is stored now, or undefined if it was changed or turned off. */
   readonly reread: () => Promise<BackupSchedule | undefined>;
@@ -58,7 +58,8 @@ export async function runScheduledBackup(sources: BackupSources, attempt: Attemp
   const owner = ownerOf(metadata.uid, incarnation, scheduleIdOf(schedule));
   const destination = destinationAt(to, s3, sources, signal);
   const encryption = "passphrase" in seal ? { ...seal, workFactor: lightWorkFactor } : seal;
-  // Nodes and restic have their own time limits, and may move no data for a long time.
+  // Reports progress every minute during `work`. Nodes and restic have their own timeouts, and may transfer no data for
+  // a long time.
   const withKeepAlive = async <T>(work: Promise<T>): Promise<T> => {
     const done = new AbortController();
     void (async () => {
@@ -86,7 +87,7 @@ export async function runScheduledBackup(sources: BackupSources, attempt: Attemp
   await recordBackup(client, destination, name);
   const volumeProblem = volumes && (await withKeepAlive(volumes.save(name)));
   if (volumes !== undefined) await recordBackup(client, destination, name);
-  // --keep may have been raised during the upload.
+  // Read the schedule again before pruning, because --keep may have been raised during the upload.
   const current = await attempt.reread();
   if (current === undefined) return { name };
   const { maintainDestination } = await import("../../additions/volumes/backup/maintenance.ts");

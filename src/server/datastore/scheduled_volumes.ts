@@ -1,4 +1,4 @@
-/** The volume half of a scheduled backup. Its failures are recorded, and never fail the backup of the objects. */
+/** Saves the volume data of a scheduled backup. A failure is recorded, but never fails the backup of the objects. */
 import type { Destination } from "../../additions/backup/destination.ts";
 import type { Encryption } from "../../additions/backup/encryption.ts";
 import type { BackupSchedule } from "../../additions/backup/schedule.ts";
@@ -13,7 +13,7 @@ export interface ScheduledVolumesOptions extends Pick<VolumeBackupOptions, "clie
   readonly signal: AbortSignal;
 }
 
-/** After a power cut, the missed backup is due before the nodes have started. */
+/** How long to wait for the nodes. After a power cut, the missed backup is due before they have started. */
 const nodeWaitMs = 120_000;
 
 /** Call this before the archive is taken, then `save` when it is stored. */

@@ -32,8 +32,8 @@ export async function loadStoredCa(store: Store, pki: Pki, spec: StoredCa, ciphe
     failure: [{ type: "range", request: { key } }],
   });
   const [result] = results;
-  const winner = result?.type === "range" ? result.kvs[0] : undefined;
-  return winner === undefined ? created : parse(winner.value, spec, cipher);
+  const storedByOtherServer = result?.type === "range" ? result.kvs[0] : undefined;
+  return storedByOtherServer === undefined ? created : parse(storedByOtherServer.value, spec, cipher);
 }
 
 function parse(value: Uint8Array, { key, purpose }: StoredCa, cipher: ValueCipher | undefined): KeyPair {

@@ -21,24 +21,24 @@ export interface AgentCrashLogOptions extends Pick<Env, "clock" | "random" | "lo
 export async function recordAgentCrashLogs(options: AgentCrashLogOptions, signal: AbortSignal): Promise<void> {
   if (signal.aborted) return;
   const { registry, kubelets } = options;
-  const followed = new Map<string, AbortController>();
+  const recordingsByAgent = new Map<string, AbortController>();
   const follow = (nodeName: string) => {
-    const own = abortedWith(signal);
-    followed.set(nodeName, own);
+    const recording = abortedWith(signal);
+    recordingsByAgent.set(nodeName, recording);
     const pods = new Informer(podKind, { ...options, select: { fieldSelector: `spec.nodeName=${nodeName}` } });
     const kubelet: CrashLogOptions["kubelet"] = {
       logs: (...request) => kubelets(nodeName)?.logs(...request) ?? Promise.reject(new Error("it is not connected")),
     };
-    // Neither rejects.
-    void pods.run(own.signal);
-    void recordCrashLogs({ ...options, pods, kubelet, nodeName }, own.signal);
+    // These promises need no error handling, because neither of them rejects.
+    void pods.run(recording.signal);
+    void recordCrashLogs({ ...options, pods, kubelet, nodeName }, recording.signal);
   };
   const update = () => {
-    for (const { name } of registry.list()) if (!followed.has(name)) follow(name);
-    for (const [name, own] of followed)
+    for (const { name } of registry.list()) if (!recordingsByAgent.has(name)) follow(name);
+    for (const [name, agentRecording] of recordingsByAgent)
       if (registry.get(name) === undefined) {
-        own.abort();
-        followed.delete(name);
+        agentRecording.abort();
+        recordingsByAgent.delete(name);
       }
   };
   const unsubscribe = registry.onChange(update);

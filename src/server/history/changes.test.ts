@@ -12,34 +12,36 @@ test(
       const { clock } = sim;
       const [n1, n2] = await fleet(sim);
       if (n1 === undefined || n2 === undefined) throw new Error("expected three servers");
-      const done = <T>(work: Promise<T>) => clock.complete(work, 10_000);
+      const complete = <T>(work: Promise<T>) => clock.complete(work, 10_000);
       const [web, labels] = [{ namespace: "default", name: "web" }, { app: "web" }];
       const template = { metadata: { labels }, spec: { containers: [{ name: "app", image: "nginx:1" }] } };
-      await done(
+      await complete(
         n1.client.create(deploymentKind, { metadata: web, spec: { selector: { matchLabels: labels }, template } }),
       );
       const patch = async (body: object, client = n1.client) => {
-        await done(client.patch(deploymentKind, web, "application/strategic-merge-patch+json", body));
+        await complete(client.patch(deploymentKind, web, "application/strategic-merge-patch+json", body));
         await clock.advance(2000);
       };
       const containers = [{ name: "app", image: "nginx:2", env: [{ name: "PASSWORD", value: "oar" }] }];
       await patch({ spec: { template: { spec: { containers } } } });
       for (const replicas of [2, 3, 3]) await patch({ spec: { replicas } });
       const scale = { spec: { replicas: 1 } };
-      await done(n1.client.patch(deploymentKind, web, "application/merge-patch+json", scale, { subresource: "scale" }));
+      await complete(
+        n1.client.patch(deploymentKind, web, "application/merge-patch+json", scale, { subresource: "scale" }),
+      );
       await patch({ metadata: { annotations: { note: "no change of what runs" } } });
       // A change by a system component is not recorded.
       await patch({ spec: { minReadySeconds: 1 } }, n1.server.client);
 
       const token = new TextDecoder().decode(await n2.disk.readFile("/var/lib/wherry/pki/admin.token")).trim();
       const request = new Request(`https://n2:6443${historyPath}`, { headers: { authorization: `Bearer ${token}` } });
-      const { items } = await (await done(n2.http.fetch(6443, request))).json();
+      const { items } = await (await complete(n2.http.fetch(6443, request))).json();
       const changes = items.filter(({ reason }: { reason: string }) => reason === changeReason);
       expect(changes).toMatchObject([
         { message: "wherry-admin changed containers[app].image, containers[app].env", count: 1 },
         { message: "wherry-admin changed replicas", count: 3, involvedObject: { kind: "Deployment", ...web } },
       ]);
-      expect((await done(n1.client.list(eventKind))).items.map(({ reason }) => reason)).not.toContain(changeReason);
+      expect((await complete(n1.client.list(eventKind))).items.map(({ reason }) => reason)).not.toContain(changeReason);
     }),
   120_000,
 );

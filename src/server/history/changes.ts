@@ -24,7 +24,7 @@ export function recordChanges(store: Store, { clock, log }: Pick<Env, "clock" | 
     const { namespace = "", name, uid, generation } = now.metadata;
     const fields = generation === old.metadata.generation ? [] : differences(old.spec, now.spec, "");
     if (fields.length === 0) return;
-    const named = fields.slice(0, maxFields).map((field) => field.replace(/^\.(.*template\.spec\.)?/, ""));
+    const shownFields = fields.slice(0, maxFields).map((field) => field.replace(/^\.(.*template\.spec\.)?/, ""));
     const more = fields.length > maxFields ? ` and ${fields.length - maxFields} more` : "";
     const event: HistoryEvent = {
       namespace,
@@ -32,7 +32,7 @@ export function recordChanges(store: Store, { clock, log }: Pick<Env, "clock" | 
       name,
       type: "Normal",
       reason: changeReason,
-      message: `${user} changed ${named.join(", ")}${more}`,
+      message: `${user} changed ${shownFields.join(", ")}${more}`,
       by: "apiserver",
       firstMs: clock.now(),
       lastMs: clock.now(),
@@ -52,15 +52,15 @@ const isSystemComponent = (user: string) => user.startsWith("system:") && !user.
 /** The paths at which two values differ. List entries are identified by name if they all have one. */
 function differences(before: unknown, after: unknown, path: string): string[] {
   if (equalJson(before, after)) return [];
-  const [from, to] = [partsOf(before), partsOf(after)];
+  const [from, to] = [childrenByPathSegment(before), childrenByPathSegment(after)];
   if (from === undefined || to === undefined) return [path];
-  const steps = [...new Set([...to.keys(), ...from.keys()])];
-  const found = steps.flatMap((step) => differences(from.get(step), to.get(step), path + step));
+  const segments = [...new Set([...to.keys(), ...from.keys()])];
+  const paths = segments.flatMap((step) => differences(from.get(step), to.get(step), path + step));
   // If no entry differs, only the order has changed.
-  return found.length === 0 ? [path] : found;
+  return paths.length === 0 ? [path] : paths;
 }
 
-function partsOf(value: unknown): Map<string, unknown> | undefined {
+function childrenByPathSegment(value: unknown): Map<string, unknown> | undefined {
   if (isRecord(value)) return new Map(Object.entries(value).map(([key, part]) => [`.${key}`, part]));
   if (!Array.isArray(value) || !value.every((one) => isRecord(one) && typeof one.name === "string")) return undefined;
   return new Map(value.map((one) => [`[${one.name}]`, one]));

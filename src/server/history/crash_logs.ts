@@ -50,12 +50,12 @@ export function recordCrashLogs(options: CrashLogOptions, signal: AbortSignal): 
 /** The containers that have failed since `before`. Pods that are being deleted are ignored. */
 export function newCrashes(pod: Observed<Pod>, before: Observed<Pod> | undefined, sinceMs: number): Status[] {
   if (pod.metadata.deletionTimestamp !== undefined) return [];
-  const known = before && statusesOf(before);
+  const previousStatuses = before && statusesOf(before);
   return statusesOf(pod).filter((status) => {
     const termination = lastTermination(status);
     if (termination === undefined || termination.exitCode === 0 || (timeMs(termination.finishedAt) ?? 0) < sinceMs)
       return false;
-    const old = known?.find(({ name }) => name === status.name);
+    const old = previousStatuses?.find(({ name }) => name === status.name);
     return old === undefined || lastTermination(old)?.containerID !== termination.containerID;
   });
 }

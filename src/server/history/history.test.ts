@@ -66,19 +66,19 @@ test(
       await clock.complete(node.start(), 10_000);
       await clock.complete(node.server.ready, 60_000);
       const { client } = node;
-      const done = <T>(work: Promise<T>) => clock.complete(work, 5000);
-      await done(client.create(podKind, crashing()));
+      const complete = <T>(work: Promise<T>) => clock.complete(work, 5000);
+      await complete(client.create(podKind, crashing()));
       const account = { namespace: "default", name: "reader" };
-      await done(client.create(serviceAccountKind, { metadata: account }));
-      const { token } = await done(client.requestToken(account, { audiences: [] }));
+      await complete(client.create(serviceAccountKind, { metadata: account }));
+      const { token } = await complete(client.requestToken(account, { audiences: [] }));
       const allow = async (name: string, verb: string, resource: string) => {
         const metadata = { namespace: "default", name };
-        await done(
+        await complete(
           client.create(roleKind, { metadata, rules: [{ apiGroups: [""], resources: [resource], verbs: [verb] }] }),
         );
         const roleRef = { apiGroup: "rbac.authorization.k8s.io", kind: "Role", name };
         const subjects = [{ kind: "ServiceAccount", ...account }];
-        await done(client.create(roleBindingKind, { metadata, roleRef, subjects }));
+        await complete(client.create(roleBindingKind, { metadata, roleRef, subjects }));
         await clock.advance(1000);
       };
       for (let tries = 0; tries < 60 && (await history(sim, node)).crash === undefined; tries++)
@@ -96,41 +96,41 @@ test(
       expect((await history(sim, node, token, "?namespace=default")).lines).toBe("no database");
       expect((await history(sim, node, undefined, "?since=yesterday")).status).toBe(400);
       // The history must reach the disk before the events expire from the store.
-      expect(await done(node.disk.exists("/var/lib/wherry/history"))).toBe(false);
+      expect(await complete(node.disk.exists("/var/lib/wherry/history"))).toBe(false);
       await clock.advance(40 * 60_000);
-      expect(await done(node.disk.list("/var/lib/wherry/history"))).toHaveLength(1);
+      expect(await complete(node.disk.list("/var/lib/wherry/history"))).toHaveLength(1);
     }),
   120_000,
 );
 
 test(
-  "a namespace that is created again gets nothing of its predecessor's history, also for a pod of the same name",
+  "a re-created namespace does not show the deleted namespace's history, even for a pod of the same name",
   () =>
     simulate(23, async (sim) => {
       const { clock } = sim;
       const node = new SimulatedNode(sim);
-      const done = <T>(work: Promise<T>) => clock.complete(work, 60_000);
-      await done(node.start());
-      await done(node.server.ready);
+      const finish = <T>(work: Promise<T>) => clock.complete(work, 60_000);
+      await finish(node.start());
+      await finish(node.server.ready);
       const { client } = node;
       const read = (query = "?namespace=team") => history(sim, node, undefined, query);
       const create = async (...output: string[]) => {
-        await done(client.create(namespaceKind, { metadata: { name: "team" } }));
+        await finish(client.create(namespaceKind, { metadata: { name: "team" } }));
         await clock.advance(2000);
         expect((await read()).items).toEqual([]);
         const containers = [{ name: "main", image: "nginx:1", command: ["sim", ...output, "exit", "3"] }];
         const metadata = { namespace: "team", name: "web" };
-        await done(client.create(podKind, { metadata, spec: { restartPolicy: "Never", containers } }));
+        await finish(client.create(podKind, { metadata, spec: { restartPolicy: "Never", containers } }));
         await clock.advance(15_000);
       };
       const remove = async () => {
-        await done(client.delete(namespaceKind, { name: "team" }));
+        await finish(client.delete(namespaceKind, { name: "team" }));
         await clock.advance(30_000);
       };
       await create("print", "first");
       expect((await read()).lines).toBe("first");
       await remove();
-      // The server does not read this record before its namespace is gone.
+      // Do not query the history until the namespace is deleted, so that the server first reads this record afterwards.
       await create("print", "second");
       await remove();
       expect((await read()).lines).toBe("second");

@@ -24,7 +24,10 @@ const peerTimeoutMs = 2000;
 /** Only this many of the latest events are returned. */
 const maxEvents = 5000;
 
-/** Merges the histories of all servers, because one that was down has gaps. Also serves this one's to the others. */
+/**
+ * Returns a service that merges the histories of all servers, because a server that was down has gaps. Also serves this
+ * server's history to the other servers.
+ */
 export function historyService(options: HistoryServiceOptions): HistoryService {
   const { history, rpc } = options;
   const service: HistoryService = {
@@ -33,15 +36,15 @@ export function historyService(options: HistoryServiceOptions): HistoryService {
       const owner = namespace === undefined ? undefined : (await options.namespaces()).get(namespace);
       const isWanted = (event: HistoryEvent) =>
         namespace === undefined || (event.namespace === namespace && (owner === undefined || belongsTo(event, owner)));
-      const [own, outcomes] = await Promise.all([
+      const [localEvents, outcomes] = await Promise.all([
         history.read(sinceMs, isWanted),
         isOwn ? [] : Array.fromAsync(rpc.callServers(readHistory, { namespace, sinceMs }, peerTimeoutMs)),
       ]);
-      const all = new Map<string, HistoryEvent>();
-      for (const { namespaceUid: _, ...event } of own) addTo(all, event);
+      const mergedEvents = new Map<string, HistoryEvent>();
+      for (const { namespaceUid: _, ...event } of localEvents) addTo(mergedEvents, event);
       const others = outcomes.flatMap((outcome) => (outcome.ok ? outcome.result.items.map(historyEventOf) : []));
-      for (const event of others.filter(isWanted)) addTo(all, event, mergeReplicas);
-      const latest = [...all.values()].sort((a, b) => a.lastMs - b.lastMs).slice(-maxEvents);
+      for (const event of others.filter(isWanted)) addTo(mergedEvents, event, mergeReplicas);
+      const latest = [...mergedEvents.values()].sort((a, b) => a.lastMs - b.lastMs).slice(-maxEvents);
       return latest.map(({ lastLines, ...event }) => asEvent(withLines && lastLines ? { ...event, lastLines } : event));
     },
   };

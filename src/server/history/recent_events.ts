@@ -1,4 +1,7 @@
-/** What the store retains for an hour: Events, containers' last log lines, and the authors of workload changes. */
+/**
+ * Reads and writes the records that the store retains for an hour: Events, containers' last log lines, and the authors
+ * of workload changes.
+ */
 
 import type { Recent } from "../../additions/history/history.ts";
 import { HistoryEvent, historyEvent, type NamespaceIdentity } from "../../additions/history/history_event.ts";
@@ -39,7 +42,7 @@ export async function readNamespaces(client: Client): Promise<ReadonlyMap<string
  * Sets each record's namespace UID. A record can outlive its namespace, so it belongs to the current namespace of that
  * name only if it was written after that namespace was created.
  */
-async function withOwners(client: Client, store: Store, records: readonly KeyValue[]): Promise<HistoryEvent[]> {
+async function withNamespaceUids(client: Client, store: Store, records: readonly KeyValue[]): Promise<HistoryEvent[]> {
   if (records.length === 0) return [];
   const namespaces = await readNamespaces(client);
   const owned: HistoryEvent[] = [];
@@ -64,16 +67,17 @@ export async function recentEvents(client: Client, store: Store, afterRevision: 
       minModRevision: afterRevision + 1,
       serializable: true,
     });
-    yield await withOwners(client, store, kvs);
+    yield await withNamespaceUids(client, store, kvs);
     let namespaces: ReadonlyMap<string, NamespaceIdentity> | undefined;
     for (let page = first; ; page = await client.list(eventKind, { limit: pageSize, continue: page.continue })) {
       const changed = page.items.filter(({ metadata }) => Number(metadata.resourceVersion) > afterRevision);
       if (changed.length > 0) namespaces ??= await readNamespaces(client);
       yield changed.map((event) => {
         const owner = namespaces?.get(event.metadata.namespace ?? "");
-        // An Event is deleted with its namespace, but that may have happened since the list.
-        const isOwn = owner !== undefined && Date.parse(event.metadata.creationTimestamp) >= owner.createdMs;
-        return { ...historyEvent(event), namespaceUid: isOwn ? owner.uid : "" };
+        // The namespace may have been deleted and re-created since the Events were listed, so compare creation times.
+        const isInCurrentNamespace =
+          owner !== undefined && Date.parse(event.metadata.creationTimestamp) >= owner.createdMs;
+        return { ...historyEvent(event), namespaceUid: isInCurrentNamespace ? owner.uid : "" };
       });
       if (page.continue === undefined) return;
     }

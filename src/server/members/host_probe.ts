@@ -13,13 +13,13 @@ export async function isHostUnreachable(
   address: string,
   port: number,
 ): Promise<boolean> {
-  const limit = abortAfter(clock, probeTimeoutMs);
+  const timeout = abortAfter(clock, probeTimeoutMs);
   try {
-    (await dialer.connect(address, port, limit.signal)).close();
+    (await dialer.connect(address, port, timeout.signal)).close();
     return false;
   } catch (error) {
-    return limit.signal.aborted || (error instanceof Error && /no route to host|host is down/i.test(error.message));
+    return timeout.signal.aborted || (error instanceof Error && /no route to host|host is down/i.test(error.message));
   } finally {
-    limit.cancel();
+    timeout.cancel();
   }
 }

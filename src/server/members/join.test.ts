@@ -25,7 +25,7 @@ async function join(
   const { cacerts = [() => new Response(caPem)], join = [() => Response.json(grant)] } = responses;
   const clock = new VirtualClock();
   let joinRequests = 0;
-  const next = (of: (() => Response)[]) => (of.length > 1 ? of.shift() : of[0])?.() ?? Response.error();
+  const next = (queue: (() => Response)[]) => (queue.length > 1 ? queue.shift() : queue[0])?.() ?? Response.error();
   const httpClient = {
     async fetch(url: string, init?: RequestInit) {
       if (stalls-- > 0) await new Promise((_, reject) => init?.signal?.addEventListener("abort", reject));
@@ -57,7 +57,7 @@ async function join(
 }
 
 const joined = { outcome: JSON.stringify(grant), joinRequests: 1 };
-const broken = () => {
+const interruptedResponse = () => {
   const fail = (controller: ReadableStreamDefaultController) => controller.error(new Error("connection reset"));
   return new Response(new ReadableStream({ start: fail }), { status: 500 });
 };
@@ -87,7 +87,10 @@ test("a rejection is reported, but an interrupted response or a 503 is retried",
     "Cannot join https://192.0.2.7:6443: the token has expired. To get a new token, run wherry token create --role witness on a server",
   );
   const busy = () => Response.json({ message: "no leader" }, { status: 503 });
-  expect(await join({ join: [broken, busy, () => Response.json(grant)] })).toEqual({ ...joined, joinRequests: 3 });
+  expect(await join({ join: [interruptedResponse, busy, () => Response.json(grant)] })).toEqual({
+    ...joined,
+    joinRequests: 3,
+  });
 });
 
 test("an endless response from /cacerts is cut off and retried", async () => {

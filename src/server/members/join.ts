@@ -116,7 +116,7 @@ export async function requestJoin<T>(
   }
 }
 
-/** The CA that `server` presents. It is not verified, so compare it with a known hash. */
+/** Fetches the CA certificate of `server` without verifying it. The caller must compare it with a known hash. */
 export async function fetchCa(server: string, env: Pick<Env, "httpClient">, signal: AbortSignal): Promise<string> {
   const response = await env.httpClient.fetch(`${server}/cacerts`, { tls: { insecureSkipVerify: true }, signal });
   const caPem = await readBodyText(response.body, maxCaBytes);
@@ -128,7 +128,7 @@ export async function fetchCa(server: string, env: Pick<Env, "httpClient">, sign
   return caPem;
 }
 
-/** An unreadable response is not retried, because every join request adds a member. */
+/** Parses the join response. A failure is final and is not retried, because every join request adds a member. */
 function readGrant<T>(body: string, responseSchema: z.ZodType<T>, server: string): T {
   try {
     return responseSchema.parse(JSON.parse(body));

@@ -22,7 +22,7 @@ import { secretKind } from "../../kinds/core/secret.ts";
 import { isNotFound, StatusError } from "../../kinds/meta/status_error.ts";
 
 interface TokenOptions extends Pick<Env, "clock"> {
-  /** With an administrator's rights. */
+  /** A client with administrator rights. */
   readonly client: Client;
 }
 

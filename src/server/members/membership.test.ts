@@ -47,7 +47,7 @@ test("each new leader and each loss of the leader is logged once, except on a re
     bytesInUse: 0,
     bytesOnDisk: 0,
   };
-  let now: StoreStatus = status;
+  let currentStatus: StoreStatus = status;
   let wasRemoved = false;
   const members = [member(1n, "one"), member(2n, "two"), member(3n, "three")];
   const connections = () => [
@@ -57,26 +57,26 @@ test("each new leader and each loss of the leader is logged once, except on a re
   const clock = new VirtualClock();
   const lines: string[] = [];
   const shutdown = new AbortController();
-  const store = { status: () => now, members: () => members, wasRemoved: () => wasRemoved, connections };
+  const store = { status: () => currentStatus, members: () => members, wasRemoved: () => wasRemoved, connections };
   const done = logLeaderChanges(store, { clock, log: recorder(lines) }, shutdown.signal);
   await clock.advance(10_000);
   expect(lines.splice(0)).toEqual(['info the cluster has a leader {"leader":"two","term":2}']);
 
   // A short election logs only its result.
-  now = { ...status, leaderId: 0n };
+  currentStatus = { ...status, leaderId: 0n };
   await clock.advance(2000);
-  now = { ...status, leaderId: 3n, term: 3 };
+  currentStatus = { ...status, leaderId: 3n, term: 3 };
   await clock.advance(10_000);
   expect(lines.splice(0)).toEqual(['info the cluster has a leader {"leader":"three","term":3}']);
 
-  now = { ...status, leaderId: 0n, term: 4 };
+  currentStatus = { ...status, leaderId: 0n, term: 4 };
   await clock.advance(10_000);
   expect(lines.splice(0)).toEqual([
     'warn the cluster has no leader; writes fail until enough servers are connected for a quorum {"lost":"two"}',
   ]);
 
   wasRemoved = true;
-  now = { ...status, leaderId: 0n, term: 5 };
+  currentStatus = { ...status, leaderId: 0n, term: 5 };
   await clock.advance(10_000);
   expect(lines).toEqual([]);
   shutdown.abort();

@@ -23,7 +23,7 @@ import { checkJoinToken, createJoinToken } from "./join_tokens.ts";
 import { listMembers } from "./member_list.ts";
 
 export interface ClusterServiceOptions extends BackupSource {
-  /** Reads the tokens. */
+  /** The client that reads and creates join tokens. */
   readonly client: Client;
   readonly random: Env["random"];
   readonly log: Env["log"];
@@ -78,12 +78,12 @@ export function createClusterService(options: ClusterServiceOptions): ClusterSer
     adoptEncryptionKeys: (keys) => encryption.adopt(keys),
 
     async remove(name) {
-      const named = store.members().filter((candidate) => candidate.name === name || idText(candidate.id) === name);
-      if (named.length > 1) {
-        const ids = named.map(({ id, role }) => `${idText(id)} (${role})`).join(", ");
+      const matches = store.members().filter((candidate) => candidate.name === name || idText(candidate.id) === name);
+      if (matches.length > 1) {
+        const ids = matches.map(({ id, role }) => `${idText(id)} (${role})`).join(", ");
         throw new StatusError(409, "Conflict", `several members are named "${name}": specify one by ID: ${ids}`, {});
       }
-      const [member] = named;
+      const [member] = matches;
       if (member === undefined) throw new StatusError(404, "NotFound", `members "${name}" not found`, { name });
       await asStatus(store.memberRemove(member.id));
       log.info("a server was removed", { member: member.name, id: idText(member.id) });
@@ -113,11 +113,11 @@ export async function maintainMembership(
   const self = ownMemberDetails(config);
   while (!signal.aborted) {
     const { memberId } = store.status();
-    const known = store.members().find(({ id }) => id === memberId);
+    const memberRecord = store.members().find(({ id }) => id === memberId);
     try {
-      if (known === undefined) return;
-      if (!hasDetails(known, self)) await store.memberUpdate(memberId, self);
-      else if (known.role !== "learner") return;
+      if (memberRecord === undefined) return;
+      if (!hasDetails(memberRecord, self)) await store.memberUpdate(memberId, self);
+      else if (memberRecord.role !== "learner") return;
       else await store.memberPromote(memberId);
     } catch (error) {
       env.log.debug("cannot update or promote this server's membership yet; retrying", { error: describeError(error) });
@@ -132,18 +132,18 @@ export async function logLeaderChanges(
   { clock, log }: Pick<Env, "clock" | "log">,
   signal: AbortSignal,
 ): Promise<void> {
-  let [logged, seen] = ["", ""];
+  let [loggedLeader, previousLeader] = ["", ""];
   while (!signal.aborted) {
     const { leaderId, term } = store.status();
     const members = store.members();
     const nameOf = (id: bigint) => members.find((member) => member.id === id)?.name || idText(id);
-    const now = leaderId === 0n ? "none" : `${leaderId} ${term}`;
+    const currentLeader = leaderId === 0n ? "none" : `${leaderId} ${term}`;
     // Report a missing leader only after two consecutive checks, because an election takes less time.
-    const isStable = now === seen || leaderId !== 0n;
-    seen = now;
+    const isStable = currentLeader === previousLeader || leaderId !== 0n;
+    previousLeader = currentLeader;
     // A removed server reports its removal instead (removal.ts).
-    if (now !== logged && isStable && !store.wasRemoved()) {
-      logged = now;
+    if (currentLeader !== loggedLeader && isStable && !store.wasRemoved()) {
+      loggedLeader = currentLeader;
       if (leaderId !== 0n) log.info("the cluster has a leader", { leader: nameOf(leaderId), term });
       else {
         const lost = store.connections().filter(({ connected }) => !connected);
@@ -195,8 +195,8 @@ export interface Servers {
   failoverUrl(): string | undefined;
 }
 
-/** The servers that are members of the embedded store. `own` is this server's IP address. */
-export function memberServers(store: ClusterStore, own: string): Servers {
+/** The servers that are members of the embedded store. `ownAddress` is this server's IP address. */
+export function memberServers(store: ClusterStore, ownAddress: string): Servers {
   const failoverUrl = () => {
     const full = store.fullDisks();
     if (full.size === 0) return undefined;
@@ -220,7 +220,8 @@ export function memberServers(store: ClusterStore, own: string): Servers {
       const { memberId } = store.status();
       if (member.id === memberId) return true;
       const full = store.fullDisks();
-      // It renews its Lease at the leader only if the leader's disk has space.
+      // A member with a full disk renews its Lease through the leader, so let the Lease decide. That works only while
+      // the leader's disk has space.
       if (full.has(member.id) && !full.has(memberId)) return undefined;
       return store.connections().some(({ id, connected }) => id === member.id && connected);
     },
@@ -243,7 +244,7 @@ export function memberServers(store: ClusterStore, own: string): Servers {
         .members()
         .filter(({ id, role }) => role !== "witness" && id !== memberId && !lost.has(id) && !full.has(id))
         .flatMap(({ clientUrls }) => clientUrls.map((url) => new URL(url).hostname));
-      return [...new Set([...(failoverUrl() === undefined ? [own] : []), ...hosts])].sort();
+      return [...new Set([...(failoverUrl() === undefined ? [ownAddress] : []), ...hosts])].sort();
     },
   };
 }
@@ -270,6 +271,9 @@ export async function syncApiAddresses(
   }
 }
 
-/** This delay adds to the three seconds that it takes to detect a silent connection. */
+/**
+ * How often the state of the other servers is polled. A lost server is noticed after this delay plus the three seconds
+ * that it takes to detect a silent connection.
+ */
 const serverPollMs = 2000;
 const singleServerPollMs = 5000;

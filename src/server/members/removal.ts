@@ -12,7 +12,8 @@ const checkEveryMs = 1000;
 /** The only member of a cluster cannot be removed, so it checks less often, which reduces idle wake-ups. */
 const checkAloneEveryMs = 5000;
 /**
- * Consecutive checks that confirm a removal. Members that start together recognise each other only after an election.
+ * The number of consecutive checks that confirm a removal. Members that start together can appear removed until their
+ * first election.
  */
 const requiredChecks = 10;
 /**

@@ -28,9 +28,12 @@ test("a server that starts alone reports which members it is waiting for, and se
     expect((await get("/livez", {})).code).toBe(200);
     // An unauthenticated client gets no details about the cluster.
     expect((await get("/wherry/v1/members", {})).text).not.toContain("n1");
-    const seen = await membersAt(third, sim);
-    expect(seen).toMatchObject({ hasQuorum: false, tolerates: 0 });
-    expect(seen.members.find(({ name }) => name === "n1")).toMatchObject({ connected: false, missingSinceStart: true });
+    const memberList = await membersAt(third, sim);
+    expect(memberList).toMatchObject({ hasQuorum: false, tolerates: 0 });
+    expect(memberList.members.find(({ name }) => name === "n1")).toMatchObject({
+      connected: false,
+      missingSinceStart: true,
+    });
 
     await clock.complete(Promise.all([starting, second.start()]), 60_000, "the start with another server");
     expect((await get("/api/v1/pods")).code).toBe(200);

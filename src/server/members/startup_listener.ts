@@ -58,7 +58,8 @@ export async function serveUntilStoreReady(
     await finished;
     await listening.close(0);
   } catch (error) {
-    // The API server reports a problem with the port or the credentials when it starts.
+    // Log at debug level only, because the API server reports a problem with the port or the credentials when it
+    // starts.
     log.debug("cannot serve status on the API port while waiting for the other servers", {
       error: describeError(error),
     });
@@ -101,7 +102,7 @@ async function respond(
   return rejection(reason);
 }
 
-/** Omits Retry-After, because kubectl would retry ten times before it prints the message. */
+/** Builds a 503 response. It omits Retry-After, because kubectl would retry ten times before it prints the message. */
 function rejection(message: string, headers: HeadersInit = {}): Response {
   const status = {
     kind: "Status",

@@ -1,4 +1,7 @@
-/** The meaning of `--token`. It follows from the token's form, so it is the same at every start. */
+/**
+ * Interprets `--token` as a join token or as the admin token. The token's format decides, so the result is the same at
+ * every start.
+ */
 
 import {
   caHash,
@@ -19,7 +22,7 @@ interface TokenFlags {
 const caHashPath = (dataDir: string) => `${dataDir}/pki/ca.sha256`;
 
 /**
- * The admin token that `--token` sets. A join token is never one, and neither is a value that is meant for `--server`.
+ * Returns the admin token that `--token` sets. Returns undefined if the value is a join token, or if `--server` is set.
  */
 export function adminTokenOf({ server, token }: Pick<TokenFlags, "server" | "token">): string | undefined {
   return token === undefined || server !== undefined || isJoinToken(token) ? undefined : token;
@@ -45,7 +48,7 @@ export async function checkLaterStart(flags: TokenFlags, disk: Disk): Promise<st
     if (warning !== undefined) await disk.writeFileAtomic(path, new TextEncoder().encode(`${warning}\n`));
     else if (await disk.exists(path)) await disk.remove(path);
   } catch {
-    // A node with a full disk must start too. The caller logs the warning.
+    // Ignore a failed write, because a node with a full disk must still start. The caller logs the warning anyway.
   }
   return warning;
 }
@@ -55,9 +58,9 @@ async function tokenWarning({ server, token, dataDir }: TokenFlags, disk: Disk):
   const advice = "This node stays in its cluster, and needs no token: remove --token";
   if (server !== undefined && !isJoinToken(token))
     return `--token is not used, because it is not a join token and --server is set. ${advice}`;
-  const named = parseJoinToken(token)?.caSha256;
-  const own = await ownCaHash(dataDir, disk);
-  if (named === undefined || own === undefined || named === own) return undefined;
+  const tokenCaHash = parseJoinToken(token)?.caSha256;
+  const clusterCaHash = await ownCaHash(dataDir, disk);
+  if (tokenCaHash === undefined || clusterCaHash === undefined || tokenCaHash === clusterCaHash) return undefined;
   return `--token is not used, because it is for a different cluster than the one that ${dataDir} belongs to. ${advice}`;
 }
 

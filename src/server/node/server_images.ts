@@ -10,12 +10,14 @@ import { downloadImage, offerImage } from "../rpc/server_operations.ts";
 
 /** `images` returns undefined until the kubelet runs. */
 export function serveImages(handlers: OperationHandlers, images: () => ImageService | undefined): void {
-  const found = <T>(value: T | undefined, name: string): T => {
+  const requireImage = <T>(value: T | undefined, name: string): T => {
     if (value !== undefined) return value;
     throw new StatusError(404, "NotFound", `this node does not offer the image "${name}"`);
   };
-  handlers.handle(offerImage, async ({ name }) => found(await images()?.offer(name), name));
-  handlers.serve(downloadImage, async ({ name, id }, signal) => found(await images()?.archive(name, id, signal), name));
+  handlers.handle(offerImage, async ({ name }) => requireImage(await images()?.offer(name), name));
+  handlers.serve(downloadImage, async ({ name, id }, signal) =>
+    requireImage(await images()?.archive(name, id, signal), name),
+  );
 }
 
 export function serverImagePeers(rpc: Rpc, servers: Pick<Servers, "urlOf">): ImagePeers {

@@ -175,7 +175,7 @@ export function startNodeStats(
   env: ServerEnv,
   lifecycle: Lifecycle,
 ): KubeletLink {
-  // The statistics are kept by name, and must not pass to a later namespace of that name.
+  // Forget a deleted namespace's statistics. They are keyed by name, so a new namespace of that name would show them.
   const namespaces = new Informer(namespaceKind, { ...env, client: access.client });
   namespaces.on({ delete: ({ metadata }) => forgetUsage(metadata.name) });
   lifecycle.run("namespace informer", namespaces.run(lifecycle.stopSignal));

@@ -77,9 +77,19 @@ export async function startNode(
     lifecycle,
   });
   handlers.start();
-  const needs = { access, pods, proxy, runtime, imageOrigins, fence, httpMetrics, http: () => http, ...volumes };
-  const { link, images, ready, forgetUsage } = await startKubelet(needs, config, env, lifecycle);
-  const kubelet = startNodeStats({ link, forgetUsage }, needs, config, env, lifecycle);
+  const kubeletDependencies = {
+    access,
+    pods,
+    proxy,
+    runtime,
+    imageOrigins,
+    fence,
+    httpMetrics,
+    http: () => http,
+    ...volumes,
+  };
+  const { link, images, ready, forgetUsage } = await startKubelet(kubeletDependencies, config, env, lifecycle);
+  const kubelet = startNodeStats({ link, forgetUsage }, kubeletDependencies, config, env, lifecycle);
   if (!config.disable.includes("local-storage")) startLocalStorage(access, volumes.trash, config, env, lifecycle);
   return { kubelet, images, pods, runtime, ready };
 }

@@ -107,7 +107,7 @@ function watchDnsSources(
   const namespaces = informers.of(namespaceKind);
   const nodes = informers.of(nodeKind);
   informers.start(lifecycle.stopSignal);
-  // By name, because an agent may not read the other ConfigMaps of kube-system.
+  // Watch each ConfigMap by name, because an agent may not read the other ConfigMaps of kube-system.
   const configMaps = dnsConfigMapNames.map((name) => {
     const select = { namespace: "kube-system", fieldSelector: `metadata.name=${name}` };
     return new Informer(configMapKind, { ...options, select });

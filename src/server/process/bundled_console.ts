@@ -19,6 +19,6 @@ export async function bundleConsole(): Promise<AppFiles> {
     naming: { chunk: "part-[hash].[ext]" },
     jsx: { runtime: "automatic", importSource: "preact", development: false },
   });
-  const named = (path: string) => basename(path).replace("main.js", "app.js").replace("style.css", "app.css");
-  return Object.fromEntries(await Promise.all(outputs.map(async (file) => [named(file.path), await file.text()])));
+  const servedName = (path: string) => basename(path).replace("main.js", "app.js").replace("style.css", "app.css");
+  return Object.fromEntries(await Promise.all(outputs.map(async (file) => [servedName(file.path), await file.text()])));
 }

@@ -55,7 +55,7 @@ export async function waitForAddress<T>(read: () => T, clock: Clock, print: (lin
 const addressCheckMs = 500;
 
 /**
- * Resolves with the new address once another address has replaced `present` on its interface, such as through DHCP. A
+ * Resolves with the new address once another address has replaced `current` on its interface, such as through DHCP. A
  * link that is temporarily down, or an additional interface, is ignored.
  */
 export async function waitForAddressChange(
@@ -65,15 +65,17 @@ export async function waitForAddressChange(
 ): Promise<string> {
   let device: string | undefined;
   for (let misses = 0; ; ) {
-    const now = interfaces();
-    device ??= Object.keys(now).find((name) => now[name]?.some(({ address }) => address === current));
-    const addresses = (device === undefined ? undefined : now[device]) ?? [];
-    const others = addresses.flatMap(({ family, address }) =>
+    const allInterfaces = interfaces();
+    device ??= Object.keys(allInterfaces).find((name) =>
+      allInterfaces[name]?.some(({ address }) => address === current),
+    );
+    const addresses = (device === undefined ? undefined : allInterfaces[device]) ?? [];
+    const ipv4Addresses = addresses.flatMap(({ family, address }) =>
       family === "IPv4" && isReachable(address) ? address : [],
     );
-    misses = others.includes(current) ? 0 : misses + 1;
+    misses = ipv4Addresses.includes(current) ? 0 : misses + 1;
     // Wait for a second check, because the interface may briefly have a temporary address.
-    if (misses > 1 && others[0] !== undefined) return others[0];
+    if (misses > 1 && ipv4Addresses[0] !== undefined) return ipv4Addresses[0];
     await nextAlignedTick(clock, addressChangePollMs);
   }
 }
@@ -145,15 +147,15 @@ async function holderOf(path: string): Promise<string> {
 
 /** Removes the lock if it still names `holder`. If another process has taken it meanwhile, its lock is restored. */
 async function removeStale(path: string, holder: string): Promise<void> {
-  const aside = `${path}.${process.pid}`;
+  const renamedPath = `${path}.${process.pid}`;
   try {
-    await rename(path, aside);
+    await rename(path, renamedPath);
   } catch (error) {
     if (hasCode(error, "ENOENT")) return;
     throw error;
   }
-  if ((await holderOf(aside)) === holder) await rm(aside, { force: true });
-  else await rename(aside, path);
+  if ((await holderOf(renamedPath)) === holder) await rm(renamedPath, { force: true });
+  else await rename(renamedPath, path);
 }
 
 /** Another node is using the network namespace. The message names it. */
@@ -213,8 +215,8 @@ export async function runningNode(name = networkLock): Promise<string | undefine
 
 /** Verifies that the process owns the socket, because the socket's owner could report any pid. */
 async function holdsSocket(pid: string, name: string): Promise<boolean> {
-  const shown = ` ${name.replace("\0", "@")}`;
-  const rows = (await readFile("/proc/net/unix", "utf8")).split("\n").filter((row) => row.endsWith(shown));
+  const listedName = ` ${name.replace("\0", "@")}`;
+  const rows = (await readFile("/proc/net/unix", "utf8")).split("\n").filter((row) => row.endsWith(listedName));
   const sockets = new Set(rows.map((row) => `socket:[${row.split(/\s+/)[6]}]`));
   const directory = `/proc/${pid}/fd`;
   const links = await Promise.all(

@@ -5,7 +5,7 @@ import type { Settings } from "../../additions/installation/service.ts";
 import type { Env } from "../../env/env.ts";
 import { describeError } from "../../env/log.ts";
 
-/** Secrets, and settings that apply to one start only. */
+/** Whether a setting must not be saved, because it is secret or applies to one start only. */
 export const isTransient = (name: string) =>
   ["token", "server", "recover"].includes(name) || name.startsWith("restore");
 

@@ -51,28 +51,29 @@ export interface NodeSetup {
 const without = (settings: Settings, isExcluded: (name: string) => boolean): Settings =>
   Object.fromEntries(Object.entries(settings).filter(([name]) => !isExcluded(name)));
 
-function inheritedFrom(service: Service, dataDir: string, own: Settings): Settings {
-  // These settings only make sense together, so a command line that has one of them replaces them all.
-  const replacesTransient = Object.keys(own).some(isTransient);
+function inheritedFrom(service: Service, dataDir: string, ownSettings: Settings): Settings {
+  // The transient settings (such as --server and --token) belong together. If the command line has any of them, inherit
+  // none of them from the service.
+  const replacesTransient = Object.keys(ownSettings).some(isTransient);
   return { ...without(service.given, (name) => replacesTransient && isTransient(name)), "data-dir": dataDir };
 }
 
 /** Throws ConfigError. */
 export async function readNodeSetup(options: SetupOptions): Promise<NodeSetup> {
   const { disk, kind, command, sources, executable, resolve } = options;
-  const own = givenSettings(command, sources);
+  const commandSettings = givenSettings(command, sources);
   const isService = isInService((await readText(disk, "/proc/self/cgroup")) ?? "", kind);
   const service = await readService(disk, kind);
   const assignedDir = service?.settings["data-dir"] ?? (await readPointer(disk, kind));
   const serviceDir = assignedDir ?? kind.defaultDataDir;
-  const dataDir = own["data-dir"] ?? serviceDir;
+  const dataDir = commandSettings["data-dir"] ?? serviceDir;
   const isServiceNode = service !== undefined && isSamePath(dataDir, serviceDir);
   const hasNode = (directory: string) => containsNode(disk, directory).catch(() => true);
   // A first start that fails may leave a node behind, and the next attempt must still set up the service.
   const isUnused = async (directory: string) =>
     !(await hasNode(directory)) || (await readRecord(disk, directory).catch(() => undefined))?.isSetupPending === true;
   // The first start from a shell sets up the service, unless the service has another node or another executable.
-  const isSetup =
+  const setsUpService =
     !isService &&
     service !== undefined &&
     (isServiceNode || assignedDir === undefined) &&
@@ -85,7 +86,7 @@ export async function readNodeSetup(options: SetupOptions): Promise<NodeSetup> {
     const { DOCKER_HOST: dockerHost } = sources.environment;
     const flags: Record<string, string> = { ...commandLineSettings(command, sources) };
     if (flags.config !== undefined) flags.config = resolve(flags.config);
-    if (dockerHost && kind.command === "up" && !own["docker-host"] && !settings["docker-host"])
+    if (dockerHost && kind.command === "up" && !commandSettings["docker-host"] && !settings["docker-host"])
       flags["docker-host"] = dockerHost;
     const missing = without(flags, (name) => isTransient(name) || settings[name] === flags[name]);
     const names = Object.keys(missing).join(",");
@@ -103,24 +104,27 @@ export async function readNodeSetup(options: SetupOptions): Promise<NodeSetup> {
 
   return {
     inherited:
-      isServiceNode && !isService ? { source: kind.unit, values: inheritedFrom(service, dataDir, own) } : undefined,
+      isServiceNode && !isService
+        ? { source: kind.unit, values: inheritedFrom(service, dataDir, commandSettings) }
+        : undefined,
     whyNotStart: async (start) =>
       isService && !start.agent && start.server === undefined && start.restore === undefined
         ? whyNoNewCluster(disk, start.dataDir)
         : undefined,
     beforeStart: async (start, log) => {
-      if (isSetup)
+      if (setsUpService)
         await attempt(log, () => updateRecord(disk, start.dataDir, (record) => ({ ...record, isSetupPending: true })));
-      // If the join fails, the service must not create a cluster instead.
-      if ((isService || isSetup) && start.server !== undefined && !(await hasNode(serviceDir)))
+      // Write the pointer file before joining. If the join fails, that file stops the service from creating a new
+      // cluster.
+      if ((isService || setsUpService) && start.server !== undefined && !(await hasNode(serviceDir)))
         await attempt(log, async () => (await disk.exists(kind.pointer)) || writePointer(disk, kind, start.dataDir));
     },
     afterStart: (start, log) =>
       attempt(log, async () => {
-        if (isFinished || !(isService || isSetup)) return;
+        if (isFinished || !(isService || setsUpService)) return;
         isFinished = true;
         await writePointer(disk, kind, start.dataDir);
-        if (isSetup) await save(service, log);
+        if (setsUpService) await save(service, log);
         const files = [...((await readService(disk, kind))?.files ?? []), kind.pointer];
         await updateRecord(disk, start.dataDir, ({ isSetupPending: _, ...record }) => ({ ...record, files }));
       }),

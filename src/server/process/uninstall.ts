@@ -52,10 +52,11 @@ export async function directoriesOf({ dataDir, program }: LocalNode, disk: DiskR
 export async function surveyHost(node: LocalNode): Promise<string[]> {
   const lines: string[] = [];
   for (const dataDir of await directoriesOf(node)) {
-    const found = await surveyNode({ dataDir });
-    lines.push(...found);
+    const nodeLines = await surveyNode({ dataDir });
+    lines.push(...nodeLines);
     for (const { unit, pointer } of await servicesOf(realDisk, dataDir))
-      if (found.length > 0 || existsSync(pointer)) lines.push(`the settings of ${unit}, which is stopped and disabled`);
+      if (nodeLines.length > 0 || existsSync(pointer))
+        lines.push(`the settings of ${unit}, which is stopped and disabled`);
   }
   const files = node.program ? await installedFiles() : [];
   return files.length === 0 ? lines : [...lines, `the installed files: ${files.join(", ")}`];
@@ -71,7 +72,7 @@ export async function cleanHost(node: LocalNode, print: (line: string) => Promis
     if ((await surveyNode({ dataDir })).length > 0) await removeNode({ ...node, dataDir }, print);
     for (const kind of services) {
       for (const line of await releaseService(realDisk, kind, !node.program)) await print(line);
-      // It stays if it has the other service's pointer, or the administrator's files.
+      // This fails harmlessly if the directory still holds the other service's pointer, or the administrator's files.
       await rmdir(dirname(kind.pointer)).catch(() => undefined);
     }
   }
@@ -118,7 +119,7 @@ export async function removeNode(
   } finally {
     await unlock();
   }
-  // The trash of a pool image is no longer visible, because the image was unmounted.
+  // Skip the trash directories that no longer exist, such as the one inside the unmounted pool image.
   for (const trash of trashes.filter((path) => existsSync(path)))
     if (readdirSync(trash).length === 0) await removeEmpty(trash);
     else
@@ -168,9 +169,10 @@ async function removeFromHost(
       `${dataDir} was not removed, because the running node in ${otherNode} belongs to the same cluster, and its pods may use files there. ` +
         "Stop that node, repeat this command, and start the node again. Its pods are restarted",
     );
-  // A witness whose join failed has not changed the network. A node may have lost its cluster-uid to a restore.
+  // Whether a node has run here and changed the network; a witness whose join failed has not. Check the directories
+  // too, because a restore may have removed the cluster-uid file.
   const hasRun = clusterUid !== undefined || ["kubelet", "proxy"].some((entry) => existsSync(join(dataDir, entry)));
-  // Docker cannot stop a container that is frozen.
+  // Remove the guard first, because Docker cannot stop a container that the guard has frozen.
   await removeGuard(dataDir, clock, log);
   if (clusterUid === undefined && hasRun)
     await print(`No containers were removed, because ${clusterUidPath(dataDir)} is missing. Check "docker ps --all".`);
@@ -197,7 +199,9 @@ async function removeFromHost(
   await rm(offlineCacheDirectory(dataDir), { recursive: true, force: true });
 }
 
-/** A symbolic link is not followed, because its target may also contain other files. */
+/**
+ * Removes an entry of the data directory. The target of a symbolic link is kept, because it may contain other files.
+ */
 async function removeEntry(path: string, print: (line: string) => Promise<void>): Promise<void> {
   const target = existsSync(path) && lstatSync(path).isSymbolicLink() ? realpathSync(path) : undefined;
   await removeUnlessMounted(path);
@@ -256,8 +260,8 @@ function clusterUidOf(dataDir: string): string | undefined {
 }
 
 /**
- * Keeps anonymous volumes, which the runtime would delete with their container. They hold the data of Compose services
- * that an earlier release started.
+ * Removes the node's containers and sandboxes, and returns their number. Anonymous volumes are kept, because they hold
+ * the data of Compose services that an earlier release started.
  */
 async function removeContainers(runtime: ContainerRuntime, docker: DockerVolumes): Promise<number> {
   const { sandboxes, containers } = await runtime.list();

@@ -34,8 +34,10 @@ export async function releaseService(disk: Disk, kind: ServiceKind, keepsProgram
   if (result === "commented") lines.push(`Commented out the node's settings in ${kind.environmentFile}.`);
   await disk.remove(kind.pointer);
   const service = await readService(disk, kind);
-  const left = Object.keys(service?.settings ?? {}).filter((name) => !keep.includes(name));
-  if (left.length > 0)
-    lines.push(`${kind.unit} still sets ${left.join(", ")}. Check "systemctl cat ${kind.unit}" before you reuse it.`);
+  const remainingSettings = Object.keys(service?.settings ?? {}).filter((name) => !keep.includes(name));
+  if (remainingSettings.length > 0)
+    lines.push(
+      `${kind.unit} still sets ${remainingSettings.join(", ")}. Check "systemctl cat ${kind.unit}" before you reuse it.`,
+    );
   return lines;
 }

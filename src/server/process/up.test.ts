@@ -24,40 +24,52 @@ function start(port: number, ...more: string[]) {
   });
 }
 
-const namespaces = Bun.spawnSync(["unshare", "-n", "-u", "true"]).success;
+const hasNamespaces = Bun.spawnSync(["unshare", "-n", "-u", "true"]).success;
 
-test.skipIf(!namespaces)("a node waits for an IP address, follows its changes, and accepts any hostname", async () => {
-  const main = join(import.meta.dir, "../../main.ts");
-  const node = [process.execPath, main, "up", "--data-dir", directory, "--disable", "kubelet,proxy"];
-  const boot = ["unshare", "-n", "-u", "sh", "-c", 'echo my_server >/proc/sys/kernel/hostname; exec "$@"', "sh"];
-  const early = Bun.spawn([...boot, ...node], { stdin: "ignore", stdout: "pipe", stderr: "pipe" });
-  const inside = (...command: string[]) => {
-    const result = Bun.spawnSync(["nsenter", "-t", String(early.pid), "-n", ...command]);
-    return result.success ? result.stdout.toString() : result.stderr.toString();
-  };
-  try {
-    const stderr = await early.stderr.getReader().read();
-    expect(new TextDecoder().decode(stderr.value)).toStartWith("waiting for the network: ");
-    const links =
-      "ip link set lo up; ip link add uplink type veth peer name far; ip link set far up; ip link set uplink up";
-    expect(inside("sh", "-c", `${links}; ip addr add 192.0.2.9/24 dev uplink`)).toBe("");
-    const out = early.stdout.getReader();
-    const line = async () => new TextDecoder().decode((await out.read()).value);
-    expect(await line()).toBe("ready https://192.0.2.9:6443 node=my-server\n");
+test.skipIf(!hasNamespaces)(
+  "a node waits for an IP address, follows its changes, and accepts any hostname",
+  async () => {
+    const main = join(import.meta.dir, "../../main.ts");
+    const node = [process.execPath, main, "up", "--data-dir", directory, "--disable", "kubelet,proxy"];
+    const boot = ["unshare", "-n", "-u", "sh", "-c", 'echo my_server >/proc/sys/kernel/hostname; exec "$@"', "sh"];
+    const nodeProcess = Bun.spawn([...boot, ...node], { stdin: "ignore", stdout: "pipe", stderr: "pipe" });
+    const inside = (...command: string[]) => {
+      const result = Bun.spawnSync(["nsenter", "-t", String(nodeProcess.pid), "-n", ...command]);
+      return result.success ? result.stdout.toString() : result.stderr.toString();
+    };
+    try {
+      const stderr = await nodeProcess.stderr.getReader().read();
+      expect(new TextDecoder().decode(stderr.value)).toStartWith("waiting for the network: ");
+      const links =
+        "ip link set lo up; ip link add uplink type veth peer name far; ip link set far up; ip link set uplink up";
+      expect(inside("sh", "-c", `${links}; ip addr add 192.0.2.9/24 dev uplink`)).toBe("");
+      const out = nodeProcess.stdout.getReader();
+      const line = async () => new TextDecoder().decode((await out.read()).value);
+      expect(await line()).toBe("ready https://192.0.2.9:6443 node=my-server\n");
 
-    expect(inside("sh", "-c", "ip addr flush dev uplink; ip addr add 192.0.2.91/24 dev uplink")).toBe("");
-    expect(await line()).toBe("ready https://192.0.2.91:6443 node=my-server\n");
-    const certificate = new X509Certificate(await readFile(join(directory, "pki/apiserver.crt")));
-    expect(certificate.subjectAltName).toContain("192.0.2.91");
-    const kubeconfig = join(directory, "kubeconfig.yaml");
-    const get = [process.execPath, main, "--kubeconfig", kubeconfig, "get", "endpoints", "kubernetes", "--no-headers"];
-    let endpoints = "";
-    while (!endpoints.includes(" 192.0.2.91:6443 ")) endpoints = inside(...get);
-  } finally {
-    early.kill("SIGTERM");
-  }
-  expect(await early.exited).toBe(0);
-});
+      expect(inside("sh", "-c", "ip addr flush dev uplink; ip addr add 192.0.2.91/24 dev uplink")).toBe("");
+      expect(await line()).toBe("ready https://192.0.2.91:6443 node=my-server\n");
+      const certificate = new X509Certificate(await readFile(join(directory, "pki/apiserver.crt")));
+      expect(certificate.subjectAltName).toContain("192.0.2.91");
+      const kubeconfig = join(directory, "kubeconfig.yaml");
+      const get = [
+        process.execPath,
+        main,
+        "--kubeconfig",
+        kubeconfig,
+        "get",
+        "endpoints",
+        "kubernetes",
+        "--no-headers",
+      ];
+      let endpoints = "";
+      while (!endpoints.includes(" 192.0.2.91:6443 ")) endpoints = inside(...get);
+    } finally {
+      nodeProcess.kill("SIGTERM");
+    }
+    expect(await nodeProcess.exited).toBe(0);
+  },
+);
 
 async function firstLine(node: ReturnType<typeof start>): Promise<string> {
   const { value } = await node.stdout.getReader().read();
@@ -117,9 +129,9 @@ test("a corrupt store fails the start with its location, and --recover snapshot 
   expect(await node.exited).toBe(0);
   const log = join(directory, "store/wal/000000000001.wal");
   const bytes = await readFile(log);
-  const at = bytes.indexOf("the mark of the second");
-  expect(at).toBeGreaterThan(0);
-  bytes[at] = 0;
+  const offset = bytes.indexOf("the mark of the second");
+  expect(offset).toBeGreaterThan(0);
+  bytes[offset] = 0;
   await writeFile(log, bytes);
 
   const failed = start(port);
@@ -130,8 +142,10 @@ test("a corrupt store fails the start with its location, and --recover snapshot 
 
   const again = start(port, "--recover", "snapshot");
   await firstLine(again);
-  const found = (name: string) => fetch(`${url}/${name}`, { headers, tls }).then(({ status }) => status);
-  expect([await found("first"), await found("second"), await found("third")]).toEqual([200, 404, 404]);
+  const statusOfGet = (name: string) => fetch(`${url}/${name}`, { headers, tls }).then(({ status }) => status);
+  expect([await statusOfGet("first"), await statusOfGet("second"), await statusOfGet("third")]).toEqual([
+    200, 404, 404,
+  ]);
   again.kill("SIGTERM");
   const stderr = await new Response(again.stderr).text();
   expect(await again.exited).toBe(0);

@@ -108,7 +108,7 @@ export async function up(argv: readonly string[], version: string): Promise<numb
   const obstacle = await setup.whyNotStart(config);
   if (obstacle !== undefined) {
     print(`error: ${obstacle}`);
-    // Not 2, so that systemd tries again: the disk may be mounted late.
+    // Exit with 1 instead of 2, so that systemd tries again: the disk may be mounted late.
     return 1;
   }
 
@@ -154,7 +154,7 @@ export async function up(argv: readonly string[], version: string): Promise<numb
   } catch (error) {
     await unlock();
     print(`error: ${describeError(error)}`);
-    return codeOf(error);
+    return exitCodeOf(error);
   }
 
   await setup.beforeStart(config, env.log);
@@ -284,7 +284,7 @@ export async function up(argv: readonly string[], version: string): Promise<numb
         }),
       failed: (error) => {
         env.log.error("fatal error, shutting down the node", { error: describeError(error) });
-        exit.resolve(codeOf(error));
+        exit.resolve(exitCodeOf(error));
       },
     });
   let server: Server | undefined;
@@ -294,33 +294,33 @@ export async function up(argv: readonly string[], version: string): Promise<numb
       const starting = start(currentConfig);
       // If a signal arrives while the start hangs, abandon the start. It needs no cleanup.
       starting.catch(() => undefined);
-      const first = await Promise.race([starting, exit.promise]);
-      if (typeof first === "number") return first;
-      server = first;
+      const serverOrExitCode = await Promise.race([starting, exit.promise]);
+      if (typeof serverOrExitCode === "number") return serverOrExitCode;
+      server = serverOrExitCode;
       await setup.afterStart(config, env.log);
-      first.ready.then(
+      serverOrExitCode.ready.then(
         async () => {
           await installation.markReady();
-          process.stdout.write(`ready ${first.url} node=${currentConfig.nodeName}\n`);
+          process.stdout.write(`ready ${serverOrExitCode.url} node=${currentConfig.nodeName}\n`);
         },
         (error) => env.log.debug("the node did not become ready", { error: describeError(error) }),
       );
       const moved = config.isNodeIpGiven
         ? exit.promise
         : waitForAddressChange(currentConfig.nodeIp, env.clock, cachedInterfaces);
-      const next = await Promise.race([exit.promise, moved]);
-      if (typeof next === "number") return next;
+      const newIpOrExitCode = await Promise.race([exit.promise, moved]);
+      if (typeof newIpOrExitCode === "number") return newIpOrExitCode;
       env.log.warn("the host's IP address has changed; restarting the server with the new address", {
         before: currentConfig.nodeIp,
-        now: next,
+        now: newIpOrExitCode,
       });
-      await first.stop();
+      await serverOrExitCode.stop();
       server = undefined;
-      currentConfig = { ...currentConfig, nodeIp: next };
+      currentConfig = { ...currentConfig, nodeIp: newIpOrExitCode };
     }
   } catch (error) {
     print(`error: ${describeError(error)}`);
-    return codeOf(error);
+    return exitCodeOf(error);
   } finally {
     await server?.stop();
     await unlock();
@@ -339,7 +339,8 @@ async function restoreIfEmpty(
   if (restore === undefined) return 0;
   const { containsStore } = await import("../../store/recovery/recovery.ts");
   if (await containsStore(disk, join(dataDir, "store"))) {
-    // Starting would look like a successful restore, although the cluster is another one, and probably empty.
+    // Refuse to start on a store that was not restored. It would look like a successful restore, but serve a different
+    // cluster, which is probably empty.
     if (!(await disk.exists(join(dataDir, restoredSettingsFile))))
       throw new ConfigError(
         `--restore never overwrites a cluster, and ${dataDir} has one that was not restored from a backup. Choose an empty --data-dir, or remove --restore`,
@@ -368,7 +369,7 @@ async function restoreIfEmpty(
   }
 }
 
-const codeOf = (error: unknown) => (error instanceof ConfigError ? 2 : 1);
+const exitCodeOf = (error: unknown) => (error instanceof ConfigError ? 2 : 1);
 
 /** How to start this same program again with a hidden command: compiled, from source on Bun, or on Deno. */
 function selfCommand(command: string): { executable: string; args: string[] } {

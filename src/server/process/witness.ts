@@ -96,7 +96,7 @@ export async function witness(argv: readonly string[], version: string): Promise
   for (const output of [process.stdout, process.stderr]) output.on("error", () => {});
 
   let running: Witness | undefined;
-  const leave = () => {
+  const exitAsRemoved = () => {
     const reason = (running && memberCloned(running, config.dataDir)) ?? witnessRemoved(config.dataDir);
     print(`error: ${reason.message}`);
     exit.resolve(2);
@@ -135,18 +135,18 @@ export async function witness(argv: readonly string[], version: string): Promise
       },
       ...(grant === undefined ? {} : { slot: grant }),
       onCall: (request) => serveWitnessCall(installation, request),
-      onFailure: (error) => (error instanceof WitnessRemoved ? leave() : exit.resolve(1)),
+      onFailure: (error) => (error instanceof WitnessRemoved ? exitAsRemoved() : exit.resolve(1)),
     });
   };
   try {
     const starting = start();
     starting.catch(() => undefined);
-    const first = await Promise.race([starting, exit.promise]);
-    if (typeof first === "number") return first;
-    running = first;
+    const witnessOrExitCode = await Promise.race([starting, exit.promise]);
+    if (typeof witnessOrExitCode === "number") return witnessOrExitCode;
+    running = witnessOrExitCode;
     await setup.afterStart(config, env.log);
     void installation.markReady();
-    void untilRemoved(running, env, shutdown.signal).then((isRemoved) => isRemoved && leave());
+    void untilRemoved(running, env, shutdown.signal).then((isRemoved) => isRemoved && exitAsRemoved());
     process.stdout.write(`ready witness=${config.name} port=${running.port}\n`);
     return await exit.promise;
   } catch (error) {

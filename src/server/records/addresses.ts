@@ -1,4 +1,4 @@
-/** Which addresses an agent may publish in its Node. Pure. See DESIGN.md. */
+/** Decides which addresses an agent may publish in its Node. It does no I/O. See DESIGN.md. */
 import { formatIp, parseCidr, parseIp, strictIpProblems } from "../../lib/ip.ts";
 
 export interface NodeAddress {
@@ -24,9 +24,9 @@ export interface AddressUsers {
   readonly serviceAddresses: readonly string[];
 }
 
-const loopback = ["127.0.0.0/8", "::1/128"];
+const loopbackCidrs = ["127.0.0.0/8", "::1/128"];
 /** Unspecified, link-local, multicast and broadcast addresses. */
-const reserved = [
+const reservedCidrs = [
   "0.0.0.0/8",
   "169.254.0.0/16",
   "224.0.0.0/4",
@@ -44,10 +44,11 @@ export function addressProblem({ type, address = "" }: NodeAddress, users: Addre
   const cidr = users.clusterCidrs.find((one) => isIn(address, [one]));
   if (cidr !== undefined) return `the cluster uses ${cidr} for pods or Services`;
   const isSame = (other = "") => canonical(other) === canonical(address);
-  // DHCP may have given the agent an address that another Node still lists.
+  // Always allow the address that the agent connects from. DHCP may have given it one that another Node still lists.
   if (users.observed.some(isSame)) return undefined;
-  const isOnServer = users.observed.some((one) => isIn(canonical(one), loopback));
-  if (isIn(address, isOnServer ? reserved : [...reserved, ...loopback])) return "other hosts cannot reach it";
+  const isOnServer = users.observed.some((one) => isIn(canonical(one), loopbackCidrs));
+  if (isIn(address, isOnServer ? reservedCidrs : [...reservedCidrs, ...loopbackCidrs]))
+    return "other hosts cannot reach it";
   // Agents behind different NAT gateways can have the same private address.
   const isBehindNat = ({ roamsFrom }: OtherNode) => roamsFrom !== undefined && !isSame(roamsFrom);
   const owner = users.otherNodes

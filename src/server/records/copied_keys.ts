@@ -22,7 +22,7 @@ export async function rejectCopiedKey(
       `wherry uninstall on it, and join again under another name. Otherwise, ${otherwise}`;
     return new StatusError(409, "Conflict", message, {});
   };
-  // A learner may be this host's own interrupted join.
+  // Allow a learner to have another name, because it may be left over from this host's own interrupted join.
   if (member.name !== name && member.role !== "learner")
     throw conflict("but another name", `join as "${member.name}", or first run: wherry member remove ${member.name}`);
   const isRunning = () =>

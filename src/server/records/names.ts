@@ -13,7 +13,7 @@ import { dnsLabel } from "../config/settings.ts";
 export interface Applicant {
   readonly name: string;
   readonly role: JoinRole;
-  /** In the form in which its record stores it. */
+  /** The key as the node's record stores it: PEM for an agent, and a SHA-256 hash for a member. */
   readonly publicKey: string;
 }
 
@@ -35,29 +35,31 @@ export interface NameSources {
 }
 
 const locksPrefix = "/wherry/name-locks/";
-/** Longer than a change of the members can take. */
+/** The lifetime of a name lock. It is longer than a membership change can take. */
 const lockSeconds = 40;
 
-/** Why the applicant cannot have the name; undefined if it can. Pure. */
+/** Returns why the applicant cannot have the name, or undefined if it can. It does no I/O. */
 export function nameProblem({ name, role, publicKey }: Applicant, users: NameUsers): string | undefined {
   const { members, agentKey, isExternalServer, hasNode } = users;
   const choose = `choose another --${role === "witness" ? "name" : "node-name"}`;
-  const taken = (by: string, what: string) =>
-    `${by} is already in the cluster: ${choose}, or, if that ${what} is permanently gone, remove it first: ` +
+  const taken = (holder: string, holderKind: string) =>
+    `${holder} is already in the cluster: ${choose}, or, if that ${holderKind} is permanently gone, remove it first: ` +
     `wherry member remove ${name}`;
   if (!dnsLabel.safeParse(name).success) return `${JSON.stringify(name)} is not a valid name (RFC 1123): ${choose}`;
-  // `member remove` accepts IDs as well as names.
+  // Reject a name that equals a member's ID, because `member remove` accepts both and could not tell them apart.
   if (members.some(({ id }) => idText(id) === name)) return `"${name}" is the ID of a member: ${choose}`;
 
-  const named = members.filter((member) => member.name === name);
-  const isOwn = (member: NameUsers["members"][number]) =>
+  const sameNameMembers = members.filter((member) => member.name === name);
+  const isApplicant = (member: NameUsers["members"][number]) =>
     member.publicKey === publicKey && role === (member.role === "witness" ? "witness" : "server");
-  if (role === "agent" ? agentKey === publicKey : agentKey === undefined && named.some(isOwn)) return undefined;
+  if (role === "agent" ? agentKey === publicKey : agentKey === undefined && sameNameMembers.some(isApplicant))
+    return undefined;
   if (agentKey !== undefined)
     return taken(`an agent named "${name}"${role === "agent" ? " with a different key" : ""}`, "agent");
-  if (named.length > 0 || isExternalServer)
+  if (sameNameMembers.length > 0 || isExternalServer)
     return taken(`a member named "${name}"${role === "agent" ? "" : " with a different key"}`, "member");
-  // The applicant would get that Node's pods, Secrets and volumes. A server can read all of them anyway.
+  // Reject the name of an existing Node, because the applicant would get its pods, Secrets and volumes. Servers are
+  // exempt, because they can read all of those anyway.
   if (hasNode && role !== "server")
     return (
       `a Node named "${name}" already exists: ${choose}, or, if that node is permanently gone, delete it first: ` +
@@ -66,7 +68,7 @@ export function nameProblem({ name, role, publicKey }: Applicant, users: NameUse
   return undefined;
 }
 
-/** Linearizable. Rejects with StoreError. */
+/** Runs `nameProblem` on the result of linearizable reads. Rejects with StoreError. */
 export async function readNameProblem(sources: NameSources, applicant: Applicant): Promise<string | undefined> {
   const { store, cluster, servers } = sources;
   const { name } = applicant;

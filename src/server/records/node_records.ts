@@ -9,7 +9,7 @@ import type { Datastore } from "../members/membership.ts";
 export interface NodeRecord {
   readonly name: string;
   readonly role: JoinRole;
-  /** Differs from that of an earlier node with the same name. Empty for a server with an external etcd. */
+  /** Distinguishes this node from an earlier one with the same name. Empty for a server with an external etcd. */
   readonly id: string;
   /** An agent's public key as PEM, or the SHA-256 of a member's. Empty for a server with an external etcd. */
   readonly publicKey: string;
@@ -34,7 +34,9 @@ export class NodeRecords {
     this.#registry = registry;
   }
 
-  /** An earlier release allowed duplicate names. An agent takes precedence, then a server, then a witness. */
+  /**
+   * Finds a node by name. If an earlier release allowed duplicates, prefers an agent, then a server, then a witness.
+   */
   get(name: string): NodeRecord | undefined {
     const agent = this.#registry.get(name);
     if (agent !== undefined) return recordOfAgent(agent);

@@ -7,7 +7,7 @@ import type { AgentRegistry, PodCidrClaim } from "../agent_hub/registry.ts";
 
 export interface PodCidrsOptions {
   readonly registry: Pick<AgentRegistry, "readPodCidrs" | "claimPodCidr">;
-  /** With an administrator's rights. */
+  /** Returns a client with administrator rights. */
   readonly client: () => Client;
   readonly clusterCidr: string;
   /** Whether the name is that of a server, even of one that is down. */
@@ -17,13 +17,13 @@ export interface PodCidrsOptions {
 /** Writes a claim that replaces `stale`, if any. Resolves with false if another node was quicker. */
 export type WriteClaim = (podCidr: string, stale: PodCidrClaim | undefined) => Promise<boolean>;
 
-const attempts = 50;
+const maxAttempts = 50;
 
 /** Methods reject with StatusError or StoreError. */
 export class PodCidrs {
   readonly #options: PodCidrsOptions;
   /** Allocations on this server are serialized, because all of them compete for the lowest free CIDR. */
-  #last: Promise<unknown> = Promise.resolve();
+  #lastAllocation: Promise<unknown> = Promise.resolve();
 
   constructor(options: PodCidrsOptions) {
     this.#options = options;
@@ -31,32 +31,33 @@ export class PodCidrs {
 
   /** The node's pod CIDR, or else the lowest free one. A joining agent passes `write`, which also adds its record. */
   allocate(name: string, write?: WriteClaim): Promise<string> {
-    const result = this.#last.then(() => this.#allocate(name, write));
-    this.#last = result.catch(() => undefined);
+    const result = this.#lastAllocation.then(() => this.#allocate(name, write));
+    this.#lastAllocation = result.catch(() => undefined);
     return result;
   }
 
   async #allocate(name: string, write: WriteClaim | undefined): Promise<string> {
     const { registry, client, clusterCidr, isServer } = this.#options;
     const claim: WriteClaim = write ?? ((podCidr, stale) => registry.claimPodCidr(name, podCidr, stale));
-    for (let attempt = 0; attempt < attempts; attempt++) {
+    for (let attempt = 0; attempt < maxAttempts; attempt++) {
       // Read the claims first, because a Node exists before its claim is written.
       const claims = await registry.readPodCidrs();
       const { items } = await client().list(nodeKind);
       const nodes = new Map(items.map(({ metadata, spec }) => [metadata.name, spec.podCIDR]));
-      // A Node's CIDR cannot change, so a claim for another CIDR is left over.
-      const live = claims.filter(({ name: owner, podCidr, isAgent }) => {
+      // Ignore stale claims. A Node's CIDR cannot change, so a claim for a different CIDR is left over from an earlier
+      // Node.
+      const liveClaims = claims.filter(({ name: owner, podCidr, isAgent }) => {
         const nodeCidr = nodes.get(owner);
         return isAgent || (nodeCidr ? nodeCidr === podCidr : nodes.has(owner) || isServer(owner));
       });
-      const others = new Set([
-        ...live.flatMap((one) => (one.name === name ? [] : [one.podCidr])),
+      const takenCidrs = new Set([
+        ...liveClaims.flatMap((one) => (one.name === name ? [] : [one.podCidr])),
         ...[...nodes].flatMap(([other, podCidr]) => (other === name || !podCidr ? [] : [podCidr])),
       ]);
       const nodeCidr = write === undefined ? nodes.get(name) : undefined;
-      const own = live.find((one) => one.name === name && !others.has(one.podCidr))?.podCidr;
-      if (own !== undefined && write === undefined) return nodeCidr || own;
-      const podCidr = nodeCidr || freePodCidr(clusterCidr, others);
+      const claimedCidr = liveClaims.find((one) => one.name === name && !takenCidrs.has(one.podCidr))?.podCidr;
+      if (claimedCidr !== undefined && write === undefined) return nodeCidr || claimedCidr;
+      const podCidr = nodeCidr || freePodCidr(clusterCidr, takenCidrs);
       if (podCidr === undefined) {
         const advice = "remove a node, and delete its Node";
         throw new StatusError(409, "Conflict", `no free pod subnet is left in ${clusterCidr}: ${advice}`, {});
@@ -64,7 +65,7 @@ export class PodCidrs {
       const stale = claims.find((one) => one.podCidr === podCidr && !one.isAgent);
       if (nodeCidr) {
         // A release without claims assigned this CIDR. The node must start even if the claim cannot be written now.
-        if (!others.has(nodeCidr)) await claim(nodeCidr, stale).catch(() => false);
+        if (!takenCidrs.has(nodeCidr)) await claim(nodeCidr, stale).catch(() => false);
         return nodeCidr;
       }
       if (await claim(podCidr, stale)) return podCidr;

@@ -140,7 +140,9 @@ export class TestNodes {
     this.#stops.set(nodeName, () => (nodeName === "n1" ? shutdown.abort() : http.cut()));
   }
 
-  /** An earlier release has the same API, without the route in front of it. */
+  /**
+   * Returns a server's HTTP handler. While the server is in `earlier`, it serves only the API, without the RPC route.
+   */
   #handlerOf(name: string, rpc: Rpc): HttpHandler {
     const { handler: api } = testServer({
       clock: this.clock,
@@ -196,7 +198,9 @@ function requireEntry<T>(map: ReadonlyMap<string, T>, name: string): T {
   return value;
 }
 
-/** Logs are the node's name, and do not end if followed. Processes and ports echo their input. */
+/**
+ * A fake kubelet. Its log is the node's name, and never ends if it is followed. Processes and ports echo their input.
+ */
 function testKubelet(nodeName: string): KubeletLink {
   const echo = (): ByteStream => {
     const { readable, writable } = new TransformStream<Uint8Array, Uint8Array>();

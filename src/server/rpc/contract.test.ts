@@ -1,4 +1,4 @@
-/** What every transport to a node guarantees. A new transport gets a line in `transports`. */
+/** Tests the guarantees that every transport to a node must give. Add each new transport to `transports`. */
 import { describe, expect, test } from "bun:test";
 import { z } from "zod";
 import type { Download, Operation } from "../../additions/rpc/operation.ts";
@@ -8,30 +8,30 @@ import { bytesOf, never, TestNodes } from "./cluster.test_support.ts";
 import { confirmQuorum } from "./server_operations.ts";
 
 type Feature = "operations" | "kubelet" | "remote kubelet" | "processes";
-const everything: readonly Feature[] = ["operations", "kubelet", "remote kubelet", "processes"];
+const allFeatures: readonly Feature[] = ["operations", "kubelet", "remote kubelet", "processes"];
 /** Exec on an earlier release uses WebSockets: see earlier_kubelet.test.ts. */
-const earlier: readonly Feature[] = ["operations", "kubelet", "remote kubelet"];
+const earlierReleaseFeatures: readonly Feature[] = ["operations", "kubelet", "remote kubelet"];
 
 /** `fails` is the node that is stopped in the cases about failures. */
 const transports: readonly { title: string; node: string; fails: string; has: readonly Feature[] }[] = [
   { title: "this server", node: "n1", fails: "n1", has: ["operations", "kubelet"] },
-  { title: "an agent", node: "a1", fails: "a1", has: everything },
-  { title: "another server", node: "n2", fails: "n2", has: everything },
-  { title: "another server's agent", node: "a2", fails: "a2", has: everything },
-  { title: "an agent whose server fails", node: "a2", fails: "n2", has: everything },
-  { title: "a server of an earlier release", node: "old", fails: "old", has: earlier },
-  { title: "an agent of an earlier server", node: "a3", fails: "a3", has: earlier },
+  { title: "an agent", node: "a1", fails: "a1", has: allFeatures },
+  { title: "another server", node: "n2", fails: "n2", has: allFeatures },
+  { title: "another server's agent", node: "a2", fails: "a2", has: allFeatures },
+  { title: "an agent whose server fails", node: "a2", fails: "n2", has: allFeatures },
+  { title: "a server of an earlier release", node: "old", fails: "old", has: earlierReleaseFeatures },
+  { title: "an agent of an earlier server", node: "a3", fails: "a3", has: earlierReleaseFeatures },
   { title: "a witness", node: "w", fails: "w", has: [] },
 ];
 
-const work: Operation<object, string, number> = {
+const workOperation: Operation<object, string, number> = {
   name: "work",
   allowed: "servers",
   request: z.object({}),
   result: z.string(),
   progress: z.number(),
 };
-const data: Download<object> = { name: "data", allowed: "servers", request: z.object({}) };
+const dataDownload: Download<object> = { name: "data", allowed: "servers", request: z.object({}) };
 const forever = () => new Promise<never>(() => {});
 const textOf = async (chunks: AsyncIterable<Uint8Array>) => Buffer.concat(await Array.fromAsync(chunks)).toString();
 
@@ -90,13 +90,13 @@ describe.each([...transports])("$title", ({ node, fails, has }) => {
 
   testIf("operations", "fails with 501 if the node's release lacks the operation", async () => {
     const { caller, failure } = start();
-    expect(await failure(caller.call(node, work, {}))).toMatchObject({ code: 501 });
-    expect(await failure(caller.stream(node, data, {}, never))).toMatchObject({ code: 501 });
+    expect(await failure(caller.call(node, workOperation, {}))).toMatchObject({ code: 501 });
+    expect(await failure(caller.stream(node, dataDownload, {}, never))).toMatchObject({ code: 501 });
   });
 
   testIf("operations", "does not raise an administrator's rights to a server's", async () => {
     const { nodes, failure } = start();
-    nodes.handlers(node).handle(work, async () => "done");
+    nodes.handlers(node).handle(workOperation, async () => "done");
     const request = { nodeName: node, operation: "work", body: {}, access: "admins", signal: never } as const;
     expect(await failure(nodes.server().route(request))).toMatchObject({ code: 403 });
   });
@@ -104,14 +104,14 @@ describe.each([...transports])("$title", ({ node, fails, has }) => {
   testIf("operations", "reports progress, and aborts the handler with the caller", async () => {
     const { nodes, caller, run, failure } = start();
     const aborted = Promise.withResolvers<void>();
-    nodes.handlers(node).handle(work, (_, { signal, report }) => {
+    nodes.handlers(node).handle(workOperation, (_, { signal, report }) => {
       signal.addEventListener("abort", () => aborted.resolve());
       report(1);
       return forever();
     });
     const abort = new AbortController();
     const onProgress = () => abort.abort(new Error("enough"));
-    const calling = caller.call(node, work, {}, { signal: abort.signal, onProgress });
+    const calling = caller.call(node, workOperation, {}, { signal: abort.signal, onProgress });
     expect(await failure(calling)).toMatchObject({ message: "enough" });
     await run(aborted.promise);
   });
@@ -124,8 +124,8 @@ describe.each([...transports])("$title", ({ node, fails, has }) => {
       yield bytesOf(text);
       if (!ends) await forever();
     }
-    nodes.handlers(node).serve(data, async () => chunks());
-    const read = () => caller.stream(node, data, {}, never).then(textOf);
+    nodes.handlers(node).serve(dataDownload, async () => chunks());
+    const read = () => caller.stream(node, dataDownload, {}, never).then(textOf);
     expect((await run(read())) === text).toBe(true);
     ends = false;
     stopSoon();
@@ -176,7 +176,7 @@ describe.each([...transports])("$title", ({ node, fails, has }) => {
   });
 });
 
-test("calling all servers yields the fastest first, and a dead or silent one fails alone", async () => {
+test("calling all servers yields the fastest result first, and a dead or silent server fails only its own call", async () => {
   const nodes = new TestNodes();
   nodes.urls.set("dead", "https://dead");
   nodes.handlers("n2").handle(confirmQuorum, forever);
@@ -188,8 +188,8 @@ test("calling all servers yields the fastest first, and a dead or silent one fai
   ]);
 });
 
-test("a witness gets only upgrades", async () => {
+test("a witness accepts only the upgrade operation", async () => {
   const { caller, kubelets } = new TestNodes().server();
   expect(kubelets("w")).toBeUndefined();
-  expect(await caller.call("w", work, {}).catch((error: unknown) => error)).toMatchObject({ code: 503 });
+  expect(await caller.call("w", workOperation, {}).catch((error: unknown) => error)).toMatchObject({ code: 503 });
 });

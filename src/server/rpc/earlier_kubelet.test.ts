@@ -54,9 +54,9 @@ test("exec through the other server relays stdout, stderr, stdin with its EOF, a
   await stream.writeStdin(new TextEncoder().encode("in"));
   stream.endStdin();
   await stream.resize(80, 24);
-  const seen: string[] = [];
-  for await (const { stream: name, bytes } of stream.output) seen.push(`${name} ${text(bytes)}`);
-  expect(seen).toEqual(["stdout out", "stderr err"]);
+  const outputs: string[] = [];
+  for await (const { stream: name, bytes } of stream.output) outputs.push(`${name} ${text(bytes)}`);
+  expect(outputs).toEqual(["stdout out", "stderr err"]);
   expect(await stream.exitCode).toBe(3);
   expect(sent.map((bytes) => [bytes[0], text(bytes.subarray(1))])).toEqual([
     [0, "in"],

@@ -25,7 +25,7 @@ export interface EarlierKubeletOptions {
   readonly webSocketClient: WebSocketClient;
   /** The other server's API: "https://192.0.2.8:6443". */
   readonly server: string;
-  /** With this server's client certificate. */
+  /** Returns TLS settings with this server's client certificate. */
   readonly tls: () => Promise<ClientTls>;
   /** A connection to a port of the pod, over the pods' network. */
   readonly connect: (pod: PodRef, port: number) => Promise<ByteStream>;

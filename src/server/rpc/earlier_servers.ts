@@ -44,7 +44,7 @@ export interface EarlierServersOptions extends Pick<Env, "clock" | "httpClient">
   readonly stopSignal: AbortSignal;
 }
 
-/** One group at most, because fetch joins repeated headers with commas. */
+/** The user to impersonate. It has at most one group, because fetch joins repeated headers with commas. */
 export interface ApiUser {
   readonly name: string;
   readonly group: string | undefined;
@@ -63,14 +63,14 @@ export class EarlierServers {
     this.#options = options;
   }
 
-  /** `nodeName` is that server, or an agent that has a tunnel to it. */
+  /** Returns a link to `nodeName`, which is either `server` itself or an agent that has a tunnel to it. */
   link(server: ServerAddress, nodeName: string): NodeLink & { readonly kubelet: KubeletLink } {
     const { httpClient, webSocketClient } = this.#options;
     const tls = () => this.#tls();
     const connect = (pod: PodRef, port: number) => this.#connectToPod(server, pod, port);
     return {
       open: async (request) => {
-        const translated = nodeName === server.name ? this.#translated(server) : undefined;
+        const translated = nodeName === server.name ? this.#legacyRouteOperations(server) : undefined;
         return translated?.has(request.operation) ? translated.open(request) : this.#forward(server, request);
       },
       kubelet: earlierKubelet({ nodeName, server: server.url, httpClient, webSocketClient, tls, connect }),
@@ -101,8 +101,8 @@ export class EarlierServers {
     }
   }
 
-  /** The operations for which those releases have a separate route. */
-  #translated(server: ServerAddress): NodeOperations {
+  /** Implements the operations for which earlier releases have a separate HTTP route, by calling those routes. */
+  #legacyRouteOperations(server: ServerAddress): NodeOperations {
     const operations = new NodeOperations(server.name, this.#options.clock, this.#options.stopSignal);
     const get = (path: string, query: Record<string, string>, signal: AbortSignal) =>
       this.#fetch(server, `${path}?${new URLSearchParams(query)}`, { signal });
@@ -150,21 +150,24 @@ export class EarlierServers {
   /** Connects over the pod network, which reaches the pods of every node. */
   async #connectToPod(server: ServerAddress, { namespace, name }: PodRef, port: number) {
     const { clock, dialer } = this.#options;
-    const limit = abortAfter(clock, dialTimeoutMs);
+    const timeout = abortAfter(clock, dialTimeoutMs);
     try {
-      const client = await this.#client(server, limit.signal);
+      const client = await this.#client(server, timeout.signal);
       const { status } = await client.get(podKind, { namespace, name });
       if (!status.podIP) throw badRequest(`pod "${name}" has no IP address yet: it is ${status.phase}`);
-      return await dialer.connect(status.podIP, port, limit.signal);
+      return await dialer.connect(status.podIP, port, timeout.signal);
     } catch (cause) {
       if (cause instanceof StatusError) throw cause;
       throw new StatusError(500, "InternalError", `cannot forward to port ${port} of pod "${name}"`, {}, cause);
     } finally {
-      limit.cancel();
+      timeout.cancel();
     }
   }
 
-  /** Those releases require an administrator for some of the routes. The private key exists only in memory. */
+  /**
+   * Returns a short-lived client certificate, whose private key exists only in memory. It includes system:masters,
+   * because earlier releases require an administrator for some routes.
+   */
   async #tls(): Promise<ClientTls> {
     const { clock, pki, ca, nodeName } = this.#options;
     const issuedMs = clock.now();

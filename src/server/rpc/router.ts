@@ -44,7 +44,7 @@ export class NodeRouter {
     return this.#linkTo(nodeName, isForwarded)?.kubelet;
   }
 
-  /** A call is forwarded at most once, so it cannot loop. */
+  /** Finds the link to a node. A call that was already forwarded is not forwarded again, so that it cannot loop. */
   #linkTo(nodeName: string, isForwarded: boolean): NodeLink | undefined {
     const options = this.#options;
     const direct = nodeName === options.nodeName ? options.own : options.agent(nodeName);

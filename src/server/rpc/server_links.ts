@@ -30,14 +30,17 @@ const noBody = new Uint8Array();
 
 export class ServerLinks {
   readonly #options: ServerLinksOptions;
-  /** The URLs of servers that are known to serve the route. A failure removes the URL, in case of a rollback. */
-  readonly #current = new Set<string>();
+  /**
+   * The URLs of servers that are known to serve the RPC route. A URL is removed after a failure, because its server may
+   * have been rolled back to an earlier release.
+   */
+  readonly #urlsWithRpcRoute = new Set<string>();
 
   constructor(options: ServerLinksOptions) {
     this.#options = options;
   }
 
-  /** `node` is that server, or an agent that has a tunnel to it. */
+  /** Returns a link to `node`, which is either `server` itself or an agent that has a tunnel to it. */
   link(server: ServerAddress, node: string): NodeLink {
     const earlier = () => this.#options.earlier.link(server, node);
     const stream = <T>(purpose: KubeletStreamHeader["type"], use: (kubelet: KubeletLink) => Promise<T>) =>
@@ -86,15 +89,15 @@ export class ServerLinks {
   /** Whether the server runs a release without the route. Sends no credential, and rejects if the check fails. */
   async isEarlier({ url }: ServerAddress, signal?: Signal): Promise<boolean> {
     const { httpClient, caPem } = this.#options;
-    const response = await this.#connecting(signal, async (signal) => {
+    const response = await this.#withConnectTimeout(signal, async (signal) => {
       const response = await httpClient.fetch(`${url}/cacerts`, { tls: { caPem }, signal });
       await readBodyText(response.body, maxStatusBytes);
       return response;
     });
     if (!response.ok) throw new Error(`it is not ready (HTTP status ${response.status})`);
     const isCurrent = response.headers.has(rpcVersionHeader);
-    if (isCurrent) this.#current.add(url);
-    else this.#current.delete(url);
+    if (isCurrent) this.#urlsWithRpcRoute.add(url);
+    else this.#urlsWithRpcRoute.delete(url);
     return !isCurrent;
   }
 
@@ -108,20 +111,24 @@ export class ServerLinks {
     if (!server.url.startsWith("https://")) throw unreachable(node, `the URL of server "${server.name}" is not HTTPS`);
     for (let isRepeat = false; ; isRepeat = true)
       try {
-        const isEarlier = !this.#current.has(server.url) && (await this.isEarlier(server, signal));
+        const isEarlier = !this.#urlsWithRpcRoute.has(server.url) && (await this.isEarlier(server, signal));
         return await (isEarlier ? forms.earlier() : forms.current());
       } catch (error) {
         if (signal?.aborted) throw error;
         const code = error instanceof StatusError ? error.code : undefined;
-        if (code === undefined || code === 401 || code === 503) this.#current.delete(server.url);
+        if (code === undefined || code === 401 || code === 503) this.#urlsWithRpcRoute.delete(server.url);
         if (code === undefined) throw unreachable(node, this.#explain(error));
         if (code !== 401) throw error;
-        // A call that got 401 has not run. That code must not reach a user, whose own credentials are valid.
+        // A call that got 401 has not run, so retry it once. Then report 503 instead of 401, because the user's own
+        // credentials are valid.
         if (isRepeat) throw unreachable(node, `${server.url} rejected this server: ${describeError(error)}`);
       }
   }
 
-  /** TLS checks a certificate's dates against this host's clock, which may have been reset by a power failure. */
+  /**
+   * Describes an error. For a certificate date error, adds this host's time, because a power failure may have reset its
+   * clock.
+   */
   #explain(error: unknown): string {
     const message = describeError(error);
     if (!/not.yet.valid|cert\w*.has.expired/i.test(message)) return message;
@@ -149,7 +156,7 @@ export class ServerLinks {
     const url = urlOfCall(server.url, call);
     const authorization = credentials.sign(server.name, { method: "GET", url }, noBody);
     const headers = new Headers({ authorization, connection: "Upgrade", upgrade: tunnelProtocol });
-    const connection = await this.#connecting(undefined, async (signal) => {
+    const connection = await this.#withConnectTimeout(undefined, async (signal) => {
       const request = { url: url.href, method: "GET", headers, body: null, tls: { caPem }, signal };
       const { status, headers: received, body, switched } = await httpRelay.send(request);
       if (status === 401) credentials.learnTime(server.name, received);
@@ -160,8 +167,11 @@ export class ServerLinks {
     return new Tunnel({ connection, clock, isDialer: true, isSingleUse: true, serve });
   }
 
-  /** The signal of `work` is never aborted afterwards, because that would close an upgraded connection. */
-  async #connecting<T>(signal: Signal, work: (signal: AbortSignal) => Promise<T>): Promise<T> {
+  /**
+   * Runs `work` with the connect timeout. Its signal is never aborted after it resolves, because that would close an
+   * upgraded connection.
+   */
+  async #withConnectTimeout<T>(signal: Signal, work: (signal: AbortSignal) => Promise<T>): Promise<T> {
     signal?.throwIfAborted();
     const attempt = new AbortController();
     const cancel = () => attempt.abort();

@@ -1,5 +1,6 @@
 /**
- * Serves the calls of other servers, in front of the API. It accepts only their credentials, and the API never does.
+ * Serves the calls of other servers, in front of the API. This route accepts only the servers' call credentials, and
+ * the API never accepts those.
  */
 
 import { type CallCredentials, ExpiredCredential, timeHeader } from "../../additions/rpc/credentials.ts";
@@ -27,9 +28,11 @@ export interface ServerRoutesOptions {
   readonly stopSignal: AbortSignal;
 }
 
-/** Above the API's own limit, so that the API reports a body that is too large. */
+/** Higher than the API's own limit, so that the API is the one to report a body that is too large. */
 const maxBodyBytes = 4 * 1024 * 1024;
-/** Headers are not signed, so none that affects the caller's rights is passed on. */
+/**
+ * The only headers that are passed on to the API. Headers are not signed, so these must not affect the caller's rights.
+ */
 const apiHeaders = ["accept", "content-type", "user-agent"];
 
 /** `inner` serves all other requests. */
@@ -93,8 +96,8 @@ export function withServerRoutes(
           connection,
           clock,
           isDialer: false,
-          async serve(given, stream) {
-            const header = KubeletStreamHeader.parse(given);
+          async serve(rawHeader, stream) {
+            const header = KubeletStreamHeader.parse(rawHeader);
             if (isUsed || header.type !== call.purpose)
               throw new Error(`the credential is valid for only one stream of the type ${call.purpose}`);
             isUsed = true;

@@ -34,7 +34,7 @@ export function witnessLink(
   operations.handle(upgradeOperation, async (request) => {
     const timeoutMs = timeoutMsOf(request) - marginMs;
     const bytes = await store.callWitness(id, encode(request), timeoutMs).catch((error: unknown) => {
-      // An older release ignores the request.
+      // If the witness is connected but silent, it may run an older release, which ignores the request.
       const isConnected = store.connections().some((member) => member.id === id && member.connected);
       const why = isConnected ? "does not respond, and may need one manual upgrade" : "is unreachable";
       throw new StatusError(503, "ServiceUnavailable", `the witness "${name}" ${why} (${describeError(error)})`);

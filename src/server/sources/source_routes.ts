@@ -35,7 +35,7 @@ const bodyOptions: JsonBodyOptions = {
   maxBytes: 512 * 1024,
   invalid: (issues) => new SourceError("Invalid", describeIssues(issues.slice(0, 10))),
 };
-/** The API's own deadline is 60 seconds, and its error would not name the repository. */
+/** Shorter than the API's 60-second deadline, whose error would not mention the repository. */
 const checkTimeoutMs = 55_000;
 
 export async function serveSources(options: SourceRouteOptions, request: Request, caller: Caller): Promise<Response> {
@@ -107,10 +107,13 @@ async function run(
   throw methodNotAllowed();
 }
 
-/** A follower requests the times from the leader. If no server responds, clients see when the status last changed. */
+/**
+ * Returns when each source was last polled. A follower requests the times from the leader. If no server responds, the
+ * result is empty, and clients show when the status last changed instead.
+ */
 async function lastChecks({ ownChecks, rpc }: SourceRouteOptions): Promise<Checks> {
-  const own = ownChecks();
-  if (own !== undefined) return own;
+  const localChecks = ownChecks();
+  if (localChecks !== undefined) return localChecks;
   for await (const outcome of rpc.callServers(readSourceChecks, {}, 1000)) if (outcome.ok) return outcome.result;
   return {};
 }

@@ -1,4 +1,4 @@
-/** What agents and servers exchange. They may be of different releases, so unknown fields are ignored. */
+/** The paths and messages between agents and servers. Their releases may differ, so unknown fields are ignored. */
 import { z } from "zod";
 import { dnsLabel } from "../config/settings.ts";
 

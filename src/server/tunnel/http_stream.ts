@@ -11,7 +11,7 @@ export const HttpStreamHeader = z.object({
   /** A server serves "api". An agent serves the others. */
   type: z.enum(["api", "kubelet", "volumes"]),
   method: z.string(),
-  /** With the query. */
+  /** The path, including the query string. */
   path: z.string().startsWith("/"),
   headers: HeaderList,
 });
@@ -19,7 +19,7 @@ export type HttpStreamHeader = z.infer<typeof HttpStreamHeader>;
 
 const Reply = z.object({ status: z.int().min(200).max(599), headers: HeaderList });
 
-/** Above the API's own limit, so that the API reports a body that is too large. */
+/** Higher than the API's own limit, so that the API is the one to report a body that is too large. */
 const maxRequestBytes = 4 * 1024 * 1024;
 /** A response up to this length is sent in one write, with its status and its end. */
 const shortResponseBytes = 64 * 1024;
@@ -44,7 +44,7 @@ export async function fetchThrough(
     stream.reset("the request was cancelled");
   };
   signal?.addEventListener("abort", cancel);
-  // A failure to write also rejects the reply.
+  // The write error is not rethrown here, because `stream.replied` rejects too.
   stream.writeLast(bytes).catch(cancel);
   try {
     const reply = Reply.parse(await stream.replied);

@@ -56,7 +56,7 @@ function failureOf(error: unknown): z.infer<typeof Outcome> {
   return { failure: JSON.stringify(status.toStatus()) };
 }
 
-/** Throws the failure that the outcome contains. */
+/** Returns the outcome's exit code, or throws its failure if it has one. */
 function exitCodeOf(outcome: unknown): number | undefined {
   const { failure, exitCode } = Outcome.parse(outcome);
   if (failure !== undefined) throw readStatus(500, failure);
@@ -65,7 +65,7 @@ function exitCodeOf(outcome: unknown): number | undefined {
 
 /** The kubelet at the other end of a tunnel. Its StatusErrors are rethrown unchanged. */
 export function tunnelKubelet(tunnel: Tunnel, nodeName: string): KubeletLink {
-  const lost = (error: unknown) =>
+  const toStatusError = (error: unknown) =>
     error instanceof StatusError
       ? error
       : new StatusError(
@@ -74,16 +74,16 @@ export function tunnelKubelet(tunnel: Tunnel, nodeName: string): KubeletLink {
           `lost the connection to node "${nodeName}": ${describeError(error)}`,
           {},
         );
-  const opened = async (stream: TunnelStream) => {
+  const waitUntilAccepted = async (stream: TunnelStream) => {
     try {
       exitCodeOf(await stream.replied);
       return stream;
     } catch (error) {
       stream.reset("the request failed");
-      throw lost(error);
+      throw toStatusError(error);
     }
   };
-  const open = (header: KubeletStreamHeader) => opened(tunnel.open(header));
+  const open = (header: KubeletStreamHeader) => waitUntilAccepted(tunnel.open(header));
   return {
     async logs(request, signal) {
       const stream = tunnel.open({ type: "logs", request });
@@ -93,19 +93,19 @@ export function tunnelKubelet(tunnel: Tunnel, nodeName: string): KubeletLink {
       };
       signal.addEventListener("abort", cancel);
       if (signal.aborted) cancel();
-      await opened(stream);
+      await waitUntilAccepted(stream);
       return (async function* () {
         try {
           yield* bytesOf(stream);
         } catch (error) {
-          if (!signal.aborted) throw lost(error);
+          if (!signal.aborted) throw toStatusError(error);
         } finally {
           cancel();
         }
       })();
     },
-    exec: async (request) => containerStream(await open({ type: "exec", request }), lost),
-    attach: async (request) => containerStream(await open({ type: "attach", request }), lost),
+    exec: async (request) => containerStream(await open({ type: "exec", request }), toStatusError),
+    attach: async (request) => containerStream(await open({ type: "attach", request }), toStatusError),
     async portForward(pod, port) {
       const stream = await open({ type: "portForward", pod, port });
       return {
@@ -117,7 +117,7 @@ export function tunnelKubelet(tunnel: Tunnel, nodeName: string): KubeletLink {
     },
     serve: (method, path, signal) =>
       fetchThrough(tunnel, "kubelet", path, { method, signal }).catch((error: unknown) => {
-        throw lost(error);
+        throw toStatusError(error);
       }),
   };
 }
@@ -130,7 +130,7 @@ function containerStream(stream: TunnelStream, lost: (error: unknown) => StatusE
   const exit = Promise.withResolvers<number | undefined>();
   exit.promise.catch(() => undefined);
   let isClosed = false;
-  // If the stream is gone, `output` reports it.
+  // Ignore write errors, because `output` reports a broken stream.
   const send = (bytes: Uint8Array, channel: number) => stream.write(bytes, channel).catch(() => undefined);
   async function* output(): AsyncGenerator<{ readonly stream: "stdout" | "stderr"; readonly bytes: Uint8Array }> {
     try {
@@ -213,7 +213,7 @@ function servePort(stream: TunnelStream, socket: ByteStream): Promise<unknown> {
 async function serveProcess(stream: TunnelStream, process: ContainerStream): Promise<void> {
   const forwardInput = async () => {
     for await (const { channel, bytes } of stream.chunks()) {
-      // A process that has closed its input, or has no terminal, still has output to deliver.
+      // Ignore errors: a process that has closed its stdin, or has no terminal, still has output to deliver.
       if (channel === channels.stdin) await process.writeStdin(bytes).catch(() => undefined);
       else if (channel === channels.endOfStdin) process.endStdin();
       else await process.resize(...TerminalSize.parse(decode(bytes))).catch(() => undefined);

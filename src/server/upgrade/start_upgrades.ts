@@ -41,10 +41,11 @@ export function startUpgrades(
   const log = env.log.with({ area: "upgrade" });
   const context = { store, clock: env.clock, log };
   const cluster = upgradeCluster(api, datastore, caller, config, env);
-  const lead = (signal: AbortSignal) => onChange(context, upgradeKey, signal, () => runUpgrade(cluster, log, signal));
+  const runUpgradesAsLeader = (signal: AbortSignal) =>
+    onChange(context, upgradeKey, signal, () => runUpgrade(cluster, log, signal));
   lifecycle.run(
     "upgrades",
-    runWhileLeader(store, lifecycle.stopSignal, (_term, signal) => lead(signal)),
+    runWhileLeader(store, lifecycle.stopSignal, (_term, signal) => runUpgradesAsLeader(signal)),
   );
   const recordVersion = async () => {
     const required = await requiredRelease(api.admin);

@@ -3,7 +3,7 @@ import { directoryDestination } from "../../additions/backup/directory.ts";
 import { listBackups, saveBackup } from "../../additions/backup/save.ts";
 import type { Env } from "../../env/env.ts";
 
-const retained = 3;
+const retainedBackupCount = 3;
 
 /** The passphrase is stored beside the backups, because the data directory already contains the same secrets. */
 export async function takeUpgradeBackup(
@@ -23,6 +23,6 @@ export async function takeUpgradeBackup(
   const encryption = { passphrase, workFactor: 10 };
   const { name } = await saveBackup({ archive, encryption, destination, nowMs: clock.now() });
   const older = (await listBackups(destination)).filter((backup) => backup.name !== name);
-  for (const backup of older.slice(retained - 1)) await destination.remove(backup.name);
+  for (const backup of older.slice(retainedBackupCount - 1)) await destination.remove(backup.name);
   return { path: `${directory}/${name}`, passphraseFile };
 }

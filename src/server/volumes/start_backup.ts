@@ -30,19 +30,21 @@ export function startBackup(context: VolumeContext): void {
       pods: () => pods.list(),
     });
   };
-  let created: Promise<NodeBackup> | undefined;
-  const node = () => {
-    created ??= create();
-    return created;
+  let nodeBackup: Promise<NodeBackup> | undefined;
+  const loadNodeBackup = () => {
+    nodeBackup ??= create();
+    return nodeBackup;
   };
-  handlers.handle(surveyOperation, async ({ images, file }) => (await node()).survey(images, file));
-  handlers.handle(saveOperation, async (request, context) => (await node()).save(request, context));
+  handlers.handle(surveyOperation, async ({ images, file }) => (await loadNodeBackup()).survey(images, file));
+  handlers.handle(saveOperation, async (request, context) => (await loadNodeBackup()).save(request, context));
   handlers.handle(earlierBackupOperation, async (request, context) =>
-    (await node()).saveForEarlierRelease(request, context),
+    (await loadNodeBackup()).saveForEarlierRelease(request, context),
   );
-  handlers.handle(forgetOperation, async (request, { signal }) => (await node()).forget(request, signal));
+  handlers.handle(forgetOperation, async (request, { signal }) => (await loadNodeBackup()).forget(request, signal));
   handlers.handle(backupNamesOperation, async ({ repository }, { signal }) =>
-    (await node()).backupNames(repository, signal),
+    (await loadNodeBackup()).backupNames(repository, signal),
   );
-  handlers.handle(maintenanceOperation, async (request, { signal }) => (await node()).maintain(request, signal));
+  handlers.handle(maintenanceOperation, async (request, { signal }) =>
+    (await loadNodeBackup()).maintain(request, signal),
+  );
 }

@@ -33,7 +33,8 @@ export function startPool({ client, caller, handlers, config, env, runtime, life
     claims: informers.of(persistentVolumeClaimKind),
     volumes: informers.of(persistentVolumeKind),
     events: new EventRecorder({ client, clock, log, component: `${replicatedDriver}_${nodeName}` }),
-    // An agent may not read the record of stored formats, but any cluster that accepts agents is new enough.
+    // Skip the check on an agent: it may not read the record of stored formats, and any cluster that accepts agents is
+    // new enough.
     checkCluster: config.agent ? undefined : () => useFormat(client, "replicated-volumes"),
     isInUse: (volumeName: string) => isLocalVolumeInUse(files, podsDir, volumeName),
   };
@@ -57,19 +58,22 @@ export function startPool({ client, caller, handlers, config, env, runtime, life
   return { plugin, beforeMount, volumes: options.volumes, maintenance };
 }
 
-/** Waits only briefly, because the pool must keep growing while Docker hangs. */
+/**
+ * Returns a function that looks up and caches Docker's root directory. It waits at most a second, because the pool must
+ * keep growing while Docker hangs.
+ */
 function dockerRootDirOf(runtime: VolumeContext["runtime"], clock: Clock): () => Promise<string | undefined> {
-  let known: string | undefined;
+  let cachedRootDir: string | undefined;
   let isPending = false;
   return async () => {
-    if (known !== undefined || isPending) return known;
+    if (cachedRootDir !== undefined || isPending) return cachedRootDir;
     isPending = true;
     const request = runtime.version().catch(() => undefined);
     const stored = request.then((version) => {
-      known = version?.dataDir;
+      cachedRootDir = version?.dataDir;
       isPending = false;
     });
     await Promise.race([stored, sleep(clock, 1000)]);
-    return known;
+    return cachedRootDir;
   };
 }

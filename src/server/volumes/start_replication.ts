@@ -66,12 +66,13 @@ export function startReplicaController(
     random,
     log: log.with({ area: "replication" }),
     isServer: (nodeName: string) => nodeName === ownName || servers.urlOf(nodeName) !== undefined,
-    // The timeouts of node_lifecycle.ts plus a margin: for a member, an agent, and a server known only by its Lease.
+    // How long it takes to detect a node's failure: the timeouts of node_lifecycle.ts plus a margin. That is 10 s for a
+    // member, 25 s for an agent, and 60 s for a server that is monitored only through its Lease.
     detectionMs(nodeName: string) {
       if (servers.reachability(nodeName) !== undefined) return 10_000;
       return servers.urlOf(nodeName) === undefined ? 25_000 : 60_000;
     },
-    // An external etcd has its own members, which outlive a server.
+    // An external etcd counts as a third vote, because its own members keep their quorum when a server fails.
     hasThirdVote: () => cluster === undefined || cluster.members().filter(({ role }) => role !== "learner").length >= 3,
   };
   const control = (term: number, signal: AbortSignal) =>

@@ -55,13 +55,19 @@ export function startRestore(context: VolumeContext, trash: Trash): void {
   });
 }
 
-/** A restore that waits for a node or for the user must not keep the rest of the cluster from being backed up. */
+/**
+ * The longest time that a restore delays scheduled backups. A restore that waits for a node or for the user must not
+ * keep the rest of the cluster from being backed up.
+ */
 const backupDelayMs = 3_600_000;
 
 /**
- * Does nothing unless `wherry restore` left a plan in the data directory. It must be awaited before the controllers and
- * the kubelet start: by then every volume and path without its data is held. The data is restored in the background.
- * Scheduled backups wait for `restored`, because one is always overdue, and would find every volume held.
+ * Continues a cluster restore, if `wherry restore` left a plan in the data directory. Await this before starting the
+ * controllers and the kubelet, because it puts a hold on every volume and path that still lacks its data. The data is
+ * then restored in the background.
+ *
+ * Scheduled backups wait for `restored`, because a backup is always overdue after a restore, and would find every
+ * volume on hold.
  */
 export async function resumeClusterRestore(
   { admin: client, takeoverClient }: Pick<ApiServer, "admin" | "takeoverClient">,

@@ -15,7 +15,7 @@ import { timeMs } from "../../kinds/meta/timestamp.ts";
 import { copyAgeMs, replicaStates, replicationParameters } from "../../kinds/storage/replicated.ts";
 import { exposition, type Family, type Labels } from "../../lib/prometheus_text.ts";
 
-/** An external etcd may not respond. */
+/** Limits how long a scrape waits, because an external etcd may not respond. */
 const timeoutMs = 2000;
 
 /** Reads this server's own copy of the store, so that a scrape does not wait for quorum. Empty after a timeout. */
@@ -26,11 +26,15 @@ export function volumeMetricsText(client: Client, clock: Clock): Promise<string>
 }
 
 async function readMetrics(client: Client, nowMs: number): Promise<string> {
-  const from = { resourceVersion: "0" };
-  const { items: volumes } = await client.list(persistentVolumeKind, from);
-  const claims = volumes.length === 0 ? [] : (await client.list(persistentVolumeClaimKind, from)).items;
+  const fromCache = { resourceVersion: "0" };
+  const { items: volumes } = await client.list(persistentVolumeKind, fromCache);
+  const claims = volumes.length === 0 ? [] : (await client.list(persistentVolumeClaimKind, fromCache)).items;
   const { namespace, name } = itemStatusObject;
-  const { items } = await client.list(configMapKind, { ...from, namespace, fieldSelector: `metadata.name=${name}` });
+  const { items } = await client.list(configMapKind, {
+    ...fromCache,
+    namespace,
+    fieldSelector: `metadata.name=${name}`,
+  });
   const statuses = parseItemStatuses(items[0]?.data);
   return exposition([
     ...(volumes.length === 0 ? [] : volumeFamilies(volumeProtection({ volumes, claims }), nowMs)),
@@ -38,19 +42,22 @@ async function readMetrics(client: Client, nowMs: number): Promise<string> {
   ]);
 }
 
-/** Bind mounts, host paths, dumps and images, as the last backup found them. A scrape must not list every pod. */
+/**
+ * The backup metrics of bind mounts, host paths, dumps and images. They come from the last backup's record, so that a
+ * scrape does not need to list every pod.
+ */
 export function itemFamilies(statuses: ItemStatuses): Family[] {
-  const tried = Object.entries(statuses).filter(([, { lastAttempt }]) => lastAttempt.result !== "excluded");
+  const includedItems = Object.entries(statuses).filter(([, { lastAttempt }]) => lastAttempt.result !== "excluded");
   const gauge = (name: string, help: string, valueFor: (status: ItemStatuses[string]) => number): Family => ({
     name,
     help,
     type: "gauge",
-    samples: tried.map(([item, status]) => {
+    samples: includedItems.map(([item, status]) => {
       const [kind = "", namespace = ""] = item.split("/");
       return { labels: { item, kind, namespace: kind === "image" ? "" : namespace }, value: valueFor(status) };
     }),
   });
-  if (tried.length === 0) return [];
+  if (includedItems.length === 0) return [];
   return [
     gauge(
       "wherry_item_backup_last_success_timestamp_seconds",
