@@ -59,13 +59,13 @@ export function isMaster({ groups }: Identity): boolean {
 
 const allowed: Decision = { allowed: true };
 const denied: Decision = { allowed: false };
-const nothing: EffectiveRules = { rules: [], problems: [] };
+const noRules: EffectiveRules = { rules: [], problems: [] };
 
 /** Allows everything for system:masters regardless of roles, so that the cluster's owner cannot be locked out. */
 export const mastersAuthorizer: Authorizer = {
   decide: ({ identity }) => (isMaster(identity) ? allowed : denied),
   // The group is also bound to cluster-admin, so RBAC reports its rules.
-  rulesOf: () => nothing,
+  rulesOf: () => noRules,
 };
 
 /** Allows a request if any authorizer allows it. `loaded` resolves when all of them have loaded their data. */
@@ -85,8 +85,8 @@ export function anyOf(authorizers: readonly Authorizer[], loaded?: Promise<void>
       return reasons.length === 0 ? denied : { allowed: false, reason: reasons.join(", ") };
     },
     rulesOf(identity, namespace) {
-      const held = authorizers.map((authorizer) => authorizer.rulesOf(identity, namespace));
-      return { rules: held.flatMap(({ rules }) => rules), problems: held.flatMap(({ problems }) => problems) };
+      const results = authorizers.map((authorizer) => authorizer.rulesOf(identity, namespace));
+      return { rules: results.flatMap(({ rules }) => rules), problems: results.flatMap(({ problems }) => problems) };
     },
     get loading() {
       return loading;

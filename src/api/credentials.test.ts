@@ -36,21 +36,21 @@ test("the CA is not created until the clock is set", async () => {
 
 test("the server certificate covers all names, and is reused until a name is missing or it is about to expire", async () => {
   const ca = await loadCa(pki, options());
-  const at = (nowMs: number, more = names) => loadServerCertificate(pki, ca, more, { ...options(), nowMs });
+  const loadAt = (nowMs: number, more = names) => loadServerCertificate(pki, ca, more, { ...options(), nowMs });
   const now = realClock.now();
-  const first = await at(now);
+  const first = await loadAt(now);
   const info = await pki.inspect(first.certificatePem);
   expect(info.dnsNames).toEqual(
     expect.arrayContaining(["localhost", "n1", "kubernetes.default.svc", "kubernetes.default.svc.cluster.local"]),
   );
   expect(info.ipAddresses).toEqual(expect.arrayContaining(["127.0.0.1", "192.0.2.7", "10.43.0.1"]));
-  expect(await at(now)).toEqual(first);
+  expect(await loadAt(now)).toEqual(first);
   // A host without a real-time clock reports 1970 until its clock is set.
-  expect((await at(0)).certificatePem).toBe(first.certificatePem);
+  expect((await loadAt(0)).certificatePem).toBe(first.certificatePem);
 
-  const renewed = await at(now + 300 * dayMs);
+  const renewed = await loadAt(now + 300 * dayMs);
   expect(renewed.certificatePem).not.toBe(first.certificatePem);
-  const moved = await at(now, { ...names, nodeIps: ["192.0.2.8"] });
+  const moved = await loadAt(now, { ...names, nodeIps: ["192.0.2.8"] });
   expect((await pki.inspect(moved.certificatePem)).ipAddresses).toContain("192.0.2.8");
 });
 
@@ -84,15 +84,15 @@ function powerCutAt(name: string): Disk {
 
 test("a renewal that is interrupted between key and certificate is repeated at the next start", async () => {
   const ca = await loadCa(pki, options());
-  const at = (nowMs: number, disk: Disk = realDisk) =>
+  const loadCertificateAt = (nowMs: number, disk: Disk = realDisk) =>
     loadServerCertificate(pki, ca, names, { ...options(), disk, nowMs });
   const now = realClock.now();
-  const first = await at(now);
-  await expect(at(now + 300 * dayMs, powerCutAt("apiserver.crt"))).rejects.toThrow("no power");
+  const first = await loadCertificateAt(now);
+  await expect(loadCertificateAt(now + 300 * dayMs, powerCutAt("apiserver.crt"))).rejects.toThrow("no power");
   expect(readFileSync(join(dataDir, "pki", "apiserver.crt"), "utf8")).toBe(first.certificatePem);
-  const second = await at(now);
+  const second = await loadCertificateAt(now);
   expect(await pki.matches(second)).toBe(true);
-  expect(await at(now)).toEqual(second);
+  expect(await loadCertificateAt(now)).toEqual(second);
 });
 
 test("a CA whose creation was interrupted is created again, because no client trusts it yet", async () => {

@@ -162,13 +162,14 @@ export async function loadCertificate(
     pki.inspect(ca.certificatePem),
     pki.isIssuedBy(present.certificatePem, ca.certificatePem),
   ]);
-  const complete =
+  const hasAllNames =
     dnsNames.every((name) => info.dnsNames.includes(name)) &&
     ipAddresses.every((address) => info.ipAddresses.map(canonicalIp).includes(canonicalIp(address)));
   // A time before the CA's start means that the clock is wrong. The certificate will be valid again once it is set.
   const isClockUnset = options.nowMs < issuer.notBefore;
-  const fresh = isClockUnset || (info.notAfter - options.nowMs > renewBeforeMs && info.notBefore <= options.nowMs);
-  if (complete && fresh && isOurs) return present;
+  const isWithinValidity =
+    isClockUnset || (info.notAfter - options.nowMs > renewBeforeMs && info.notBefore <= options.nowMs);
+  if (hasAllNames && isWithinValidity && isOurs) return present;
   return renew();
 }
 
@@ -184,7 +185,8 @@ export async function loadAdminToken(options: CredentialOptions, configured?: st
   const path = tokenPath(dataDir);
   if (await disk.exists(path)) {
     const token = new TextDecoder().decode(await disk.readFile(path)).trim();
-    // A server of an earlier release could pass a join token on as the admin token, in a join or in a backup.
+    // Replace the stored token if it is a join token. A server of an earlier release could pass one on as the admin
+    // token, in a join or in a backup.
     if (token !== "" && !isJoinToken(token)) return token;
   }
   const token = Array.from(random.bytes(32), (byte) => byte.toString(16).padStart(2, "0")).join("");

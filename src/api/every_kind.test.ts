@@ -68,10 +68,12 @@ async function runLifecycle(kind: AnyKind): Promise<void> {
   const cluster = await TestCluster.started();
   const documents = documentsOf(kind);
   const { status, ...example } = documents.pop() ?? {};
-  for (const needed of documents) {
-    const of = allKinds.find((each) => each.apiVersion === needed.apiVersion && each.kind === needed.kind);
-    if (of === undefined) throw new Error(`no kind for ${needed.apiVersion} ${needed.kind}`);
-    await new Client(cluster, of).send("create", { body: needed });
+  for (const prerequisite of documents) {
+    const prerequisiteKind = allKinds.find(
+      (each) => each.apiVersion === prerequisite.apiVersion && each.kind === prerequisite.kind,
+    );
+    if (prerequisiteKind === undefined) throw new Error(`no kind for ${prerequisite.apiVersion} ${prerequisite.kind}`);
+    await new Client(cluster, prerequisiteKind).send("create", { body: prerequisite });
   }
   const client = new Client(cluster, kind);
   const verbs = verbsOf(kind);
@@ -139,8 +141,8 @@ async function runLifecycle(kind: AnyKind): Promise<void> {
 
   if (kind.status) {
     expect(status, "the example shows no status").toBeDefined();
-    const now = await client.send("get", { name });
-    const updated = await client.send("update", { name, subresource: "status", body: { ...now, status } });
+    const current = await client.send("get", { name });
+    const updated = await client.send("update", { name, subresource: "status", body: { ...current, status } });
     expect(updated).toMatchObject({ status: Object(status) });
     // Every field of a CSINode's status is behind a feature gate that is off, so that write changes nothing.
     if (Object.keys(Object(status)).length > 0)

@@ -24,36 +24,36 @@ export class LimitRanger implements AdmissionPlugin {
   }
 
   mutate(request: AdmissionRequest): void | Promise<void> {
-    if (!isPod(request)) return;
-    return this.#each(request, (limitRange) => {
+    if (!isPodCreateOrResize(request)) return;
+    return this.#forEachLimitRange(request, (limitRange) => {
       const { object } = request;
       if (object === undefined) return;
       const pod = structuredClone(checkMessage(Pod, object).object);
-      const set = setDefaults(pod.spec, limitRange);
-      if (set.length === 0) return;
+      const defaultsApplied = setDefaults(pod.spec, limitRange);
+      if (defaultsApplied.length === 0) return;
       object.spec = pod.spec;
       object.metadata.annotations = {
         ...object.metadata.annotations,
-        [annotation]: `LimitRanger plugin set: ${set.join("; ")}`,
+        [annotation]: `LimitRanger plugin set: ${defaultsApplied.join("; ")}`,
       };
     });
   }
 
   validate(request: AdmissionRequest): void | Promise<void> {
-    if (!isPod(request) && !isClaim(request)) return;
-    return this.#each(request, ({ spec }) => {
+    if (!isPodCreateOrResize(request) && !isClaim(request)) return;
+    return this.#forEachLimitRange(request, ({ spec }) => {
       const problems = (spec?.limits ?? []).flatMap((item) => problemsOf(item, request));
       if (problems.length === 0) return;
       throw admissionForbidden(request, problems.length === 1 ? problems.join() : `[${problems.join(", ")}]`);
     });
   }
 
-  #each({ namespace }: AdmissionRequest, check: (limitRange: LimitRange) => void): void | Promise<void> {
+  #forEachLimitRange({ namespace }: AdmissionRequest, check: (limitRange: LimitRange) => void): void | Promise<void> {
     const loading = this.#limitRanges.ready();
     const checkAll = () => {
-      const found = this.#limitRanges.in(namespace);
-      if (found.size === 0) return;
-      for (const [, object] of [...found].sort(([a], [b]) => (a < b ? -1 : 1)))
+      const limitRanges = this.#limitRanges.in(namespace);
+      if (limitRanges.size === 0) return;
+      for (const [, object] of [...limitRanges].sort(([a], [b]) => (a < b ? -1 : 1)))
         check(checkObject(limitRangeKind, object).object);
     };
     return loading ? loading.then(checkAll) : checkAll();
@@ -61,7 +61,7 @@ export class LimitRanger implements AdmissionPlugin {
 }
 
 /** Whether the request creates or resizes a pod. */
-function isPod({ kind, operation, subresource }: AdmissionRequest): boolean {
+function isPodCreateOrResize({ kind, operation, subresource }: AdmissionRequest): boolean {
   if (kind.group !== "" || kind.plural !== "pods") return false;
   return subresource === undefined ? operation === "CREATE" : subresource === "resize";
 }
@@ -75,8 +75,8 @@ function isClaim({ kind, operation, subresource, old }: AdmissionRequest): boole
 function setDefaults(spec: PodSpec | undefined, { spec: limits }: LimitRange): string[] {
   const item = limits?.limits.find(({ type }) => type === "Container");
   if (spec === undefined || item === undefined) return [];
-  const set: string[] = [];
-  const each = (containers: PodSpec["containers"], what: string) => {
+  const descriptions: string[] = [];
+  const applyDefaults = (containers: PodSpec["containers"], what: string) => {
     for (const container of containers) {
       const { resources = {} } = container;
       for (const [part, label, defaults] of [
@@ -87,14 +87,14 @@ function setDefaults(spec: PodSpec | undefined, { spec: limits }: LimitRange): s
         if (missing.length === 0) continue;
         resources[part] = { ...resources[part], ...Object.fromEntries(missing) };
         const names = missing.map(([name]) => name).sort();
-        set.push(`${names.join(", ")} ${label} for ${what} ${container.name}`);
+        descriptions.push(`${names.join(", ")} ${label} for ${what} ${container.name}`);
       }
       container.resources = resources;
     }
   };
-  each(spec.containers, "container");
-  each(spec.initContainers ?? [], "init container");
-  return set;
+  applyDefaults(spec.containers, "container");
+  applyDefaults(spec.initContainers ?? [], "init container");
+  return descriptions;
 }
 
 interface Amounts {
@@ -126,7 +126,7 @@ function amountProblems(item: LimitRangeItem, amounts: Amounts): string[] {
   return [
     ...minProblems(item, amounts),
     ...maxProblems(item, amounts, "limits", ["limits", "requests"]),
-    ...ratios(item, amounts),
+    ...ratioProblems(item, amounts),
   ];
 }
 
@@ -135,7 +135,7 @@ function minProblems({ type, min }: LimitRangeItem, amounts: Amounts): string[] 
   return [...quantitiesOf(min)].flatMap(([name, bound]) => {
     const text = `minimum ${name} usage per ${type} is ${formatQuantity(bound)}`;
     if (!amounts.requests.has(name)) return [`${text}.  No request is specified`];
-    return beyond(name, bound, amounts, ["requests", "limits"], -1)
+    return describeViolations(name, bound, amounts, ["requests", "limits"], -1)
       .map((found) => `${text}, but ${found}`)
       .slice(0, 1);
   });
@@ -150,14 +150,14 @@ function maxProblems(
   return [...quantitiesOf(max)].flatMap(([name, bound]) => {
     const text = `maximum ${name} usage per ${type} is ${formatQuantity(bound)}`;
     if (!amounts[needed].has(name)) return [`${text}.  No ${needed.slice(0, -1)} is specified`];
-    return beyond(name, bound, amounts, checked, 1)
+    return describeViolations(name, bound, amounts, checked, 1)
       .map((found) => `${text}, but ${found}`)
       .slice(0, 1);
   });
 }
 
 /** Describes each amount that violates the bound, such as "request is 5Gi". */
-function beyond(
+function describeViolations(
   name: string,
   bound: Quantity,
   amounts: Amounts,
@@ -171,7 +171,7 @@ function beyond(
   });
 }
 
-function ratios({ type, maxLimitRequestRatio }: LimitRangeItem, { requests, limits }: Amounts): string[] {
+function ratioProblems({ type, maxLimitRequestRatio }: LimitRangeItem, { requests, limits }: Amounts): string[] {
   return [...quantitiesOf(maxLimitRequestRatio)].flatMap(([name, bound]) => {
     const text = `${name} max limit to request ratio per ${type} is ${formatQuantity(bound)}`;
     const [request, limit] = [requests.get(name), limits.get(name)];

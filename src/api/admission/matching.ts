@@ -14,7 +14,7 @@ import type { AdmissionRequest } from "./admission.ts";
 /** Decides which requests a webhook or policy applies to. */
 
 const namespaces = { group: "", plural: "namespaces" };
-const registration = "admissionregistration.k8s.io";
+const registrationGroup = "admissionregistration.k8s.io";
 /** Only the rules of policies can have resourceNames. */
 type Rule = DeepReadonly<RuleWithOperations & Pick<NamedRuleWithOperations, "resourceNames">>;
 type Selector = DeepReadonly<LabelSelector> | undefined;
@@ -27,7 +27,7 @@ export const takeoverIdentity: Identity = { name: "system:wherry", groups: ["sys
 
 /** Webhooks and policies do not see their own configuration, as in Kubernetes, so that a faulty one can be removed. */
 export function isExempt({ kind, identity }: Pick<AdmissionRequest, "kind" | "identity">): boolean {
-  return kind.group === registration || identity === takeoverIdentity;
+  return kind.group === registrationGroup || identity === takeoverIdentity;
 }
 
 /**
@@ -45,8 +45,8 @@ export function matchedVersion(
   if (versions === undefined || matchPolicy !== "Equivalent") return undefined;
   const others = kinds.kinds.filter((kind) => kind.versions === versions && kind !== request.kind);
   for (const rule of rules) {
-    const named = others.find((kind) => matchesRule(rule, request, kind));
-    if (named !== undefined) return named;
+    const matchingKind = others.find((kind) => matchesRule(rule, request, kind));
+    if (matchingKind !== undefined) return matchingKind;
   }
   return undefined;
 }
@@ -57,9 +57,9 @@ function matchesRule(rule: Rule, request: AdmissionRequest, kind: AnyKind): bool
   if (resourceNames.length > 0 && !resourceNames.includes(request.name)) return false;
   if (scope !== "*" && (scope === "Namespaced") !== (request.namespace !== undefined)) return false;
   return (
-    names(operations, request.operation) &&
-    names(apiGroups, kind.group) &&
-    names(apiVersions, kind.version) &&
+    includesOrWildcard(operations, request.operation) &&
+    includesOrWildcard(apiGroups, kind.group) &&
+    includesOrWildcard(apiVersions, kind.version) &&
     resources.some((resource) => {
       const [plural = "", subresource = ""] = resource.split("/", 2);
       return (
@@ -70,7 +70,7 @@ function matchesRule(rule: Rule, request: AdmissionRequest, kind: AnyKind): bool
   );
 }
 
-function names(list: readonly string[], wanted: string): boolean {
+function includesOrWildcard(list: readonly string[], wanted: string): boolean {
   return list.includes("*") || list.includes(wanted);
 }
 
@@ -82,9 +82,9 @@ export async function matchesResources(
 ): Promise<AnyKind | undefined> {
   if (match === undefined) return request.kind;
   const { resourceRules = [], excludeResourceRules = [], matchPolicy } = match;
-  const named = (rules: readonly Rule[]) => matchedVersion(rules, request, matchPolicy, kinds);
-  if (named(excludeResourceRules) !== undefined) return undefined;
-  const kind = resourceRules.length === 0 ? request.kind : named(resourceRules);
+  const versionMatchedBy = (rules: readonly Rule[]) => matchedVersion(rules, request, matchPolicy, kinds);
+  if (versionMatchedBy(excludeResourceRules) !== undefined) return undefined;
+  const kind = resourceRules.length === 0 ? request.kind : versionMatchedBy(resourceRules);
   if (kind === undefined || !matchesObject(match.objectSelector, request)) return undefined;
   return (await matchesNamespace(match.namespaceSelector, request, storage)) ? kind : undefined;
 }
@@ -106,8 +106,8 @@ export async function matchesNamespace(
   if (requirements.length === 0) return true;
   const { kind, object, old, namespace, subresource } = request;
   if (kind.group === "" && kind.plural === "namespaces") {
-    const itself = subresource === undefined ? (object ?? old) : old;
-    return matchesLabels(requirements, itself?.metadata.labels);
+    const namespaceObject = subresource === undefined ? (object ?? old) : old;
+    return matchesLabels(requirements, namespaceObject?.metadata.labels);
   }
   if (namespace === undefined) return true;
   const entry = await storage.get(objectKey(namespaces, undefined, namespace));

@@ -36,12 +36,12 @@ export class MutatingWebhooks implements AdmissionPlugin {
     const round = this.#rounds.begin(request);
     for (const [index, hook] of this.#source.hooks().entries()) {
       if (!round.isDue(hook)) continue;
-      const seen = await this.#webhooks.match(hook, request);
-      if (seen === undefined) continue;
-      const verdict = await this.#webhooks.call(hook, seen, true);
+      const convertedRequest = await this.#webhooks.match(hook, request);
+      if (convertedRequest === undefined) continue;
+      const verdict = await this.#webhooks.call(hook, convertedRequest, true);
       const keySuffix = `round_${request.reinvocation.again ? 1 : 0}_index_${index}`;
       const changed =
-        verdict?.patch !== undefined && (await this.#patch(hook, request, seen, verdict.patch, keySuffix));
+        verdict?.patch !== undefined && (await this.#patch(hook, request, convertedRequest, verdict.patch, keySuffix));
       annotate(request, hook, keySuffix, verdict === undefined, changed);
       round.called(hook, changed, hook.webhook.reinvocationPolicy);
     }
@@ -52,28 +52,28 @@ export class MutatingWebhooks implements AdmissionPlugin {
   async #patch(
     { configuration, webhook }: Hook<MutatingWebhook>,
     request: AdmissionRequest,
-    seen: AdmissionRequest,
+    versionedRequest: AdmissionRequest,
     text: string,
     keySuffix: string,
   ): Promise<boolean> {
-    const { object } = seen;
+    const { object } = versionedRequest;
     const { name } = webhook;
-    const failed = (reason: string, cause?: unknown) =>
+    const internalError = (reason: string, cause?: unknown) =>
       new StatusError(500, "InternalError", `Internal error occurred: ${reason}`, undefined, cause);
     try {
       const patch = parseJson(new TextDecoder().decode(Uint8Array.from(atob(text), (c) => c.charCodeAt(0))));
       if (Array.isArray(patch) && patch.length === 0) return false;
       if (object === undefined)
-        throw failed(
+        throw internalError(
           `admission webhook ${JSON.stringify(name)} attempted to modify the object, which is not supported for this operation`,
         );
       const patched = jsonPatch(copyJson(object), patch);
       const record = { configuration, webhook: name, patch, patchType: "JSONPatch" };
       request.auditAnnotations.set(`patch.webhook.admission.k8s.io/${keySuffix}`, stringifyJson(record));
-      return await replaceConverted(request, seen, patched);
+      return await replaceConverted(request, versionedRequest, patched);
     } catch (error) {
       if (error instanceof StatusError && error.code === 500) throw error;
-      throw failed(error instanceof Error ? error.message : String(error), error);
+      throw internalError(error instanceof Error ? error.message : String(error), error);
     }
   }
 }

@@ -5,7 +5,7 @@ import { type AdmissionPlugin, type AdmissionRequest, admissionForbidden } from 
 
 const namespaces = { group: "", plural: "namespaces" };
 /** These namespaces contain objects that the cluster requires. */
-const immortal: readonly string[] = ["default", "kube-system", "kube-public"];
+const undeletableNamespaces: readonly string[] = ["default", "kube-system", "kube-public"];
 
 /**
  * Rejects creation in a missing or terminating namespace, and the deletion of system namespaces. The write compares the
@@ -21,7 +21,12 @@ export class NamespaceLifecycle implements AdmissionPlugin {
 
   async validate(request: AdmissionRequest): Promise<void> {
     const { kind, operation, namespace, name } = request;
-    if (operation === "DELETE" && kind.group === "" && kind.plural === "namespaces" && immortal.includes(name))
+    if (
+      operation === "DELETE" &&
+      kind.group === "" &&
+      kind.plural === "namespaces" &&
+      undeletableNamespaces.includes(name)
+    )
       throw admissionForbidden(request, "this namespace may not be deleted");
     if (operation !== "CREATE" || namespace === undefined) return;
     const key = objectKey(namespaces, undefined, namespace);

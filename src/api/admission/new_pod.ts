@@ -5,6 +5,6 @@ import type { AdmissionRequest } from "./admission.ts";
 export function newPodSpec({ kind, operation, subresource, object }: AdmissionRequest): PodSpec | undefined {
   if (kind.group !== "" || kind.plural !== "pods" || operation !== "CREATE" || subresource !== undefined)
     return undefined;
-  // Safe: the object was checked against the kind's schema, and again after each webhook patch.
+  // Safe cast: the object was checked against the kind's schema, and again after each webhook patch.
   return object?.spec as PodSpec | undefined;
 }

@@ -133,25 +133,26 @@ function newPodProblem(quoted: string, node: string, pod: DeepReadonly<Pod>): st
 /** Restricts labels and taints, with which a node could attract pods and so gain access to their Secrets. */
 function nodeProblem(quoted: string, { operation, object, old, identity }: AdmissionRequest): string | undefined {
   if (operation === "DELETE" || object === undefined) return undefined;
-  const [now, before] = [object as Node, old as DeepReadonly<Node> | undefined];
-  // An agent applies its --node-taint at every start.
-  const mayChange = (from: DeepReadonly<Node>) =>
+  const [node, before] = [object as Node, old as DeepReadonly<Node> | undefined];
+  // A kubelet may not change taints. An agent may change its declared ones, because it applies --node-taint at every
+  // start.
+  const isTaintChangeAllowed = (from: DeepReadonly<Node>) =>
     agentNameOf(identity) === undefined
-      ? equalJson(now.spec?.taints ?? [], from.spec?.taints ?? [])
-      : changesOnlyDeclaredTaints(now, from);
-  if (before !== undefined && !mayChange(before)) return `node ${quoted} is not allowed to modify taints`;
+      ? equalJson(node.spec?.taints ?? [], from.spec?.taints ?? [])
+      : changesOnlyDeclaredTaints(node, from);
+  if (before !== undefined && !isTaintChangeAllowed(before)) return `node ${quoted} is not allowed to modify taints`;
   // With a nonexistent owner, a node could get itself deleted and re-register with other labels and taints
   // (CVE-2025-5187).
   if (before !== undefined && !equalJson(object.metadata.ownerReferences ?? [], before.metadata?.ownerReferences ?? []))
     return `node ${quoted} is not allowed to modify ownerReferences`;
-  const forbidden = changedLabels(now, before).filter(isRestrictedLabel).sort();
+  const forbidden = changedLabels(node, before).filter(isRestrictedLabel).sort();
   if (forbidden.length === 0) return undefined;
   return operation === "CREATE"
     ? `node ${quoted} is not allowed to set the following labels: ${forbidden.join(", ")}`
     : `is not allowed to modify labels: ${forbidden.join(", ")}`;
 }
 
-function changedLabels(now: KubeObject, before: DeepReadonly<KubeObject> | undefined): string[] {
-  const [a, b] = [now.metadata?.labels ?? {}, before?.metadata?.labels ?? {}];
+function changedLabels(updated: KubeObject, before: DeepReadonly<KubeObject> | undefined): string[] {
+  const [a, b] = [updated.metadata?.labels ?? {}, before?.metadata?.labels ?? {}];
   return [...new Set([...Object.keys(a), ...Object.keys(b)])].filter((key) => a[key] !== b[key]);
 }

@@ -22,9 +22,9 @@ export const taintNewNodes: AdmissionPlugin = {
     const spec = isRecord(object?.spec) ? object.spec : undefined;
     if (spec === undefined) return;
     const taints: unknown[] = Array.isArray(spec.taints) ? spec.taints : [];
-    const known = taints.some(
+    const hasTaint = taints.some(
       (taint) => isRecord(taint) && taint.key === notReady.key && taint.effect === notReady.effect,
     );
-    if (!known) spec.taints = [...taints, { ...notReady }];
+    if (!hasTaint) spec.taints = [...taints, { ...notReady }];
   },
 };

@@ -46,7 +46,7 @@ export class PodCertificateRestriction implements AdmissionPlugin {
     const podName = `"${namespace}/${spec.podName}"`;
     const stored = await find(podKind, spec.podName);
     const pod = stored && checkObject(podKind, stored).object;
-    // One message for both cases, so that a node cannot find out which pods exist on other nodes.
+    // A missing pod and a pod on another node get the same message, so that a node cannot probe for other nodes' pods.
     if (pod?.spec?.nodeName !== node)
       return `pod ${podName} is not running on node "${node}" named in the PodCertificateRequest`;
     if (isMirrorPod(pod)) return `pod ${podName} is a mirror pod`;

@@ -31,11 +31,11 @@ async function policy(spec: object, binding: object = {}, name = "test"): Promis
   });
 }
 const rule = (expression: string, more: object = {}) => ({ validations: [{ expression, ...more }] });
-const map = (name: string, data: Record<string, string> = {}, labels: Record<string, string> = {}) => ({
+const configMap = (name: string, data: Record<string, string> = {}, labels: Record<string, string> = {}) => ({
   metadata: { name, labels },
   data,
 });
-const create = (name: string, data?: Record<string, string>) => cluster.create("configmaps", map(name, data));
+const create = (name: string, data?: Record<string, string>) => cluster.create("configmaps", configMap(name, data));
 
 describe("a validating policy", () => {
   test("denies with Kubernetes' message, code and reason", async () => {
@@ -84,11 +84,15 @@ describe("a validating policy", () => {
     await policy({ variables, validations });
     await create("a", { x: "1" });
     expect(
-      (await rejectionOf(cluster.create("configmaps", map("a", { x: "1" }), { namespace: "strict" }))).message,
+      (await rejectionOf(cluster.create("configmaps", configMap("a", { x: "1" }), { namespace: "strict" }))).message,
     ).toEndWith("owner");
-    expect((await rejectionOf(cluster.update("configmaps", "a", map("a", { x: "2" })))).message).toEndWith("changed");
+    expect((await rejectionOf(cluster.update("configmaps", "a", configMap("a", { x: "2" })))).message).toEndWith(
+      "changed",
+    );
     const eve: Identity = { name: "eve", groups: ["system:masters"] };
-    expect((await rejectionOf(cluster.create("configmaps", map("b"), { identity: eve }))).message).toEndWith("user");
+    expect((await rejectionOf(cluster.create("configmaps", configMap("b"), { identity: eve }))).message).toEndWith(
+      "user",
+    );
   });
 
   test("sees a deletion through oldObject", async () => {
@@ -99,7 +103,7 @@ describe("a validating policy", () => {
 
   test("can warn or audit instead of denying", async () => {
     await policy(rule("false", { message: "no" }), { validationActions: ["Warn", "Audit"] });
-    const { warnings } = await cluster.send("create", "configmaps", {}, map("a"));
+    const { warnings } = await cluster.send("create", "configmaps", {}, configMap("a"));
     expect(warnings).toEqual([
       "Validation failed for ValidatingAdmissionPolicy 'test' with binding 'test-binding': no",
     ]);
@@ -143,9 +147,9 @@ describe("a validating policy", () => {
       { matchResources: { objectSelector } },
     );
     const checked = { checked: "yes" };
-    for (const object of [map("a"), map("skip-a", {}, checked), map("except", {}, checked)])
+    for (const object of [configMap("a"), configMap("skip-a", {}, checked), configMap("except", {}, checked)])
       await cluster.create("configmaps", object);
-    await rejectionOf(cluster.create("configmaps", map("b", {}, checked)));
+    await rejectionOf(cluster.create("configmaps", configMap("b", {}, checked)));
   });
 
   test("can query the authorizer, also for a ServiceAccount", async () => {
@@ -190,7 +194,7 @@ describe("parameters of a policy", () => {
       ["small", "3"],
       ["large", "30"],
     ] as const)
-      await cluster.create("configmaps", map(name, { limit }, { use: "limits" }), { namespace: "limits" });
+      await cluster.create("configmaps", configMap(name, { limit }, { use: "limits" }), { namespace: "limits" });
   });
 
   test("come from the object that the binding names", async () => {
@@ -206,7 +210,7 @@ describe("parameters of a policy", () => {
     await create("b", { size: "4" });
   });
 
-  test("that are missing deny or allow according to parameterNotFoundAction", async () => {
+  test("deny or allow according to parameterNotFoundAction if they are missing", async () => {
     await policy(limited, { paramRef: { name: "gone", ...elsewhere } });
     expect((await rejectionOf(create("a"))).message).toEndWith(
       "denied request: failed to configure binding: no params found for policy binding with `Deny` parameterNotFoundAction",
@@ -216,7 +220,7 @@ describe("parameters of a policy", () => {
     await create("a", { size: "99" });
   });
 
-  test("of an unknown kind are a policy configuration error", async () => {
+  test("cause a policy configuration error if their kind is unknown", async () => {
     const unknown = { paramKind: { apiVersion: "example.com/v1", kind: "Limit" }, ...rule("params != null") };
     await policy(unknown, { paramRef: { name: "a", parameterNotFoundAction: "Allow" } });
     expect((await rejectionOf(create("a"))).message).toEndWith(
@@ -284,8 +288,11 @@ describe("expressions are checked when they are stored:", () => {
         ],
       },
     });
-    const right = { matchConstraints, validations: [validations[1]] };
-    const updated = await cluster.update("validatingadmissionpolicies", "a", { metadata: { name: "a" }, spec: right });
+    const validSpec = { matchConstraints, validations: [validations[1]] };
+    const updated = await cluster.update("validatingadmissionpolicies", "a", {
+      metadata: { name: "a" },
+      spec: validSpec,
+    });
     expect(updated.status).toEqual({ observedGeneration: 2, typeChecking: {} });
     expect(valueAt(updated, "metadata.generation")).toBe(2);
   });
@@ -344,7 +351,7 @@ describe("a mutating policy", () => {
       patch(`[JSONPatch{op: 'add', path: '/metadata/labels/' + ${key}, value: string(object.data.size())}]`),
       patch("[JSONPatch{op: 'test', path: '/data/x', value: 'y'}, JSONPatch{op: 'remove', path: '/data/x'}]"),
     ]);
-    const created = await cluster.create("configmaps", map("a", { x: "1" }, { own: "" }));
+    const created = await cluster.create("configmaps", configMap("a", { x: "1" }, { own: "" }));
     expect(created).toMatchObject({ data: { x: "1" }, metadata: { labels: { own: "", "example.com/a": "1" } } });
   });
 

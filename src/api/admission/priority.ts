@@ -55,20 +55,20 @@ export class Priority implements AdmissionPlugin {
     spec.preemptionPolicy = preemptionPolicy;
   }
 
-  #classOf(request: AdmissionRequest, wanted: string): typeof defaultPriority {
+  #classOf(request: AdmissionRequest, className: string): typeof defaultPriority {
     const classes = this.#classes.in();
-    if (wanted === "" && classes.size === 0) return defaultPriority;
+    if (className === "" && classes.size === 0) return defaultPriority;
     // If there are several default classes, the lowest priority wins.
-    const found =
-      wanted === ""
+    const priorityClass =
+      className === ""
         ? this.#all()
             .filter(({ globalDefault }) => globalDefault)
             .sort((a, b) => a.value - b.value)[0]
-        : this.#all().find(({ metadata }) => metadata?.name === wanted);
-    if (found === undefined && wanted !== "")
-      throw admissionForbidden(request, `no PriorityClass with name ${wanted} was found`);
-    if (found === undefined) return defaultPriority;
-    const { metadata, value, preemptionPolicy = defaultPriority.preemptionPolicy } = found;
+        : this.#all().find(({ metadata }) => metadata?.name === className);
+    if (priorityClass === undefined && className !== "")
+      throw admissionForbidden(request, `no PriorityClass with name ${className} was found`);
+    if (priorityClass === undefined) return defaultPriority;
+    const { metadata, value, preemptionPolicy = defaultPriority.preemptionPolicy } = priorityClass;
     return { name: metadata?.name ?? "", value, preemptionPolicy };
   }
 

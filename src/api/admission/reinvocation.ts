@@ -20,7 +20,7 @@ export class ReinvocationState<Caller> {
 class Round<Caller> {
   readonly #request: AdmissionRequest;
   readonly #reinvocable = new Set<Caller>();
-  readonly #due = new Set<Caller>();
+  readonly #dueForReinvocation = new Set<Caller>();
   /** The object at the end of the previous round. */
   #previous: unknown;
 
@@ -32,16 +32,16 @@ class Round<Caller> {
     const { reinvocation, object } = this.#request;
     // If another plugin has changed the object since, all IfNeeded callers run again.
     if (reinvocation.again && !equalJson(this.#previous, object))
-      for (const caller of this.#reinvocable) this.#due.add(caller);
+      for (const caller of this.#reinvocable) this.#dueForReinvocation.add(caller);
   }
 
   isDue(caller: Caller): boolean {
-    return !this.#request.reinvocation.again || this.#due.has(caller);
+    return !this.#request.reinvocation.again || this.#dueForReinvocation.has(caller);
   }
 
   called(caller: Caller, changed: boolean, policy: string | undefined): void {
     if (changed) {
-      for (const earlier of this.#reinvocable) if (earlier !== caller) this.#due.add(earlier);
+      for (const earlier of this.#reinvocable) if (earlier !== caller) this.#dueForReinvocation.add(earlier);
       this.#request.reinvocation.wanted = true;
     }
     if (policy === "IfNeeded") this.#reinvocable.add(caller);

@@ -13,14 +13,14 @@ export function replaceObject(request: AdmissionRequest, patched: unknown): bool
   if (object === undefined || !isRecord(patched)) throw new Error("the patch result is not an object");
   const result = objectKind
     ? patched
-    : settled(request, object, checkedBody(kind, patched, "Ignore", [], request.warnings));
+    : withAllowedChanges(request, object, checkedBody(kind, patched, "Ignore", [], request.warnings));
   const before = copyJson(object);
   for (const key of Object.keys(object)) delete object[key];
   Object.assign(object, result);
   return !equalJson(before, object);
 }
 
-function settled({ kind, subresource }: AdmissionRequest, object: ApiObject, patched: ApiObject): ApiObject {
+function withAllowedChanges({ kind, subresource }: AdmissionRequest, object: ApiObject, patched: ApiObject): ApiObject {
   const { labels, annotations, finalizers, ownerReferences } = patched.metadata;
   const metadata = { ...object.metadata, labels, annotations, finalizers, ownerReferences };
   const result: ApiObject =

@@ -8,23 +8,26 @@ import { replaceObject } from "./replace_object.ts";
 /** Converts the request's objects to the version of `kind`, if that differs. Rejects if the conversion fails. */
 export async function convertRequest(request: AdmissionRequest, kind: AnyKind): Promise<AdmissionRequest> {
   if (kind === request.kind) return request;
-  const seen = { ...request, kind, requestKind: request.kind };
+  const versionedRequest = { ...request, kind, requestKind: request.kind };
   // Subresource kinds such as Scale do not depend on the parent's version.
-  if (request.objectKind !== undefined) return seen;
+  if (request.objectKind !== undefined) return versionedRequest;
   const { object, old } = request;
   const [newer, older] = await Promise.all([object && inVersion(object, kind), old && inVersion(old, kind)]);
-  return { ...seen, object: newer, old: older as StoredObject | undefined };
+  return { ...versionedRequest, object: newer, old: older as StoredObject | undefined };
 }
 
-/** Like `replaceObject`, for a patched object in the version of `seen`. Converts the change back. */
+/** Like `replaceObject`, for a patch to the object of `convertedRequest`. Converts the change back into `request`. */
 export async function replaceConverted(
   request: AdmissionRequest,
-  seen: AdmissionRequest,
+  convertedRequest: AdmissionRequest,
   patched: unknown,
 ): Promise<boolean> {
-  const changed = replaceObject(seen, patched);
-  if (changed && seen !== request && seen.object !== undefined)
-    replaceObject(request, seen.objectKind ? seen.object : await inVersion(seen.object, request.kind));
+  const changed = replaceObject(convertedRequest, patched);
+  if (changed && convertedRequest !== request && convertedRequest.object !== undefined)
+    replaceObject(
+      request,
+      convertedRequest.objectKind ? convertedRequest.object : await inVersion(convertedRequest.object, request.kind),
+    );
   return changed;
 }
 

@@ -30,16 +30,17 @@ export class RuntimeClassAdmission implements AdmissionPlugin {
       if (overhead !== undefined) spec.overhead = { ...overhead };
       const { nodeSelector = {}, tolerations = [] } = runtimeClass?.scheduling ?? {};
       for (const [key, value] of Object.entries(nodeSelector)) {
-        const own = spec.nodeSelector?.[key];
-        if (own !== undefined && own !== value)
+        const podValue = spec.nodeSelector?.[key];
+        if (podValue !== undefined && podValue !== value)
           throw admissionForbidden(
             request,
-            `conflict: runtimeClass.scheduling.nodeSelector[${key}] = ${value}; pod.spec.nodeSelector[${key}] = ${own}`,
+            `conflict: runtimeClass.scheduling.nodeSelector[${key}] = ${value}; pod.spec.nodeSelector[${key}] = ${podValue}`,
           );
         spec.nodeSelector = { ...spec.nodeSelector, [key]: value };
       }
-      const more = tolerations.filter((each) => !spec.tolerations?.some((own) => equalJson(own, each)));
-      if (more.length > 0) spec.tolerations = [...(spec.tolerations ?? []), ...structuredClone(more)];
+      const missingTolerations = tolerations.filter((each) => !spec.tolerations?.some((own) => equalJson(own, each)));
+      if (missingTolerations.length > 0)
+        spec.tolerations = [...(spec.tolerations ?? []), ...structuredClone(missingTolerations)];
     };
     const loading = this.#classes.ready();
     return loading ? loading.then(apply) : apply();

@@ -25,9 +25,9 @@ export class ValidatingWebhooks implements AdmissionPlugin {
   async #callAll(request: AdmissionRequest): Promise<void> {
     const results = await Promise.allSettled(
       this.#source.hooks().map(async (hook, index) => {
-        const seen = await this.#webhooks.match(hook, request);
-        if (seen === undefined) return;
-        const verdict = await this.#webhooks.call(hook, seen, false);
+        const convertedRequest = await this.#webhooks.match(hook, request);
+        if (convertedRequest === undefined) return;
+        const verdict = await this.#webhooks.call(hook, convertedRequest, false);
         if (verdict === undefined)
           request.auditAnnotations.set(
             `failed-open.validating.webhook.admission.k8s.io/round_0_index_${index}`,

@@ -28,8 +28,8 @@ export function reviewOf(request: AdmissionRequest, uid: string, version: Review
 /** The request without its objects. CEL expressions see it as `request`. */
 export function requestOf(request: AdmissionRequest): object {
   const { kind, requestKind = kind, identity, operation, subresource, objectKind } = request;
-  const itself = kind.group === "" && kind.plural === "namespaces" && operation !== "CREATE";
-  const namespace = request.namespace ?? (itself ? request.name : undefined);
+  const isExistingNamespace = kind.group === "" && kind.plural === "namespaces" && operation !== "CREATE";
+  const namespace = request.namespace ?? (isExistingNamespace ? request.name : undefined);
   const ownKind = (of: AnyKind) => objectKind ?? { group: of.group, version: of.version, kind: of.kind };
   const resource = (of: AnyKind) => ({ group: of.group, version: of.version, resource: of.plural });
   return {
@@ -78,9 +78,9 @@ export interface Verdict {
 
 /** Parses a webhook's response. Throws an Error with Kubernetes' message if it is invalid. */
 export function verdictOf(body: unknown, uid: string, version: ReviewVersion, mutating: boolean): Verdict {
-  const read = review.safeParse(body);
-  if (!read.success) throw new Error(z.prettifyError(read.error).replaceAll("\n", " "));
-  const { response, apiVersion = "", kind = "" } = read.data;
+  const parsed = review.safeParse(body);
+  if (!parsed.success) throw new Error(z.prettifyError(parsed.error).replaceAll("\n", " "));
+  const { response, apiVersion = "", kind = "" } = parsed.data;
   if (!response) throw new Error("webhook response was absent");
   const { patch, patchType } = response;
   if (version === "v1") {
@@ -107,8 +107,13 @@ export function verdictOf(body: unknown, uid: string, version: ReviewVersion, mu
 
 /** The error that the client gets if a webhook denies the request. */
 export function webhookDenied(webhook: string, status: Verdict["status"]): StatusError {
-  const by = `admission webhook ${JSON.stringify(webhook)} denied the request`;
+  const prefix = `admission webhook ${JSON.stringify(webhook)} denied the request`;
   const { message, reason, code, details } = readStatus(400, stringifyJson({ ...status, status: "Failure" }));
   const text = message || reason;
-  return new StatusError(Math.max(code, 400), reason, text ? `${by}: ${text}` : `${by} without explanation`, details);
+  return new StatusError(
+    Math.max(code, 400),
+    reason,
+    text ? `${prefix}: ${text}` : `${prefix} without explanation`,
+    details,
+  );
 }

@@ -48,7 +48,7 @@ describe("a validating webhook", () => {
     });
   });
 
-  test("that gives no reason denies without explanation", async () => {
+  test("denies without explanation if it gives no reason", async () => {
     await configure("validating", server.webhook("no"));
     server.respond = () => ({ allowed: false });
     const error = await rejectionOf(create("a"));
@@ -137,7 +137,7 @@ describe("a mutating webhook", () => {
     expect(valueAt(await create("a"), "metadata.uid")).not.toBe("mine");
   });
 
-  test("whose patch cannot be applied causes a 500", async () => {
+  test("causes a 500 if its patch cannot be applied", async () => {
     await configure("mutating", server.webhook("broken", { failurePolicy: "Ignore" }));
     server.respond = () => patchOf({ op: "remove", path: "/spec/nothing" });
     const error = await rejectionOf(create("a"));
@@ -165,7 +165,7 @@ describe("a webhook that fails", () => {
     ],
   ];
   for (const [what, change, reason] of failures)
-    test(`because it ${what} blocks the request`, async () => {
+    test(`blocks the request if it ${what}`, async () => {
       await configure("validating", server.webhook("lost", change));
       const error = await rejectionOf(create("a"));
       expect(error.message).toBe(
@@ -174,7 +174,7 @@ describe("a webhook that fails", () => {
       expect(error.code).toBe(500);
     });
 
-  test("with a timeout is handled according to its failurePolicy", async () => {
+  test("follows its failurePolicy if it times out", async () => {
     cluster = await server.cluster(fastClock(20));
     server.raw = () => new Promise<Response>(() => undefined);
     await configure("validating", server.webhook("slow", { timeoutSeconds: 1 }));
@@ -210,7 +210,7 @@ describe("a webhook that fails", () => {
     ],
   ];
   for (const [what, respondWith, text] of responses)
-    test(`because its response ${what} blocks the request`, async () => {
+    test(`blocks the request if its response ${what}`, async () => {
       server.raw = respondWith;
       await configure("validating", server.webhook("odd"));
       expect((await rejectionOf(create("a"))).message).toContain(text);
@@ -246,7 +246,7 @@ test("a webhook receives the dry-run flag", async () => {
 });
 
 describe("a webhook for a subresource", () => {
-  const about = (operation: string, resource: string) => ({
+  const rulesFor = (operation: string, resource: string) => ({
     rules: [{ operations: [operation], apiGroups: [""], apiVersions: ["v1"], resources: [resource] }],
   });
   beforeEach(async () => {
@@ -255,7 +255,7 @@ describe("a webhook for a subresource", () => {
   });
 
   test("receives PodExecOptions for exec", async () => {
-    await configure("validating", server.webhook("exec", about("CONNECT", "pods/exec")));
+    await configure("validating", server.webhook("exec", rulesFor("CONNECT", "pods/exec")));
     const where = { resource: { group: "", version: "v1", plural: "pods" }, namespace: "default", name: "web" };
     const options = { kind: "PodExecOptions", command: ["sh"], stdin: true };
     const connected = cluster.core.connect({ ...where, identity: admin, subresource: "exec", options });
@@ -271,7 +271,7 @@ describe("a webhook for a subresource", () => {
   });
 
   test("is called once per eviction", async () => {
-    await configure("validating", server.webhook("evict", about("*", "*/*")));
+    await configure("validating", server.webhook("evict", rulesFor("*", "*/*")));
     const eviction = { apiVersion: "policy/v1", kind: "Eviction", metadata: { name: "web" } };
     const evict = () => cluster.send("create", "pods", { name: "web", subresource: "eviction" }, eviction);
     await rejectionOf(evict());
@@ -302,7 +302,7 @@ describe("a webhook for a subresource", () => {
   });
 
   test("can change the status, but not the spec, through /status", async () => {
-    await configure("mutating", server.webhook("status", about("UPDATE", "pods/status")));
+    await configure("mutating", server.webhook("status", rulesFor("UPDATE", "pods/status")));
     server.respond = () =>
       patchOf(
         { op: "add", path: "/status/reason", value: "Patched" },
@@ -316,7 +316,7 @@ describe("a webhook for a subresource", () => {
     const resources = { requests: { cpu: "100m" } };
     const containers = [{ name: "a", image: "a", resources }];
     await cluster.create("pods", { metadata: { name: "big" }, spec: { containers } });
-    await configure("mutating", server.webhook("resize", about("UPDATE", "pods/resize")));
+    await configure("mutating", server.webhook("resize", rulesFor("UPDATE", "pods/resize")));
     server.respond = () =>
       patchOf(
         { op: "add", path: "/status/reason", value: "Patched" },

@@ -39,12 +39,12 @@ export class Webhooks {
     if (kind === undefined) return undefined;
     if (!matchesObject(webhook.objectSelector, request)) return undefined;
     if (!(await matchesNamespace(webhook.namespaceSelector, request, this.#options.storage))) return undefined;
-    const seen = await convertRequest(request, kind);
-    if (matchConditions.length === 0) return seen;
+    const convertedRequest = await convertRequest(request, kind);
+    if (matchConditions.length === 0) return convertedRequest;
     try {
       const evaluator = this.#options.matchConditions;
       if (evaluator === undefined) throw new Error("match conditions cannot be evaluated by this server");
-      return (await evaluator.matches(matchConditions, seen)) ? seen : undefined;
+      return (await evaluator.matches(matchConditions, convertedRequest)) ? convertedRequest : undefined;
     } catch (error) {
       if (webhook.failurePolicy === "Ignore") return undefined;
       throw admissionForbidden(request, error instanceof Error ? error.message : String(error));

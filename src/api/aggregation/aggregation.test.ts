@@ -69,10 +69,14 @@ let requestCount = 0;
 beforeAll(async () => {
   const [ca, frontProxy] = [await pki.createCa("boats-ca", 1), await pki.createCa("front", 1)];
   const dnsNames = ["boats.harbour.svc"];
-  const own = await pki.issue(ca, { commonName: "boats", dnsNames, usages: ["server"], validDays: 1 });
+  const serverCertificate = await pki.issue(ca, { commonName: "boats", dnsNames, usages: ["server"], validDays: 1 });
   credentials = await pki.issue(frontProxy, { commonName: "front-proxy-client", usages: ["client"], validDays: 1 });
   caPem = ca.certificatePem;
-  const tls = { cert: own.certificatePem, key: own.privateKeyPem, ca: frontProxy.certificatePem };
+  const tls = {
+    cert: serverCertificate.certificatePem,
+    key: serverCertificate.privateKeyPem,
+    ca: frontProxy.certificatePem,
+  };
   extension = createServer({ ...tls, requestCert: true, rejectUnauthorized: false }, (request, response) => {
     requestCount++;
     const trusted = (request.socket as TLSSocket).authorized;
@@ -191,12 +195,17 @@ test("a missing Service yields 503, not 404", async () => {
 });
 
 test("OpenAPI v2 includes the definitions of the extension's version, which cannot replace built-in names or kinds", async () => {
-  const ours = await (await testServer().fetch("/openapi/v2")).json();
+  const builtInDocument = await (await testServer().fetch("/openapi/v2")).json();
   const { fetch } = serverWith(apiService());
   const response = await fetch("/openapi/v2");
   const { definitions } = await response.json();
-  const { "com.example.Boat": one, "com.example.BoatList": boats, [`${meta}_v2`]: otherMeta, ...rest } = definitions;
-  expect(one).toEqual({
+  const {
+    "com.example.Boat": boatDefinition,
+    "com.example.BoatList": boats,
+    [`${meta}_v2`]: otherMeta,
+    ...rest
+  } = definitions;
+  expect(boatDefinition).toEqual({
     type: "object",
     description: "A boat.",
     properties: { metadata: { $ref: `#/definitions/${meta}_v2` }, sails: { type: "integer" } },
@@ -204,7 +213,7 @@ test("OpenAPI v2 includes the definitions of the extension's version, which cann
   });
   expect(boats).toEqual(swagger.definitions["com.example.BoatList"]);
   expect(otherMeta).toEqual(swagger.definitions[meta]);
-  expect(rest).toEqual(ours.definitions);
+  expect(rest).toEqual(builtInDocument.definitions);
 
   const headers = { "if-none-match": response.headers.get("etag") ?? "" };
   expect((await fetch("/openapi/v2", { headers })).status).toBe(304);
@@ -216,25 +225,25 @@ test("an unavailable server is not queried, and is queried immediately when it r
   const service = { ...apiService() };
   const { fetch } = serverWith(service);
   const accept = "application/json;v=v2;g=apidiscovery.k8s.io;as=APIGroupDiscoveryList";
-  const seen = async (status: "True" | "False", lastTransitionTime: string) => {
+  const discoverWithCondition = async (status: "True" | "False", lastTransitionTime: string) => {
     service.status = { conditions: [{ type: "Available", status, lastTransitionTime }] };
     const before = requestCount;
     const { items } = await (await fetch("/apis", { headers: { accept } })).json();
     const [{ freshness, resources }] = items.at(-1).versions;
     return [freshness, resources.length, requestCount - before];
   };
-  expect(await seen("False", "2026-01-01T00:00:00Z")).toEqual(["Stale", 0, 0]);
-  expect(await seen("True", "2026-01-01T00:00:01Z")).toEqual(["Current", 1, 1]);
-  expect(await seen("True", "2026-01-01T00:00:01Z")).toEqual(["Current", 1, 0]);
-  expect(await seen("False", "2026-01-01T00:00:02Z")).toEqual(["Stale", 1, 0]);
-  expect(await seen("True", "2026-01-01T00:00:03Z")).toEqual(["Current", 1, 1]);
+  expect(await discoverWithCondition("False", "2026-01-01T00:00:00Z")).toEqual(["Stale", 0, 0]);
+  expect(await discoverWithCondition("True", "2026-01-01T00:00:01Z")).toEqual(["Current", 1, 1]);
+  expect(await discoverWithCondition("True", "2026-01-01T00:00:01Z")).toEqual(["Current", 1, 0]);
+  expect(await discoverWithCondition("False", "2026-01-01T00:00:02Z")).toEqual(["Stale", 1, 0]);
+  expect(await discoverWithCondition("True", "2026-01-01T00:00:03Z")).toEqual(["Current", 1, 1]);
 });
 
 test("a response whose body stalls times out", async () => {
   const { extensions } = serverWith();
   const schedule: typeof realClock.schedule = (delayMs, callback) => realClock.schedule(delayMs / 10, callback);
-  const hasty = { ...extensions, clock: { ...realClock, schedule } };
-  await expect(readExtension(hasty, apiService(), "/stalls")).rejects.toThrow();
+  const withShortTimeouts = { ...extensions, clock: { ...realClock, schedule } };
+  await expect(readExtension(withShortTimeouts, apiService(), "/stalls")).rejects.toThrow();
 });
 
 test("the Available condition requires a response with a certificate from the CA bundle for the Service name", async () => {
@@ -244,7 +253,11 @@ test("the Available condition requires a response with a certificate from the CA
   const failed = { status: "False", reason: "FailedDiscoveryCheck" };
   expect(await check({ caBundle: btoa(credentials.certificatePem) })).toMatchObject(failed);
   expect(await check({ service: { namespace: "other", name: "boats", port } })).toMatchObject(failed);
-  const careless = { caBundle: "", insecureSkipTLSVerify: true, service: { namespace: "other", name: "boats", port } };
-  expect(await check(careless)).toMatchObject({ status: "True" });
+  const unverifiedSpec = {
+    caBundle: "",
+    insecureSkipTLSVerify: true,
+    service: { namespace: "other", name: "boats", port },
+  };
+  expect(await check(unverifiedSpec)).toMatchObject({ status: "True" });
   expect(await check({ service: undefined })).toMatchObject({ status: "True", reason: "Local" });
 });

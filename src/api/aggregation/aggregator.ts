@@ -36,7 +36,7 @@ export class Aggregator {
 
   /** The APIService of the extension server that serves this group version, if any. */
   find(group: string, version: string): Observed<APIService> | undefined {
-    return this.#remote().find(({ spec }) => spec.group === group && spec.version === version);
+    return this.#externalServices().find(({ spec }) => spec.group === group && spec.version === version);
   }
 
   proxy(
@@ -50,35 +50,35 @@ export class Aggregator {
 
   /** Adds the extension servers' groups to `local`, a legacy or aggregated response to GET /apis. */
   async withGroups(local: Response): Promise<Response> {
-    const remote = this.#remote();
+    const remote = this.#externalServices();
     if (remote.length === 0 || local.status !== 200) return local;
     const object: unknown = await local.json();
     if (!isRecord(object)) return local;
     const contentType = local.headers.get("content-type") ?? "application/json";
     if (object.kind === "APIGroupDiscoveryList") {
       const items = [...arrayAt(object, "items")];
-      for (const [apiService, version] of await Promise.all(remote.map((one) => this.#discovered(one)))) {
+      for (const [apiService, version] of await Promise.all(remote.map((one) => this.#discoveryEntry(one)))) {
         const { group = "" } = apiService.spec;
-        const at = items.findIndex((item) => stringAt(recordAt(item, "metadata"), "name") === group);
+        const itemIndex = items.findIndex((item) => stringAt(recordAt(item, "metadata"), "name") === group);
         const metadata = { name: group, creationTimestamp: null };
-        if (at < 0) items.push({ metadata, versions: [version] });
-        else items[at] = { metadata, versions: [...arrayAt(items[at], "versions"), version] };
+        if (itemIndex < 0) items.push({ metadata, versions: [version] });
+        else items[itemIndex] = { metadata, versions: [...arrayAt(items[itemIndex], "versions"), version] };
       }
       return jsonResponse(200, { ...object, items }, contentType);
     }
     const groups = [...arrayAt(object, "groups")];
     for (const name of new Set(remote.map(({ spec }) => spec.group ?? ""))) {
-      const at = groups.findIndex((group) => stringAt(group, "name") === name);
-      const merged = mergeGroup(name, at < 0 ? undefined : groups[at], remote);
-      if (at < 0) groups.push(merged);
-      else groups[at] = merged;
+      const groupIndex = groups.findIndex((group) => stringAt(group, "name") === name);
+      const merged = mergeGroup(name, groupIndex < 0 ? undefined : groups[groupIndex], remote);
+      if (groupIndex < 0) groups.push(merged);
+      else groups[groupIndex] = merged;
     }
     return jsonResponse(200, { ...object, groups }, contentType);
   }
 
   /** Adds the extension servers' versions to the local response to GET /apis/GROUP, which may be a 404. */
   async withVersions(name: string, local: Response): Promise<Response> {
-    const remote = this.#remote().filter(({ spec }) => spec.group === name);
+    const remote = this.#externalServices().filter(({ spec }) => spec.group === name);
     if (remote.length === 0) return local;
     const group: unknown = local.status === 200 ? await local.json() : undefined;
     return jsonResponse(200, { kind: "APIGroup", apiVersion: "v1", ...mergeGroup(name, group, remote) });
@@ -88,7 +88,7 @@ export class Aggregator {
    * Adds the extension servers' documents to the index at /openapi/v3. Servers that have never responded are omitted.
    */
   async withOpenApi(local: Response): Promise<Response> {
-    const remote = this.#remote();
+    const remote = this.#externalServices();
     if (remote.length === 0) return local;
     const index: unknown = await local.json();
     const paths: Record<string, unknown> = { ...recordAt(index, "paths") };
@@ -105,7 +105,7 @@ export class Aggregator {
   /** Each extension server's OpenAPI v2 definitions. Servers that have never served a v2 document are omitted. */
   async definitions(): Promise<readonly AggregatedDefinitions[]> {
     const found = await Promise.all(
-      this.#remote().map(async (apiService) => {
+      this.#externalServices().map(async (apiService) => {
         const { group = "", version = "" } = apiService.spec;
         // Cache only the definitions, because the full document may take megabytes.
         const read = (document: unknown) => definitionsOfVersion(document, group, version);
@@ -121,13 +121,13 @@ export class Aggregator {
     return root === "apis" && more.length === 0 ? this.find(group, version) : undefined;
   }
 
-  #remote(): readonly Observed<APIService>[] {
+  #externalServices(): readonly Observed<APIService>[] {
     const all = this.#options.apiServices();
     return all.some(({ spec }) => spec.service) ? all.filter(({ spec }) => spec.service) : [];
   }
 
   /** The APIService's entry in aggregated discovery. An unreachable server keeps its resources, marked as stale. */
-  async #discovered(apiService: Observed<APIService>): Promise<[Observed<APIService>, unknown]> {
+  async #discoveryEntry(apiService: Observed<APIService>): Promise<[Observed<APIService>, unknown]> {
     const { group = "", version = "" } = apiService.spec;
     const { value, isFresh } = await this.#document(apiService, `/apis/${group}/${version}`);
     const resources = aggregatedResources(group, version, arrayAt(value, "resources"));

@@ -29,7 +29,7 @@ export interface ExtensionOptions {
 }
 
 /** The identity for discovery requests and availability checks. */
-const self: Identity = { name: "system:kube-aggregator", groups: ["system:masters"] };
+const aggregatorIdentity: Identity = { name: "system:kube-aggregator", groups: ["system:masters"] };
 const requestTimeoutMs = 5000;
 /** The size limit for responses. OpenAPI documents are the largest. */
 const maxResponseBytes = 16 << 20;
@@ -83,15 +83,15 @@ export async function checkExtensionServer(
   const { service, group, version } = apiService.spec;
   if (!service) return { status: "True", reason: "Local", message: "Local APIServices are always available" };
   const where = `service/${service.name} in ${JSON.stringify(service.namespace)}`;
-  const missing = (reason: string, message: string): Availability => ({ status: "False", reason, message });
+  const unavailable = (reason: string, message: string): Availability => ({ status: "False", reason, message });
   try {
     await endpointOf(options, apiService);
   } catch (error) {
     if (!(error instanceof StatusError)) throw error;
-    if (error.code === 404) return missing("ServiceNotFound", `${where} is not present`);
+    if (error.code === 404) return unavailable("ServiceNotFound", `${where} is not present`);
     if (error.message.startsWith("no service port"))
-      return missing("ServicePortError", `${where} is not listening on port ${service.port ?? 443}`);
-    return missing("MissingEndpoints", `endpoints for ${where} have no addresses with port name ""`);
+      return unavailable("ServicePortError", `${where} is not listening on port ${service.port ?? 443}`);
+    return unavailable("MissingEndpoints", `endpoints for ${where} have no addresses with port name ""`);
   }
   const path = `/apis/${group}/${version}`;
   try {
@@ -99,13 +99,13 @@ export async function checkExtensionServer(
       await body?.cancel();
       // Only a 2xx response counts as available.
       if (status >= 200 && status < 300) return { status: "True", reason: "Passed", message: "all checks passed" };
-      return missing(
+      return unavailable(
         "FailedDiscoveryCheck",
         `failing or missing response from ${url}: bad status from ${url}: ${status}`,
       );
     });
   } catch (error) {
-    return missing("FailedDiscoveryCheck", `failing or missing response from ${path}: ${describeError(error)}`);
+    return unavailable("FailedDiscoveryCheck", `failing or missing response from ${path}: ${describeError(error)}`);
   }
 }
 
@@ -118,14 +118,14 @@ async function fetchFromExtension<T>(
 ): Promise<T> {
   const { origin, tls } = await connectionTo(options, apiService);
   const url = `${origin}${path}`;
-  const limit = abortAfter(options.clock, requestTimeoutMs);
+  const timeout = abortAfter(options.clock, requestTimeoutMs);
   try {
     const headers = new Headers({ accept: "application/json" });
-    const repeated = identityHeaders(self);
-    const request = { url, method: "GET", headers, repeated, body: null, tls, signal: limit.signal };
+    const repeated = identityHeaders(aggregatorIdentity);
+    const request = { url, method: "GET", headers, repeated, body: null, tls, signal: timeout.signal };
     return await read(await options.relay.send(request), url);
   } finally {
-    limit.cancel();
+    timeout.cancel();
   }
 }
 

@@ -85,11 +85,11 @@ export class AuditRecord {
   responded(code: number, isStream = false): void {
     this.#event.responseStatus = { metadata: {}, code };
     // A webhook's patch reveals object contents, so the Metadata level omits it.
-    const shown = [...this.#annotations].filter(
+    const loggedAnnotations = [...this.#annotations].filter(
       ([key]) => this.#decision.level !== "Metadata" || !key.startsWith("patch."),
     );
     this.#event.annotations = {
-      ...Object.fromEntries(shown),
+      ...Object.fromEntries(loggedAnnotations),
       "authorization.k8s.io/decision": code === 403 ? "forbid" : "allow",
     };
     if (isStream) this.emit("ResponseStarted");

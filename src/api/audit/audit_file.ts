@@ -105,14 +105,14 @@ export class AuditFile {
     const [stem, extension] = dot > 0 ? [name.slice(0, dot), name.slice(dot)] : [name, ""];
     const stamp = new Date(clock.now()).toISOString().slice(0, 23).replaceAll(":", "-");
     await disk.rename(path, `${directory}/${stem}-${stamp}${extension}`);
-    const old = (await disk.list(directory))
+    const rotatedFiles = (await disk.list(directory))
       .filter((each) => each !== name && each.startsWith(`${stem}-`) && each.endsWith(extension))
       .reverse();
-    for (const [at, each] of old.entries()) {
-      const [date, time] = each.slice(stem.length + 1, stem.length + 24).split("T");
+    for (const [index, rotatedFile] of rotatedFiles.entries()) {
+      const [date, time] = rotatedFile.slice(stem.length + 1, stem.length + 24).split("T");
       const rotatedAt = Date.parse(`${date}T${time?.replaceAll("-", ":")}Z`);
       const isOld = maxAgeDays > 0 && rotatedAt < clock.now() - maxAgeDays * dayMs;
-      if (isOld || (maxBackup > 0 && at >= maxBackup)) await disk.remove(`${directory}/${each}`);
+      if (isOld || (maxBackup > 0 && index >= maxBackup)) await disk.remove(`${directory}/${rotatedFile}`);
     }
   }
 }

@@ -47,10 +47,10 @@ export interface AuditDecision {
   readonly omitManagedFields: boolean;
 }
 
-const nothing: AuditDecision = { level: "None", omitStages: new Set(), omitManagedFields: false };
+const notAudited: AuditDecision = { level: "None", omitStages: new Set(), omitManagedFields: false };
 
 /** The bodies of these requests contain credentials, so they are never logged, regardless of the policy. */
-const secret: ReadonlySet<string> = new Set([
+const credentialResources: ReadonlySet<string> = new Set([
   "/secrets/",
   "/serviceaccounts/token",
   "authentication.k8s.io/tokenreviews/",
@@ -59,13 +59,13 @@ const secret: ReadonlySet<string> = new Set([
 function isSecret(attributes: Attributes): boolean {
   if ("path" in attributes) return false;
   const { group, resource, subresource = "" } = attributes;
-  return secret.has(`${group}/${resource}/${subresource}`);
+  return credentialResources.has(`${group}/${resource}/${subresource}`);
 }
 
 /** The first rule that matches decides. */
 export function evaluateAuditPolicy(policy: AuditPolicy, attributes: Attributes): AuditDecision {
   const rule = policy.rules.find((each) => ruleMatches(each, attributes));
-  if (rule === undefined || rule.level === "None") return nothing;
+  if (rule === undefined || rule.level === "None") return notAudited;
   return {
     level: isSecret(attributes) ? "Metadata" : rule.level,
     omitStages: new Set([...policy.omitStages, ...rule.omitStages]),
@@ -97,11 +97,14 @@ function ruleMatches(rule: Rule, attributes: Attributes): boolean {
 }
 
 // Patterns are "pods", "pods/log", "pods/*" or "*". A wildcard resource matches a subresource of every resource.
-function resourceMatches(wanted: string, resource: string, subresource = ""): boolean {
-  if (wanted === "*") return true;
-  const [of, sub] = wanted.split("/");
-  if (sub === undefined) return of === resource && subresource === "";
-  return (of === "*" || of === resource) && (sub === "*" || sub === subresource);
+function resourceMatches(pattern: string, resource: string, subresource = ""): boolean {
+  if (pattern === "*") return true;
+  const [patternResource, patternSubresource] = pattern.split("/");
+  if (patternSubresource === undefined) return patternResource === resource && subresource === "";
+  return (
+    (patternResource === "*" || patternResource === resource) &&
+    (patternSubresource === "*" || patternSubresource === subresource)
+  );
 }
 
 function pathMatches(pattern: string, path: string): boolean {

@@ -67,7 +67,7 @@ export class BearerTokens {
   /** Authenticates a token for this API server. An invalid token yields undefined, never a rejection. */
   identityOf(token: string): Identity | undefined | Promise<Identity | undefined> {
     const hash = digest(token);
-    const known = this.#known(hash);
+    const known = this.#findStaticToken(hash);
     if (known) return known;
     const key = hash.toString("base64");
     const cached = this.#cache.get(key);
@@ -83,15 +83,16 @@ export class BearerTokens {
 
   /** Verifies a token for a TokenReview. Rejects with InvalidToken if a verifier recognizes the token as invalid. */
   async review(token: string, audiences: readonly string[]): Promise<Required<VerifiedToken> | undefined> {
-    const wanted = audiences.length === 0 ? this.#options.audiences : audiences;
-    const known = this.#known(digest(token));
-    const verified = known === undefined ? await this.#verify(token, wanted) : { identity: known };
+    const requestedAudiences = audiences.length === 0 ? this.#options.audiences : audiences;
+    const known = this.#findStaticToken(digest(token));
+    const verified = known === undefined ? await this.#verify(token, requestedAudiences) : { identity: known };
     if (verified === undefined) return undefined;
-    const agreed = verified.audiences ?? wanted.filter((audience) => this.#options.audiences.includes(audience));
-    return agreed.length === 0 ? undefined : { identity: verified.identity, audiences: agreed };
+    const matchingAudiences =
+      verified.audiences ?? requestedAudiences.filter((audience) => this.#options.audiences.includes(audience));
+    return matchingAudiences.length === 0 ? undefined : { identity: verified.identity, audiences: matchingAudiences };
   }
 
-  #known(hash: Uint8Array): Identity | undefined {
+  #findStaticToken(hash: Uint8Array): Identity | undefined {
     let found: Identity | undefined;
     for (const known of this.#options.known()) if (timingSafeEqual(hash, known.sha256)) found = known.identity;
     return found && withAuthenticated(found);

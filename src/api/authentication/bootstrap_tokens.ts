@@ -48,9 +48,9 @@ export class BootstrapTokens implements TokenVerifier {
       throw new InvalidToken("the bootstrap token has expired");
     if (text("usage-bootstrap-authentication") !== "true")
       throw new InvalidToken("the bootstrap token is not enabled for authentication");
-    const more = text("auth-extra-groups")
+    const extraGroups = text("auth-extra-groups")
       .split(",")
       .filter((group) => groupName.test(group));
-    return { identity: { name: `system:bootstrap:${id}`, groups: [bootstrappers, ...more] } };
+    return { identity: { name: `system:bootstrap:${id}`, groups: [bootstrappers, ...extraGroups] } };
   }
 }

@@ -5,7 +5,7 @@ import { audiencesOf, isSignedBy, readJwt, signJwt, timeProblem } from "./jwt.ts
 
 const { privateKey, publicKey } = generateKeyPairSync("ec", { namedCurve: "P-256" });
 const rsa = generateKeyPairSync("rsa", { modulusLength: 2048 });
-const part = (value: unknown) => Buffer.from(JSON.stringify(value)).toString("base64url");
+const encodePart = (value: unknown) => Buffer.from(JSON.stringify(value)).toString("base64url");
 
 test("a signed token verifies only with its key and its original claims", () => {
   const token = signJwt({ sub: "ann", aud: "a" }, privateKey, "k1");
@@ -15,27 +15,27 @@ test("a signed token verifies only with its key and its original claims", () => 
   expect(jwt && audiencesOf(jwt)).toEqual(["a"]);
   expect(jwt && isSignedBy(jwt, rsa.publicKey)).toBeFalse();
   const [head = "", , signature = ""] = token.split(".");
-  const forged = readJwt(`${head}.${part({ sub: "root" })}.${signature}`);
+  const forged = readJwt(`${head}.${encodePart({ sub: "root" })}.${signature}`);
   expect(forged && isSignedBy(forged, publicKey)).toBeFalse();
 });
 
 test("the token's alg header cannot weaken verification", () => {
-  const body = part({ sub: "root" });
-  const none = readJwt(`${part({ alg: "none" })}.${body}.AA`);
+  const body = encodePart({ sub: "root" });
+  const none = readJwt(`${encodePart({ alg: "none" })}.${body}.AA`);
   expect(none && isSignedBy(none, publicKey)).toBeFalse();
   // The algorithm confusion attack, which uses the public key as an HMAC secret.
-  const signed = `${part({ alg: "HS256" })}.${body}`;
+  const signed = `${encodePart({ alg: "HS256" })}.${body}`;
   const secret = rsa.publicKey.export({ type: "spki", format: "pem" });
   const confused = readJwt(`${signed}.${createHmac("sha256", secret).update(signed).digest("base64url")}`);
   expect(confused && isSignedBy(confused, rsa.publicKey)).toBeFalse();
   for (const alg of ["__proto__", "constructor", 7]) {
-    const odd = readJwt(`${part({ alg })}.${body}.AA`);
+    const odd = readJwt(`${encodePart({ alg })}.${body}.AA`);
     expect(odd && isSignedBy(odd, publicKey)).toBeFalse();
   }
 });
 
 test("RS256, which most issuers use, is accepted", () => {
-  const signed = `${part({ alg: "RS256" })}.${part({ sub: "ann" })}`;
+  const signed = `${encodePart({ alg: "RS256" })}.${encodePart({ sub: "ann" })}`;
   const jwt = readJwt(`${signed}.${sign("sha256", Buffer.from(signed), rsa.privateKey).toString("base64url")}`);
   expect(jwt && isSignedBy(jwt, createPublicKey(rsa.privateKey))).toBeTrue();
 });
@@ -57,7 +57,7 @@ describe("for arbitrary input,", () => {
     fc.string({ unit: "binary", maxLength: 200 }),
     fc
       .tuple(fc.jsonValue(), fc.jsonValue(), fc.base64String())
-      .map(([head, body, end]) => `${part(head)}.${part(body)}.${end}`),
+      .map(([head, body, end]) => `${encodePart(head)}.${encodePart(body)}.${end}`),
     fc.array(fc.base64String(), { maxLength: 5 }).map((parts) => parts.join(".")),
   );
 

@@ -40,8 +40,8 @@ const keysTtlMs = 3_600_000;
 export class OidcUsers implements TokenVerifier {
   readonly #options: OidcOptions;
   #keys: ReadonlyMap<string, KeyObject> = new Map();
-  #readMs = Number.NEGATIVE_INFINITY;
-  #reading: Promise<void> | undefined;
+  #keysFetchedMs = Number.NEGATIVE_INFINITY;
+  #pendingKeyFetch: Promise<void> | undefined;
 
   constructor(options: OidcOptions) {
     this.#options = options;
@@ -91,23 +91,23 @@ export class OidcUsers implements TokenVerifier {
       // A token may omit the key ID if the issuer has only one key.
       return this.#keys.size === 1 ? [...this.#keys.values()][0] : undefined;
     };
-    const ageMs = () => this.#options.clock.monotonicMs() - this.#readMs;
+    const ageMs = () => this.#options.clock.monotonicMs() - this.#keysFetchedMs;
     if (
       ageMs() > keysTtlMs ||
-      (find() === undefined && (ageMs() > minFetchIntervalMs || this.#reading !== undefined))
+      (find() === undefined && (ageMs() > minFetchIntervalMs || this.#pendingKeyFetch !== undefined))
     ) {
-      this.#reading ??= this.#read().finally(() => {
-        this.#reading = undefined;
+      this.#pendingKeyFetch ??= this.#fetchKeys().finally(() => {
+        this.#pendingKeyFetch = undefined;
       });
-      await this.#reading;
+      await this.#pendingKeyFetch;
     }
     return find();
   }
 
-  /** Never rejects. After a failure, the cached keys stay valid. */
-  async #read(): Promise<void> {
+  /** Fetches the issuer's signing keys. Never rejects: after a failure, the cached keys stay valid. */
+  async #fetchKeys(): Promise<void> {
     const { settings, clock, log } = this.#options;
-    this.#readMs = clock.monotonicMs();
+    this.#keysFetchedMs = clock.monotonicMs();
     try {
       const { issuer, jwks_uri: keysUrl } = Discovery.parse(
         await this.#fetch(`${settings.issuerUrl.replace(/\/$/, "")}/.well-known/openid-configuration`),

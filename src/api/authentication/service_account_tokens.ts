@@ -125,13 +125,13 @@ export class ServiceAccountTokens implements TokenVerifier {
     const problem = timeProblem(jwt, clock.now(), leewayMs);
     if (problem !== undefined) throw new InvalidToken(problem);
     if (jwt.claims.iss === legacyIssuer) return this.#verifyLegacy(jwt, token);
-    const own = audiencesOf(jwt);
-    const agreed = audiences.filter((audience) => own.includes(audience));
-    if (agreed.length === 0)
+    const tokenAudiences = audiencesOf(jwt);
+    const matchingAudiences = audiences.filter((audience) => tokenAudiences.includes(audience));
+    if (matchingAudiences.length === 0)
       throw new InvalidToken(
-        `token audiences ${JSON.stringify(own)} is invalid for the target audiences ${JSON.stringify(audiences)}`,
+        `token audiences ${JSON.stringify(tokenAudiences)} is invalid for the target audiences ${JSON.stringify(audiences)}`,
       );
-    return { identity: await this.#identityOf(jwt), audiences: agreed };
+    return { identity: await this.#identityOf(jwt), audiences: matchingAudiences };
   }
 
   async #identityOf({ claims }: Jwt): Promise<Identity> {
@@ -139,11 +139,11 @@ export class ServiceAccountTokens implements TokenVerifier {
     if (!parsed.success) throw new InvalidToken("the token does not have valid ServiceAccount claims");
     const { jti, "kubernetes.io": bound } = parsed.data;
     const { namespace, serviceaccount: account, pod, secret, node } = bound;
-    await this.#check("serviceaccounts", namespace, account);
-    if (secret) await this.#check("secrets", namespace, secret);
-    if (pod) await this.#check("pods", namespace, pod);
+    await this.#requireBoundObject("serviceaccounts", namespace, account);
+    if (secret) await this.#requireBoundObject("secrets", namespace, secret);
+    if (pod) await this.#requireBoundObject("pods", namespace, pod);
     // A pod-bound token depends only on the pod, so its node is not checked.
-    else if (node) await this.#check("nodes", undefined, node);
+    else if (node) await this.#requireBoundObject("nodes", undefined, node);
     const extra = Object.entries({
       "credential-id": jti === undefined ? undefined : `JTI=${jti}`,
       "node-name": node?.name,
@@ -155,7 +155,11 @@ export class ServiceAccountTokens implements TokenVerifier {
   }
 
   /** Checks that the bound object still exists and has the same UID. */
-  async #check(plural: string, namespace: string | undefined, { name, uid }: Named): Promise<StoredObject> {
+  async #requireBoundObject(
+    plural: string,
+    namespace: string | undefined,
+    { name, uid }: Named,
+  ): Promise<StoredObject> {
     const object = await this.#options.objects.get(plural, namespace, name);
     if (object === undefined || object.metadata.uid !== uid)
       throw new InvalidToken(`the token is bound to ${plural} ${JSON.stringify(name)}, which no longer exists`);
@@ -174,11 +178,11 @@ export class ServiceAccountTokens implements TokenVerifier {
       "kubernetes.io/serviceaccount/service-account.name": name,
       "kubernetes.io/serviceaccount/service-account.uid": uid,
     } = parsed.data;
-    await this.#check("serviceaccounts", namespace, { name, uid });
+    await this.#requireBoundObject("serviceaccounts", namespace, { name, uid });
     const secret = await this.#options.objects.get("secrets", namespace, secretName);
     const data: unknown = secret?.data;
-    const held = typeof data === "object" && data !== null && "token" in data ? data.token : undefined;
-    if (held !== btoa(token)) throw new InvalidToken("Token has been invalidated");
+    const tokenInSecret = typeof data === "object" && data !== null && "token" in data ? data.token : undefined;
+    if (tokenInSecret !== btoa(token)) throw new InvalidToken("Token has been invalidated");
     return { identity: serviceAccountIdentity(namespace, { name, uid }) };
   }
 }

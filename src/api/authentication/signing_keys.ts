@@ -121,7 +121,7 @@ export class SigningKeys {
         const isOld = newest === undefined || newest.signsFromMs + signsForMs < clock.now();
         if (isOld) await this.#add(stored, present?.modRevision ?? 0);
         else if (stored) {
-          this.#keys = stored.keys.map(read);
+          this.#keys = stored.keys.map(importKey);
           this.#follow(revision);
           return;
         }
@@ -133,7 +133,7 @@ export class SigningKeys {
   }
 
   /** Adds a key. If another server added one first, the comparison fails and the caller reads that key. */
-  async #add(stored: StoredKeys | undefined, basis: number): Promise<void> {
+  async #add(stored: StoredKeys | undefined, expectedRevision: number): Promise<void> {
     const { store, clock, random } = this.#options;
     const signsFromMs = clock.now() + (stored === undefined ? 0 : publishedForMs);
     const keys: StoredKeys = {
@@ -143,7 +143,7 @@ export class SigningKeys {
     const plain = new TextEncoder().encode(JSON.stringify(keys));
     const value = this.#options.cipher?.encrypt(signingKeysStoreKey, plain) ?? plain;
     await store.txn({
-      compare: [{ key: storeKey, target: "mod", result: "=", operand: basis }],
+      compare: [{ key: storeKey, target: "mod", result: "=", operand: expectedRevision }],
       success: [{ type: "put", key: storeKey, value }],
       failure: [],
     });
@@ -158,7 +158,7 @@ export class SigningKeys {
           const last = events.at(-1);
           if (last?.type !== "put") return;
           try {
-            this.#keys = this.#parse(last.kv).keys.map(read);
+            this.#keys = this.#parse(last.kv).keys.map(importKey);
           } catch (error) {
             log.error("cannot read the updated ServiceAccount signing keys", { error: describeError(error) });
           }
@@ -188,7 +188,7 @@ export class SigningKeys {
   }
 }
 
-function read({ key, signsFromMs }: StoredKeys["keys"][number]): SigningKey {
+function importKey({ key, signsFromMs }: StoredKeys["keys"][number]): SigningKey {
   const privateKey = createPrivateKey({ key, format: "jwk" });
   const publicKey = createPublicKey(privateKey);
   const der = publicKey.export({ type: "spki", format: "der" });

@@ -29,11 +29,11 @@ export interface TokenRequestOptions {
 }
 
 /** POST serviceaccounts/NAME/token. */
-export function requestToken({ tokens, objects, audiences: own }: TokenRequestOptions): Procedure {
+export function requestToken({ tokens, objects, audiences: defaultAudiences }: TokenRequestOptions): Procedure {
   return async (registry, subject, request) => {
     const { namespace = "", kind: accounts } = subject;
     const { name = "" } = request;
-    const tokenSpec = read(await admitSubresource(registry, subject, request, "CREATE", kind));
+    const tokenSpec = parseTokenRequest(await admitSubresource(registry, subject, request, "CREATE", kind));
     const { boundObjectRef } = tokenSpec.spec;
     const expirationSeconds = Number(tokenSpec.spec.expirationSeconds ?? defaultSeconds);
     const errors: FieldError[] = [];
@@ -50,14 +50,14 @@ export function requestToken({ tokens, objects, audiences: own }: TokenRequestOp
     const account = await objects.get("serviceaccounts", namespace, name);
     if (account === undefined) throw notFound(accounts, name);
     const bound = boundObjectRef && (await boundTo(objects, namespace, name, boundObjectRef));
-    const audiences = tokenSpec.spec.audiences.length === 0 ? own : tokenSpec.spec.audiences;
+    const audiences = tokenSpec.spec.audiences.length === 0 ? defaultAudiences : tokenSpec.spec.audiences;
     const isForPod =
       bound?.pod !== undefined &&
       expirationSeconds === podTokenSeconds &&
-      audiences.every((audience) => own.includes(audience));
+      audiences.every((audience) => defaultAudiences.includes(audience));
     const token = await tokens.issue({
       namespace,
-      account: named(account),
+      account: nameAndUidOf(account),
       audiences,
       seconds: isForPod ? extendedSeconds : expirationSeconds,
       ...(isForPod ? { warnAfterSeconds: expirationSeconds } : {}),
@@ -74,7 +74,7 @@ export function requestToken({ tokens, objects, audiences: own }: TokenRequestOp
   };
 }
 
-function read(body: unknown): TokenRequest {
+function parseTokenRequest(body: unknown): TokenRequest {
   try {
     return checkMessage(TokenRequest, body).object;
   } catch (error) {
@@ -83,7 +83,7 @@ function read(body: unknown): TokenRequest {
   }
 }
 
-const named = ({ metadata: { name, uid } }: StoredObject) => ({ name, uid });
+const nameAndUidOf = ({ metadata: { name, uid } }: StoredObject) => ({ name, uid });
 
 async function boundTo(
   objects: ObjectReader,
@@ -91,7 +91,7 @@ async function boundTo(
   account: string,
   reference: NonNullable<TokenRequest["spec"]["boundObjectRef"]>,
 ): Promise<Pick<TokenSpec, "pod" | "secret" | "node">> {
-  const { apiVersion = "", kind: wanted = "", name = "", uid = "" } = reference;
+  const { apiVersion = "", kind: boundKind = "", name = "", uid = "" } = reference;
   const find = async (plural: string, inNamespace: string | undefined) => {
     const object = await objects.get(plural, inNamespace, name);
     if (object === undefined) throw notFound({ group: "", plural }, name);
@@ -99,15 +99,15 @@ async function boundTo(
       throw new StatusError(
         409,
         "Conflict",
-        `Operation cannot be fulfilled on ${wanted} "${name}": the UID in the bound object reference (${uid}) does not match the UID in record. The object might have been deleted and then recreated`,
-        { name, kind: wanted },
+        `Operation cannot be fulfilled on ${boundKind} "${name}": the UID in the bound object reference (${uid}) does not match the UID in record. The object might have been deleted and then recreated`,
+        { name, kind: boundKind },
       );
     return object;
   };
-  if (apiVersion !== "v1") throw badRequest(`cannot bind token to object of type ${apiVersion}, Kind=${wanted}`);
-  if (wanted === "Secret") return { secret: named(await find("secrets", namespace)) };
-  if (wanted === "Node") return { node: named(await find("nodes", undefined)) };
-  if (wanted !== "Pod") throw badRequest(`cannot bind token to object of type /v1, Kind=${wanted}`);
+  if (apiVersion !== "v1") throw badRequest(`cannot bind token to object of type ${apiVersion}, Kind=${boundKind}`);
+  if (boundKind === "Secret") return { secret: nameAndUidOf(await find("secrets", namespace)) };
+  if (boundKind === "Node") return { node: nameAndUidOf(await find("nodes", undefined)) };
+  if (boundKind !== "Pod") throw badRequest(`cannot bind token to object of type /v1, Kind=${boundKind}`);
   const pod = await find("pods", namespace);
   const spec = typeof pod.spec === "object" && pod.spec !== null ? pod.spec : {};
   const owner = "serviceAccountName" in spec ? spec.serviceAccountName : undefined;
@@ -117,5 +117,5 @@ async function boundTo(
     );
   const nodeName = "nodeName" in spec && typeof spec.nodeName === "string" ? spec.nodeName : "";
   const node = nodeName === "" ? undefined : await objects.get("nodes", undefined, nodeName);
-  return { pod: named(pod), ...(node === undefined ? {} : { node: named(node) }) };
+  return { pod: nameAndUidOf(pod), ...(node === undefined ? {} : { node: nameAndUidOf(node) }) };
 }

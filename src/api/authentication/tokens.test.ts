@@ -56,7 +56,7 @@ describe("a ServiceAccount's token", () => {
     expect(await userOf(cluster, token)).toBeUndefined();
   });
 
-  test("that is bound to a pod is invalid after the pod is deleted", async () => {
+  test("is invalid after the pod that it is bound to is deleted", async () => {
     const cluster = await started();
     const spec = { serviceAccountName: "till", containers: [{ name: "a", image: "x" }] };
     const pod = await cluster.create("pods", { metadata: { name: "web" }, spec });
@@ -82,7 +82,7 @@ describe("a ServiceAccount's token", () => {
     expect((await rejectionOf(tokenOf(cluster, { expirationSeconds: 599 }))).message).toContain("less than 10 minutes");
   });
 
-  test("for another audience is rejected by the API, but passes a TokenReview for that audience", async () => {
+  test("is rejected by the API if it has another audience, but passes a TokenReview for that audience", async () => {
     const cluster = await started();
     const token = await tokenOf(cluster, { audiences: ["vault"] });
     expect(await userOf(cluster, token)).toBeUndefined();
@@ -156,9 +156,9 @@ test("a token without audiences is valid only for this API server, also in a Tok
   const { tokens } = cluster.core.authentication;
   const token = await serverToken(cluster, "boat");
   expect(await tokens.review(token, ["vault"])).toBeUndefined();
-  const [own = ""] = tokens.audiences;
-  expect(await tokens.review(token, ["vault", own])).toMatchObject({ audiences: [own] });
-  expect(await tokens.review(token, [])).toMatchObject({ audiences: [own] });
+  const [serverAudience = ""] = tokens.audiences;
+  expect(await tokens.review(token, ["vault", serverAudience])).toMatchObject({ audiences: [serverAudience] });
+  expect(await tokens.review(token, [])).toMatchObject({ audiences: [serverAudience] });
 });
 
 test("a bootstrap token authenticates as a bootstrapper only if it is enabled for authentication", async () => {

@@ -39,38 +39,53 @@ export interface ApplyRequest {
  * ConfigurationError.
  */
 export async function serverSideApply(
-  { versions, by, config, force, ignored, time }: ApplyRequest,
+  { versions, by: applier, config, force, ignored, time }: ApplyRequest,
   /** The current object, in the version of the request. */
   live: Readonly<Fields>,
   owned: readonly Owned[],
 ): Promise<{ readonly object: Readonly<Fields>; readonly owned: readonly Owned[] }> {
-  const schema = versions.schema(by.apiVersion);
-  if (schema === undefined) throw new Error(`no kind is registered for version ${by.apiVersion}`);
-  const last = owned.find((entry) => isSameManager(entry, by));
-  const others = owned.filter((entry) => entry !== last);
-  const mine: Owned = { ...by, set: difference(fieldsOf(schema, config), ignored, true), time: last?.time };
-  const all = merged(schema, live, config);
-  const object = last && !isEmptySet(last.set) ? await pruned(versions, all, [...others, mine], last, by) : all;
+  const schema = versions.schema(applier.apiVersion);
+  if (schema === undefined) throw new Error(`no kind is registered for version ${applier.apiVersion}`);
+  const previousEntry = owned.find((entry) => isSameManager(entry, applier));
+  const others = owned.filter((entry) => entry !== previousEntry);
+  const applierEntry: Owned = {
+    ...applier,
+    set: difference(fieldsOf(schema, config), ignored, true),
+    time: previousEntry?.time,
+  };
+  const mergedObject = merged(schema, live, config);
+  const object =
+    previousEntry && !isEmptySet(previousEntry.set)
+      ? await pruned(versions, mergedObject, [...others, applierEntry], previousEntry, applier)
+      : mergedObject;
 
-  const own = changesOf(schema, live, object);
-  const changes = await changesByVersion(versions, live, object, [by.apiVersion, own], others);
+  const requestChanges = changesOf(schema, live, object);
+  const changes = await changesByVersion(versions, live, object, [applier.apiVersion, requestChanges], others);
   const conflicts: Owned[] = [];
   const result: Owned[] = [];
   for (const entry of others) {
-    const seen = changes.get(entry.apiVersion);
-    if (seen === undefined) continue;
-    const wanted = intersection(entry.set, difference(seen.changed, ignored, true));
-    if (!isEmptySet(wanted)) conflicts.push({ ...entry, set: wanted });
-    const set = difference(difference(entry.set, wanted), seen.removed);
+    const versionChanges = changes.get(entry.apiVersion);
+    if (versionChanges === undefined) continue;
+    const conflictingFields = intersection(entry.set, difference(versionChanges.changed, ignored, true));
+    if (!isEmptySet(conflictingFields)) conflicts.push({ ...entry, set: conflictingFields });
+    const set = difference(difference(entry.set, conflictingFields), versionChanges.removed);
     if (!isEmptySet(set)) result.push(set === entry.set ? entry : { ...entry, set });
   }
   if (!force && conflicts.length > 0) throw new ApplyConflict(conflicts);
 
-  const set = withoutIdentity(mine.set);
+  const set = withoutIdentity(applierEntry.set);
   const isNoChange = equalJson(object, live);
   if (!isEmptySet(set)) {
-    const same = last !== undefined && isNoChange && equalJson(last.set, set) && last.apiVersion === by.apiVersion;
-    result.push(same ? last : { ...mine, set, time: isNoChange ? (last?.time ?? time) : time });
+    const isEntryUnchanged =
+      previousEntry !== undefined &&
+      isNoChange &&
+      equalJson(previousEntry.set, set) &&
+      previousEntry.apiVersion === applier.apiVersion;
+    result.push(
+      isEntryUnchanged
+        ? previousEntry
+        : { ...applierEntry, set, time: isNoChange ? (previousEntry?.time ?? time) : time },
+    );
   }
   return { object, owned: result };
 }
@@ -78,33 +93,39 @@ export async function serverSideApply(
 /** Removes the fields that only this applier owned and that its new configuration omits. */
 async function pruned(
   versions: Versions,
-  all: Readonly<Fields>,
+  unpruned: Readonly<Fields>,
   owned: readonly Owned[],
-  last: Owned,
-  by: Manager,
+  lastEntry: Owned,
+  manager: Manager,
 ): Promise<Readonly<Fields>> {
-  const schema = versions.schema(last.apiVersion);
-  if (schema === undefined) return all;
-  const before = await inVersion(versions, all, last.apiVersion);
-  const lastSet = withNamedFields(schema, last.set);
+  const schema = versions.schema(lastEntry.apiVersion);
+  if (schema === undefined) return unpruned;
+  const before = await inVersion(versions, unpruned, lastEntry.apiVersion);
+  const lastSet = withNamedFields(schema, lastEntry.set);
   let rest: Readonly<Fields> = withoutFields(schema, before, lastSet);
 
   // Add back the fields that any manager owns, including those in this applier's new configuration.
   const ownedAt = new Map<string, FieldSet>();
   for (const { apiVersion, set } of owned) ownedAt.set(apiVersion, union(ownedAt.get(apiVersion) ?? emptySet, set));
-  const versionsInOrder = [...ownedAt.keys()].sort((a) => (a === last.apiVersion ? -1 : 0));
+  const versionsInOrder = [...ownedAt.keys()].sort((a) => (a === lastEntry.apiVersion ? -1 : 0));
   for (const apiVersion of versionsInOrder) {
-    const at = versions.schema(apiVersion);
-    if (at === undefined) continue;
-    const whole = await inVersion(versions, all, apiVersion);
-    const kept = withNamedFields(at, fieldsOf(at, await inVersion(versions, rest, apiVersion)));
-    const claimed = withNamedFields(at, ownedAt.get(apiVersion) ?? emptySet);
-    const gone = difference(withNamedFields(at, fieldsOf(at, whole)), union(kept, claimed));
-    rest = withoutFields(at, whole, gone);
+    const versionSchema = versions.schema(apiVersion);
+    if (versionSchema === undefined) continue;
+    const unprunedInVersion = await inVersion(versions, unpruned, apiVersion);
+    const kept = withNamedFields(versionSchema, fieldsOf(versionSchema, await inVersion(versions, rest, apiVersion)));
+    const claimed = withNamedFields(versionSchema, ownedAt.get(apiVersion) ?? emptySet);
+    const unownedFields = difference(
+      withNamedFields(versionSchema, fieldsOf(versionSchema, unprunedInVersion)),
+      union(kept, claimed),
+    );
+    rest = withoutFields(versionSchema, unprunedInVersion, unownedFields);
   }
 
   // Add back the fields that this applier never owned.
-  const left = withNamedFields(schema, fieldsOf(schema, await inVersion(versions, rest, last.apiVersion)));
-  const gone = difference(withNamedFields(schema, fieldsOf(schema, before)), left);
-  return inVersion(versions, withoutFields(schema, before, intersection(gone, lastSet)), by.apiVersion);
+  const remainingFields = withNamedFields(
+    schema,
+    fieldsOf(schema, await inVersion(versions, rest, lastEntry.apiVersion)),
+  );
+  const removedFields = difference(withNamedFields(schema, fieldsOf(schema, before)), remainingFields);
+  return inVersion(versions, withoutFields(schema, before, intersection(removedFields, lastSet)), manager.apiVersion);
 }

@@ -11,11 +11,11 @@ export interface Changes {
   readonly removed: FieldSet;
 }
 
-const nothing: Changes = { changed: emptySet, removed: emptySet };
+const noChanges: Changes = { changed: emptySet, removed: emptySet };
 
-/** Costs about as much as a deep comparison. Shared subtrees are skipped. */
+/** Computes the fields that differ. It costs about as much as a deep comparison, and skips shared subtrees. */
 export function changesOf(schema: Message, before: unknown, after: unknown): Changes {
-  return compare(shapeOfMessage(schema), before, after) ?? nothing;
+  return compare(shapeOfMessage(schema), before, after) ?? noChanges;
 }
 
 /** Compares two values that both exist. Returns undefined if they are equal. */
@@ -35,7 +35,7 @@ function compare(from: Shape, before: unknown, after: unknown): Changes | undefi
 }
 
 /** Collects the differences at one level. It allocates a set only when it finds the first difference. */
-class Collected {
+class ChangeCollector {
   #changed: Record<string, FieldSet> | undefined;
   #removed: Record<string, FieldSet> | undefined;
 
@@ -64,24 +64,25 @@ function compareFields(
   before: Readonly<Fields>,
   after: Readonly<Fields>,
 ): Changes | undefined {
-  const found = new Collected();
+  const collector = new ChangeCollector();
   for (const name of Object.keys(after)) {
-    const now = after[name];
-    const was = ownField(before, name);
-    if (now === was || now === undefined) continue;
+    const newValue = after[name];
+    const oldValue = ownField(before, name);
+    if (newValue === oldValue || newValue === undefined) continue;
     const inner = fieldShape(shape, name);
     // Only an apply configuration contains null, which removes the value and takes ownership of the field.
-    if (now === null) {
-      if (was !== undefined) found.added(fieldStep(name), member);
-    } else if (was === undefined || was === null) found.added(fieldStep(name), everything(inner, now));
-    else found.different(fieldStep(name), compare(inner, was, now));
+    if (newValue === null) {
+      if (oldValue !== undefined) collector.added(fieldStep(name), member);
+    } else if (oldValue === undefined || oldValue === null)
+      collector.added(fieldStep(name), allFieldsOf(inner, newValue));
+    else collector.different(fieldStep(name), compare(inner, oldValue, newValue));
   }
   for (const name of Object.keys(before)) {
-    const was = before[name];
-    if (was === undefined || was === null || ownField(after, name) !== undefined) continue;
-    found.gone(fieldStep(name), everything(fieldShape(shape, name), was));
+    const previousValue = before[name];
+    if (previousValue === undefined || previousValue === null || ownField(after, name) !== undefined) continue;
+    collector.gone(fieldStep(name), allFieldsOf(fieldShape(shape, name), previousValue));
   }
-  return found.result();
+  return collector.result();
 }
 
 function fieldShape(shape: Extract<Shape, { how: "message" | "map" }>, name: string): Shape {
@@ -93,7 +94,7 @@ function compareItems(
   before: readonly unknown[],
   after: readonly unknown[],
 ): Changes | undefined {
-  const found = new Collected();
+  const itemChanges = new ChangeCollector();
   // Fast path: if the items keep their positions, serialize only the keys of the items that differ.
   if (
     shape.how === "items" &&
@@ -103,20 +104,20 @@ function compareItems(
     for (const [at, now] of after.entries()) {
       const changes = compare(shape.item(), before[at], now);
       const step = changes && stepOf(shape, now);
-      if (step !== undefined) found.different(step, changes);
+      if (step !== undefined) itemChanges.different(step, changes);
     }
-    return found.result();
+    return itemChanges.result();
   }
-  const earlier = steps(shape, before);
-  const later = steps(shape, after);
-  for (const [step, now] of later) {
-    const was = earlier.get(step);
-    if (was === undefined) found.added(step, shape.how === "items" ? everything(shape.item(), now) : member);
-    else if (shape.how === "items") found.different(step, compare(shape.item(), was, now));
+  const oldItems = itemsByStep(shape, before);
+  const newItems = itemsByStep(shape, after);
+  for (const [step, now] of newItems) {
+    const was = oldItems.get(step);
+    if (was === undefined) itemChanges.added(step, shape.how === "items" ? allFieldsOf(shape.item(), now) : member);
+    else if (shape.how === "items") itemChanges.different(step, compare(shape.item(), was, now));
   }
-  for (const [step, was] of earlier)
-    if (!later.has(step)) found.gone(step, shape.how === "items" ? everything(shape.item(), was) : member);
-  return found.result();
+  for (const [step, was] of oldItems)
+    if (!newItems.has(step)) itemChanges.gone(step, shape.how === "items" ? allFieldsOf(shape.item(), was) : member);
+  return itemChanges.result();
 }
 
 function sameKeys(shape: Extract<Shape, { how: "items" }>, a: unknown, b: unknown): boolean {
@@ -124,7 +125,7 @@ function sameKeys(shape: Extract<Shape, { how: "items" }>, a: unknown, b: unknow
 }
 
 /** Maps path steps to items. If keys are duplicated, which is left to validation, the first item wins. */
-function steps(shape: Extract<Shape, { how: "items" | "set" }>, list: readonly unknown[]): Map<string, unknown> {
+function itemsByStep(shape: Extract<Shape, { how: "items" | "set" }>, list: readonly unknown[]): Map<string, unknown> {
   const found = new Map<string, unknown>();
   for (const item of list) {
     const step = shape.how === "set" ? valueStep(item) : stepOf(shape, item);
@@ -143,7 +144,7 @@ function stepOf(shape: Extract<Shape, { how: "items" }>, item: unknown): string 
 }
 
 /** The set of an added or removed value and all its descendants. */
-function everything(from: Shape, value: unknown): FieldSet {
+function allFieldsOf(from: Shape, value: unknown): FieldSet {
   const shape = resolved(from, value);
   const set: Record<string, FieldSet> = { ".": member };
   let empty = true;
@@ -152,12 +153,12 @@ function everything(from: Shape, value: unknown): FieldSet {
       const inner = value[name];
       if (inner === undefined || inner === null) continue;
       empty = false;
-      set[fieldStep(name)] = everything(fieldShape(shape, name), inner);
+      set[fieldStep(name)] = allFieldsOf(fieldShape(shape, name), inner);
     }
   } else if ((shape.how === "items" || shape.how === "set") && Array.isArray(value))
-    for (const [step, item] of steps(shape, value)) {
+    for (const [step, item] of itemsByStep(shape, value)) {
       empty = false;
-      set[step] = shape.how === "items" ? everything(shape.item(), item) : member;
+      set[step] = shape.how === "items" ? allFieldsOf(shape.item(), item) : member;
     }
   return empty ? member : set;
 }

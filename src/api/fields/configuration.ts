@@ -38,12 +38,13 @@ function specifiedFields(from: Shape, value: unknown): FieldSet | undefined {
     if (!isRecord(value)) return member;
     for (const [name, inner] of Object.entries(value)) {
       if (inner === undefined) continue;
-      const isNothing = inner === null || (isRecord(inner) && Object.keys(inner).length === 0);
-      const known = shape.how === "message" && shape.field(name) !== undefined;
-      const deeper = isNothing ? member : specifiedFields(fieldShape(shape, name), inner);
-      const whole = deeper === undefined ? undefined : known || isMember(deeper) ? deeper : { ".": member, ...deeper };
-      if (whole !== undefined) set[fieldStep(name)] = whole;
-      else if (!known) set[fieldStep(name)] = member;
+      const isNullOrEmpty = inner === null || (isRecord(inner) && Object.keys(inner).length === 0);
+      const isSchemaField = shape.how === "message" && shape.field(name) !== undefined;
+      const deeper = isNullOrEmpty ? member : specifiedFields(fieldShape(shape, name), inner);
+      const fieldSet =
+        deeper === undefined ? undefined : isSchemaField || isMember(deeper) ? deeper : { ".": member, ...deeper };
+      if (fieldSet !== undefined) set[fieldStep(name)] = fieldSet;
+      else if (!isSchemaField) set[fieldStep(name)] = member;
     }
   } else if (shape.how === "items" || shape.how === "set") {
     for (const item of Array.isArray(value) ? value : []) {
@@ -91,30 +92,33 @@ function isOmitted(shape: Named, name: string, value: unknown): boolean {
   return type === "list" ? Array.isArray(value) && value.length === 0 : type === "map" && isEmptySet(Object(value));
 }
 
-/** The configuration's items follow its order. Other items keep their position relative to the items in both lists. */
+/**
+ * Merges two keyed lists. Items in the configuration take the configuration's order. Items that are only in the live
+ * list keep their position relative to the items in both lists.
+ */
 function mergeItems(shape: Items, live: readonly unknown[], config: readonly unknown[], path: string): unknown[] {
-  const wanted = new Map<string, unknown>();
+  const configItems = new Map<string, unknown>();
   for (const [at, item] of config.entries()) {
     const step = configStep(shape, item, at, path);
-    if (wanted.has(step)) throw new ConfigurationError(`${path}: duplicate entries for key [${keyText(step)}]`);
-    wanted.set(step, item);
+    if (configItems.has(step)) throw new ConfigurationError(`${path}: duplicate entries for key [${keyText(step)}]`);
+    configItems.set(step, item);
   }
-  const present = live.map((item) => ({ item, step: liveStep(shape, item) }));
-  const order = [...wanted.keys()];
-  const shared = order.filter((step) => present.some((other) => other.step === step));
+  const liveItems = live.map((item) => ({ item, step: liveStep(shape, item) }));
+  const order = [...configItems.keys()];
+  const shared = order.filter((step) => liveItems.some((other) => other.step === step));
   const result: unknown[] = [];
-  const taken = new Set<string>();
-  for (let at = 0; at < present.length || order.length > 0; ) {
-    const mine = present[at];
-    if (mine && (mine.step === undefined || !wanted.has(mine.step))) {
-      result.push(mine.item);
+  const mergedSteps = new Set<string>();
+  for (let at = 0; at < liveItems.length || order.length > 0; ) {
+    const liveEntry = liveItems[at];
+    if (liveEntry && (liveEntry.step === undefined || !configItems.has(liveEntry.step))) {
+      result.push(liveEntry.item);
       at++;
-    } else if (mine?.step !== undefined && (taken.has(mine.step) || mine.step !== shared[0])) at++;
+    } else if (liveEntry?.step !== undefined && (mergedSteps.has(liveEntry.step) || liveEntry.step !== shared[0])) at++;
     else {
       const step = order.shift() ?? "";
-      const was = present.find((other) => other.step === step);
-      result.push(merge(itemShape(shape), was?.item, wanted.get(step), `${path}[${keyText(step)}]`));
-      taken.add(step);
+      const liveMatch = liveItems.find((other) => other.step === step);
+      result.push(merge(itemShape(shape), liveMatch?.item, configItems.get(step), `${path}[${keyText(step)}]`));
+      mergedSteps.add(step);
       if (step === shared[0]) shared.shift();
     }
   }
@@ -160,11 +164,11 @@ function without(from: Shape, value: unknown, set: FieldSet): unknown {
   if ((shape.how === "message" || shape.how === "map") && isRecord(value)) {
     const result: Fields = {};
     for (const [name, inner] of Object.entries(value)) {
-      const gone = ownField(set, fieldStep(name));
-      if (!isFieldSet(gone)) setField(result, name, inner);
-      else if (!isMember(gone)) {
-        const left = without(fieldShape(shape, name), inner, gone);
-        if (left !== undefined) setField(result, name, left);
+      const fieldsToRemove = ownField(set, fieldStep(name));
+      if (!isFieldSet(fieldsToRemove)) setField(result, name, inner);
+      else if (!isMember(fieldsToRemove)) {
+        const remainingValue = without(fieldShape(shape, name), inner, fieldsToRemove);
+        if (remainingValue !== undefined) setField(result, name, remainingValue);
       }
     }
     return Object.keys(result).length === 0 ? undefined : result;
@@ -172,11 +176,11 @@ function without(from: Shape, value: unknown, set: FieldSet): unknown {
   if ((shape.how === "items" || shape.how === "set") && Array.isArray(value)) {
     const rest = value.flatMap((item: unknown): unknown[] => {
       const step = liveStep(shape, item);
-      const gone = step === undefined ? undefined : ownField(set, step);
-      if (!isFieldSet(gone)) return [item];
-      if (isMember(gone)) return [];
-      const left = without(itemShape(shape), item, gone);
-      return left === undefined ? [] : [left];
+      const itemFieldsToRemove = step === undefined ? undefined : ownField(set, step);
+      if (!isFieldSet(itemFieldsToRemove)) return [item];
+      if (isMember(itemFieldsToRemove)) return [];
+      const remainingItem = without(itemShape(shape), item, itemFieldsToRemove);
+      return remainingItem === undefined ? [] : [remainingItem];
     });
     return rest.length === 0 ? undefined : rest;
   }
@@ -190,24 +194,24 @@ function isFieldSet(value: unknown): value is FieldSet {
 
 /** Adds every struct field on the path to a member as a member itself. Map keys and list items are not added. */
 export function withNamedFields(schema: Message, set: FieldSet): FieldSet {
-  return named(shapeOfMessage(schema), set);
+  return addNamedFields(shapeOfMessage(schema), set);
 }
 
-function named(shape: Shape, set: FieldSet): FieldSet {
+function addNamedFields(shape: Shape, set: FieldSet): FieldSet {
   const result: Record<string, FieldSet> = {};
   for (const [step, deeper] of Object.entries(set)) {
     if (step === "." || isEmptySet(deeper)) {
       result[step] = deeper;
       continue;
     }
-    const below = belowOf(shape, step);
-    const inner = below.of === undefined ? deeper : named(below.of, deeper);
+    const below = childShapeOf(shape, step);
+    const inner = below.of === undefined ? deeper : addNamedFields(below.of, deeper);
     result[step] = below.isNamed && !isMember(inner) ? { ".": member, ...inner } : inner;
   }
   return result;
 }
 
-function belowOf(shape: Shape, step: string): { readonly of: Shape | undefined; readonly isNamed: boolean } {
+function childShapeOf(shape: Shape, step: string): { readonly of: Shape | undefined; readonly isNamed: boolean } {
   if (shape.how === "message" && step.startsWith("f:")) {
     const of = shape.field(step.slice(2));
     return { of, isNamed: of !== undefined };

@@ -15,7 +15,7 @@ export interface FieldSet {
 export const emptySet: FieldSet = Object.freeze({});
 /** The value of a member that has no children. */
 export const member: FieldSet = emptySet;
-const itself: FieldSet = Object.freeze({ ".": member });
+const selfOnly: FieldSet = Object.freeze({ ".": member });
 
 export function isEmptySet(set: FieldSet): boolean {
   if (set === emptySet) return true;
@@ -23,16 +23,16 @@ export function isEmptySet(set: FieldSet): boolean {
   return true;
 }
 
-function below(set: FieldSet, step: string): FieldSet | undefined {
+function childAt(set: FieldSet, step: string): FieldSet | undefined {
   return Object.hasOwn(set, step) ? set[step] : undefined;
 }
 
 /** Expands a leaf member to `{".": {}}`, so that "." can be handled like any other step. */
-function opened(node: FieldSet): FieldSet {
-  return isEmptySet(node) ? itself : node;
+function expandLeaf(node: FieldSet): FieldSet {
+  return isEmptySet(node) ? selfOnly : node;
 }
 
-function closed(node: FieldSet): FieldSet {
+function collapseLeaf(node: FieldSet): FieldSet {
   for (const step in node) if (step !== ".") return node;
   return member;
 }
@@ -47,7 +47,7 @@ export function union(a: FieldSet, b: FieldSet): FieldSet {
   let result: Record<string, FieldSet> | undefined;
   for (const step in b) {
     const theirs = b[step] ?? member;
-    const mine = below(a, step);
+    const mine = childAt(a, step);
     const both = mine === undefined ? theirs : step === "." ? mine : unionNode(mine, theirs);
     if (both === mine) continue;
     result ??= { ...a };
@@ -58,8 +58,8 @@ export function union(a: FieldSet, b: FieldSet): FieldSet {
 
 function unionNode(a: FieldSet, b: FieldSet): FieldSet {
   if (a === b || (isEmptySet(a) && isEmptySet(b))) return a;
-  const before = opened(a);
-  const both = union(before, opened(b));
+  const before = expandLeaf(a);
+  const both = union(before, expandLeaf(b));
   return both === before ? a : both;
 }
 
@@ -68,7 +68,7 @@ export function difference(a: FieldSet, b: FieldSet, deep = false): FieldSet {
   if (isEmptySet(a) || isEmptySet(b)) return a;
   let result: Record<string, FieldSet> | undefined;
   for (const step in a) {
-    const theirs = below(b, step);
+    const theirs = childAt(b, step);
     if (theirs === undefined) continue;
     const mine = a[step] ?? member;
     const rest = step === "." ? undefined : differenceNode(mine, theirs, deep);
@@ -82,19 +82,19 @@ export function difference(a: FieldSet, b: FieldSet, deep = false): FieldSet {
 
 function differenceNode(a: FieldSet, b: FieldSet, deep: boolean): FieldSet | undefined {
   if (deep && isMember(b)) return undefined;
-  const before = opened(a);
-  const rest = difference(before, opened(b), deep);
+  const before = expandLeaf(a);
+  const rest = difference(before, expandLeaf(b), deep);
   if (rest === before) return a;
-  return isEmptySet(rest) ? undefined : closed(rest);
+  return isEmptySet(rest) ? undefined : collapseLeaf(rest);
 }
 
 export function intersection(a: FieldSet, b: FieldSet): FieldSet {
   const result: Record<string, FieldSet> = {};
   for (const step in a) {
-    const theirs = below(b, step);
+    const theirs = childAt(b, step);
     if (theirs === undefined) continue;
-    const both = step === "." ? itself : intersection(opened(a[step] ?? member), opened(theirs));
-    if (!isEmptySet(both)) result[step] = step === "." ? member : closed(both);
+    const both = step === "." ? selfOnly : intersection(expandLeaf(a[step] ?? member), expandLeaf(theirs));
+    if (!isEmptySet(both)) result[step] = step === "." ? member : collapseLeaf(both);
   }
   return result;
 }
@@ -125,27 +125,28 @@ export function setOf(...path: readonly string[]): FieldSet {
 }
 
 /** Sets that are known to be sorted at every level. Revisions share sets, so each is checked only once. */
-const ordered = new WeakSet<FieldSet>();
+const sortedSets = new WeakSet<FieldSet>();
 
 /** Sorts the steps in Kubernetes' order, because clients compare the serialized set. */
 export function sortedSet(set: FieldSet): FieldSet {
-  if (isEmptySet(set) || ordered.has(set)) return set;
+  if (isEmptySet(set) || sortedSets.has(set)) return set;
   const steps = Object.keys(set);
   const isSorted = steps.every((step, at) => at === 0 || compareSteps(steps[at - 1] ?? "", step) < 0);
   if (!isSorted) steps.sort(compareSteps);
   const entries = steps.map((step) => [step, sortedSet(set[step] ?? member)] as const);
   const result =
     isSorted && entries.every(([step, deeper]) => deeper === set[step]) ? set : Object.fromEntries(entries);
-  ordered.add(result);
+  sortedSets.add(result);
   return result;
 }
 
 function compareSteps(a: string, b: string): number {
-  const [left, right] = a.startsWith("k:") && b.startsWith("k:") ? [withEqualDigits(a), withEqualDigits(b)] : [a, b];
+  const [left, right] =
+    a.startsWith("k:") && b.startsWith("k:") ? [withPaddedNumbers(a), withPaddedNumbers(b)] : [a, b];
   return left < right ? -1 : left > right ? 1 : 0;
 }
 
 /** Pads the numbers in a key, so that they sort numerically: port 80 comes before 443. */
-function withEqualDigits(step: string): string {
+function withPaddedNumbers(step: string): string {
   return step.replace(/":(\d+)(?=[,}])/g, (_, digits: string) => `":${digits.padStart(20, "0")}`);
 }

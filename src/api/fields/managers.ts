@@ -7,7 +7,7 @@ import { difference, emptySet, type FieldSet, isEmptySet, sortedSet, union } fro
 
 /** The maximum number of Update entries. Beyond it, the oldest entries are merged. */
 const maxUpdateManagers = 10;
-const ancient = "ancient-changes";
+const mergedManagerName = "ancient-changes";
 
 /** The identity of an entry in metadata.managedFields. */
 export interface Manager {
@@ -39,7 +39,7 @@ export async function inVersion(
 }
 
 /** Identity fields and server-maintained fields, which have no owner. */
-const identity: FieldSet = {
+const identityFields: FieldSet = {
   "f:apiVersion": {},
   "f:kind": {},
   "f:metadata": {
@@ -56,7 +56,7 @@ const identity: FieldSet = {
 };
 
 export function withoutIdentity(set: FieldSet): FieldSet {
-  return difference(set, identity);
+  return difference(set, identityFields);
 }
 
 /** Sets that have been validated. Revisions share sets, so each is checked only once. */
@@ -64,17 +64,17 @@ const validated = new WeakSet<object>();
 
 /** Returns undefined if any entry is invalid. */
 export function readEntries(entries: readonly ManagedFieldsEntry[] | undefined): Owned[] | undefined {
-  const read: Owned[] = [];
+  const parsedEntries: Owned[] = [];
   for (const { manager = "", operation, apiVersion = "", subresource, fieldsType, fieldsV1, time } of entries ?? []) {
     if ((operation !== "Apply" && operation !== "Update") || apiVersion === "" || fieldsType !== "FieldsV1")
       return undefined;
-    // `isFieldSet` checks the type below.
+    // Safe cast: `isFieldSet` checks the type on the next line.
     const set = (fieldsV1 ?? emptySet) as FieldSet;
     if (!validated.has(set) && !isFieldSet(set)) return undefined;
     validated.add(set);
-    read.push({ manager, operation, apiVersion, subresource: subresource || undefined, set, time });
+    parsedEntries.push({ manager, operation, apiVersion, subresource: subresource || undefined, set, time });
   }
-  return read;
+  return parsedEntries;
 }
 
 /** Whether the value is a tree of objects whose keys are all valid steps. */
@@ -136,15 +136,18 @@ export function isSameManager(a: Manager, b: Manager): boolean {
 /** A write's changes in each apiVersion. Entries of a version that is missing from the map are dropped. */
 export type ChangesByVersion = ReadonlyMap<string, Changes>;
 
-/** `own` has the request's version and the changes that were already computed for it. */
+/**
+ * Computes a write's changes in each apiVersion that has an owner. `requestChanges` holds the request's version and the
+ * changes that were already computed for it.
+ */
 export async function changesByVersion(
   versions: Versions,
   before: Readonly<Fields>,
   after: Readonly<Fields>,
-  own: readonly [string, Changes],
+  requestChanges: readonly [string, Changes],
   owned: readonly Owned[],
 ): Promise<ChangesByVersion> {
-  const changes = new Map<string, Changes>([own]);
+  const changes = new Map<string, Changes>([requestChanges]);
   for (const { apiVersion } of owned) {
     const schema = changes.has(apiVersion) ? undefined : versions.schema(apiVersion);
     if (schema === undefined) continue;
@@ -160,41 +163,53 @@ export function ownable({ changed, removed }: Changes): Changes {
 }
 
 /** The owners after an update. The updater owns the fields that it changed, and removed fields lose their owners. */
-export function afterUpdate(owned: readonly Owned[], changes: ChangesByVersion, by: Manager, time: string): Owned[] {
-  const { changed, removed } = changes.get(by.apiVersion) ?? { changed: emptySet, removed: emptySet };
+export function afterUpdate(
+  owned: readonly Owned[],
+  changes: ChangesByVersion,
+  updater: Manager,
+  time: string,
+): Owned[] {
+  const { changed, removed } = changes.get(updater.apiVersion) ?? { changed: emptySet, removed: emptySet };
   const result: Owned[] = [];
-  let mine: Owned | undefined;
+  let updaterEntry: Owned | undefined;
   for (const entry of owned) {
-    const seen = changes.get(entry.apiVersion);
-    if (seen === undefined) continue;
-    if (isSameManager(entry, by)) {
-      mine = entry;
+    const versionChanges = changes.get(entry.apiVersion);
+    if (versionChanges === undefined) continue;
+    if (isSameManager(entry, updater)) {
+      updaterEntry = entry;
       continue;
     }
-    const set = difference(difference(entry.set, seen.changed), seen.removed);
+    const set = difference(difference(entry.set, versionChanges.changed), versionChanges.removed);
     if (set === entry.set) result.push(entry);
     else if (!isEmptySet(set)) result.push({ ...entry, set });
   }
   // With this order of operations, a manager that changes only its own fields keeps the same set instance.
-  const set = union(mine ? difference(mine.set, removed) : emptySet, changed);
-  if (!isEmptySet(set)) result.push({ ...by, set, time: isEmptySet(changed) ? mine?.time : time });
-  return capped(result);
+  const set = union(updaterEntry ? difference(updaterEntry.set, removed) : emptySet, changed);
+  if (!isEmptySet(set)) result.push({ ...updater, set, time: isEmptySet(changed) ? updaterEntry?.time : time });
+  return limitUpdateEntries(result);
 }
 
 /** Merges the oldest Update entries into one per apiVersion, until the limit is met. */
-function capped(owned: Owned[]): Owned[] {
+function limitUpdateEntries(owned: Owned[]): Owned[] {
   const updates = owned.filter(({ operation }) => operation === "Update");
   if (updates.length <= maxUpdateManagers) return owned;
   updates.sort((a, b) => compareText(a.time ?? "", b.time ?? "") || compareText(a.manager, b.manager));
   const merged = new Map<string, Owned>();
-  const gone = new Set<Owned>();
+  const mergedAway = new Set<Owned>();
   for (const entry of updates) {
-    if (updates.length - gone.size + merged.size <= maxUpdateManagers) break;
+    if (updates.length - mergedAway.size + merged.size <= maxUpdateManagers) break;
     const { apiVersion, time } = entry;
     const bucket = merged.get(apiVersion);
     const set = bucket ? union(bucket.set, entry.set) : entry.set;
-    merged.set(apiVersion, { manager: ancient, operation: "Update", apiVersion, subresource: undefined, set, time });
-    gone.add(entry);
+    merged.set(apiVersion, {
+      manager: mergedManagerName,
+      operation: "Update",
+      apiVersion,
+      subresource: undefined,
+      set,
+      time,
+    });
+    mergedAway.add(entry);
   }
-  return [...owned.filter((entry) => !gone.has(entry)), ...merged.values()];
+  return [...owned.filter((entry) => !mergedAway.has(entry)), ...merged.values()];
 }

@@ -18,11 +18,11 @@ const unknown: Shape = { how: "unknown" };
 const set: Shape = { how: "set" };
 
 // Shapes are computed on first use and cached.
-const messages = new WeakMap<Message, Shape>();
-const fields = new WeakMap<Field, Shape>();
+const shapesByMessage = new WeakMap<Message, Shape>();
+const shapesByField = new WeakMap<Field, Shape>();
 
 export function shapeOfMessage(schema: Message): Shape {
-  const known = messages.get(schema);
+  const known = shapesByMessage.get(schema);
   if (known) return known;
   const shape: Shape = {
     how: "message",
@@ -32,15 +32,15 @@ export function shapeOfMessage(schema: Message): Shape {
       return field && shapeOfField(field);
     },
   };
-  messages.set(schema, shape);
+  shapesByMessage.set(schema, shape);
   return shape;
 }
 
 function shapeOfField(field: Field): Shape {
-  const known = fields.get(field);
+  const known = shapesByField.get(field);
   if (known) return known;
   const shape = makeShape(fieldType(field), field.options);
-  fields.set(field, shape);
+  shapesByField.set(field, shape);
   return shape;
 }
 
@@ -80,10 +80,10 @@ function keyDefaults(item: Message, keys: readonly string[]): Fields {
     const field = item.fields[key];
     if (field === undefined) continue;
     const type = fieldType(field).type;
-    // The descriptors lack this default, which Kubernetes has: `protocol` is the only list key with a default.
-    const usual = field.options.default ?? (key === "protocol" ? "TCP" : undefined);
+    // Kubernetes defaults `protocol` to TCP, but the descriptors do not record that. No other list key has a default.
+    const declaredDefault = field.options.default ?? (key === "protocol" ? "TCP" : undefined);
     const zero = type === "string" ? "" : type === "boolean" ? false : 0;
-    const value = usual ?? (field.required ? zero : undefined);
+    const value = declaredDefault ?? (field.required ? zero : undefined);
     if (value !== undefined) defaults[key] = value;
   }
   return defaults;

@@ -60,7 +60,7 @@ export class FairQueue {
       return "entered";
     }
     if (flow.waiting.size >= waitingPerFlow || this.#waiting >= waiting) {
-      this.#forget(name, flow);
+      this.#deleteFlowIfIdle(name, flow);
       return "full";
     }
     return this.#wait(name, flow, waitMs);
@@ -76,21 +76,21 @@ export class FairQueue {
     if (flow === undefined) return;
     flow.seated--;
     this.#seated--;
-    this.#forget(name, flow);
+    this.#deleteFlowIfIdle(name, flow);
     this.#seatNext();
   }
 
   #wait(name: string, flow: Flow, waitMs: number): Promise<AdmitResult> {
     return new Promise((resolve) => {
-      const decided = (result: AdmitResult) => {
+      const finishWaiting = (result: AdmitResult) => {
         timer.cancel();
-        flow.waiting.delete(decided);
+        flow.waiting.delete(finishWaiting);
         this.#waiting--;
-        if (result !== "entered") this.#forget(name, flow);
+        if (result !== "entered") this.#deleteFlowIfIdle(name, flow);
         resolve(result);
       };
-      const timer = this.#clock.schedule(waitMs, () => decided("late"));
-      flow.waiting.add(decided);
+      const timer = this.#clock.schedule(waitMs, () => finishWaiting("late"));
+      flow.waiting.add(finishWaiting);
       this.#waiting++;
     });
   }
@@ -112,7 +112,7 @@ export class FairQueue {
     first("entered");
   }
 
-  #forget(name: string, flow: Flow): void {
+  #deleteFlowIfIdle(name: string, flow: Flow): void {
     if (flow.seated === 0 && flow.waiting.size === 0) this.#flows.delete(name);
   }
 }

@@ -21,7 +21,7 @@ function control(options = {}) {
 function client(clock: VirtualClock, flows: FlowControl, name: string, concurrency: number) {
   const waits: number[] = [];
   const counts = { served: 0, rejected: 0 };
-  const one = async (): Promise<void> => {
+  const requestLoop = async (): Promise<void> => {
     const from = clock.monotonicMs();
     try {
       const { leave } = await flows.admit(request(name), false);
@@ -33,9 +33,9 @@ function client(clock: VirtualClock, flows: FlowControl, name: string, concurren
       counts.rejected++;
       await new Promise<void>((resolve) => clock.schedule(1000, resolve));
     }
-    return one();
+    return requestLoop();
   };
-  for (let at = 0; at < concurrency; at++) void one();
+  for (let at = 0; at < concurrency; at++) void requestLoop();
   return { waits, counts };
 }
 
@@ -45,7 +45,7 @@ test("a greedy client does not starve a modest one", async () => {
   await clock.advance(1000);
   const modest = client(clock, flows, "modest", 1);
   await clock.advance(20_000);
-  // It waits for at most one seat. In a FIFO queue it would wait for many seconds.
+  // The modest client waits for at most one request to finish. In a FIFO queue it would wait for many seconds.
   expect(Math.max(...modest.waits)).toBeLessThanOrEqual(100);
   expect(modest.counts.served).toBeGreaterThan(90);
   expect(greedy.counts.served).toBeGreaterThan(500);
@@ -54,8 +54,8 @@ test("a greedy client does not starve a modest one", async () => {
 
 test("a client that never releases its seats leaves some for other clients", async () => {
   const { flows } = control();
-  const kept = Array.from({ length: 100 }, () => flows.admit(request("slow"), false));
-  expect(kept.filter((result) => !(result instanceof Promise)).length).toBeLessThan(40);
+  const admissions = Array.from({ length: 100 }, () => flows.admit(request("slow"), false));
+  expect(admissions.filter((result) => !(result instanceof Promise)).length).toBeLessThan(40);
   expect(flows.admit(request("modest"), false)).not.toBeInstanceOf(Promise);
 });
 

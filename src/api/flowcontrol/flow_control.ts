@@ -70,7 +70,7 @@ export class FlowControl {
 
   /** Throws or rejects with StatusError 429 if the flow has too many queued requests or open streams. */
   admit(attributes: Attributes, isStream: boolean): Admitted | Promise<Admitted> {
-    this.#schemas ??= this.#read();
+    this.#schemas ??= this.#loadSchemas();
     const schema = this.#schemas.find(({ object }) => matches(object, attributes));
     // This happens only if the catch-all FlowSchema was changed.
     if (schema === undefined) return { flowSchema: "", priorityLevel: "", leave: () => undefined };
@@ -90,7 +90,7 @@ export class FlowControl {
 
   /** The metrics of each non-exempt level, for /metrics. */
   metrics(): readonly PriorityLevelMetrics[] {
-    this.#schemas ??= this.#read();
+    this.#schemas ??= this.#loadSchemas();
     return [...this.#queues].map(([level, { seated, waiting, limits }]) => ({
       level,
       seats: limits.seats,
@@ -111,7 +111,7 @@ export class FlowControl {
     };
   }
 
-  #read(): readonly Schema[] {
+  #loadSchemas(): readonly Schema[] {
     const { flowSchemas, priorityLevels } = this.#options;
     const [inStore, levelsInStore] = [flowSchemas(), priorityLevels()];
     // Use the stored objects only if both kinds exist, because a FlowSchema may refer to a level that is not stored
@@ -159,18 +159,18 @@ function limitsOf(
   if (spec?.type !== "Limited") return undefined;
   const { nominalConcurrencyShares = 30, limitResponse } = spec.limited ?? {};
   const { queues = 64, handSize = 8, queueLengthLimit = 50 } = limitResponse?.queuing ?? {};
-  const waits = limitResponse?.type === "Queue";
+  const isQueuing = limitResponse?.type === "Queue";
   return {
     seats: Math.ceil(nominalConcurrencyShares * seatsPerShare),
-    waitingPerFlow: waits ? handSize * queueLengthLimit : 0,
-    waiting: waits ? queues * queueLengthLimit : 0,
+    waitingPerFlow: isQueuing ? handSize * queueLengthLimit : 0,
+    waiting: isQueuing ? queues * queueLengthLimit : 0,
   };
 }
 
 function distinguisher({ spec }: DeepReadonly<FlowSchema>, attributes: Attributes): string {
-  const by = spec?.distinguisherMethod?.type;
-  if (by === "ByUser") return attributes.identity.name;
-  return by === "ByNamespace" && "namespace" in attributes ? (attributes.namespace ?? "") : "";
+  const method = spec?.distinguisherMethod?.type;
+  if (method === "ByUser") return attributes.identity.name;
+  return method === "ByNamespace" && "namespace" in attributes ? (attributes.namespace ?? "") : "";
 }
 
 function precedence({ spec }: DeepReadonly<FlowSchema>): number {

@@ -250,16 +250,21 @@ describe("responses", () => {
       items: [pod("a")],
     };
     server.core.respond = () => ({ code: 200, object: list, warnings: [] });
-    const shown = await (await server.fetch(pods, { headers: table })).json();
-    expect(shown).toMatchObject({
+    const defaultTable = await (await server.fetch(pods, { headers: table })).json();
+    expect(defaultTable).toMatchObject({
       kind: "Table",
       apiVersion: "meta.k8s.io/v1",
       metadata: { resourceVersion: "9", continue: "c" },
       rows: [{ object: { kind: "PartialObjectMetadata", metadata: { name: "a" } } }],
     });
-    expect(shown.columnDefinitions[0]).toMatchObject({ name: "Name", format: "name", type: "string", priority: 0 });
-    expect(shown.rows[0].cells).toHaveLength(shown.columnDefinitions.length);
-    expect(shown.rows[0].object.spec).toBeUndefined();
+    expect(defaultTable.columnDefinitions[0]).toMatchObject({
+      name: "Name",
+      format: "name",
+      type: "string",
+      priority: 0,
+    });
+    expect(defaultTable.rows[0].cells).toHaveLength(defaultTable.columnDefinitions.length);
+    expect(defaultTable.rows[0].object.spec).toBeUndefined();
     const whole = await (await server.fetch(`${pods}?includeObject=Object`, { headers: table })).json();
     expect(whole.rows[0].object.spec).toBeDefined();
     const bare = await (await server.fetch(`${pods}?includeObject=None`, { headers: table })).json();
@@ -380,25 +385,25 @@ describe("watches", () => {
         await new Promise<void>((resolve) => signal.addEventListener("abort", () => resolve(), { once: true }));
       },
     });
-    let cuts = 0;
+    let disconnects = 0;
     const watch = async () => {
       const response = await clock.complete(server.fetch(`${pods}?watch=true`), 1000);
-      setResponseAborter(response, () => cuts++);
+      setResponseAborter(response, () => disconnects++);
       return response;
     };
     await watch();
     await clock.advance(60_000);
-    expect(cuts).toBe(0);
+    expect(disconnects).toBe(0);
     server.core.watches[0]?.request.dropped?.();
     await clock.advance(29_000);
-    expect(cuts).toBe(0);
+    expect(disconnects).toBe(0);
     await clock.advance(2000);
-    expect(cuts).toBe(1);
+    expect(disconnects).toBe(1);
     const quick = await watch();
     server.core.watches[1]?.request.dropped?.();
     notifyWritten(quick);
     await clock.advance(60_000);
-    expect(cuts).toBe(1);
+    expect(disconnects).toBe(1);
   });
 
   test("headers are sent before the first event, and a client disconnect ends the core's watch", async () => {

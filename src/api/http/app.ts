@@ -50,7 +50,7 @@ export function createHttpHandler(httpOptions: HttpOptions): ApiHandler {
   const openApi = new OpenApiRoutes(options.kinds, discovery, version, options.clock);
   const app = new Hono<Bindings>({ strict: false });
 
-  app.onError((error, context) => pretty(context, translate(error, options, context.req.header("accept"))));
+  app.onError((error, context) => pretty(context, toErrorResponse(error, options, context.req.header("accept"))));
 
   const serveUser = (
     { env, req: { raw } }: Context<Bindings>,
@@ -73,7 +73,7 @@ export function createHttpHandler(httpOptions: HttpOptions): ApiHandler {
       return caller instanceof Promise ? caller.then((one) => next(context, one)) : next(context, caller);
     };
   /** Allows anonymous requests, but still rejects invalid credentials. */
-  const open = (handle: Route): Route =>
+  const allowAnonymous = (handle: Route): Route =>
     withIdentity((context, caller) => {
       if (caller) return serveUser(context, caller, () => handle(context));
       validateTimeout(context.env);
@@ -85,14 +85,14 @@ export function createHttpHandler(httpOptions: HttpOptions): ApiHandler {
       return serveUser(context, caller, (identity) => handle(context, identity));
     });
   /** Authorizes a non-resource URL by its path. */
-  const permitted =
+  const authorizedByPath =
     (handle: AuthenticatedRoute): AuthenticatedRoute =>
     (context, identity) => {
       const { req, env } = context;
       authorize(options.authorizer, { identity, verb: req.method.toLowerCase(), path: env.url.pathname });
       return handle(context, identity);
     };
-  const get = (path: string, handle: AuthenticatedRoute) => app.get(path, authenticated(permitted(handle)));
+  const get = (path: string, handle: AuthenticatedRoute) => app.get(path, authenticated(authorizedByPath(handle)));
   /** Refreshes the kinds first, so that a client that has seen an established definition can discover its resource. */
   const getServed = (path: string, handle: AuthenticatedRoute) =>
     get(path, async (context, identity) => {
@@ -100,7 +100,8 @@ export function createHttpHandler(httpOptions: HttpOptions): ApiHandler {
       return handle(context, identity);
     });
 
-  const health = (path: HealthPath) => open((context) => healthResponse(path, context.env.url, options.checks ?? []));
+  const health = (path: HealthPath) =>
+    allowAnonymous((context) => healthResponse(path, context.env.url, options.checks ?? []));
   for (const path of ["healthz", "livez", "readyz"] as const) {
     app.get(`/${path}`, health(path));
     get(`/${path}/:check{.+}`, async ({ req }) => {
@@ -110,7 +111,7 @@ export function createHttpHandler(httpOptions: HttpOptions): ApiHandler {
   }
   app.get(
     "/version",
-    open(() => versionResponse(options.build)),
+    allowAnonymous(() => versionResponse(options.build)),
   );
 
   addWherryRoutes(app, options, authenticated);
@@ -158,19 +159,19 @@ export function createHttpHandler(httpOptions: HttpOptions): ApiHandler {
   get("/", (context) => pretty(context, jsonResponse(200, { paths: rootPaths(discovery) })));
   const resources = authenticated(async (context, identity) => {
     const { env, req } = context;
-    let found = resourceRequest(options, req.raw, env, identity);
-    if (!found) {
+    let resource = resourceRequest(options, req.raw, env, identity);
+    if (!resource) {
       authorizeUnknown(options, req.raw, env, identity);
       await refreshKinds(options);
-      found = resourceRequest(options, req.raw, env, identity);
+      resource = resourceRequest(options, req.raw, env, identity);
     }
-    if (!found) return expectResponse(await forwardToAggregator(options, req.raw, env, identity));
-    env.path = found.path;
-    return serveFound(env.core ? { ...options, core: env.core } : options, found, env.peer);
+    if (!resource) return expectResponse(await forwardToAggregator(options, req.raw, env, identity));
+    env.path = resource.path;
+    return serveResourceRequest(env.core ? { ...options, core: env.core } : options, resource, env.peer);
   });
   app.all("/api/*", resources);
   app.all("/apis/*", resources);
-  app.notFound(authenticated(permitted(pathNotFound)));
+  app.notFound(authenticated(authorizedByPath(pathNotFound)));
 
   const upgrade = async (request: Request, ctx: RequestContext) => {
     const { peer } = ctx;
@@ -191,8 +192,8 @@ export function createHttpHandler(httpOptions: HttpOptions): ApiHandler {
         }
         ctx.path = found.path;
         if (isProxyPath(found.path)) return serveProxy(options, found, peer);
-        const watches = isWatch(request.method, found.path, queryOf(ctx.url));
-        return watches ? upgradeWatch(options, found) : upgradePod(options, found);
+        const isWatchRequest = isWatch(request.method, found.path, queryOf(ctx.url));
+        return isWatchRequest ? upgradeWatch(options, found) : upgradePod(options, found);
       },
       caller,
     );
@@ -210,7 +211,7 @@ export function createHttpHandler(httpOptions: HttpOptions): ApiHandler {
     },
     async upgrade(request, peer): Promise<WebSocketAccept | ProtocolSwitch | Response> {
       const ctx = control.begin(request, peer);
-      const response = await upgrade(request, ctx).catch((error: unknown) => translate(error, options));
+      const response = await upgrade(request, ctx).catch((error: unknown) => toErrorResponse(error, options));
       return control.finish(ctx, request, response);
     },
   };
@@ -284,7 +285,7 @@ function expectResponse(response: Response | ProtocolSwitch | undefined): Respon
   );
 }
 
-async function serveFound(options: HttpContext, found: ResourceRequest, peer: Peer): Promise<Response> {
+async function serveResourceRequest(options: HttpContext, found: ResourceRequest, peer: Peer): Promise<Response> {
   const { plural, group, subresource } = found.path;
   if (isProxyPath(found.path)) return expectResponse(await serveProxy(options, found, peer));
   if (group === "" && plural === "pods" && subresource !== undefined) {
@@ -299,7 +300,7 @@ async function serveFound(options: HttpContext, found: ResourceRequest, peer: Pe
   return serveResource(options, found);
 }
 
-function translate(error: unknown, { log, kinds }: HttpOptions, accept?: string): Response {
+function toErrorResponse(error: unknown, { log, kinds }: HttpOptions, accept?: string): Response {
   const protobufKinds = negotiate(accept ?? null)?.format === "protobuf" ? kinds : undefined;
   if (error instanceof StatusError) return errorResponse(error, protobufKinds);
   log.error("a request failed unexpectedly", { error: describeError(error) });

@@ -27,11 +27,11 @@ export function createAuthenticator(tokens: Pick<BearerTokens, "identityOf">): A
     const token = bearerToken(request);
     if (token === undefined) return undefined;
     const identity = tokens.identityOf(token);
-    return identity instanceof Promise ? identity.then(known) : known(identity);
+    return identity instanceof Promise ? identity.then(requireIdentity) : requireIdentity(identity);
   };
 }
 
-function known(identity: Identity | undefined): Identity {
+function requireIdentity(identity: Identity | undefined): Identity {
   if (identity === undefined) throw unauthorized();
   return identity;
 }

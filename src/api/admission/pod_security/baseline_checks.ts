@@ -3,10 +3,10 @@ import { type Check, containersOf, namesOf, plural, quoted, settersOf, unique } 
 /** The checks of the baseline Pod Security Standard, with Kubernetes' reasons and details. */
 
 export const hostNamespaces: Check = ({ spec }) => {
-  const set = (["hostNetwork", "hostPID", "hostIPC"] as const).filter((field) => spec[field]);
-  return set.length === 0
+  const enabledFields = (["hostNetwork", "hostPID", "hostIPC"] as const).filter((field) => spec[field]);
+  return enabledFields.length === 0
     ? undefined
-    : { reason: "host namespaces", detail: set.map((field) => `${field}=true`).join(", ") };
+    : { reason: "host namespaces", detail: enabledFields.map((field) => `${field}=true`).join(", ") };
 };
 
 export const privileged: Check = ({ spec }) => {
@@ -32,11 +32,11 @@ const defaultCapabilities = [
 ];
 
 export const capabilities: Check = ({ spec }) => {
-  const beyond = (container: ReturnType<typeof containersOf>[number]) =>
+  const nonDefaultCapabilitiesOf = (container: ReturnType<typeof containersOf>[number]) =>
     (container.securityContext?.capabilities?.add ?? []).filter((name) => !defaultCapabilities.includes(name));
-  const bad = containersOf(spec).filter((container) => beyond(container).length > 0);
+  const bad = containersOf(spec).filter((container) => nonDefaultCapabilitiesOf(container).length > 0);
   if (bad.length === 0) return undefined;
-  const added = quoted(unique(bad.flatMap(beyond)));
+  const added = quoted(unique(bad.flatMap(nonDefaultCapabilitiesOf)));
   return {
     reason: "non-default capabilities",
     detail: `${namesOf(bad)} must not include ${added} in securityContext.capabilities.add`,
@@ -89,20 +89,20 @@ export const appArmorProfile: Check = ({ annotations, spec }) => {
     const type = context?.appArmorProfile?.type;
     return type === undefined || type === "RuntimeDefault" || type === "Localhost" ? undefined : type;
   };
-  const byPod = typeOf(spec.securityContext);
+  const podProfileType = typeOf(spec.securityContext);
   const bad = containersOf(spec).filter(({ securityContext }) => typeOf(securityContext) !== undefined);
-  const types = [byPod, ...bad.map(({ securityContext }) => typeOf(securityContext))].filter(
+  const types = [podProfileType, ...bad.map(({ securityContext }) => typeOf(securityContext))].filter(
     (type) => type !== undefined,
   );
-  const written = Object.entries(annotations)
+  const forbiddenAnnotations = Object.entries(annotations)
     .filter(([key, value]) => key.startsWith(appArmorAnnotation) && !/^$|^runtime\/default$|^localhost\//.test(value))
     .map(([key, value]) => `${key}=${JSON.stringify(value)}`);
   const setters = [
-    settersOf(byPod !== undefined, bad),
-    written.length === 0 ? undefined : plural(written.length, "annotation", "annotations"),
+    settersOf(podProfileType !== undefined, bad),
+    forbiddenAnnotations.length === 0 ? undefined : plural(forbiddenAnnotations.length, "annotation", "annotations"),
   ].filter((each) => each !== undefined);
   if (setters.length === 0) return undefined;
-  const values = [...unique(types), ...written.sort()];
+  const values = [...unique(types), ...forbiddenAnnotations.sort()];
   return {
     reason: plural(values.length, "forbidden AppArmor profile", "forbidden AppArmor profiles"),
     detail: `${setters.join(" and ")} must not set AppArmor profile type to ${quoted(values)}`,
@@ -118,14 +118,17 @@ export function seLinuxOptions(...allowedTypes: readonly string[]): Check {
     }: NonNullable<typeof spec.securityContext>["seLinuxOptions"] & object) =>
       !["", ...allowedTypes].includes(type) || user !== "" || role !== "";
     const pod = spec.securityContext?.seLinuxOptions;
-    const byPod = pod !== undefined && isBad(pod);
+    const isPodViolating = pod !== undefined && isBad(pod);
     const bad = containersOf(spec).filter(({ securityContext }) => {
       const options = securityContext?.seLinuxOptions;
       return options !== undefined && isBad(options);
     });
-    const setters = settersOf(byPod, bad);
+    const setters = settersOf(isPodViolating, bad);
     if (setters === undefined) return undefined;
-    const options = [byPod ? pod : undefined, ...bad.map(({ securityContext }) => securityContext?.seLinuxOptions)];
+    const options = [
+      isPodViolating ? pod : undefined,
+      ...bad.map(({ securityContext }) => securityContext?.seLinuxOptions),
+    ];
     const types = unique(options.flatMap((each) => each?.type ?? [])).filter(
       (type) => !["", ...allowedTypes].includes(type),
     );

@@ -14,7 +14,7 @@ const hardened = {
 };
 
 function violations(standard: Partial<Standard>, spec: object, annotations: Record<string, string> = {}): string[] {
-  // In production, the API has checked the pod against the schema.
+  // Safe cast: in production, the API has already checked the pod against the schema.
   const pod = { annotations, spec: { containers: [container()], ...spec } } as CheckedPod;
   return violationsOf({ level: "baseline", minor: "latest", ...standard }, pod).map(
     ({ reason, detail }) => `${reason} (${detail})`,
@@ -22,12 +22,15 @@ function violations(standard: Partial<Standard>, spec: object, annotations: Reco
 }
 
 describe("the baseline forbids", () => {
-  const confined = (securityContext: object) => ({ containers: [container({ securityContext })] });
+  const withSecurityContext = (securityContext: object) => ({ containers: [container({ securityContext })] });
   const cases: [object, string][] = [
     [{ hostNetwork: true, hostPID: true }, "host namespaces (hostNetwork=true, hostPID=true)"],
-    [confined({ privileged: true }), 'privileged (container "a" must not set securityContext.privileged=true)'],
     [
-      confined({ capabilities: { add: ["CHOWN", "SYS_ADMIN", "NET_ADMIN"] } }),
+      withSecurityContext({ privileged: true }),
+      'privileged (container "a" must not set securityContext.privileged=true)',
+    ],
+    [
+      withSecurityContext({ capabilities: { add: ["CHOWN", "SYS_ADMIN", "NET_ADMIN"] } }),
       'non-default capabilities (container "a" must not include "NET_ADMIN", "SYS_ADMIN" in securityContext.capabilities.add)',
     ],
     [{ volumes: [{ name: "v", hostPath: { path: "/" } }] }, 'hostPath volumes (volume "v")'],
@@ -57,16 +60,16 @@ describe("the baseline forbids", () => {
       'seLinuxOptions (pod set forbidden securityContext.seLinuxOptions: type "spc_t"; user may not be set)',
     ],
     [
-      confined({ procMount: "Unmasked" }),
+      withSecurityContext({ procMount: "Unmasked" }),
       'procMount (container "a" must not set securityContext.procMount to "Unmasked")',
     ],
     [
-      confined({ seccompProfile: { type: "Unconfined" } }),
+      withSecurityContext({ seccompProfile: { type: "Unconfined" } }),
       'seccompProfile (container "a" must not set securityContext.seccompProfile.type to "Unconfined")',
     ],
     [{ securityContext: { sysctls: [{ name: "kernel.msgmax", value: "1" }] } }, "forbidden sysctls (kernel.msgmax)"],
     [
-      confined({ windowsOptions: { hostProcess: true } }),
+      withSecurityContext({ windowsOptions: { hostProcess: true } }),
       'hostProcess (container "a" must not set securityContext.windowsOptions.hostProcess=true)',
     ],
   ];

@@ -26,7 +26,7 @@ const templates: ReadonlyMap<string, readonly string[]> = new Map([
   ["cronjobs.batch", ["spec", "jobTemplate", "spec", "template"]],
 ]);
 /** These subresources cannot change a pod's privileges. */
-const harmless = ["attach", "binding", "eviction", "exec", "log", "portforward", "proxy", "status"];
+const exemptSubresources = ["attach", "binding", "eviction", "exec", "log", "portforward", "proxy", "status"];
 /** The maximum number of existing pods that are checked when a namespace's level becomes stricter. */
 const maxCheckedPods = 3000;
 
@@ -51,7 +51,8 @@ export class PodSecurity implements AdmissionPlugin {
     if (resource === "namespaces.") return subresource === undefined ? this.#checkNamespace(request) : undefined;
     const isPod = resource === "pods.";
     const template = templates.get(resource);
-    if (isPod ? harmless.includes(subresource ?? "") : template === undefined || subresource !== undefined) return;
+    if (isPod ? exemptSubresources.includes(subresource ?? "") : template === undefined || subresource !== undefined)
+      return;
     const check = () => {
       const policy = policyOf(this.#namespaces.in().get(request.namespace ?? "")?.metadata.labels);
       if (levelsOf(policy).every((level) => level === "privileged")) return;
@@ -69,24 +70,24 @@ export class PodSecurity implements AdmissionPlugin {
     if (old === undefined || equalJson(enforce, before.enforce)) return;
     const stricter = levels.indexOf(enforce.level) > levels.indexOf(before.enforce.level);
     if (enforce.level === "privileged" || (enforce.minor === before.enforce.minor && !stricter)) return;
-    warnings.push(...(await this.#existingPods(name, enforce)));
+    warnings.push(...(await this.#existingPodWarnings(name, enforce)));
   }
 
   /**
    * Warnings for existing pods that violate the new level. They keep running, but their replacements will be rejected.
    */
-  async #existingPods(namespace: string, enforce: Standard): Promise<string[]> {
+  async #existingPodWarnings(namespace: string, enforce: Standard): Promise<string[]> {
     const { entries, count } = await this.#storage.list(collectionPrefix(podKind, namespace), {
       limit: maxCheckedPods,
     });
-    const found = new Map<string, string[]>();
+    const podsByReasons = new Map<string, string[]>();
     for (const { object } of entries) {
       const reasons = violationsOf(enforce, podOf(object))
         .map(({ reason }) => reason)
         .join(", ");
-      if (reasons !== "") found.set(reasons, [...(found.get(reasons) ?? []), object.metadata.name]);
+      if (reasons !== "") podsByReasons.set(reasons, [...(podsByReasons.get(reasons) ?? []), object.metadata.name]);
     }
-    const summaries = [...found].map(([reasons, [first = "", ...others]]) => {
+    const summaries = [...podsByReasons].map(([reasons, [first = "", ...others]]) => {
       const more = others.length === 0 ? "" : ` (and ${others.length} other pod${others.length === 1 ? "" : "s"})`;
       return `${first}${more}: ${reasons}`;
     });
@@ -118,7 +119,7 @@ function checkPod(request: AdmissionRequest, policy: Policy): void {
   const { object, old, auditAnnotations } = request;
   const pod = podOf(object);
   // An update is checked only if it changes images or security-related annotations.
-  if (old !== undefined && equalJson(significantOf(pod), significantOf(podOf(old)))) return;
+  if (old !== undefined && equalJson(securityRelevantFieldsOf(pod), securityRelevantFieldsOf(podOf(old)))) return;
   const { enforce } = policy;
   const violations = violationsOf(enforce, pod);
   auditAnnotations.set(`${domain}enforce-policy`, standardText(enforce));
@@ -163,7 +164,7 @@ function detailsOf(violations: readonly Violation[]): string {
   return violations.map(({ reason, detail }) => `${reason} (${detail})`).join(", ");
 }
 
-function significantOf({ annotations, spec }: CheckedPod): unknown {
+function securityRelevantFieldsOf({ annotations, spec }: CheckedPod): unknown {
   const image = (containers: readonly { readonly name: string; readonly image?: string | undefined }[] = []) =>
     containers.map((container) => [container.name, container.image]);
   return [

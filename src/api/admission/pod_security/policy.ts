@@ -14,17 +14,22 @@ export interface Policy extends Readonly<Record<Mode, Standard>> {
 }
 
 const domain = "pod-security.kubernetes.io/";
-const everything: Standard = { level: "privileged", minor: "latest" };
-const open: Policy = { enforce: everything, audit: everything, warn: everything, errors: [] };
+const privilegedStandard: Standard = { level: "privileged", minor: "latest" };
+const unrestrictedPolicy: Policy = {
+  enforce: privilegedStandard,
+  audit: privilegedStandard,
+  warn: privilegedStandard,
+  errors: [],
+};
 
 export function policyOf(labels: Labels): Policy {
-  if (labels === undefined || !Object.keys(labels).some((key) => key.startsWith(domain))) return open;
+  if (labels === undefined || !Object.keys(labels).some((key) => key.startsWith(domain))) return unrestrictedPolicy;
   const errors: FieldError[] = [];
   const levelOf = (mode: Mode): Level | undefined => {
     const text = labels[domain + mode];
     if (text === undefined) return undefined;
     const level = levels.find((each) => each === text);
-    if (level === undefined) errors.push(wrong(mode, text, `must be one of ${levels.join(", ")}`));
+    if (level === undefined) errors.push(invalidLabel(mode, text, `must be one of ${levels.join(", ")}`));
     return level ?? (mode === "enforce" ? "restricted" : "privileged");
   };
   const minorOf = (mode: Mode): Standard["minor"] | undefined => {
@@ -32,23 +37,23 @@ export function policyOf(labels: Labels): Policy {
     if (text === undefined) return undefined;
     const minor = /^v1\.(0|[1-9]\d{0,8})$/.exec(text)?.[1];
     if (minor === undefined && text !== "latest")
-      errors.push(wrong(`${mode}-version`, text, 'must be "latest" or "v1.x"'));
+      errors.push(invalidLabel(`${mode}-version`, text, 'must be "latest" or "v1.x"'));
     return minor === undefined ? "latest" : Number(minor);
   };
   const enforce: Standard = { level: levelOf("enforce") ?? "privileged", minor: minorOf("enforce") ?? "latest" };
-  const misread = errors.some(({ field }) => field.includes("enforce]"));
+  const isEnforceInvalid = errors.some(({ field }) => field.includes("enforce]"));
   // audit and warn default to the enforced level, so that workloads whose pods would be rejected get a warning.
-  const follows = (mode: Mode): Standard => {
+  const standardFor = (mode: Mode): Standard => {
     const [level, minor] = [levelOf(mode), minorOf(mode)];
-    const inherits = level === undefined && !misread;
+    const inherits = level === undefined && !isEnforceInvalid;
     return {
       level: inherits ? enforce.level : (level ?? "privileged"),
       minor: minor ?? (inherits ? enforce.minor : "latest"),
     };
   };
-  return { enforce, audit: follows("audit"), warn: follows("warn"), errors };
+  return { enforce, audit: standardFor("audit"), warn: standardFor("warn"), errors };
 }
 
-function wrong(key: string, value: string, detail: string): FieldError {
+function invalidLabel(key: string, value: string, detail: string): FieldError {
   return invalidValue(`metadata.labels[${domain}${key}]`, value, detail);
 }

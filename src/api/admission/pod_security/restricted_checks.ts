@@ -26,13 +26,16 @@ export const droppedCapabilities: Check = ({ spec }) => {
   const added = ({ securityContext }: AnyContainer) =>
     (securityContext?.capabilities?.add ?? []).filter((name) => name !== "NET_BIND_SERVICE");
   const containers = containersOf(spec);
-  const keeping = containers.filter(({ securityContext }) => !securityContext?.capabilities?.drop?.includes("ALL"));
-  const adding = containers.filter((container) => added(container).length > 0);
+  const notDroppingAll = containers.filter(
+    ({ securityContext }) => !securityContext?.capabilities?.drop?.includes("ALL"),
+  );
+  const addingCapabilities = containers.filter((container) => added(container).length > 0);
   const details: string[] = [];
-  if (keeping.length > 0) details.push(`${namesOf(keeping)} must set securityContext.capabilities.drop=["ALL"]`);
-  if (adding.length > 0) {
-    const names = quoted(unique(adding.flatMap(added)));
-    details.push(`${namesOf(adding)} must not include ${names} in securityContext.capabilities.add`);
+  if (notDroppingAll.length > 0)
+    details.push(`${namesOf(notDroppingAll)} must set securityContext.capabilities.drop=["ALL"]`);
+  if (addingCapabilities.length > 0) {
+    const names = quoted(unique(addingCapabilities.flatMap(added)));
+    details.push(`${namesOf(addingCapabilities)} must not include ${names} in securityContext.capabilities.add`);
   }
   return details.length === 0 ? undefined : { reason: "unrestricted capabilities", detail: details.join("; ") };
 };
@@ -65,14 +68,14 @@ export const restrictedVolumes: Check = ({ spec }) => {
 export const runAsNonRoot: Check = ({ spec }) => {
   const reason = "runAsNonRoot != true";
   const settingOf = ({ securityContext }: AnyContainer) => securityContext?.runAsNonRoot;
-  const byPod = spec.securityContext?.runAsNonRoot;
+  const podSetting = spec.securityContext?.runAsNonRoot;
   const containers = containersOf(spec);
   const setters = settersOf(
-    byPod === false,
+    podSetting === false,
     containers.filter((each) => settingOf(each) === false),
   );
   if (setters !== undefined) return { reason, detail: `${setters} must not set securityContext.runAsNonRoot=false` };
-  const unset = byPod ? [] : containers.filter((each) => settingOf(each) === undefined);
+  const unset = podSetting ? [] : containers.filter((each) => settingOf(each) === undefined);
   if (unset.length === 0) return undefined;
   return { reason, detail: `pod or ${namesOf(unset)} must set securityContext.runAsNonRoot=true` };
 };
@@ -85,8 +88,8 @@ export const runAsUser: Check = ({ spec }) => {
 
 /** The pod or every container must specify a seccomp profile. */
 export const requiredSeccompProfile: Check = (pod) => {
-  const wrong = seccompProfile(pod);
-  if (wrong !== undefined || pod.spec.securityContext?.seccompProfile !== undefined) return wrong;
+  const violation = seccompProfile(pod);
+  if (violation !== undefined || pod.spec.securityContext?.seccompProfile !== undefined) return violation;
   const unset = containersOf(pod.spec).filter(({ securityContext }) => securityContext?.seccompProfile === undefined);
   if (unset.length === 0) return undefined;
   return {

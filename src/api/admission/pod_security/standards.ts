@@ -130,8 +130,8 @@ const standards: readonly Entry[] = [
 export function violationsOf({ level, minor }: Standard, pod: CheckedPod): Violation[] {
   if (level === "privileged") return [];
   const version = minor === "latest" ? Number.MAX_VALUE : minor;
-  return standards.flatMap(({ level: own, versions, replacedSince = Number.POSITIVE_INFINITY }) => {
-    if (own === "restricted" && level === "baseline") return [];
+  return standards.flatMap(({ level: checkLevel, versions, replacedSince = Number.POSITIVE_INFINITY }) => {
+    if (checkLevel === "restricted" && level === "baseline") return [];
     if (level === "restricted" && version >= replacedSince) return [];
     return versions.findLast(([since]) => since <= version)?.[1](pod) ?? [];
   });

@@ -39,7 +39,7 @@ export function compileConditions(
   return conditions.map(({ expression }) => compileExpression(environment, expression, ["bool"]));
 }
 
-function common(spec: DeepReadonly<PolicySpec>, options: EnvironmentOptions) {
+function compileSharedParts(spec: DeepReadonly<PolicySpec>, options: EnvironmentOptions) {
   const conditions = compileConditions(spec.matchConditions, { params: options.params });
   const variables = compileVariables(spec.variables ?? [], options);
   return { conditions, variables, environment: admissionEnvironment({ ...options, variables: variables.type }) };
@@ -51,7 +51,7 @@ export function compileValidatingPolicy(
   types?: EnvironmentOptions["types"],
 ): CompiledValidatingPolicy {
   const params = spec.paramKind !== undefined;
-  const { environment, ...shared } = common(spec, { params, ...(types === undefined ? {} : { types }) });
+  const { environment, ...shared } = compileSharedParts(spec, { params, ...(types === undefined ? {} : { types }) });
   return {
     ...shared,
     validations: (spec.validations ?? []).map((validation) => {
@@ -69,19 +69,24 @@ export function compileValidatingPolicy(
   };
 }
 
-const results: Readonly<Record<string, string>> = { ApplyConfiguration: "Object", JSONPatch: "list(JSONPatch)" };
+const resultTypeByPatchType: Readonly<Record<string, string>> = {
+  ApplyConfiguration: "Object",
+  JSONPatch: "list(JSONPatch)",
+};
 
 export function mutationSource({ applyConfiguration, jsonPatch }: DeepReadonly<Mutation>): string {
   return (applyConfiguration ?? jsonPatch)?.expression ?? "";
 }
 
 export function compileMutatingPolicy(spec: DeepReadonly<MutatingAdmissionPolicySpec>): CompiledMutatingPolicy {
-  const { environment, ...shared } = common(spec, { params: spec.paramKind !== undefined, patches: true });
+  const { environment, ...shared } = compileSharedParts(spec, { params: spec.paramKind !== undefined, patches: true });
   return {
     ...shared,
     mutations: (spec.mutations ?? []).map((mutation) => ({
       patchType: mutation.patchType,
-      expression: compileExpression(environment, mutationSource(mutation), [results[mutation.patchType] ?? ""]),
+      expression: compileExpression(environment, mutationSource(mutation), [
+        resultTypeByPatchType[mutation.patchType] ?? "",
+      ]),
     })),
   };
 }

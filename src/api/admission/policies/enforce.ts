@@ -74,31 +74,31 @@ class Enforcement {
     const { decisions } = values;
     const program = compiled.get(policy.spec) ?? compileValidatingPolicy(policy.spec);
     compiled.set(policy.spec, program);
-    const plain = values.variables(params);
+    const baseScope = values.variables(params);
     try {
-      if (!(await allConditionsMatch(program.conditions, plain, decisions))) return;
+      if (!(await allConditionsMatch(program.conditions, baseScope, decisions))) return;
       const budget = new Budget(decisions);
-      const scope = { ...plain, variables: new PolicyVariables(program.variables, plain, budget) };
+      const scope = { ...baseScope, variables: new PolicyVariables(program.variables, baseScope, budget) };
       for (const [index, each] of program.validations.entries()) {
         const result = await budget.evaluate(each.expression, scope);
         if ("error" in result) {
-          if (!failsOpen) this.#failed(call, { message: result.error, index });
+          if (!failsOpen) this.#applyValidationActions(call, { message: result.error, index });
         } else if (result.value !== true) {
-          const message = (await text(each.message, scope, budget)) || defaultMessage(each.validation);
-          this.#failed(call, { message, reason: each.validation.reason, index });
+          const message = (await evaluateMessage(each.message, scope, budget)) || defaultMessage(each.validation);
+          this.#applyValidationActions(call, { message, reason: each.validation.reason, index });
         }
       }
-      await this.#annotate(call, program, plain);
+      await this.#annotate(call, program, baseScope);
     } catch (error) {
       // A match condition error or an exceeded budget is one failure for the entire policy.
       if (error instanceof StatusError) throw error;
       if (!(error instanceof Error)) throw error;
-      if (!failsOpen) this.#failed(call, { message: error.message, index: 0 });
+      if (!failsOpen) this.#applyValidationActions(call, { message: error.message, index: 0 });
     }
   }
 
   /** Applies the binding's validationActions: Deny, Warn and Audit. */
-  #failed(call: Call, failure: Failure): void {
+  #applyValidationActions(call: Call, failure: Failure): void {
     const { policy, binding } = call;
     const { message, index } = failure;
     const validationActions = binding?.spec.validationActions ?? [];
@@ -118,18 +118,21 @@ class Enforcement {
   }
 
   #deny({ policy, binding }: Call, { message, reason = "Invalid" }: Failure): void {
-    const by = binding === undefined ? "" : ` with binding '${binding.name}'`;
-    this.#denied.push({ text: `ValidatingAdmissionPolicy '${policy.name}'${by} denied request: ${message}`, reason });
+    const bindingClause = binding === undefined ? "" : ` with binding '${binding.name}'`;
+    this.#denied.push({
+      text: `ValidatingAdmissionPolicy '${policy.name}'${bindingClause} denied request: ${message}`,
+      reason,
+    });
   }
 
   async #annotate(
     call: Call,
     { annotations, variables }: CompiledValidatingPolicy,
-    plain: Record<string, Value | undefined>,
+    requestScope: Record<string, Value | undefined>,
   ) {
     if (annotations.length === 0 || this.#values === undefined) return;
     const budget = new Budget(this.#values.decisions);
-    const scope = { ...plain, variables: new PolicyVariables(variables, plain, budget) };
+    const scope = { ...requestScope, variables: new PolicyVariables(variables, requestScope, budget) };
     for (const { annotation, value } of annotations) {
       const result = await budget.evaluate(value, scope);
       if ("error" in result) {
@@ -164,7 +167,11 @@ const maxAuditedFailures = 50;
 const maxMessageLength = 5 * 1024;
 
 /** Evaluates a messageExpression. Returns "" if it fails or its result is not a usable message. */
-async function text(expression: Expression | undefined, scope: Record<string, Value | undefined>, budget: Budget) {
+async function evaluateMessage(
+  expression: Expression | undefined,
+  scope: Record<string, Value | undefined>,
+  budget: Budget,
+) {
   if (expression === undefined) return "";
   let result: Awaited<ReturnType<Budget["evaluate"]>>;
   try {

@@ -116,10 +116,10 @@ export function compileExpression(environment: Environment, source: string, want
   const compiled: Compiled = environment.compile(source);
   if ("problems" in compiled)
     return { source, program: undefined, problem: `compilation failed: ${compiled.problems}` };
-  const found = typeText(compiled.program.type);
-  if (wanted.length === 0 || wanted.includes(found)) return { source, program: compiled.program, problem: "" };
+  const actualType = typeText(compiled.program.type);
+  if (wanted.length === 0 || wanted.includes(actualType)) return { source, program: compiled.program, problem: "" };
   const expected = wanted.length === 1 ? wanted[0] : `one of [${wanted.join(" ")}]`.replace("null", "null_type");
-  return { source, program: undefined, problem: `must evaluate to ${expected} but got ${found}` };
+  return { source, program: undefined, problem: `must evaluate to ${expected} but got ${actualType}` };
 }
 
 /** The values that all expressions share for one request. */
@@ -136,7 +136,10 @@ export class RequestValues {
     this.#authorizer = authorizerFor(request.identity, authorizer);
   }
 
-  /** Not cached, because mutating policies change the object between evaluations. */
+  /**
+   * Builds the values of the CEL variables. They are not cached, because mutating policies change the object between
+   * evaluations.
+   */
   variables(params: StoredObject | undefined): Record<string, Value | undefined> {
     const { request } = this;
     const { requestKind: kind = request.kind, subresource, namespace, name } = request;
@@ -186,12 +189,12 @@ export class BudgetExceeded extends Error {
 
 /** Evaluates expressions against a shared cost budget. */
 export class Budget {
-  #left: number;
+  #remainingCost: number;
   readonly #decisions: AccessDecisionCache;
 
   constructor(decisions: AccessDecisionCache, cost = maxRequestCost) {
     this.#decisions = decisions;
-    this.#left = cost;
+    this.#remainingCost = cost;
   }
 
   get decisions(): AccessDecisionCache {
@@ -200,8 +203,8 @@ export class Budget {
 
   /** Throws BudgetExceeded. */
   spend(cost: number): void {
-    this.#left -= cost;
-    if (this.#left < 0) throw new BudgetExceeded();
+    this.#remainingCost -= cost;
+    if (this.#remainingCost < 0) throw new BudgetExceeded();
   }
 
   /** Rejects with BudgetExceeded. */

@@ -48,10 +48,10 @@ export async function* invocationsFor<Policy extends PolicySpec, Binding extends
     }
     for (const binding of bindings) {
       if ((await matchesResources(binding.spec.matchResources, request, options)) === undefined) continue;
-      const found = await paramsOf(kind, binding.spec.paramRef, request.namespace, options.storage);
-      if (typeof found === "string")
-        yield { policy, seenAs, binding, problem: `failed to configure binding: ${found}` };
-      else for (const params of found) yield { policy, seenAs, binding, params };
+      const paramsOrError = await paramsOf(kind, binding.spec.paramRef, request.namespace, options.storage);
+      if (typeof paramsOrError === "string")
+        yield { policy, seenAs, binding, problem: `failed to configure binding: ${paramsOrError}` };
+      else for (const params of paramsOrError) yield { policy, seenAs, binding, params };
     }
   }
 }
@@ -65,18 +65,18 @@ export function kindText({ apiVersion = "", kind = "" }: ParamKind): string {
 async function paramsOf(
   kind: AnyKind | undefined,
   ref: ParamRef | undefined,
-  requested: string | undefined,
+  requestNamespace: string | undefined,
   storage: ObjectStorage,
 ): Promise<readonly (StoredObject | undefined)[] | string> {
   if (kind === undefined || ref === undefined) return [undefined];
   if (!kind.namespaced && ref.namespace)
     return "paramRef.namespace must not be provided for a cluster-scoped `paramKind`";
-  const namespace = kind.namespaced ? ref.namespace || requested : undefined;
+  const namespace = kind.namespaced ? ref.namespace || requestNamespace : undefined;
   if (kind.namespaced && namespace === undefined)
     return "cannot use namespaced paramRef in policy binding that matches cluster-scoped resources";
   const found = ref.name
     ? [(await storage.get(objectKey(kind, namespace, ref.name)))?.object]
-    : await selected(kind, namespace, ref, storage);
+    : await listSelectedParams(kind, namespace, ref, storage);
   const present = await converted(
     kind,
     found.filter((object) => object !== undefined),
@@ -86,7 +86,7 @@ async function paramsOf(
   return present;
 }
 
-async function selected(
+async function listSelectedParams(
   kind: AnyKind,
   namespace: string | undefined,
   { selector }: ParamRef,

@@ -43,7 +43,9 @@ async function namespaceOf(request: AdmissionRequest, storage: ObjectStorage): P
   return (await storage.get(objectKey({ group: "", plural: "namespaces" }, undefined, namespace)))?.object;
 }
 
-/** Reuses `last`, the result of the previous call, if it is for the same version. */
+/**
+ * Returns the request's values in the version of `kind`. Reuses `last`, the previous result, if it has that version.
+ */
 export async function valuesFor(
   request: AdmissionRequest,
   kind: AnyKind,

@@ -89,8 +89,8 @@ async function applyPolicy(
     for (const { patchType, expression } of program.mutations) {
       if (values.request.object === undefined) break;
       const budget = new Budget(values.decisions);
-      const plain = values.variables(params);
-      const scope = { ...plain, variables: new PolicyVariables(program.variables, plain, budget) };
+      const baseScope = values.variables(params);
+      const scope = { ...baseScope, variables: new PolicyVariables(program.variables, baseScope, budget) };
       const result = await budget.evaluate(expression, scope);
       if ("error" in result) failed(result.error);
       else if (await replaceConverted(request, values.request, patched(values.request, patchType, result.value)))
@@ -136,14 +136,14 @@ function plainJson(value: Value): unknown {
  * its existing elements.
  */
 function atomicParts(kind: AnyKind, config: unknown): string[] {
-  const found: string[] = [];
+  const atomicPaths: string[] = [];
   const visit = (type: Type, value: unknown, path: string, field: Field | undefined) => {
     const { listType, mapType } = field?.options ?? {};
     if (Array.isArray(value) && type.type === "list") {
-      if (listType === undefined || listType === "atomic") found.push(path);
+      if (listType === undefined || listType === "atomic") atomicPaths.push(path);
       for (const [index, item] of value.entries()) visit(type.item, item, `${path}[${index}]`, undefined);
     } else if (isRecord(value)) {
-      if (mapType === "atomic" || (type.type === "message" && type.mapType === "atomic")) found.push(path);
+      if (mapType === "atomic" || (type.type === "message" && type.mapType === "atomic")) atomicPaths.push(path);
       for (const [name, member] of Object.entries(value)) {
         const inner = type.type === "message" ? type.fields[name] : undefined;
         if (inner !== undefined) visit(fieldType(inner), member, `${path}.${name}`, inner);
@@ -151,5 +151,5 @@ function atomicParts(kind: AnyKind, config: unknown): string[] {
     }
   };
   visit(kind.schema, config, "", undefined);
-  return found;
+  return atomicPaths;
 }

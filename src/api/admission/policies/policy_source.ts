@@ -55,7 +55,7 @@ export class PolicySource<Policy extends PolicySpec, Binding extends BindingSpec
 class Specs<Spec extends object> {
   readonly objects: WatchedObjects;
   readonly #kind: KindWith<Spec>;
-  readonly #read = new WeakMap<StoredObject, Named<Spec>>();
+  readonly #parsedSpecs = new WeakMap<StoredObject, Named<Spec>>();
 
   constructor(objects: WatchedObjects, kind: KindWith<Spec>) {
     this.objects = objects;
@@ -65,16 +65,16 @@ class Specs<Spec extends object> {
   /** All specs, sorted by name. */
   all(): Named<Spec>[] {
     const objects = [...this.objects.in()].sort(([a], [b]) => (a < b ? -1 : 1));
-    return objects.flatMap(([, object]) => this.#named(object) ?? []);
+    return objects.flatMap(([, object]) => this.#parse(object) ?? []);
   }
 
-  #named(object: StoredObject): Named<Spec> | undefined {
-    const known = this.#read.get(object);
+  #parse(object: StoredObject): Named<Spec> | undefined {
+    const known = this.#parsedSpecs.get(object);
     if (known !== undefined) return known;
     const { spec } = checkObject(this.#kind, object).object;
     if (spec === undefined) return undefined;
     const named = { name: object.metadata.name, spec };
-    this.#read.set(object, named);
+    this.#parsedSpecs.set(object, named);
     return named;
   }
 }

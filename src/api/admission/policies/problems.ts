@@ -110,6 +110,6 @@ function matchedKinds(rules: readonly DeepReadonly<NamedRuleWithOperations>[], k
           if (kind !== undefined) found.add(kind);
         }
   }
-  const named = (kind: AnyKind) => `${kind.group} ${kind.version} ${kind.kind}`;
-  return [...found].sort((a, b) => (named(a) < named(b) ? -1 : 1)).slice(0, maxCheckedKinds);
+  const sortKey = (kind: AnyKind) => `${kind.group} ${kind.version} ${kind.kind}`;
+  return [...found].sort((a, b) => (sortKey(a) < sortKey(b) ? -1 : 1)).slice(0, maxCheckedKinds);
 }
