@@ -27,18 +27,18 @@ export type Identify = (label: SnapshotLabel) => string;
 export function identifier(snapshots: readonly LabelledSnapshot[], manifests: readonly DataManifest[] = []): Identify {
   const labels = snapshots.map(({ label }) => label);
   const items = manifests.flatMap((manifest) => manifest.items);
-  const ofVolume = new Map([
+  const itemIdByVolume = new Map([
     ...items.map(({ volume, id }) => [volume, id] as const),
     ...labels.flatMap((label) => (label.kind === "volume" && label.item ? [[label.volume, label.item] as const] : [])),
   ]);
-  const known = new Set([...items.map(({ id }) => id), ...labels.map(({ item }) => item)]);
+  const knownIds = new Set([...items.map(({ id }) => id), ...labels.map(({ item }) => item)]);
   return (label) => {
     if (label.item !== undefined) return label.item;
     if (label.kind === "image") return `image/${label.image}`;
-    if (label.kind === "dump") return dumpIds(label.pod).find((id) => known.has(id)) ?? dumpIds(label.pod)[0];
+    if (label.kind === "dump") return dumpIds(label.pod).find((id) => knownIds.has(id)) ?? dumpIds(label.pod)[0];
     if (label.kind === "path") return label.item;
     const [namespace = "", claim] = label.claim?.split("/") ?? [];
-    return ofVolume.get(label.volume) ?? (claim ? claimItemId(namespace, claim) : `volume/${label.volume}`);
+    return itemIdByVolume.get(label.volume) ?? (claim ? claimItemId(namespace, claim) : `volume/${label.volume}`);
   };
 }
 

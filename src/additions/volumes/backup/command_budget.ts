@@ -15,7 +15,7 @@ export class CommandBudget {
   readonly #limitMs: number;
   #usedMs = 0;
   #command: RunningCommand | undefined;
-  #counting: { readonly sinceMs: number; readonly timer: Timer } | undefined;
+  #currentInterval: { readonly sinceMs: number; readonly timer: Timer } | undefined;
 
   constructor(clock: Clock, limitMs = defaultCommandLimitMs) {
     this.#clock = clock;
@@ -60,14 +60,14 @@ export class CommandBudget {
   #resume(): void {
     if (this.#command === undefined) return;
     const timer = this.#clock.schedule(Math.max(0, this.#command.untilUsedMs - this.#usedMs), this.#command.expire);
-    this.#counting = { sinceMs: this.#clock.monotonicMs(), timer };
+    this.#currentInterval = { sinceMs: this.#clock.monotonicMs(), timer };
   }
 
   #pause(): void {
-    if (this.#counting === undefined) return;
-    this.#counting.timer.cancel();
-    this.#usedMs += this.#clock.monotonicMs() - this.#counting.sinceMs;
-    this.#counting = undefined;
+    if (this.#currentInterval === undefined) return;
+    this.#currentInterval.timer.cancel();
+    this.#usedMs += this.#clock.monotonicMs() - this.#currentInterval.sinceMs;
+    this.#currentInterval = undefined;
   }
 
   #describeLimit(): string {

@@ -128,9 +128,9 @@ export async function checkDestination(
   { acceptMissing }: CheckOptions = {},
 ): Promise<void> {
   const to = destination.name;
-  const found = await inspect(client, destination);
-  const { names, archive, repository, lacksArchive, lacksRepository } = found;
-  if (acceptMissing === true || found.isAccepted) {
+  const inspection = await inspect(client, destination);
+  const { names, archive, repository, lacksArchive, lacksRepository } = inspection;
+  if (acceptMissing === true || inspection.isAccepted) {
     await dropLastGood(client, to, (backup) => lacksRepository || !names.includes(backup));
     return updateRecord(client, to, {
       archive: lacksArchive ? null : archive,
@@ -138,14 +138,14 @@ export async function checkDestination(
       acceptsMissing: undefined,
     });
   }
-  const loss = describeLoss(to, found);
+  const loss = describeLoss(to, inspection);
   if (loss !== undefined) throw new BackupError(`${vanishedPhrase} ${to}, so nothing was written there. ${loss}`);
 }
 
 /** Like `checkDestination`, but for a report: it changes nothing, and returns the problem. */
 export async function findLoss(client: Client, destination: Destination): Promise<string | undefined> {
-  const found = await inspect(client, destination);
-  const loss = found.isAccepted ? undefined : describeLoss(destination.name, found);
+  const inspection = await inspect(client, destination);
+  const loss = inspection.isAccepted ? undefined : describeLoss(destination.name, inspection);
   return loss && `${vanishedPhrase} ${destination.name}. ${loss}`;
 }
 
@@ -161,8 +161,8 @@ async function inspect(client: Client, destination: Destination) {
   return { names, archive, repository, lacksArchive, lacksRepository, isAccepted: record?.acceptsMissing === true };
 }
 
-function describeLoss(to: string, found: Awaited<ReturnType<typeof inspect>>): string | undefined {
-  const { archive, repository, lacksArchive, lacksRepository } = found;
+function describeLoss(to: string, inspection: Awaited<ReturnType<typeof inspect>>): string | undefined {
+  const { archive, repository, lacksArchive, lacksRepository } = inspection;
   const missing = [
     ...(lacksArchive ? [`the archive ${archive}`] : []),
     ...(lacksRepository ? [`the volume data ${repository}`] : []),

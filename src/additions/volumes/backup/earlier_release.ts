@@ -99,10 +99,10 @@ export async function saveOnEarlierNode(
     failure = describeError(error);
   };
   const earlierRequest = { repository, backup, volumes: volumesOf(request), images };
-  const show = (progress: EarlierProgress) =>
+  const handleProgress = (progress: EarlierProgress) =>
     "finished" in progress ? void finished.push(progress.finished) : onProgress(progress);
   const reported =
-    (await caller.call(node, earlierBackupOperation, earlierRequest, { signal, onProgress: show }).catch(fail)) ??
+    (await caller.call(node, earlierBackupOperation, earlierRequest, { signal, onProgress: handleProgress }).catch(fail)) ??
     finished;
   // Its results do not name their snapshots.
   const listed = reported.some(({ saved }) => saved !== undefined)

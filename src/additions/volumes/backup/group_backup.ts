@@ -80,7 +80,7 @@ export class GroupBackup {
       for (const member of this.#members) member.problem ??= describeError(error);
     }
     // A restore or a failover may have replaced the data while it was read.
-    await this.#forEach(this.#members, ({ job }) => this.#checkOwnership(job));
+    await this.#forEachOrFail(this.#members, ({ job }) => this.#checkOwnership(job));
     const unwanted = [...this.#created.keys()].filter(
       (id) => !this.#members.some(({ saved }) => saved?.snapshotId === id),
     );
@@ -103,7 +103,7 @@ export class GroupBackup {
   }
 
   /** A member for which `work` rejects has failed, and leaves the group. */
-  async #forEach(members: readonly Member[], work: (member: Member) => Promise<void>): Promise<void> {
+  async #forEachOrFail(members: readonly Member[], work: (member: Member) => Promise<void>): Promise<void> {
     for (const member of members)
       await work(member).catch((error: unknown) => {
         this.#members = this.#members.filter((other) => other !== member);
@@ -113,10 +113,10 @@ export class GroupBackup {
 
   async #admit(job: StorageJob): Promise<void> {
     const { clock, nodeName } = this.#effects;
-    const overdue = Promise.withResolvers<never>();
+    const timeout = Promise.withResolvers<never>();
     const problem = `node ${nodeName} could not inspect it within ${inspectTimeoutMs / 1000}s: check its disk or share`;
-    const timer = clock.schedule(inspectTimeoutMs, () => overdue.reject(new BackupError(problem)));
-    const found = await Promise.race([this.#inspect(job), overdue.promise]).finally(() => timer.cancel());
+    const timer = clock.schedule(inspectTimeoutMs, () => timeout.reject(new BackupError(problem)));
+    const found = await Promise.race([this.#inspect(job), timeout.promise]).finally(() => timer.cancel());
     if ("skipped" in found) this.#results.push({ item: job.item, skipped: found.skipped });
     else this.#members.push(found);
   }
@@ -158,7 +158,7 @@ export class GroupBackup {
   async #capture(): Promise<void> {
     const admitted = this.#members;
     // A crash may have left one behind.
-    await this.#forEach(admitted, (member) => this.#deletePoolSnapshot(member));
+    await this.#forEachOrFail(admitted, (member) => this.#deletePoolSnapshot(member));
     try {
       if (await this.#captureUnused()) return;
       const obstacle = await this.#captureInUse().then(() => undefined, describeError);
@@ -166,7 +166,7 @@ export class GroupBackup {
       for (const member of this.#members) member.problem = obstacle;
       // An inconsistent copy is better than none.
       const unsaved = this.#members.filter(({ saved }) => saved === undefined);
-      await this.#forEach(unsaved, (member) => this.#livePass(member));
+      await this.#forEachOrFail(unsaved, (member) => this.#livePass(member));
     } finally {
       for (const member of admitted) await this.#deletePoolSnapshot(member).catch(() => undefined);
     }
@@ -177,15 +177,15 @@ export class GroupBackup {
     const before = await this.#containers();
     if (before.running.length > 0) return false;
     const summaries = new Map<Member, BackupSummary>();
-    await this.#forEach(this.#members, async (member) => {
+    await this.#forEachOrFail(this.#members, async (member) => {
       if (member.poolVolume !== undefined) await this.#effects.pool.snapshot(member.poolVolume, poolSnapshot);
-      else summaries.set(member, await this.#pass(member, "unused"));
+      else summaries.set(member, await this.#runResticPass(member, "unused"));
     });
     if ((await this.#containers()).started.some((id) => !before.started.includes(id))) {
       for (const member of this.#members) await this.#deletePoolSnapshot(member);
       return false;
     }
-    await this.#keep(summaries, "unused");
+    await this.#recordSaved(summaries, "unused");
     return true;
   }
 
@@ -195,21 +195,21 @@ export class GroupBackup {
     const poolVolume = this.#members[0]?.poolVolume;
     if (this.#members.length === 1 && poolVolume !== undefined) {
       await this.#betweenCommands(pods, () => this.#effects.pool.snapshot(poolVolume, poolSnapshot));
-      return this.#keep(new Map(), "snapshot");
+      return this.#recordSaved(new Map(), "snapshot");
     }
     const unfreezable = pods.find(({ freezeLimitMs }) => freezeLimitMs === 0);
     if (unfreezable !== undefined) {
-      await this.#betweenCommands(pods, () => this.#forEach(this.#members, (member) => this.#livePass(member)));
+      await this.#betweenCommands(pods, () => this.#forEachOrFail(this.#members, (member) => this.#livePass(member)));
       throw new BackupError(`pod ${unfreezable.name} was not frozen, because its ${podAnnotations.freezeLimit} is 0`);
     }
-    const plain = this.#members.filter((member) => member.poolVolume === undefined);
-    await this.#forEach(plain, (member) => this.#livePass(member));
+    const withoutPoolSnapshot = this.#members.filter((member) => member.poolVolume === undefined);
+    await this.#forEachOrFail(withoutPoolSnapshot, (member) => this.#livePass(member));
     if (this.#members.length === 0) return;
     // The live pass can take hours, during which the pods may have been replaced.
     const current = (await this.#containers()).runningPods.map(podSettings);
     const limits = current.map(({ freezeLimitMs }) => freezeLimitMs);
     const limitMs = limits.length === 0 ? defaultFreezeLimitMs : Math.min(...limits);
-    await this.#keep(await this.#betweenCommands(current, () => this.#frozenPass(limitMs)), "frozen");
+    await this.#recordSaved(await this.#betweenCommands(current, () => this.#frozenPass(limitMs)), "frozen");
   }
 
   async #frozenPass(limitMs: number): Promise<Map<Member, BackupSummary>> {
@@ -232,7 +232,7 @@ export class GroupBackup {
       for (const member of this.#members) {
         deadline.signal.throwIfAborted();
         if (member.poolVolume !== undefined) await pool.snapshot(member.poolVolume, poolSnapshot);
-        else summaries.set(member, await this.#pass(member, "frozen", deadline.signal));
+        else summaries.set(member, await this.#runResticPass(member, "frozen", deadline.signal));
       }
     };
     let reading = Promise.resolve();
@@ -255,17 +255,17 @@ export class GroupBackup {
   /** Post commands run even if a pre command failed or the backup was cancelled, because they release locks. */
   async #betweenCommands<T>(pods: readonly PodSettings[], work: () => Promise<T>): Promise<T> {
     const { slot, budget, postBudget, signal, problems } = this.#run;
-    const begun: PodSettings[] = [];
+    const podsAwaitingPost: PodSettings[] = [];
     const runPreCommands = async () => {
       for (const pod of pods) {
         // A post command must not run if its pre command was never tried.
         const spent = pod.commands.pre === undefined ? undefined : budget.whySpent();
-        if (spent === undefined) begun.push(pod);
+        if (spent === undefined) podsAwaitingPost.push(pod);
         if (pod.commands.pre !== undefined) await runCommand(this.#effects, pod, "pre", budget, signal);
       }
     };
     const runPostCommands = async () => {
-      for (const pod of begun.reverse())
+      for (const pod of podsAwaitingPost.reverse())
         if (pod.commands.post !== undefined)
           await runCommand(this.#effects, pod, "post", postBudget).catch((error: unknown) => {
             problems.push(describeError(error));
@@ -280,9 +280,9 @@ export class GroupBackup {
   }
 
   /** Accepts the given passes, and saves the pool snapshots that were taken at the same instant. */
-  #keep(summaries: ReadonlyMap<Member, BackupSummary>, consistency: Consistency): Promise<void> {
-    return this.#forEach(this.#members, async (member) => {
-      const summary = summaries.get(member) ?? (await this.#pass(member, "snapshot"));
+  #recordSaved(summaries: ReadonlyMap<Member, BackupSummary>, consistency: Consistency): Promise<void> {
+    return this.#forEachOrFail(this.#members, async (member) => {
+      const summary = summaries.get(member) ?? (await this.#runResticPass(member, "snapshot"));
       const addedBytes = summary.addedBytes + (member.saved?.addedBytes ?? 0);
       member.saved = {
         ...summary,
@@ -293,10 +293,10 @@ export class GroupBackup {
   }
 
   async #livePass(member: Member): Promise<void> {
-    member.saved = { ...(await this.#pass(member, "inconsistent")), consistency: "inconsistent" };
+    member.saved = { ...(await this.#runResticPass(member, "inconsistent")), consistency: "inconsistent" };
   }
 
-  async #pass(member: Member, consistency: Consistency, signal?: AbortSignal): Promise<BackupSummary> {
+  async #runResticPass(member: Member, consistency: Consistency, signal?: AbortSignal): Promise<BackupSummary> {
     const { repository, parents, report, slot } = this.#run;
     const { pool, nodeName: node } = this.#effects;
     const { job, poolVolume, excludes = [] } = member;

@@ -44,8 +44,8 @@ export async function inspectHostPath(
   if (kind !== undefined && kind !== "directory" && kind !== "file")
     return { skipped: `${subject} a socket or a device` };
   await requireData(effects, path, job.mustHaveFiles);
-  const inside = [dataDir, dockerRoot, destination].filter((directory) => isBelow(directory, path));
-  return { path, excludes: inside.map((directory) => exactPattern(directory.slice(path.length + 1))) };
+  const nestedDirectories = [dataDir, dockerRoot, destination].filter((directory) => isBelow(directory, path));
+  return { path, excludes: nestedDirectories.map((directory) => exactPattern(directory.slice(path.length + 1))) };
 }
 
 /** The patterns that every bind mount and host path is saved with. They hide nothing of the workload's. */

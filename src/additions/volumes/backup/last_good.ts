@@ -13,7 +13,7 @@ import {
   type VolumeBackupStatus,
 } from "../../wherry_api/storage/volume_backup.ts";
 
-function absent(error: unknown): undefined {
+function ignoreNotFound(error: unknown): undefined {
   if (!isNotFound(error)) throw error;
   return undefined;
 }
@@ -24,7 +24,7 @@ const backupIn = (to: string, status: VolumeBackupStatus | undefined): string | 
 /** The archives in `to` that are noted as the last good backup of an item. */
 export async function lastGoodBackups(client: Client, to: string): Promise<string[]> {
   const { items: volumes } = await client.listAll(persistentVolumeKind);
-  const others = parseItemStatuses((await client.get(configMapKind, itemStatusObject).catch(absent))?.data);
+  const others = parseItemStatuses((await client.get(configMapKind, itemStatusObject).catch(ignoreNotFound))?.data);
   return [...volumes.map(backupStatusOf), ...Object.values(others)].flatMap((status) => backupIn(to, status) ?? []);
 }
 
@@ -41,9 +41,9 @@ export async function dropLastGood(client: Client, to: string, isGone: (backup: 
     const { name } = volume.metadata;
     await client
       .patch(persistentVolumeKind, { name }, "application/merge-patch+json", { metadata: { annotations } })
-      .catch(absent);
+      .catch(ignoreNotFound);
   }
-  const object = await client.get(configMapKind, itemStatusObject).catch(absent);
+  const object = await client.get(configMapKind, itemStatusObject).catch(ignoreNotFound);
   const statuses = parseItemStatuses(object?.data);
   const stale = Object.values(statuses).filter(isStale);
   if (object === undefined || stale.length === 0) return;

@@ -45,7 +45,7 @@ export interface MaintenanceResult {
 }
 
 /** The repository, on a node that can open it. */
-interface Opened {
+interface OpenedRepository {
   readonly node: string;
   readonly repository: Repository;
   readonly snapshots: readonly Snapshot[];
@@ -59,7 +59,7 @@ export async function maintainDestination(
 ): Promise<MaintenanceResult> {
   const { destination, target, retention, before } = maintenance;
   const problems: string[] = [];
-  const note = (error: unknown) => void problems.push(describeError(error));
+  const recordProblem = (error: unknown) => void problems.push(describeError(error));
   let check: CheckState = { ...before };
   let [unadopted, kept] = [0, [] as KeptBackup[]];
   try {
@@ -68,10 +68,10 @@ export async function maintainDestination(
     // The damaged repository was removed, and its loss was accepted.
     if (!isPresent) check = {};
     const opened = isPresent
-      ? await open(cluster, { ...target, password }, retention.latest, signal).catch(note)
+      ? await open(cluster, { ...target, password }, retention.latest, signal).catch(recordProblem)
       : undefined;
-    const isDue = opened !== undefined && before !== undefined && isCheckDue(before, cluster.clock.now());
-    if (isDue) check = await readBack(cluster, opened, before, signal);
+    const shouldCheck = opened !== undefined && before !== undefined && isCheckDue(before, cluster.clock.now());
+    if (shouldCheck) check = await readBack(cluster, opened, before, signal);
     // Nothing is deleted from a repository that has failed its check.
     const intact = check.checkProblem === undefined ? opened : undefined;
     const listed = await withFixedListing(destination);
@@ -80,19 +80,19 @@ export async function maintainDestination(
     const pruned = await prune(listed, { ...retention, needed: kept.map(({ backup }) => backup) }, signal);
     unadopted = pruned.unadopted;
     if (pruned.problem !== undefined) problems.push(pruned.problem);
-    const left = new Set((await destination.list()).map(({ name }) => name));
+    const remainingFiles = new Set((await destination.list()).map(({ name }) => name));
     // A listing without the new archive is wrong, and must not expire anything.
-    if (left.has(retention.latest)) {
-      await dropLastGood(cluster.client, target.to, (backup) => !left.has(backup));
-      const isExpired = (backup: string) => !left.has(backup) && isManaged(backup, retention);
+    if (remainingFiles.has(retention.latest)) {
+      await dropLastGood(cluster.client, target.to, (backup) => !remainingFiles.has(backup));
+      const isExpired = (backup: string) => !remainingFiles.has(backup) && isManaged(backup, retention);
       // Pruning the repository rewrites data, so it follows only the daily check, unless there is no such check.
-      const compacts = isDue ? "always" : before === undefined ? "if-changed" : "never";
+      const compacts = shouldCheck ? "always" : before === undefined ? "if-changed" : "never";
       const { released = [] } = retention.schedule;
       if (intact !== undefined)
         kept.push(...(await forget(cluster, intact, { isExpired, released, compacts }, signal)));
     }
   } catch (error) {
-    note(error);
+    recordProblem(error);
   }
   const [problem] = problems;
   return { check, kept, pruned: problem === undefined ? { unadopted } : { unadopted, problem } };
@@ -104,7 +104,7 @@ async function open(
   repository: Repository,
   latest: string,
   signal: AbortSignal,
-): Promise<Opened> {
+): Promise<OpenedRepository> {
   const { to } = repository;
   const isReady = (conditions: readonly { type?: string; status?: string }[] = []) =>
     Number(conditions.some(({ type, status }) => type === "Ready" && status === "True"));
@@ -136,7 +136,7 @@ const isCheckDue = ({ checked = "", checkProblem }: CheckState, nowMs: number): 
 
 async function readBack(
   { caller, clock }: VolumeCluster,
-  { node, repository }: Opened,
+  { node, repository }: OpenedRepository,
   { checked, checkedPart }: CheckState,
   signal: AbortSignal,
 ): Promise<CheckState> {
@@ -174,7 +174,7 @@ async function readContents(
   return { files, manifests, imagesInUse };
 }
 
-interface Forgetting {
+interface ForgetOptions {
   /** Whether the schedule owns the archive with this name, and the archive is gone. */
   isExpired(backup: string): boolean;
   readonly released: readonly string[];
@@ -184,8 +184,8 @@ interface Forgetting {
 /** Returns the backups that still have a snapshot although their archive is gone. */
 async function forget(
   { caller }: VolumeCluster,
-  { node, repository, snapshots }: Opened,
-  { isExpired, released, compacts }: Forgetting,
+  { node, repository, snapshots }: OpenedRepository,
+  { isExpired, released, compacts }: ForgetOptions,
   signal: AbortSignal,
 ): Promise<KeptBackup[]> {
   const orphans = labelSnapshots(snapshots).filter(({ label }) => isExpired(label.backup));

@@ -56,7 +56,7 @@ export type DataManifest = z.infer<typeof DataManifest>;
 const header = Buffer.from("wherry-manifest-1\n");
 const nonceBytes = 12;
 const tagBytes = 16;
-const largestBytes = 64 * 1024 * 1024;
+const maxManifestBytes = 64 * 1024 * 1024;
 
 const derive = (password: string, purpose: string | Uint8Array): Buffer =>
   createHmac("sha256", password).update(purpose).digest();
@@ -86,7 +86,7 @@ export async function readManifest(
       `the manifest ${destination.name}/${name} is damaged, or belongs to another backup. Use another backup, or another copy of this file. If you remove the file, the backup is restored from its snapshots alone`,
       { cause },
     );
-  if (stored.bytes > largestBytes) throw damaged();
+  if (stored.bytes > maxManifestBytes) throw damaged();
   const file = Buffer.concat(await Array.fromAsync(destination.read(name)));
   const version = /^wherry-manifest-(\d+)\n/.exec(file.subarray(0, 32).toString("latin1"))?.[1];
   if (version === undefined) throw damaged();

@@ -184,7 +184,7 @@ export class NodeBackup {
     const { groups, images, dumps, commandLimitMs, dumpLimitBytes: limitBytes } = request;
     const newBudget = () => new CommandBudget(clock, commandLimitMs);
     const locks = { main: this.#resticLock, slowDump: this.#slowDumpLock };
-    const lanes = [...new Set([...groups, ...dumps].map(({ namespace }) => namespace))].map((namespace) => {
+    const namespaceRuns = [...new Set([...groups, ...dumps].map(({ namespace }) => namespace))].map((namespace) => {
       const budgets = { budget: newBudget(), postBudget: newBudget() };
       const slow = Promise.withResolvers<void>();
       const runJob = async (job: (jobRun: JobRun) => Promise<JobResult[]>) => {
@@ -204,7 +204,7 @@ export class NodeBackup {
       const savingGroups = saveGroups();
       return { namespace, runJob, savingGroups, doneOrSlow: Promise.race([savingGroups, slow.promise]) };
     });
-    const streamsMayStart = allFinished(lanes.map(({ doneOrSlow }) => doneOrSlow));
+    const streamsMayStart = allFinished(namespaceRuns.map(({ doneOrSlow }) => doneOrSlow));
     const saveImages = async () => {
       await streamsMayStart;
       for (const image of images)
@@ -213,7 +213,7 @@ export class NodeBackup {
     const options = { limitBytes, taken: new Set(dumps.map(({ pod }) => pod)) };
     await allFinished([
       saveImages(),
-      ...lanes.map(async ({ namespace, runJob, savingGroups }) => {
+      ...namespaceRuns.map(async ({ namespace, runJob, savingGroups }) => {
         await allFinished([savingGroups, streamsMayStart]);
         for (const dump of dumps.filter((one) => one.namespace === namespace))
           await runJob(async (jobRun) => [await saveDump(effects, jobRun, dump, options)]);

@@ -31,17 +31,17 @@ export const surveyOperation: Operation<z.infer<typeof SurveyRequest>, Survey> =
 };
 
 /** The inventory's ID and title. */
-const named = { item: z.string(), title: z.string() };
+const itemFields = { item: z.string(), title: z.string() };
 
-const storage = {
-  ...named,
+const storageFields = {
+  ...itemFields,
   excludes: z.array(z.string()),
   /** An empty directory is an error, because it is probably the mount point of a missing disk. */
   mustHaveFiles: z.boolean(),
 };
 
 export const VolumeJob = z.object({
-  ...storage,
+  ...storageFields,
   kind: z.literal("volume"),
   volume: z.string(),
   /** "NAMESPACE/NAME". */
@@ -55,7 +55,7 @@ export type VolumeJob = z.infer<typeof VolumeJob>;
 
 /** A bind mount or host path. */
 const PathJob = z.object({
-  ...storage,
+  ...storageFields,
   kind: z.literal("path"),
   namespace: z.string(),
   path: z.string().startsWith("/"),
@@ -67,10 +67,10 @@ const GroupJob = z.object({ id: z.string(), namespace: z.string(), members: z.ar
 export type GroupJob = z.infer<typeof GroupJob>;
 
 /** `pod` is "NAMESPACE/NAME". If it is gone, another pod of `workload` is dumped. */
-const DumpJob = z.object({ ...named, namespace: z.string(), workload: z.string(), pod: z.string() });
+const DumpJob = z.object({ ...itemFields, namespace: z.string(), workload: z.string(), pod: z.string() });
 export type DumpJob = z.infer<typeof DumpJob>;
 
-const ImageJob = LocalImage.extend(named);
+const ImageJob = LocalImage.extend(itemFields);
 export type ImageJob = z.infer<typeof ImageJob>;
 
 const Jobs = z.object({ groups: z.array(GroupJob), dumps: z.array(DumpJob), images: z.array(ImageJob) });

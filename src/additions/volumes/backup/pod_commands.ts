@@ -9,7 +9,7 @@ export interface CommandEffects {
   readonly runtime: Pick<ContainerRuntime, "list" | "exec">;
 }
 
-const stderrChars = 300;
+const maxStderrChars = 300;
 
 /** Yields the command's standard output, and throws at the end unless the command succeeded in time. */
 export async function* commandOutput(
@@ -20,8 +20,8 @@ export async function* commandOutput(
   signal?: AbortSignal,
 ): AsyncGenerator<Uint8Array> {
   const failure = (reason: string) => new BackupError(`the ${name} command of pod ${pod.name} ${reason}`);
-  const spent = budget.whySpent();
-  if (spent !== undefined) throw failure(spent);
+  const budgetProblem = budget.whySpent();
+  if (budgetProblem !== undefined) throw failure(budgetProblem);
   const container = (await runtime.list()).containers.find(
     (each) => each.pod.uid === pod.uid && each.name === pod.container && each.state === "running",
   );
@@ -46,7 +46,7 @@ export async function* commandOutput(
     try {
       for await (const { stream: from, bytes } of stream.output)
         if (from === "stdout") yield bytes;
-        else stderr = (stderr + Buffer.from(bytes).toString()).slice(-stderrChars);
+        else stderr = (stderr + Buffer.from(bytes).toString()).slice(-maxStderrChars);
     } catch (error) {
       // If closing the stream caused the error, the reason for closing it is reported instead.
       await Promise.race([stopped.promise, Promise.reject(error)]);

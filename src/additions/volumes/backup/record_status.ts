@@ -21,15 +21,15 @@ import type { Outcome } from "./outcome.ts";
 export type Attempt = Omit<NonNullable<VolumeBackupStatus["lastGood"]>, "bytes">;
 
 /** The results of all items share one object, whose size is limited. */
-const problemChars = 600;
+const maxProblemChars = 600;
 
-function absent(error: unknown): undefined {
+function ignoreNotFound(error: unknown): undefined {
   if (!isNotFound(error)) throw error;
   return undefined;
 }
 
 export async function readItemStatuses(client: Client): Promise<ItemStatuses> {
-  return parseItemStatuses((await client.get(configMapKind, itemStatusObject).catch(absent))?.data);
+  return parseItemStatuses((await client.get(configMapKind, itemStatusObject).catch(ignoreNotFound))?.data);
 }
 
 /** Undefined if the backup has no result for the item, for example because of --no-bind-mounts. */
@@ -44,7 +44,7 @@ function resultOf({ item, saved, gap }: Outcome): VolumeBackupStatus["lastAttemp
 function nextStatus(before: VolumeBackupStatus | undefined, outcome: Outcome, attempt: Attempt) {
   const { saved, gap } = outcome;
   const result = resultOf(outcome);
-  const problem = gap?.cause === "excluded" ? undefined : gap?.reason.slice(0, problemChars);
+  const problem = gap?.cause === "excluded" ? undefined : gap?.reason.slice(0, maxProblemChars);
   const isSame = before?.lastAttempt.result === result && before?.lastAttempt.problem === problem;
   if (result === undefined || (result === "excluded" && isSame)) return undefined;
   return {
@@ -56,7 +56,7 @@ function nextStatus(before: VolumeBackupStatus | undefined, outcome: Outcome, at
 
 export async function recordOutcomes(client: Client, outcomes: readonly Outcome[], attempt: Attempt): Promise<void> {
   const recorded = outcomes.filter((outcome) => resultOf(outcome) !== undefined);
-  for (const outcome of recorded) await recordOnVolume(client, outcome, attempt).catch(absent);
+  for (const outcome of recorded) await recordOnVolume(client, outcome, attempt).catch(ignoreNotFound);
   const others = recorded.filter(({ item }) => item.volume === undefined);
   if (others.length === 0) return;
   await updateItemStatuses(client, (statuses) => {
@@ -92,7 +92,7 @@ export async function updateItemStatuses(
   change: (statuses: ItemStatuses) => ItemStatuses,
 ): Promise<void> {
   for (let attempt = 1; ; attempt++) {
-    const object = await client.get(configMapKind, itemStatusObject).catch(absent);
+    const object = await client.get(configMapKind, itemStatusObject).catch(ignoreNotFound);
     const data = { [itemStatusKey]: JSON.stringify(change(parseItemStatuses(object?.data))) };
     try {
       if (object === undefined) await client.create(configMapKind, { metadata: itemStatusObject, data });

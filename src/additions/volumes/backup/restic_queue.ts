@@ -81,13 +81,13 @@ export class ResticSlot {
   }
 
   /** Releases restic if `waiting` takes long. Call `acquire` before using restic again. */
-  async waitForCommand<T>(waiting: Promise<T>): Promise<T> {
+  async waitForCommand<T>(command: Promise<T>): Promise<T> {
     const timer = this.#clock.schedule(commandGraceMs, () => {
       this.release();
       this.#onSlow();
     });
     try {
-      return await waiting;
+      return await command;
     } finally {
       timer.cancel();
     }

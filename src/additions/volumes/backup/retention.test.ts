@@ -14,7 +14,7 @@ setDefaultTimeout(simulationTimeoutMs);
 const owner = ownerOf("uid", "1", "schedule");
 const items = ["claim/shop/data", "claim/shop/wal", "bind-mount/shop/p/srv", "dump/shop/deployment/db", "image/app:1"];
 const [data = "", wal = "", , dump = "", image = ""] = items;
-const only = (last: number): RetentionPolicy => ({ last, daily: 0, weekly: 0, monthly: 0 });
+const keepLast = (last: number): RetentionPolicy => ({ last, daily: 0, weekly: 0, monthly: 0 });
 
 type Outcome = "good" | "inconsistent" | "failed" | "excluded" | "absent";
 
@@ -103,28 +103,28 @@ class History {
 
 test.each(Array.from({ length: 16 }, (_, seed) => seed))("no promised backup is lost, with seed %d", (seed) => {
   const random = new SeededRandom(seed);
-  const below = (count: number) => (random.bytes(1)[0] ?? 0) % count;
-  const policy = { last: 1 + below(3), daily: below(3), weekly: below(3), monthly: below(3) };
+  const randomBelow = (count: number) => (random.bytes(1)[0] ?? 0) % count;
+  const policy = { last: 1 + randomBelow(3), daily: randomBelow(3), weekly: randomBelow(3), monthly: randomBelow(3) };
   const history = new History(policy);
   const subjects = [...items.map((item) => [item]), [data, wal]];
-  const good = new Map(subjects.map((subject) => [subject, [] as { backup: string; generation: number }[]]));
+  const goodBackups = new Map(subjects.map((subject) => [subject, [] as { backup: string; generation: number }[]]));
   /** Subjects that a manifest has not expected at some time. Their older backups expire at the usual pace. */
   const retired = new Set<readonly string[]>();
   const outcomes: Record<string, Outcome> = {};
-  const earlierNights = below(10);
+  const earlierNights = randomBelow(10);
   for (let night = 0; night < 40; night++) {
     // An outcome lasts for some nights, as an outage does. Only directories can be inconsistent.
-    const item = items[below(12)];
+    const item = items[randomBelow(12)];
     const choices = ["good", "good", "failed", "failed", "inconsistent", "excluded", "absent"] as const;
-    const choice = choices[below(seed % 2 === 0 ? 5 : 7)] ?? "good";
+    const nextOutcome = choices[randomBelow(seed % 2 === 0 ? 5 : 7)] ?? "good";
     if (item !== undefined)
-      outcomes[item] = choice === "inconsistent" && [dump, image].includes(item) ? "failed" : choice;
-    if (below(25) === 0) history.generation++;
-    const unusual = (["interrupted", "objects-only"] as const)[below(12)];
-    const format = night < earlierNights ? "earlier" : (unusual ?? "complete");
-    const isUnlisted = below(10) === 0;
-    const backup = history.backUp({ outcomes, format, isUnlisted }, (1 + below(100)) * 3_600_000);
-    for (const [subject, backups] of good) {
+      outcomes[item] = nextOutcome === "inconsistent" && [dump, image].includes(item) ? "failed" : nextOutcome;
+    if (randomBelow(25) === 0) history.generation++;
+    const unusualFormat = (["interrupted", "objects-only"] as const)[randomBelow(12)];
+    const format = night < earlierNights ? "earlier" : (unusualFormat ?? "complete");
+    const isUnlisted = randomBelow(10) === 0;
+    const backup = history.backUp({ outcomes, format, isUnlisted }, (1 + randomBelow(100)) * 3_600_000);
+    for (const [subject, backups] of goodBackups) {
       const states = subject.map((member) => outcomes[member] ?? "good");
       if (format !== "objects-only" && states.every((state) => state === "good"))
         backups.unshift({ backup, generation: history.generation });
@@ -135,10 +135,10 @@ test.each(Array.from({ length: 16 }, (_, seed) => seed))("no promised backup is 
         continue;
       }
       const names = backups.map((one) => one.backup);
-      const ofOwners = [...Map.groupBy(backups, ({ generation }) => generation).values()].map(([last]) => last?.backup);
+      const lastOfEachGeneration = [...Map.groupBy(backups, ({ generation }) => generation).values()].map(([last]) => last?.backup);
       const promised = [
         ...(retired.has(subject) ? names.slice(0, 1) : retainedBackups(names, policy)),
-        ...(subject[0]?.startsWith("claim/") ? ofOwners : []),
+        ...(subject[0]?.startsWith("claim/") ? lastOfEachGeneration : []),
       ];
       const lost = promised.filter((name = "") => !subject.every((member) => history.canRestore(name, member)));
       expect({ night, subject, lost }).toEqual({ night, subject, lost: [] });
@@ -150,7 +150,7 @@ test.each(Array.from({ length: 16 }, (_, seed) => seed))("no promised backup is 
 });
 
 test.each(items)("archives do not pile up while %s fails", (item) => {
-  const history = new History(only(2));
+  const history = new History(keepLast(2));
   const good = [history.backUp(), history.backUp()];
   for (let night = 0; night < 30; night++) history.backUp({ outcomes: { [item]: "failed" } });
   expect(history.archives).toHaveLength(4);
@@ -161,7 +161,7 @@ test.each(items)("archives do not pile up while %s fails", (item) => {
 });
 
 test("of a deleted claim only the last good backup stays, until it is released", () => {
-  const history = new History(only(3));
+  const history = new History(keepLast(3));
   const [, , last = ""] = [history.backUp(), history.backUp(), history.backUp()];
   const night = { outcomes: { [data]: "absent" } } as const;
   for (let count = 0; count < 5; count++) history.backUp(night);
@@ -173,7 +173,7 @@ test("of a deleted claim only the last good backup stays, until it is released",
 });
 
 test("a kept backup names every item whose last good copy it is", () => {
-  const history = new History(only(1));
+  const history = new History(keepLast(1));
   history.backUp();
   history.generation++;
   history.backUp({ outcomes: { [data]: "absent", [dump]: "failed" } });
@@ -187,7 +187,7 @@ test("a kept backup names every item whose last good copy it is", () => {
 });
 
 test("an image that no workload names holds no backup back", () => {
-  const history = new History(only(1));
+  const history = new History(keepLast(1));
   history.backUp();
   history.imagesInUse = [];
   history.backUp({ outcomes: { [image]: "absent" } });
@@ -195,7 +195,7 @@ test("an image that no workload names holds no backup back", () => {
 });
 
 test("the ephemeral volumes of replaced pods hold no backup back", () => {
-  const history = new History(only(1));
+  const history = new History(keepLast(1));
   for (const item of history.manifests.get(history.backUp())?.items ?? []) item.isEphemeral = item.claim !== undefined;
   history.generation++;
   history.backUp();
@@ -203,14 +203,14 @@ test("the ephemeral volumes of replaced pods hold no backup back", () => {
 });
 
 test("the backups of an earlier release expire once their items have newer ones", () => {
-  const history = new History(only(1));
+  const history = new History(keepLast(1));
   history.backUp({ format: "earlier" });
   history.backUp();
   expect([history.archives.length, history.snapshots.length]).toEqual([1, items.length]);
 });
 
 test("a backup that lacks its key file replaces none, and one whose manifest is damaged stays", () => {
-  const history = new History(only(2));
+  const history = new History(keepLast(2));
   const [first, second] = [history.backUp(), history.backUp()];
   history.files = history.files.filter((name) => name !== keyFileName(second));
   history.backUp({ outcomes: { [data]: "failed" } });
@@ -222,7 +222,7 @@ test("a backup that lacks its key file replaces none, and one whose manifest is 
 });
 
 test("if an earlier release deletes a needed archive, each item but an image keeps its last good snapshot", () => {
-  const history = new History(only(2));
+  const history = new History(keepLast(2));
   const backups = [history.backUp(), history.backUp()];
   history.snapshots.push({ id: "foreign", time: "", tags: [], root: "" });
   const forgotten = expiredSnapshots(history.snapshots, backups);

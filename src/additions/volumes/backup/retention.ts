@@ -56,12 +56,12 @@ export function keptBeyondPolicy(contents: DestinationContents, retention: Omit<
   const others = contents.files.filter((name) => name !== latest && isManaged(name, retention));
   const names = [latest, ...others.sort().reverse()];
   const backups = readBackups(names, contents);
-  const staying = retainedBackups(names, policy);
+  const retainedNames = retainedBackups(names, policy);
   const released = new Set(schedule.released);
   const kept = new Map<string, KeptBackup>();
   const keep = (backup: string, reason: string, namespace?: string) => {
-    if (staying.has(backup) || released.has(backup)) return;
-    staying.add(backup);
+    if (retainedNames.has(backup) || released.has(backup)) return;
+    retainedNames.add(backup);
     kept.set(backup, { backup, reason, namespace });
   };
   // Without a listing, the last good backups are unknown.
@@ -70,25 +70,25 @@ export function keptBeyondPolicy(contents: DestinationContents, retention: Omit<
     for (const name of one.isOwner ? [] : retainedOf(one, backups, policy))
       keep(name, `it is a good backup of ${one.title}, and failed backups do not count`, one.namespace);
   for (const one of series)
-    for (const name of lastCopiesOf(one, backups, staying, released)) keep(name, lastOf(one, backups), one.namespace);
+    for (const name of lastCopiesOf(one, backups, retainedNames, released)) keep(name, lastBackupReason(one, backups), one.namespace);
   for (const backup of backups) {
-    const doubt = whyUnknown(backup, contents);
-    if (doubt !== undefined) keep(backup.name, doubt);
+    const unknownReason = whyUnknown(backup, contents);
+    if (unknownReason !== undefined) keep(backup.name, unknownReason);
   }
   return backups.flatMap((backup) => {
     const found = kept.get(backup.name);
     if (found === undefined) return [];
     // A release deletes the whole backup, so the reason must name everything that would be lost.
-    const others = new Set([...staying].filter((name) => name !== backup.name));
-    const lost = distinct(series.filter((one) => isLastCopy(backup, one, backups, others)));
-    const reasons = new Set([found.reason, ...lost.map((one) => lastOf(one, backups))]);
+    const others = new Set([...retainedNames].filter((name) => name !== backup.name));
+    const lost = withoutOverlaps(series.filter((one) => isLastCopy(backup, one, backups, others)));
+    const reasons = new Set([found.reason, ...lost.map((one) => lastBackupReason(one, backups))]);
     const isOfOneNamespace = lost.every(({ namespace }) => namespace === undefined || namespace === found.namespace);
     return [{ ...found, reason: [...reasons].join("; "), namespace: isOfOneNamespace ? found.namespace : undefined }];
   });
 }
 
 /** Leaves out each series that has an item of an earlier one. */
-function distinct(series: readonly Series[]): Series[] {
+function withoutOverlaps(series: readonly Series[]): Series[] {
   const named = new Set<string>();
   return series.filter(({ items }) => {
     if (items.some((item) => named.has(item))) return false;
@@ -155,10 +155,10 @@ function stateIn({ byKey }: Backup, { keys }: Series): BackupEntry["state"] | un
  */
 function retainedOf(series: Series, backups: readonly Backup[], policy: RetentionPolicy): string[] {
   const lastAttempt = backups.findIndex((backup) => stateIn(backup, series) !== undefined);
-  const since = backups.slice(0, lastAttempt).filter(({ hasManifest }) => hasManifest);
+  const laterBackups = backups.slice(0, lastAttempt).filter(({ hasManifest }) => hasManifest);
   const good = backups.filter((backup) => backup.hasKeyFile && stateIn(backup, series) === "good");
   const retained = retainedBackups(
-    [...since, ...good].map(({ name }) => name),
+    [...laterBackups, ...good].map(({ name }) => name),
     policy,
   );
   // The newest is left to the gate, which has a more precise reason.
@@ -205,7 +205,7 @@ function isNeeded(target: Copy, remaining: readonly Copy[], isReleased: boolean)
   return whyKeep({ target, remaining: usable, isReleased }) !== undefined;
 }
 
-function lastOf(series: Series, backups: readonly Backup[]): string {
+function lastBackupReason(series: Series, backups: readonly Backup[]): string {
   const isGood = backups.some((backup) => stateIn(backup, series) === "good");
   const reason = `it is the last ${isGood ? "good " : ""}backup of ${series.title}`;
   return series.isOwner ? `${reason} from before it was re-created` : reason;

@@ -22,14 +22,14 @@ import {
 import { applyChange, type ScheduleChange, type ScheduleSettings } from "../../backup/schedule_change.ts";
 import { findRecord, lastArchive, lastCheck, updateRecord } from "./destination_history.ts";
 
-function absent(error: unknown): undefined {
+function ignoreNotFound(error: unknown): undefined {
   if (!isNotFound(error)) throw error;
   return undefined;
 }
 
 /** Returns undefined if no backups are scheduled. Rejects with BackupError if the schedule cannot be read. */
 export async function findSchedule(client: Client): Promise<BackupSchedule | undefined> {
-  const secret = await client.get(secretKind, scheduleObject).catch(absent);
+  const secret = await client.get(secretKind, scheduleObject).catch(ignoreNotFound);
   return secret && readSchedule(secret.data);
 }
 
@@ -43,7 +43,7 @@ export function findReplacedSchedule(client: Client): Promise<BackupSchedule | u
 
 /** The results of scheduled backups. Undefined if there is no schedule. */
 export async function findBackupState(client: Client): Promise<BackupState | undefined> {
-  const found = await client.get(configMapKind, scheduleObject).catch(absent);
+  const found = await client.get(configMapKind, scheduleObject).catch(ignoreNotFound);
   return found && BackupState.safeParse(found.data).data;
 }
 
@@ -77,21 +77,21 @@ export async function setSchedule(
   settings: ScheduleSettings,
   { release = [], acceptMissing }: ScheduleActions = {},
 ): Promise<BackupSchedule> {
-  const set = rfc3339(clock.now());
-  const continued = before !== undefined && isSameDestination(before.to, settings.to) ? before : undefined;
-  const released = [...new Set([...(continued?.released ?? []), ...release])].slice(-maxReleased);
+  const setAt = rfc3339(clock.now());
+  const sameDestinationSchedule = before !== undefined && isSameDestination(before.to, settings.to) ? before : undefined;
+  const released = [...new Set([...(sameDestinationSchedule?.released ?? []), ...release])].slice(-maxReleased);
   const schedule: BackupSchedule = {
     ...settings,
     version: 1,
     id: before === undefined ? uuid(random) : scheduleIdOf(before),
-    adopted: continued?.adopted,
+    adopted: sameDestinationSchedule?.adopted,
     released: released.length === 0 ? undefined : released,
-    set,
+    set: setAt,
   };
-  if (before !== undefined) await remember(client, before);
+  if (before !== undefined) await saveToHistory(client, before);
   if (acceptMissing === true) await updateRecord(client, settings.to, { acceptsMissing: true });
-  const kept = continued && (await findBackupState(client))?.kept;
-  const fields = { ...stateOfSchedule(schedule), ...(await lastCheck(client, settings.to)), kept, due: set };
+  const kept = sameDestinationSchedule && (await findBackupState(client))?.kept;
+  const fields = { ...stateOfSchedule(schedule), ...(await lastCheck(client, settings.to)), kept, due: setAt };
   const data: Record<string, string> = {};
   for (const [name, value] of Object.entries(fields)) if (value !== undefined) data[name] = value;
   await put(client, configMapKind, { metadata: scheduleObject, data });
@@ -102,13 +102,13 @@ export async function setSchedule(
 /** Existing backups are not deleted. */
 export async function removeSchedule(client: Client): Promise<void> {
   const before = await findReplacedSchedule(client);
-  if (before !== undefined) await remember(client, before);
-  await client.delete(secretKind, scheduleObject).catch(absent);
-  await client.delete(configMapKind, scheduleObject).catch(absent);
+  if (before !== undefined) await saveToHistory(client, before);
+  await client.delete(secretKind, scheduleObject).catch(ignoreNotFound);
+  await client.delete(configMapKind, scheduleObject).catch(ignoreNotFound);
 }
 
 /** Saves what must outlive the schedule and its state. */
-async function remember(client: Client, schedule: BackupSchedule): Promise<void> {
+async function saveToHistory(client: Client, schedule: BackupSchedule): Promise<void> {
   const { to, volumes, pausedVolumes } = schedule;
   const archive = await lastArchive(client, to);
   const settings = {
@@ -121,6 +121,6 @@ async function remember(client: Client, schedule: BackupSchedule): Promise<void>
 
 /** Replaces the object in one write, so that an interruption cannot leave the cluster without a schedule. */
 async function put<T extends KubeObject>(client: Client, kind: Kind<T>, object: NoInfer<T>): Promise<void> {
-  if ((await client.get(kind, scheduleObject).catch(absent)) !== undefined) await client.update(kind, object);
+  if ((await client.get(kind, scheduleObject).catch(ignoreNotFound)) !== undefined) await client.update(kind, object);
   else await client.create(kind, object);
 }

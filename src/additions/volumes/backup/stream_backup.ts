@@ -48,7 +48,7 @@ export async function saveDump(effects: StreamEffects, run: JobRun, job: DumpJob
     await slot.acquire();
     const pod = podSettings(findPod(effects.pods(), job, options.taken));
     const printed = commandOutput(effects, pod, "dump", budget, stop.signal);
-    const output = limited(printed, pod.name, options.limitBytes ?? defaultDumpLimitBytes);
+    const output = withSizeLimit(printed, pod.name, options.limitBytes ?? defaultDumpLimitBytes);
     const head = await slot.waitForCommand(readHead(output));
     if (head.length === 0)
       throw new BackupError(
@@ -79,7 +79,7 @@ function findPod(pods: readonly Observed<Pod>[], job: DumpJob, taken: Set<string
   return found;
 }
 
-async function* limited(output: AsyncIterable<Uint8Array>, pod: string, limitBytes: number) {
+async function* withSizeLimit(output: AsyncIterable<Uint8Array>, pod: string, limitBytes: number) {
   let bytes = 0;
   for await (const piece of output) {
     bytes += piece.length;

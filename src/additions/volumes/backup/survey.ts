@@ -38,13 +38,13 @@ const surveyTimeoutMs = 60_000;
 export async function surveyNode(options: SurveyOptions, name: string, images: string[]): Promise<SurveyedNode> {
   const { clock, signal, nodeWaitMs = 0 } = options;
   for (const deadlineMs = clock.monotonicMs() + nodeWaitMs; ; await sleep(clock, 5000, signal)) {
-    const full = await survey(options, name, images);
-    if (full.obstacle?.needsSetup !== false) return full;
+    const withImages = await survey(options, name, images);
+    if (withImages.obstacle?.needsSetup !== false) return withImages;
     // On a node of an earlier release, one image can fail the request. The volumes must not depend on it.
-    const plain = images.length === 0 ? full : await survey(options, name, []);
-    if (plain.obstacle?.needsSetup === false && clock.monotonicMs() < deadlineMs) continue;
-    const again = plain.found === undefined ? full : await survey(options, name, images);
-    return again.found === undefined ? { ...plain, imageProblem: full.obstacle.problem } : again;
+    const withoutImages = images.length === 0 ? withImages : await survey(options, name, []);
+    if (withoutImages.obstacle?.needsSetup === false && clock.monotonicMs() < deadlineMs) continue;
+    const retried = withoutImages.found === undefined ? withImages : await survey(options, name, images);
+    return retried.found === undefined ? { ...withoutImages, imageProblem: withImages.obstacle.problem } : retried;
   }
 }
 

@@ -38,7 +38,7 @@ import { type BackupOptions, ResticError, type ResticRepository, type Snapshot }
 import { labelSnapshots } from "./tags.ts";
 
 const { signal } = new AbortController();
-const unused = () => {
+const failIfCalled = () => {
   throw new Error("not used by a backup");
 };
 
@@ -108,13 +108,13 @@ class Site {
         version: async () => (this.hasRestic ? "0.14.0" : Promise.reject(new Error("restic is not installed"))),
         open: () => this.#repository,
       },
-      imageOrigins: { policy: unused, fullPolicy: unused },
+      imageOrigins: { policy: failIfCalled, fullPolicy: failIfCalled },
       runtime: {
         list: async () => ({ sandboxes: [], containers: [...this.containers] }),
         version: async () => ({ dataDir: "/srv/docker" }) as never,
         imageStatus: async (name) =>
           name.length > 255 ? Promise.reject(new Error("invalid reference format")) : undefined,
-        saveImage: unused,
+        saveImage: failIfCalled,
         exec: async (_, { command }) => {
           steps.push(`run ${command.at(-1)}`);
           const closed = Promise.withResolvers<void>();
@@ -124,7 +124,7 @@ class Site {
             if (command.at(-1)?.endsWith("hang")) await closed.promise;
           })();
           const exitCode = Promise.resolve(command.at(-1) === "false" ? 1 : 0);
-          return { output, exitCode, close: closed.resolve, endStdin: unused, writeStdin: unused, resize: unused };
+          return { output, exitCode, close: closed.resolve, endStdin: failIfCalled, writeStdin: failIfCalled, resize: failIfCalled };
         },
       },
       freezer: {
@@ -153,7 +153,7 @@ class Site {
   }
 
   readonly #repository: ResticRepository = {
-    ...{ restore: unused, ls: unused, dump: unused, sizeBytes: unused, init: unused },
+    ...{ restore: failIfCalled, ls: failIfCalled, dump: failIfCalled, sizeBytes: failIfCalled, init: failIfCalled },
     unlock: async () => {},
     prune: async () => void this.steps.push("prune"),
     snapshots: async () => this.snapshots,
@@ -167,17 +167,17 @@ class Site {
     backUpDirectory: async (directory, options) => {
       const consistency = options.tags.find((tag) => tag.startsWith("consistency="))?.split("=")[1] ?? "";
       this.steps.push(`${consistency} ${directory}`);
-      await this.#asRestic(() => this.duringPass(consistency));
+      await this.#countAsResticRun(() => this.duringPass(consistency));
       options.signal?.throwIfAborted();
       return this.#store(options);
     },
     backUpStream: async (_, content, options) => {
-      await this.#asRestic(() => Array.fromAsync(content));
+      await this.#countAsResticRun(() => Array.fromAsync(content));
       return this.#store(options);
     },
   };
 
-  async #asRestic(work: () => Promise<unknown>): Promise<void> {
+  async #countAsResticRun(work: () => Promise<unknown>): Promise<void> {
     this.maxRestics = Math.max(this.maxRestics, ++this.#restics);
     await work().finally(() => this.#restics--);
   }
@@ -250,7 +250,7 @@ class Site {
 
   async manifest(backup: string) {
     const password = (await findPassword(this.client)) ?? "";
-    return (await readManifest(directoryDestination(this.disk, "/backups"), backup, password))?.items ?? unused();
+    return (await readManifest(directoryDestination(this.disk, "/backups"), backup, password))?.items ?? failIfCalled();
   }
 
   /** Advances the clock by one second at a time until `condition` holds. */

@@ -69,7 +69,7 @@ export class VolumeBackup {
   /** Groups are concluded one after another, because their results share an object. */
   #concluding = Promise.resolve();
   /** A node that has reported superseded snapshots, and can therefore forget them. */
-  #forgetOn: string | undefined;
+  #nodeForForget: string | undefined;
 
   constructor(options: Options, plan: BackupPlan, backup: string) {
     this.#options = options;
@@ -84,12 +84,12 @@ export class VolumeBackup {
     const { client, target, destination, signal } = this.#options;
     const { password, clusterUid, goneItems } = this.#plan;
     const { backup, time: created } = this.#attempt;
-    const work = Map.groupBy(
+    const itemsByNode = Map.groupBy(
       this.#plan.items.filter((item) => !this.#settleBeforehand(item)),
       ({ node = "" }) => node,
     );
     const access = password === undefined ? undefined : { ...target, password };
-    if (access !== undefined) await this.#saveOnNodes(access, work);
+    if (access !== undefined) await this.#saveOnNodes(access, itemsByNode);
     await this.#concluding;
     signal.throwIfAborted();
     const items = this.#outcomes.toSorted((a, b) => (a.item.id < b.item.id ? -1 : 1));
@@ -138,9 +138,9 @@ export class VolumeBackup {
       running.push(this.#saveOnNode(node, items, request, opened.resolve).finally(opened.resolve));
       await opened.promise;
     }
-    const isDone = await Promise.all(running);
+    const hasOperation = await Promise.all(running);
     // A node of an earlier release locks the repository now and then, so it runs alone.
-    for (const { node, items, request } of requests.filter((_, index) => !isDone[index]))
+    for (const { node, items, request } of requests.filter((_, index) => !hasOperation[index]))
       await this.#saveOnEarlierNode(node, items, request);
   }
 
@@ -176,7 +176,7 @@ export class VolumeBackup {
     this.#failRemaining(items, `node ${node} did not report it: back up again`);
     this.#problems.push(...problems);
     this.#superseded.push(...superseded);
-    if (superseded.length > 0) this.#forgetOn = node;
+    if (superseded.length > 0) this.#nodeForForget = node;
   }
 
   #accept(items: readonly Item[], results: readonly JobResult[]): void {
@@ -228,9 +228,9 @@ export class VolumeBackup {
   /** Forgetting locks the whole repository, so it waits until all nodes have finished. */
   async #forgetSuperseded(repository: Repository): Promise<void> {
     const { caller, signal } = this.#options;
-    if (this.#forgetOn === undefined) return;
+    if (this.#nodeForForget === undefined) return;
     await caller
-      .call(this.#forgetOn, forgetOperation, { repository, snapshots: this.#superseded }, { signal })
+      .call(this.#nodeForForget, forgetOperation, { repository, snapshots: this.#superseded }, { signal })
       .catch(() => {
         // The manifest does not name them, and they expire with their backup.
       });

@@ -23,9 +23,9 @@ import { FencedPods } from "./fenced_pods.ts";
 import { fencedRuntime } from "./fenced_runtime.ts";
 import { containerOf, sandboxOf } from "./pod.test_support.ts";
 
-const merge = "application/merge-patch+json";
+const mergePatch = "application/merge-patch+json";
 
-async function holder(sim: Simulation, parameters: Record<string, string> = { failoverAfter: "60s" }) {
+async function setUpHolder(sim: Simulation, parameters: Record<string, string> = { failoverAfter: "60s" }) {
   const { clock, random, log } = sim;
   const api = new FakeApi(clock, random);
   const admin = new Client(api);
@@ -33,7 +33,7 @@ async function holder(sim: Simulation, parameters: Record<string, string> = { fa
   const claim = await admin.create(persistentVolumeClaimKind, { metadata: claimName, spec: {} });
   const created = await admin.create(persistentVolumeKind, replicatedVolume(claim, { parameters }, "n1", 0));
   const { name } = created.metadata;
-  await admin.patch(persistentVolumeClaimKind, claimName, merge, { spec: { volumeName: name } });
+  await admin.patch(persistentVolumeClaimKind, claimName, mergePatch, { spec: { volumeName: name } });
   const { metadata } = await admin.create(podKind, {
     metadata: { namespace: "shop", name: "db" },
     spec: { containers: [], volumes: [{ name: "data", persistentVolumeClaim: { claimName: "data" } }] },
@@ -46,7 +46,7 @@ async function holder(sim: Simulation, parameters: Record<string, string> = { fa
     return found;
   };
   const change = (fields: Partial<ReplicaRecord>) =>
-    admin.patch(persistentVolumeKind, { name }, merge, replicaRecordPatch(volume(), { ...record(), ...fields }, 0));
+    admin.patch(persistentVolumeKind, { name }, mergePatch, replicaRecordPatch(volume(), { ...record(), ...fields }, 0));
   await change({ standby: "n2", state: "Protected" });
 
   const docker = new SimDocker({ clock, random, images: ["busybox"] });
@@ -79,7 +79,7 @@ async function holder(sim: Simulation, parameters: Record<string, string> = { fa
     const runtime = fencedRuntime(plain, { fence, fencedPods, client: effects.client, pods });
     return { fence, runtime, kill: () => lifetime.end() };
   };
-  const done = <T>(work: Promise<T>) => clock.complete(work, 30_000);
+  const complete = <T>(work: Promise<T>) => clock.complete(work, 30_000);
   type Started = Awaited<ReturnType<typeof start>>;
   const runPod = async ({ runtime }: Started, attempt = 0) => {
     const sandbox = await runtime.createPodSandbox(sandboxOf(pod, attempt));
@@ -88,9 +88,9 @@ async function holder(sim: Simulation, parameters: Record<string, string> = { fa
     return sandbox;
   };
   return {
-    ...{ api, clock, docker, guard, host, pod, record, change, done },
-    start: () => done(start()),
-    runPod: (node: Started, attempt?: number) => done(runPod(node, attempt)),
+    ...{ api, clock, docker, guard, host, pod, record, change, done: complete },
+    start: () => complete(start()),
+    runPod: (node: Started, attempt?: number) => complete(runPod(node, attempt)),
     disconnect: () => Object.assign(host, { send: () => new Promise(() => undefined) }),
     reconnect: () => Object.assign(host, { send: connected }),
     state() {
@@ -100,13 +100,13 @@ async function holder(sim: Simulation, parameters: Record<string, string> = { fa
   };
 }
 
-type Holder = Awaited<ReturnType<typeof holder>>;
+type Holder = Awaited<ReturnType<typeof setUpHolder>>;
 
 /** Starts with a running pod on an armed volume. */
 function armedTest(name: string, body: (world: Holder, node: Awaited<ReturnType<Holder["start"]>>) => Promise<void>) {
   test(name, async () => {
     await simulate(1, async (sim) => {
-      const world = await holder(sim);
+      const world = await setUpHolder(sim);
       const node = await world.start();
       await world.runPod(node);
       expect([world.record().armed, world.state()]).toEqual([true, "running"]);
@@ -250,7 +250,7 @@ armedTest("a volume that cannot fail over is disarmed, and does not freeze", asy
 
 test("an arming write that timed out cannot be committed after the guard is released", async () => {
   await simulate(1, async (sim) => {
-    const world = await holder(sim);
+    const world = await setUpHolder(sim);
     let delayed: ApiCall | undefined;
     world.host.send = (call) => {
       if (call.verb !== "patch" || delayed !== undefined) return world.api.send(call);
@@ -267,7 +267,7 @@ test("an arming write that timed out cannot be committed after the guard is rele
 
 test("a sandbox that was created before its claim could be read is replaced", async () => {
   await simulate(1, async (sim) => {
-    const world = await holder(sim);
+    const world = await setUpHolder(sim);
     const node = await world.start();
     world.api.intercept = ({ resource }) => {
       if (resource.plural !== "persistentvolumeclaims") return;
@@ -283,7 +283,7 @@ test("a sandbox that was created before its claim could be read is replaced", as
 
 test("a volume without failoverAfter has no guard, no parent cgroup and no polling", async () => {
   await simulate(1, async (sim) => {
-    const world = await holder(sim, {});
+    const world = await setUpHolder(sim, {});
     const sandbox = await world.runPod(await world.start());
     const calls = world.api.calls.length;
     await sim.clock.advance(60_000);

@@ -40,7 +40,7 @@ export interface FenceOptions {
   readonly log: Log;
 }
 
-interface Held {
+interface HeldVolume {
   readonly volume: Observed<PersistentVolume>;
   readonly record: ReplicaRecord;
 }
@@ -53,16 +53,16 @@ export class Fence {
   readonly #options: FenceOptions;
   readonly #leases = new Map<string, Lease>();
   /** The volumes that this node holds according to its cache. */
-  readonly #wanted = new Set<string>();
+  readonly #heldInCache = new Set<string>();
   /** The orders that the guard has confirmed, by pod. Undefined if the guard is released. */
   #orders: ReadonlyMap<string, GuardOrder> | undefined;
   #guardFailure: { readonly message: string; readonly retryAtMs: number } | undefined;
   /** For each pod, the last monotonic time at which it was known to be frozen. */
   readonly #frozenAtMs = new Map<string, number>();
   /** The pods that have been logged as frozen. */
-  readonly #frozen = new Set<string>();
+  readonly #loggedAsFrozen = new Set<string>();
   /** The last reason that was reported for not arming each volume. */
-  readonly #reported = new Map<string, string>();
+  readonly #reportedObstacles = new Map<string, string>();
   readonly #beingKilled = new Set<string>();
   #mayRenew: (volumeName: string) => boolean = () => true;
   #mayArm: (volumeName: string) => boolean = () => true;
@@ -102,9 +102,9 @@ export class Fence {
   observe(volume: Observed<PersistentVolume>, isDeleted = false): void {
     const { name } = volume.metadata;
     const isFenced = !isDeleted && replicationParameters(volume).failoverAfterMs !== undefined;
-    if (!isFenced || replicaRecordOf(volume)?.holder !== this.#options.nodeName) this.#wanted.delete(name);
-    else if (!this.#wanted.has(name)) {
-      this.#wanted.add(name);
+    if (!isFenced || replicaRecordOf(volume)?.holder !== this.#options.nodeName) this.#heldInCache.delete(name);
+    else if (!this.#heldInCache.has(name)) {
+      this.#heldInCache.add(name);
       this.#wake.abort();
     }
   }
@@ -115,7 +115,7 @@ export class Fence {
     signal.addEventListener("abort", () => this.#wake.abort(), { once: true });
     while (!signal.aborted) {
       const startedMs = clock.monotonicMs();
-      await this.#pass();
+      await this.#requestPass();
       if (signal.aborted) return;
       const wake = new AbortController();
       this.#wake = wake;
@@ -127,9 +127,9 @@ export class Fence {
   /** Disarms all volumes and releases the guard, so that the pods keep running while Wherry is stopped. */
   async disarm(): Promise<void> {
     this.#isStopping = true;
-    await this.#pass();
+    await this.#requestPass();
     // A write may have conflicted with one of the controller.
-    if (this.#orders !== undefined) await this.#pass();
+    if (this.#orders !== undefined) await this.#requestPass();
     if (this.#orders !== undefined)
       this.#options.log.warn("cannot disarm automatic failover; its pods freeze until this node has a lease again");
   }
@@ -137,7 +137,7 @@ export class Fence {
   /** Resolves with the volumes' epochs if this node has a lease on each. Otherwise it rejects with RuntimeError. */
   async acquire(volumeNames: readonly string[]): Promise<Epochs> {
     for (const name of volumeNames) if (!this.#leases.has(name)) this.#leases.set(name, noLease);
-    const passed = this.#pass();
+    const passed = this.#requestPass();
     this.#wake.abort();
     await passed;
     return new Map(volumeNames.map((name) => [name, this.#leasedEpoch(name)]));
@@ -150,10 +150,10 @@ export class Fence {
     await pods.checkFreezer(podUid);
     await this.acquire(volumeNames);
     const pod = pods.get(podUid);
-    if (pod === undefined || isSuperseded(pod.epochs, this.#leases)) throw notNow("the pod's sandbox was stopped");
+    if (pod === undefined || isSuperseded(pod.epochs, this.#leases)) throw retryableError("the pod's sandbox was stopped");
     const isGuarded = pod.canFreeze && this.#guardFailure === undefined && this.#orders?.has(podUid);
     if (!isGuarded && volumeNames.some((name) => this.#leases.get(name)?.mayBeArmed))
-      throw notNow("its volume is armed for automatic failover, but the guard does not protect the pod");
+      throw retryableError("its volume is armed for automatic failover, but the guard does not protect the pod");
   }
 
   /** The last monotonic time at which the guard may have had the pod frozen, or undefined if it never had. */
@@ -177,16 +177,16 @@ export class Fence {
   #leasedEpoch(name: string): number {
     const { epoch, expiresAtMs } = this.#leases.get(name) ?? noLease;
     if (typeof epoch === "number" && expiresAtMs > this.#options.guard.nowMs()) return epoch;
-    const cause = this.#wanted.has(name) ? "there is no quorum, or the volume is failing over" : "it is not the holder";
-    throw notNow(`this node has no lease on volume ${name}: ${cause}`);
+    const cause = this.#heldInCache.has(name) ? "there is no quorum, or the volume is failing over" : "it is not the holder";
+    throw retryableError(`this node has no lease on volume ${name}: ${cause}`);
   }
 
   #isIdle(): boolean {
-    return this.#wanted.size + this.#leases.size === 0 && this.#orders === undefined;
+    return this.#heldInCache.size + this.#leases.size === 0 && this.#orders === undefined;
   }
 
   /** Resolves after a pass that began after this call. Never rejects. */
-  #pass(): Promise<void> {
+  #requestPass(): Promise<void> {
     this.#nextPass ??= this.#currentPass.then(() => {
       this.#nextPass = undefined;
       this.#currentPass = this.#runPass().catch((error: unknown) =>
@@ -201,9 +201,9 @@ export class Fence {
     if (this.#isIdle()) return;
     const { pods } = this.#options;
     // Leases are renewed even if Docker does not respond, but no volume is armed until its pods are known.
-    await this.#inTime(pods.survey()).catch(() => undefined);
-    const names = new Set([...this.#wanted, ...this.#leases.keys(), ...pods.volumeNames()]);
-    const held = (await Promise.all([...names].map((name) => this.#read(name)))).filter((one) => one !== undefined);
+    await this.#withTimeout(pods.survey()).catch(() => undefined);
+    const names = new Set([...this.#heldInCache, ...this.#leases.keys(), ...pods.volumeNames()]);
+    const held = (await Promise.all([...names].map((name) => this.#renewLease(name)))).filter((one) => one !== undefined);
     const toArm = held.filter((one) => this.#shouldArm(one)).map(({ volume }) => volume.metadata.name);
     await this.#instructGuard(toArm);
     const written = await Promise.all(held.map((one) => this.#recordArmed(one, toArm)));
@@ -215,16 +215,16 @@ export class Fence {
       const isOver = epoch === "lost" || (epoch === undefined && !mayBeArmed);
       if (!isOver || used.has(name)) continue;
       this.#leases.delete(name);
-      this.#reported.delete(name);
+      this.#reportedObstacles.delete(name);
     }
   }
 
   /** Updates the lease. Resolves with the record if it names this node. */
-  async #read(name: string): Promise<Held | undefined> {
+  async #renewLease(name: string): Promise<HeldVolume | undefined> {
     const { client, guard, nodeName, log } = this.#options;
     const requestedAtMs = guard.nowMs();
     try {
-      const volume = await this.#inTime(client.get(persistentVolumeKind, { name })).catch((error: unknown) => {
+      const volume = await this.#withTimeout(client.get(persistentVolumeKind, { name })).catch((error: unknown) => {
         if (isNotFound(error)) return undefined;
         throw error;
       });
@@ -239,7 +239,7 @@ export class Fence {
     }
   }
 
-  #shouldArm({ volume, record }: Held): boolean {
+  #shouldArm({ volume, record }: HeldVolume): boolean {
     const { pods, clock } = this.#options;
     if (this.#isStopping || !canFailOver(record)) return false;
     if (!record.armed && !(pods.isSurveyed && this.#mayArm(volume.metadata.name))) return false;
@@ -265,20 +265,20 @@ export class Fence {
       return;
     }
     for (const uid of this.#orders?.keys() ?? []) {
-      if (!this.#noteFrozen(uid) || this.#frozen.has(uid)) continue;
-      this.#frozen.add(uid);
+      if (!this.#noteFrozen(uid) || this.#loggedAsFrozen.has(uid)) continue;
+      this.#loggedAsFrozen.add(uid);
       log.warn("the guard has frozen a pod because its volume's lease expired", { podUid: uid });
     }
     this.#orders = guarded.size > 0 ? new Map(orders.map((order) => [order.podUid, order])) : undefined;
-    for (const uid of this.#frozen) {
+    for (const uid of this.#loggedAsFrozen) {
       if (this.#noteFrozen(uid)) continue;
-      this.#frozen.delete(uid);
+      this.#loggedAsFrozen.delete(uid);
       if (pods.get(uid) !== undefined) log.info("thawed a pod", { podUid: uid });
     }
     for (const uid of this.#frozenAtMs.keys()) if (pods.get(uid) === undefined) this.#frozenAtMs.delete(uid);
   }
 
-  async #recordArmed(held: Held, toArm: readonly string[]): Promise<"disarmed" | undefined> {
+  async #recordArmed(held: HeldVolume, toArm: readonly string[]): Promise<"disarmed" | undefined> {
     const { client, nodeName, clock, log } = this.#options;
     const { volume, record } = held;
     const { name } = volume.metadata;
@@ -290,7 +290,7 @@ export class Fence {
     this.#leases.set(name, { ...lease, mayBeArmed: true });
     try {
       const patch = replicaRecordPatch(volume, next, clock.now());
-      await this.#inTime(client.patch(persistentVolumeKind, { name }, "application/merge-patch+json", patch));
+      await this.#withTimeout(client.patch(persistentVolumeKind, { name }, "application/merge-patch+json", patch));
     } catch (error) {
       log.debug("cannot arm or disarm a volume; retrying", { volume: name, error: describeError(error) });
       return undefined;
@@ -300,15 +300,15 @@ export class Fence {
     return armed ? undefined : "disarmed";
   }
 
-  #reportObstacle({ volume, record }: Held, isArmed: boolean): void {
+  #reportObstacle({ volume, record }: HeldVolume, isArmed: boolean): void {
     const { pods, events, nodeName } = this.#options;
     const { name } = volume.metadata;
-    if (isArmed) this.#reported.delete(name);
+    if (isArmed) this.#reportedObstacles.delete(name);
     if (isArmed || !canFailOver(record)) return;
     const uid = pods.unfreezable(name);
     const cause = uid === undefined ? this.#guardFailure?.message : `the cgroup of pod ${uid} has no freezer`;
-    if (cause === undefined || cause === this.#reported.get(name)) return;
-    this.#reported.set(name, cause);
+    if (cause === undefined || cause === this.#reportedObstacles.get(name)) return;
+    this.#reportedObstacles.set(name, cause);
     events.report(volume, "Warning", "FailoverNotArmed", `Automatic failover is off on node ${nodeName}: ${cause}`);
   }
 
@@ -330,16 +330,16 @@ export class Fence {
     }
   }
 
-  #inTime<T>(work: Promise<T>): Promise<T> {
+  #withTimeout<T>(work: Promise<T>): Promise<T> {
     return new Promise((resolve, reject) => {
-      const late = () => reject(new Error(`no response within ${requestTimeoutMs / 1000} s`));
-      const timer = this.#options.clock.schedule(requestTimeoutMs, late);
+      const onTimeout = () => reject(new Error(`no response within ${requestTimeoutMs / 1000} s`));
+      const timer = this.#options.clock.schedule(requestTimeoutMs, onTimeout);
       work.then(resolve, reject).finally(() => timer.cancel());
     });
   }
 }
 
 /** The kubelet retries after this error, and does not count it as a crash of the container. */
-function notNow(cause: string): RuntimeError {
+function retryableError(cause: string): RuntimeError {
   return new RuntimeError("Unavailable", `Cannot start the pod yet, because ${cause}`);
 }

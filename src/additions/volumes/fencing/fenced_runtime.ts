@@ -56,13 +56,13 @@ export function fencedRuntime(runtime: ContainerRuntime, options: FencedRuntimeO
       if (podUid !== undefined) await fence.admit(podUid);
       await runtime.startContainer(id);
     },
-    async exec(id, how) {
+    async exec(id, execOptions) {
       await options.paused?.untilThawed(id);
-      return runtime.exec(id, how).catch(async (error: unknown) => {
+      return runtime.exec(id, execOptions).catch(async (error: unknown) => {
         const pause = options.paused?.untilThawed(id);
         if (pause === undefined) throw error;
         await pause;
-        return runtime.exec(id, how);
+        return runtime.exec(id, execOptions);
       });
     },
     async removeContainer(id) {

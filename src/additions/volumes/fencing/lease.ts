@@ -60,7 +60,7 @@ export function orderFor(
   leases: ReadonlyMap<string, Lease>,
   guarded: ReadonlySet<string>,
 ): GuardOrder | undefined {
-  const ends = [...epochs.keys()].filter((name) => guarded.has(name)).map((name) => leases.get(name)?.expiresAtMs ?? 0);
-  if (ends.length === 0) return undefined;
-  return { podUid, epochs: formatEpochs(epochs), until: isSuperseded(epochs, leases) ? "kill" : Math.min(...ends) };
+  const expiryTimes = [...epochs.keys()].filter((name) => guarded.has(name)).map((name) => leases.get(name)?.expiresAtMs ?? 0);
+  if (expiryTimes.length === 0) return undefined;
+  return { podUid, epochs: formatEpochs(epochs), until: isSuperseded(epochs, leases) ? "kill" : Math.min(...expiryTimes) };
 }

@@ -31,12 +31,12 @@ async function whyNotOnN2({ workloads = {}, node = {}, neighbour = undefined as 
   return reason;
 }
 
-const running = (more = {}, container = {}) => ({ pods: [pod("db", podSpec(["data"], more, container))] });
-const idle = (more = {}, container = {}) => ({ deployments: [deployment("db", podSpec(["data"], more, container))] });
+const runningPod = (more = {}, container = {}) => ({ pods: [pod("db", podSpec(["data"], more, container))] });
+const idleDeployment = (more = {}, container = {}) => ({ deployments: [deployment("db", podSpec(["data"], more, container))] });
 
 test.each([
-  ["a pod", running],
-  ["a workload without a pod", idle],
+  ["a pod", runningPod],
+  ["a workload without a pod", idleDeployment],
 ])("%s is judged by all of the scheduler's rules", async (_, workload) => {
   expect(await whyNotOnN2({ workloads: workload() })).toBeUndefined();
   const node = { taints: [{ key: "reserved", effect: "NoSchedule" }] };
@@ -61,8 +61,8 @@ test("the pods of a group must fit together", async () => {
 });
 
 test("a template's nodeName and a cordon keep a group off a node", async () => {
-  expect(await whyNotOnN2({ workloads: idle({ nodeName: "n1" }) })).toContain("nodeName: n1");
+  expect(await whyNotOnN2({ workloads: idleDeployment({ nodeName: "n1" }) })).toContain("nodeName: n1");
   const node = { unschedulable: true };
-  expect(await whyNotOnN2({ workloads: running(), node })).toContain("unschedulable");
-  expect(await whyNotOnN2({ workloads: running(), node, options: { ignoreCordon: true } })).toBeUndefined();
+  expect(await whyNotOnN2({ workloads: runningPod(), node })).toContain("unschedulable");
+  expect(await whyNotOnN2({ workloads: runningPod(), node, options: { ignoreCordon: true } })).toBeUndefined();
 });

@@ -71,8 +71,8 @@ export class Placement {
 
   /** Why one of the workloads could not run on the node, or undefined if all of them could. */
   whyNot(group: Members, nodeName: string, { ignoreCordon = false }: PlacementOptions = {}): string | undefined {
-    const own = new Set(group.workloads.map(({ pod }) => pod?.metadata.uid));
-    const others = this.#pods.list().filter((pod) => isPodActive(pod) && !own.has(pod.metadata.uid));
+    const groupPodUids = new Set(group.workloads.map(({ pod }) => pod?.metadata.uid));
+    const others = this.#pods.list().filter((pod) => isPodActive(pod) && !groupPodUids.has(pod.metadata.uid));
     const byNode = Map.groupBy(others, ({ spec }) => spec.nodeName);
     const views = this.#nodes.list().map((node) => {
       const { name } = node.metadata;
@@ -80,17 +80,17 @@ export class Placement {
     });
     let target = views.find(({ node }) => node.metadata.name === nodeName && !node.metadata.deletionTimestamp);
     if (target === undefined) return `there is no node ${nodeName}`;
-    const rest = views.filter((view) => view !== target);
+    const otherNodes = views.filter((view) => view !== target);
     const volumes = group.items.flatMap(({ volume }) => volume ?? []);
     const expected = expectedPods(this.#objects(), volumes, nodeName).filter(
       (other) => !group.workloads.some(({ namespace, name }) => namespace === other.namespace && name === other.name),
     );
-    const counted: string[] = [];
+    const arrivingNames: string[] = [];
     for (const workload of withoutReplaced(expected)) {
       const pod = this.#podFor(workload, workload.moving);
-      if (whyFiltered(pod, target, rest, this.#plugins) !== undefined) continue;
+      if (whyFiltered(pod, target, otherNodes, this.#plugins) !== undefined) continue;
       target = withPod(target, pod);
-      counted.push(`${workload.name} in ${workload.namespace}`);
+      arrivingNames.push(`${workload.name} in ${workload.namespace}`);
     }
     const claims = group.items.flatMap(({ claim }) => claim?.metadata.name ?? []);
     const hasImageVolumes = group.items.some(({ kind }) => kind === "image-volume");
@@ -100,12 +100,12 @@ export class Placement {
       const failed: { readonly workload: Workload; readonly reason: string }[] = [];
       for (const workload of waiting) {
         const pod = this.#podFor(workload, claims);
-        const reason = whyBound(workload, nodeName) ?? whyFiltered(pod, target, rest, rules);
+        const reason = whyBound(workload, nodeName) ?? whyFiltered(pod, target, otherNodes, rules);
         if (reason !== undefined) failed.push({ workload, reason });
         else if (!workload.isIdle) target = withPod(target, pod);
       }
       const [first] = failed;
-      const note = counted.length === 0 ? "" : ` (also on the way there: ${counted.join(", ")})`;
+      const note = arrivingNames.length === 0 ? "" : ` (also on the way there: ${arrivingNames.join(", ")})`;
       if (first !== undefined && failed.length === waiting.length)
         return `${first.workload.name} cannot run on node ${nodeName}: ${first.reason}${note}`;
       waiting = failed.map(({ workload }) => workload);
@@ -163,9 +163,9 @@ function whyFiltered(
 ): string | undefined {
   const failure = filterFailureOn(pod, target, [target, ...rest], rules);
   if (failure === undefined) return undefined;
-  const emptied = withoutPods(target, ({ spec }) => (spec.priority ?? 0) < (pod.spec.priority ?? 0));
+  const afterPreemption = withoutPods(target, ({ spec }) => (spec.priority ?? 0) < (pod.spec.priority ?? 0));
   const mayPreempt = failure.resolvable && pod.spec.preemptionPolicy !== "Never";
-  if (mayPreempt && filterFailureOn(pod, emptied, [emptied, ...rest], rules) === undefined) return undefined;
+  if (mayPreempt && filterFailureOn(pod, afterPreemption, [afterPreemption, ...rest], rules) === undefined) return undefined;
   return failure.reasons.map((reason) => reason.replace(/^node\(s\) /, "the node ")).join(", ");
 }
 

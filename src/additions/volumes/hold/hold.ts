@@ -95,15 +95,15 @@ export async function stopGroupPods(
 ): Promise<void> {
   const { client, caller } = cluster;
   const { signal } = options;
-  const seen = new Set<string>();
+  const seenPodUids = new Set<string>();
   const users: (GroupMember & { readonly pods: readonly Observed<Pod>[] })[] = [];
   for (const member of members) {
     // A pod that is assigned after this list was read finds the hold when its volumes are set up.
     const volume = await client.get(persistentVolumeKind, { name: member.volumeName });
     const pods = await podsOfVolume(client, volume);
     rejectIfBlocked(volume, pods, options.force ?? false);
-    users.push({ ...member, pods: pods.filter(({ metadata }) => !seen.has(metadata.uid)) });
-    for (const { metadata } of pods) seen.add(metadata.uid);
+    users.push({ ...member, pods: pods.filter(({ metadata }) => !seenPodUids.has(metadata.uid)) });
+    for (const { metadata } of pods) seenPodUids.add(metadata.uid);
   }
   for (const { volumeName, pods } of users) await savePods(client, volumeName, pods);
   const held = users.map(({ volumeName, nodeName, pods }) => ({
@@ -123,13 +123,13 @@ export async function stopGroupPods(
  * another operation holds it.
  */
 export async function releaseHold({ client, clock }: Api, volumeName: string, operation: string): Promise<void> {
-  const own = (hold: VolumeHold | undefined) => {
+  const requireOwnHold = (hold: VolumeHold | undefined) => {
     if (hold !== undefined && hold.operation !== operation) throw heldError(volumeName, hold);
     return hold;
   };
-  const hold = own(holdOf(await client.get(persistentVolumeKind, { name: volumeName })));
+  const hold = requireOwnHold(holdOf(await client.get(persistentVolumeKind, { name: volumeName })));
   await recreateSavedPods({ client, clock }, `volume "${volumeName}"`, hold);
-  await updateHold(client, volumeName, (current) => void own(current));
+  await updateHold(client, volumeName, (current) => void requireOwnHold(current));
 }
 
 function rejectIfBlocked({ metadata, spec }: Volume, pods: readonly Observed<Pod>[], force: boolean): void {

@@ -21,7 +21,7 @@ export interface FreezerOptions {
 const guardMarginSeconds = 10;
 const thawAttempts = 3;
 /** Longer than any probe takes. */
-const rememberMs = 3_600_000;
+const thawHistoryMs = 3_600_000;
 /**
  * `cat` exits when Wherry does, because its input is then closed. SIGTERM is ignored, because systemd sends it to the
  * remaining processes of a service that has crashed. The pause lets a request that Wherry had sent reach Docker first.
@@ -64,7 +64,7 @@ async function allFinished<T>(work: readonly Promise<T>[]): Promise<T[]> {
 
 export function dockerFreezer({ dockerHost, clock, statePath, thawCommand }: FreezerOptions): Freezer {
   /** For each container in a freeze, the end of that freeze. */
-  const reserved = new Map<string, Promise<void>>();
+  const pendingThaws = new Map<string, Promise<void>>();
   /** The containers that this process has paused, and has not thawed. */
   const paused = new Set<string>();
   const thawedAtMs = new Map<string, number>();
@@ -121,20 +121,20 @@ export function dockerFreezer({ dockerHost, clock, statePath, thawCommand }: Fre
   }
 
   return {
-    untilThawed: (id) => reserved.get(id),
-    wasPausedSince: (id, sinceMs) => reserved.has(id) || (thawedAtMs.get(id) ?? Number.NEGATIVE_INFINITY) >= sinceMs,
+    untilThawed: (id) => pendingThaws.get(id),
+    wasPausedSince: (id, sinceMs) => pendingThaws.has(id) || (thawedAtMs.get(id) ?? Number.NEGATIVE_INFINITY) >= sinceMs,
 
     async whileFrozen(ids, limitMs, work) {
-      while (ids.some((id) => reserved.has(id))) await Promise.all(ids.map((id) => reserved.get(id)));
+      while (ids.some((id) => pendingThaws.has(id))) await Promise.all(ids.map((id) => pendingThaws.get(id)));
       const { promise, resolve } = Promise.withResolvers<void>();
-      for (const id of ids) reserved.set(id, promise);
+      for (const id of ids) pendingThaws.set(id, promise);
       try {
         return await freeze(ids, limitMs, work);
       } finally {
         const nowMs = clock.monotonicMs();
-        for (const [id, atMs] of thawedAtMs) if (nowMs - atMs > rememberMs) thawedAtMs.delete(id);
+        for (const [id, atMs] of thawedAtMs) if (nowMs - atMs > thawHistoryMs) thawedAtMs.delete(id);
         for (const id of ids) {
-          reserved.delete(id);
+          pendingThaws.delete(id);
           thawedAtMs.set(id, nowMs);
         }
         resolve();

@@ -79,7 +79,7 @@ const lockAttempts = 12;
 const lockRetryMs = 5000;
 
 /** Makes a path match only itself in one of restic's patterns. */
-const literal = (path: string) => path.replace(/[\\*?[\]]/g, "\\$&");
+const escapePattern = (path: string) => path.replace(/[\\*?[\]]/g, "\\$&");
 
 function pathIn({ root }: Snapshot, path: string): string {
   const segments = path.split("/").filter((segment) => segment !== "" && segment !== ".");
@@ -107,11 +107,11 @@ interface Holes {
 
 /** The flags that select `wanted`, or everything if it is undefined, without the files at `skipped`. */
 function restoreFilter(wanted: string | undefined, skipped: readonly string[]): string[] {
-  if (wanted === undefined) return skipped.map((path) => `--exclude=${literal(path)}`);
+  if (wanted === undefined) return skipped.map((path) => `--exclude=${escapePattern(path)}`);
   if (!skipped.includes(wanted))
-    return [`--include=${literal(wanted)}`, ...skipped.map((path) => `--include=!${literal(path)}`)];
+    return [`--include=${escapePattern(wanted)}`, ...skipped.map((path) => `--include=!${escapePattern(path)}`)];
   // Only the directories above the file remain, for their owners and modes.
-  return [`--include=${literal(dirname(wanted))}`, `--include=!${literal(dirname(wanted))}/*`];
+  return [`--include=${escapePattern(dirname(wanted))}`, `--include=!${escapePattern(dirname(wanted))}/*`];
 }
 
 class OpenRepository implements ResticRepository {
@@ -128,7 +128,7 @@ class OpenRepository implements ResticRepository {
 
   async snapshots(tags: readonly string[] = []): Promise<Snapshot[]> {
     const filter = tags.length === 0 ? [] : [`--tag=${tags.join(",")}`];
-    const found = Snapshots.parse(await this.#document(["snapshots", "--no-lock", "--json", ...filter])) ?? [];
+    const found = Snapshots.parse(await this.#runForJson(["snapshots", "--no-lock", "--json", ...filter])) ?? [];
     return found
       .map(({ id, time, paths, tags }) => ({
         id,
@@ -181,7 +181,7 @@ class OpenRepository implements ResticRepository {
 
   async sizeBytes(snapshot: Snapshot): Promise<number> {
     const [stats, { files, streamed }] = await Promise.all([
-      this.#document(["stats", "--no-lock", "--json", "--", snapshot.id]),
+      this.#runForJson(["stats", "--no-lock", "--json", "--", snapshot.id]),
       this.#holesOf(snapshot),
     ]);
     const holeBytes = (streamed ?? files).reduce((sum, file) => sum + file.holeBytes, 0);
@@ -197,16 +197,16 @@ class OpenRepository implements ResticRepository {
     return this.#run(["unlock"]);
   }
 
-  async backUpDirectory(given: string, options: BackupOptions): Promise<BackupSummary> {
-    const directory = await realpath(given).catch(() => undefined);
+  async backUpDirectory(requestedPath: string, options: BackupOptions): Promise<BackupSummary> {
+    const directory = await realpath(requestedPath).catch(() => undefined);
     if (directory === undefined || directory === "/")
-      throw new ResticError("NotFound", `${given} does not exist, or is /`);
+      throw new ResticError("NotFound", `${requestedPath} does not exist, or is /`);
     // restic matches patterns against absolute paths, so an unanchored one could match a parent of the volume.
     const excludes = (options.excludes ?? []).map(
-      (pattern) => `--exclude=${literal(directory)}${pattern.startsWith("/") ? "" : "/**/"}${pattern}`,
+      (pattern) => `--exclude=${escapePattern(directory)}${pattern.startsWith("/") ? "" : "/**/"}${pattern}`,
     );
     const repository = await realpath(repositoryLocation(this.#connection.repository)).catch(() => "");
-    if (repository.startsWith(`${directory}/`)) excludes.push(`--exclude=${literal(repository)}`);
+    if (repository.startsWith(`${directory}/`)) excludes.push(`--exclude=${escapePattern(repository)}`);
     // Naming the directory, rather than ".", also saves its own owner and mode, and works if it is empty.
     return this.#backUp([...excludes, "--", `./${basename(directory)}`], { cwd: dirname(directory) }, options);
   }
@@ -218,9 +218,9 @@ class OpenRepository implements ResticRepository {
   }
 
   async forget(snapshotIds: readonly string[]): Promise<void> {
-    const batch = 500;
-    for (let at = 0; at < snapshotIds.length; at += batch)
-      await this.#run(["forget", "--", ...snapshotIds.slice(at, at + batch)]);
+    const batchSize = 500;
+    for (let offset = 0; offset < snapshotIds.length; offset += batchSize)
+      await this.#run(["forget", "--", ...snapshotIds.slice(offset, offset + batchSize)]);
   }
 
   prune(): Promise<void> {
@@ -236,7 +236,7 @@ class OpenRepository implements ResticRepository {
     if (known !== undefined) return known;
     const search = ["find", "--no-lock", "--json", `--snapshot=${id}`, "--blob", zeroBlobId()];
     const files = await readSparseFiles(this.#output(search, {}));
-    const readTree = (tree: string) => this.#document(["cat", "--no-lock", "blob", tree]);
+    const readTree = (tree: string) => this.#runForJson(["cat", "--no-lock", "blob", tree]);
     const streamed = (await this.#version)?.startsWith("0.14.")
       ? await chooseStreamedFiles(files, readTree)
       : undefined;
@@ -263,7 +263,7 @@ class OpenRepository implements ResticRepository {
     return { snapshotId, totalBytes, addedBytes, unreadable };
   }
 
-  async #document(args: readonly string[]): Promise<unknown> {
+  async #runForJson(args: readonly string[]): Promise<unknown> {
     let document: unknown;
     await this.#run(args, {}, (message) => {
       document = message;

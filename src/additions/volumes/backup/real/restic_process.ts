@@ -150,7 +150,7 @@ class ResticProcess {
   /** GOMEMLIMIT is only a goal, and restic waits for ever on a destination that does not respond. */
   #monitor(limitBytes: number): ReturnType<typeof setInterval> {
     const { args, repository } = this.#command;
-    let active = { atMs: performance.now(), readBytes: 0, cpuTicks: 0 };
+    let lastActivity = { atMs: performance.now(), readBytes: 0, cpuTicks: 0 };
     const check = async () => {
       const { memoryBytes, readBytes, cpuTicks } = await usageOf(this.#child.pid);
       if (memoryBytes > limitBytes) {
@@ -158,9 +158,9 @@ class ResticProcess {
         this.stop(new ResticError("OutOfMemory", message));
       }
       // Progress reports and lock renewals alone stay below these amounts.
-      if (readBytes > active.readBytes + 1e6 || cpuTicks > active.cpuTicks + 500)
-        active = { atMs: performance.now(), readBytes, cpuTicks };
-      else if (performance.now() - active.atMs > stallMs) {
+      if (readBytes > lastActivity.readBytes + 1e6 || cpuTicks > lastActivity.cpuTicks + 500)
+        lastActivity = { atMs: performance.now(), readBytes, cpuTicks };
+      else if (performance.now() - lastActivity.atMs > stallMs) {
         const message = `restic ${args[0]} made no progress for ${stallMs / 60_000} minutes: check that ${repository.to} responds`;
         this.stop(new ResticError("Failed", message));
       }

@@ -116,9 +116,9 @@ export async function writeStreamedFile(
   } finally {
     await file.close();
   }
-  const special = (bit: number, mode: number) => ((node.mode >>> bit) & 1) * mode;
+  const modeIfBitSet = (bit: number, mode: number) => ((node.mode >>> bit) & 1) * mode;
   await chown(path, node.uid, node.gid);
-  await chmod(path, (node.mode & 0o777) | special(23, 0o4000) | special(22, 0o2000) | special(20, 0o1000));
+  await chmod(path, (node.mode & 0o777) | modeIfBitSet(23, 0o4000) | modeIfBitSet(22, 0o2000) | modeIfBitSet(20, 0o1000));
   await runCommand("touch", [`--date=${node.mtime}`, "--", path]);
   for (const other of links) await link(path, other);
 }

@@ -34,7 +34,7 @@ afterEach(async () => {
 
 const newGuard = (watchdog = async () => join(scratch, "watchdog")) =>
   new GuardProcess({ directory: join(scratch, "guard"), watchdog, systemd: false, clock, log });
-const fed = () => readFileSync(join(scratch, "watchdog"), "utf8");
+const watchdogWrites = () => readFileSync(join(scratch, "watchdog"), "utf8");
 const guardPid = () => Number(readFileSync(join(scratch, "guard/pid"), "utf8"));
 
 async function until(condition: () => boolean | Promise<boolean>): Promise<void> {
@@ -46,8 +46,8 @@ async function until(condition: () => boolean | Promise<boolean>): Promise<void>
 
 /** Measures time by the guard's passes, so that a busy host cannot shorten it. */
 async function twoPasses(): Promise<void> {
-  const { length } = fed();
-  await until(() => fed().length >= length + 2);
+  const { length } = watchdogWrites();
+  await until(() => watchdogWrites().length >= length + 2);
 }
 
 test("the guard feeds the watchdog until it is released, and then closes it with the magic character", async () => {
@@ -56,7 +56,7 @@ test("the guard feeds the watchdog until it is released, and then closes it with
   const pid = guardPid();
   await twoPasses();
   await guard.release();
-  expect(fed()).toMatch(/^\.+V$/);
+  expect(watchdogWrites()).toMatch(/^\.+V$/);
   await until(() => !existsSync(`/proc/${pid}`));
   expect(await newGuard().inherited()).toBeUndefined();
 });
@@ -69,7 +69,7 @@ test.each(["SIGKILL", "SIGSTOP"])("a guard that gets %s does not close the watch
   await guard.enforce([]);
   await until(() => !existsSync(`/proc/${pid}`));
   await twoPasses();
-  expect(fed()).not.toContain("V");
+  expect(watchdogWrites()).not.toContain("V");
 });
 
 test("a restarted node takes over the running guard and its orders", async () => {
@@ -90,7 +90,7 @@ test("a watchdog that cannot be opened is an error", async () => {
 });
 
 test("the cause is reported even if the guard has just emptied its error file for the next attempt", async () => {
-  const emptying: Clock = {
+  const errorClearingClock: Clock = {
     now: () => clock.now(),
     monotonicMs: () => clock.monotonicMs(),
     // Once the guard has reported, every poll finds no error text.
@@ -101,13 +101,13 @@ test("the cause is reported even if the guard has just emptied its error file fo
       }),
   };
   const options = { directory: join(scratch, "guard"), watchdog: async () => scratch, systemd: false, log };
-  await expect(new GuardProcess({ ...options, clock: emptying }).enforce([])).rejects.toThrow("Is a directory");
+  await expect(new GuardProcess({ ...options, clock: errorClearingClock }).enforce([])).rejects.toThrow("Is a directory");
 });
 
 test("a file that is not a watchdog is rejected, and no guard is started", async () => {
   const guard = newGuard(() => prepareWatchdog(join(scratch, "watchdog")));
   await expect(guard.enforce([])).rejects.toThrow("is not a watchdog device");
-  expect([existsSync(join(scratch, "guard")), fed()]).toEqual([false, ""]);
+  expect([existsSync(join(scratch, "guard")), watchdogWrites()]).toEqual([false, ""]);
 });
 
 describe.skipIf(!hasDocker)("with containers (needs Docker)", () => {
@@ -130,11 +130,11 @@ describe.skipIf(!hasDocker)("with containers (needs Docker)", () => {
       return id;
     };
     const id = await startWriter("first");
-    const written = () => statSync(join(data, "log"), { throwIfNoEntry: false })?.size ?? 0;
-    const writes = (before = written()) => until(() => written() > before);
-    await writes();
+    const logSize = () => statSync(join(data, "log"), { throwIfNoEntry: false })?.size ?? 0;
+    const waitForWrite = (before = logSize()) => until(() => logSize() > before);
+    await waitForWrite();
     const order = (end: number | "kill") => [{ podUid: pod.uid, epochs: "data=1", until: end }];
-    return { runtime, id, uid: pod.uid, startWriter, written, writes, order };
+    return { runtime, id, uid: pod.uid, startWriter, written: logSize, writes: waitForWrite, order };
   }
 
   test("a pod is frozen when its lease expires, with later containers, and thawed by a new lease", async () => {
@@ -145,10 +145,10 @@ describe.skipIf(!hasDocker)("with containers (needs Docker)", () => {
     await guard.enforce(order(expiresAtMs));
     await until(() => guard.nowMs() > expiresAtMs);
     await twoPasses();
-    const frozenAt = written();
+    const sizeWhenFrozen = written();
     const late = startWriter("late").catch(() => undefined);
     for (let round = 0; round < 3; round++) await twoPasses();
-    expect(written()).toBe(frozenAt);
+    expect(written()).toBe(sizeWhenFrozen);
     await guard.enforce(order(guard.nowMs() + 60_000));
     await late;
     await writes();
@@ -160,12 +160,12 @@ describe.skipIf(!hasDocker)("with containers (needs Docker)", () => {
     await docker.getContainer(id).pause();
     await guard.enforce(order(0));
     await twoPasses();
-    const frozenAt = written();
+    const sizeWhenFrozen = written();
     await docker.getContainer(id).unpause();
     await twoPasses();
     await guard.enforce(order("kill"));
     await until(async () => (await runtime.list()).containers.every(({ state }) => state === "exited"));
-    expect(written()).toBe(frozenAt);
+    expect(written()).toBe(sizeWhenFrozen);
   });
 
   test("on SIGTERM the guard freezes its pods before it closes the watchdog, and a release thaws them", async () => {
@@ -173,11 +173,11 @@ describe.skipIf(!hasDocker)("with containers (needs Docker)", () => {
     const guard = newGuard();
     await guard.enforce(order(guard.nowMs() + 60_000));
     process.kill(guardPid(), "SIGTERM");
-    await until(() => fed().endsWith("V"));
-    const frozenAt = written();
+    await until(() => watchdogWrites().endsWith("V"));
+    const sizeWhenFrozen = written();
     await guard.enforce(order(0));
     await twoPasses();
-    expect(written()).toBe(frozenAt);
+    expect(written()).toBe(sizeWhenFrozen);
     await guard.release();
     await writes();
   });

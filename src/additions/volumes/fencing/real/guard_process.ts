@@ -41,14 +41,14 @@ export class GuardProcess implements Guard {
   readonly #options: GuardProcessOptions;
   #watchdog: string | undefined;
   /** The pods that the guard may have frozen. */
-  #known: Set<string>;
+  #possiblyFrozen: Set<string>;
   #sequence: number;
 
   constructor(options: GuardProcessOptions) {
     this.#options = options;
     const [header, ...lines] = this.#readOrders();
     this.#sequence = Number(header?.[1] ?? 0);
-    this.#known = new Set(lines.map(([, podUid = ""]) => podUid));
+    this.#possiblyFrozen = new Set(lines.map(([, podUid = ""]) => podUid));
   }
 
   nowMs(): number {
@@ -124,23 +124,23 @@ export class GuardProcess implements Guard {
       ...orders.map(({ podUid, epochs, until }) =>
         orderLine(until === "kill" ? until : String(Math.floor(until / 10)), podUid, epochs),
       ),
-      ...[...this.#known].filter((podUid) => !ordered.has(podUid)).map((podUid) => orderLine("thaw", podUid, "-")),
+      ...[...this.#possiblyFrozen].filter((podUid) => !ordered.has(podUid)).map((podUid) => orderLine("thaw", podUid, "-")),
     ];
-    this.#known = new Set([...this.#known, ...ordered]);
+    this.#possiblyFrozen = new Set([...this.#possiblyFrozen, ...ordered]);
     this.#replace("orders", `${lines.join("\n")}\n`);
     let status = await this.#confirmation(action, () => this.#pid() !== undefined);
     // Outside a scope the guard gets SIGTERM with Wherry's unit, and freezes its pods early. That is safe too.
     for (const inScope of systemd ? [true, false] : [false]) {
       if (status !== undefined) break;
-      const silent = this.#pid();
-      if (silent !== undefined) {
-        log.warn("the fencing guard does not respond; replacing it", { pid: silent });
-        process.kill(silent, "SIGKILL");
+      const unresponsivePid = this.#pid();
+      if (unresponsivePid !== undefined) {
+        log.warn("the fencing guard does not respond; replacing it", { pid: unresponsivePid });
+        process.kill(unresponsivePid, "SIGKILL");
       }
       status = await this.#confirmation(action, this.#start(inScope));
     }
     if (status === undefined) throw new Error("the guard process did not start; check that bash is installed");
-    this.#known = ordered;
+    this.#possiblyFrozen = ordered;
     return status;
   }
 
