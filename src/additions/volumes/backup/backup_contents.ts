@@ -5,7 +5,7 @@ import { isConsistent, type LabelledSnapshot, type SnapshotLabel } from "./tags.
 
 /** An item that a backup saved, or tried to save. */
 export interface BackupEntry {
-  /** The inventory's ID. */
+  /** The item's ID in the inventory. */
   readonly item: string;
   readonly title: string;
   readonly namespace?: string | undefined;
@@ -14,7 +14,7 @@ export interface BackupEntry {
   readonly volume?: string | undefined;
   readonly claimUid?: string | undefined;
   readonly isEphemeral?: boolean | undefined;
-  /** "flawed": there is a snapshot, but it is inconsistent or incomplete. "failed": there is none. */
+  /** "flawed": the item has a snapshot, but it is inconsistent or incomplete. "failed": it has no snapshot. */
   readonly state: "good" | "flawed" | "failed";
 }
 
@@ -42,7 +42,10 @@ export function identifier(snapshots: readonly LabelledSnapshot[], manifests: re
   };
 }
 
-/** The IDs that the dump of the pod "NAMESPACE/NAME" can have. Controllers append one or two suffixes to their name. */
+/**
+ * The inventory IDs that the dump of the pod "NAMESPACE/NAME" may have. The pod's workload is guessed from its name,
+ * because controllers name a pod by appending one or two suffixes to the workload's name.
+ */
 function dumpIds(pod: string): [string, ...string[]] {
   const [namespace, name = ""] = pod.split("/");
   const parent = /^(.+)-[a-z0-9]{5}$/.exec(name)?.[1];

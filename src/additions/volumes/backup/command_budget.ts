@@ -5,7 +5,7 @@ import { type PodSettings, podAnnotations } from "./pod_settings.ts";
 export const defaultCommandLimitMs = 8 * 3_600_000;
 
 interface RunningCommand {
-  /** The command's own timeout expires when the namespace has used this much. */
+  /** The command times out when the namespace's total used time reaches this value. */
   readonly untilUsedMs: number;
   expire(): void;
 }
@@ -28,8 +28,8 @@ export class CommandBudget {
   }
 
   /**
-   * Counts the time until the returned function is called. `onTimeout` receives the end of a sentence about the
-   * command.
+   * Charges time to the budget until the returned function is called. If the command runs out of time, `onTimeout`
+   * receives a reason that completes the sentence "the command ...".
    */
   start({ timeoutMs }: PodSettings, onTimeout: (reason: string) => void): () => void {
     const isOwnTimeout = this.#usedMs + timeoutMs < this.#limitMs;
@@ -47,7 +47,7 @@ export class CommandBudget {
     };
   }
 
-  /** The time for which a command waits for Wherry does not count. */
+  /** Awaits `waiting` without charging the budget, for time that a command spends waiting for Wherry. */
   async excluding(waiting: Promise<void>): Promise<void> {
     this.#pause();
     try {

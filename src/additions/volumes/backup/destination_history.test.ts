@@ -33,7 +33,7 @@ describe.each(["/backups", "s3://harbour"])("%s", (to) => {
     return { client, destination, put, check, config: `${repository}/config` };
   }
 
-  test("must have its repository, and its last scheduled archive or a later one of the same cluster", async () => {
+  test("passes the check only with its repository and the cluster's last scheduled archive or a later one", async () => {
     const { client, destination, put, check, config } = await setUp();
     await check();
     for (const name of [archiveOf(1), archiveOf(2), archiveOf(3, "another"), config]) await put(name);
@@ -48,7 +48,7 @@ describe.each(["/backups", "s3://harbour"])("%s", (to) => {
     await expect(check()).rejects.toThrow("Missing: the volume data");
   });
 
-  test("is checked against the notes of an earlier release, until the loss is accepted", async () => {
+  test("is checked against the backup status that an earlier release recorded, until the loss is accepted", async () => {
     const { client, check } = await setUp();
     const [backup, time] = [archiveOf(1), "1970-01-02T00:00:00Z"];
     await client.create(configMapKind, { metadata: scheduleObject, data: { to, file: backup } });

@@ -24,7 +24,7 @@ import { repositoryName } from "./repository.ts";
 
 export const historyObject = { namespace: "kube-system", name: "wherry-backup-destinations" };
 const historyKey = "destinations.json";
-/** Scripts may back up to a new directory each day. */
+/** Limits the history, because a script may back up to a new directory each day. */
 const maxRecords = 100;
 
 /** Where the read-back check continues, and why it failed. */
@@ -37,12 +37,15 @@ const DestinationRecord = z.object({
   archive: z.string().nullish(),
   /** The name of the restic repository, once it has existed. */
   repository: z.string().optional(),
-  /** True from `backup schedule --accept-missing` until the next check, because only a server sees a directory. */
+  /**
+   * True from `backup schedule --accept-missing` until the server's next check. The CLI cannot update the record
+   * itself, because it may not see the destination directory.
+   */
   acceptsMissing: z.boolean().optional(),
   /** The settings of the last schedule that wrote here. */
   retention: BackupSchedule.shape.retention,
   volumes: VolumeSettings.optional(),
-  /** As of the last change to the schedule. */
+  /** The progress of the read-back check when the schedule was last changed. */
   check: CheckProgress.optional(),
 });
 export type DestinationRecord = z.infer<typeof DestinationRecord>;
@@ -66,7 +69,7 @@ export async function findRecord(client: Client, to: string): Promise<Destinatio
   return (await readHistory(client)).records.find((record) => isSameDestination(record.to, to));
 }
 
-/** Replaces the fields that `change` has. */
+/** Updates the record of the destination `to` with the fields in `change`. */
 export async function updateRecord(client: Client, to: string, change: Omit<DestinationRecord, "to">): Promise<void> {
   for (let attempt = 1; ; attempt++) {
     const { object, records } = await readHistory(client);
@@ -85,7 +88,10 @@ export async function updateRecord(client: Client, to: string, change: Omit<Dest
   }
 }
 
-/** Earlier releases note the last scheduled archive only in the schedule's state. */
+/**
+ * The name of the last scheduled archive in `to`. Falls back to the schedule's state, because earlier releases record
+ * it only there.
+ */
 export async function lastArchive(client: Client, to: string): Promise<string | undefined> {
   const archive = (await findRecord(client, to))?.archive;
   if (archive !== undefined) return archive ?? undefined;
@@ -93,7 +99,10 @@ export async function lastArchive(client: Client, to: string): Promise<string | 
   return isSameDestination(state?.to ?? "", to) ? state?.file : undefined;
 }
 
-/** Damage belongs to the destination, so no change to the schedule may clear it. */
+/**
+ * The last read-back check of the destination `to`. Falls back to the destination's record, so that changing the
+ * schedule does not hide damage that was found.
+ */
 export async function lastCheck(client: Client, to: string): Promise<CheckProgress> {
   const state = (await findConfigMap(client, scheduleObject))?.data;
   if (isSameDestination(state?.to ?? "", to)) return CheckProgress.parse(state);
@@ -103,7 +112,10 @@ export async function lastCheck(client: Client, to: string): Promise<CheckProgre
 export const hasRepository = (destination: Destination, name: string): Promise<boolean> =>
   destination.contains(`${name}/config`);
 
-/** Call this when the archive named `backup` is stored, and again when its volume data is. */
+/**
+ * Records a backup in the destination's history. Call it after the archive named `backup` is stored, and again after
+ * its volume data is stored.
+ */
 export async function recordBackup(client: Client, destination: Destination, backup: string): Promise<void> {
   const password = await findPassword(client);
   const repository = password === undefined ? undefined : repositoryName(password);
@@ -154,7 +166,7 @@ async function inspect(client: Client, destination: Destination) {
   const record = await findRecord(client, to);
   const archive = await lastArchive(client, to);
   const repository = record?.repository ?? (await repositoryOfLastGood(client, to));
-  // Listed last, because a backup may be recorded meanwhile.
+  // List the files after reading the record, so that a backup that finishes in between is not reported as missing.
   const names = (await destination.list()).map(({ name }) => name);
   const lacksArchive = archive !== undefined && !names.some((name) => isSameOrSuccessor(name, archive));
   const lacksRepository = repository !== undefined && !(await hasRepository(destination, repository));
@@ -172,14 +184,20 @@ function describeLoss(to: string, inspection: Awaited<ReturnType<typeof inspect>
   return `Missing: ${missing.join(" and ")}. ${remedy}. If you removed them on purpose, run "wherry backup schedule --accept-missing", or add --accept-missing to "wherry backup now"`;
 }
 
-/** A restored cluster remembers an archive that may have expired since. Retention then left a later one. */
+/**
+ * Whether `name` is `archive` or a later archive of the same cluster. A later one is accepted because a restored
+ * cluster may have recorded an archive that retention has since deleted.
+ */
 function isSameOrSuccessor(name: string, archive: string): boolean {
   const [found, expected] = [parseBackupName(name), parseBackupName(archive)];
   if (found === undefined || expected === undefined) return name === archive;
   return found.owner?.cluster === expected.owner?.cluster && found.created >= expected.created;
 }
 
-/** Earlier releases keep no record, but they note each volume's last good backup. */
+/**
+ * The repository's name, if any item's last good backup is in `to`. This covers earlier releases, which keep no
+ * destination record.
+ */
 async function repositoryOfLastGood(client: Client, to: string): Promise<string | undefined> {
   const password = await findPassword(client);
   if (password === undefined || (await lastGoodBackups(client, to)).length === 0) return undefined;

@@ -102,9 +102,10 @@ export async function saveOnEarlierNode(
   const handleProgress = (progress: EarlierProgress) =>
     "finished" in progress ? void finished.push(progress.finished) : onProgress(progress);
   const reported =
-    (await caller.call(node, earlierBackupOperation, earlierRequest, { signal, onProgress: handleProgress }).catch(fail)) ??
-    finished;
-  // Its results do not name their snapshots.
+    (await caller
+      .call(node, earlierBackupOperation, earlierRequest, { signal, onProgress: handleProgress })
+      .catch(fail)) ?? finished;
+  // An earlier release does not return snapshot IDs, so look them up in the repository.
   const listed = reported.some(({ saved }) => saved !== undefined)
     ? await caller.call(node, listSnapshots, { repository }, { signal }).catch(fail)
     : [];

@@ -35,10 +35,10 @@ export interface GroupEffects extends PathEffects {
   readonly pods: () => readonly Observed<Pod>[];
 }
 
-/** The name is always the same, because restic recognises unchanged files by their path. */
+/** The name of the temporary pool snapshot. It never changes, because restic detects unchanged files by path. */
 const poolSnapshot = `${snapshotPrefixes.backup}data`;
 
-/** A path may be on a network file system that has hung. */
+/** Limits the inspection of a path, which may be on a network file system that has hung. */
 const inspectTimeoutMs = 60_000;
 
 interface Member {
@@ -46,7 +46,7 @@ interface Member {
   readonly directory: string;
   /** The volume's name, if it can be read from a snapshot of the pool. */
   readonly poolVolume?: string | undefined;
-  /** The patterns that the node adds to the job's. */
+  /** The exclude patterns that the node adds to those of the job. */
   readonly excludes?: readonly string[];
   /** The snapshot that is to be kept. */
   saved?: BackupSummary & { readonly consistency: Consistency };
@@ -157,7 +157,7 @@ export class GroupBackup {
 
   async #capture(): Promise<void> {
     const admitted = this.#members;
-    // A crash may have left one behind.
+    // Delete any pool snapshots that a crashed backup left behind.
     await this.#forEachOrFail(admitted, (member) => this.#deletePoolSnapshot(member));
     try {
       if (await this.#captureUnused()) return;
@@ -172,7 +172,7 @@ export class GroupBackup {
     }
   }
 
-  /** False if a container uses the volumes, or started while they were read. */
+  /** Saves the volumes if no container uses them. Returns false if one does, or if one started during the read. */
   async #captureUnused(): Promise<boolean> {
     const before = await this.#containers();
     if (before.running.length > 0) return false;
@@ -214,7 +214,7 @@ export class GroupBackup {
 
   async #frozenPass(limitMs: number): Promise<Map<Member, BackupSummary>> {
     const { clock, freezer, pool } = this.#effects;
-    // Frozen pods must never wait for another job's restic.
+    // Acquire restic before freezing, so that frozen pods never wait for another job.
     await this.#run.slot.acquire();
     const before = await this.#containers();
     const summaries = new Map<Member, BackupSummary>();
@@ -252,7 +252,10 @@ export class GroupBackup {
     return summaries;
   }
 
-  /** Post commands run even if a pre command failed or the backup was cancelled, because they release locks. */
+  /**
+   * Runs `work` between the pods' pre and post commands. Post commands run even if a pre command failed or the backup
+   * was cancelled, because they release locks.
+   */
   async #betweenCommands<T>(pods: readonly PodSettings[], work: () => Promise<T>): Promise<T> {
     const { slot, budget, postBudget, signal, problems } = this.#run;
     const podsAwaitingPost: PodSettings[] = [];
@@ -279,7 +282,10 @@ export class GroupBackup {
     }
   }
 
-  /** Accepts the given passes, and saves the pool snapshots that were taken at the same instant. */
+  /**
+   * Records `summaries` as the members' results. A member without a summary is now saved from its pool snapshot, which
+   * was taken at the same instant.
+   */
   #recordSaved(summaries: ReadonlyMap<Member, BackupSummary>, consistency: Consistency): Promise<void> {
     return this.#forEachOrFail(this.#members, async (member) => {
       const summary = summaries.get(member) ?? (await this.#runResticPass(member, "snapshot"));
@@ -314,12 +320,12 @@ export class GroupBackup {
     await slot.acquire();
     const parentId = member.saved?.snapshotId ?? parents.get(subjectOf(label));
     const summary = await backUp(parentId).catch((error: unknown) => {
-      // Retention may have forgotten the parent since this backup began.
+      // Retry without a parent snapshot if retention has removed the parent since this backup began.
       if (parentId === undefined || !describeError(error).includes(parentId.slice(0, 8))) throw error;
       return backUp(undefined);
     });
     this.#created.set(summary.snapshotId, consistency);
-    // Files may vanish during a live pass.
+    // Unreadable files are tolerated in a live pass, because running pods may delete files.
     if (summary.unreadable === undefined || consistency === "inconsistent") return summary;
     throw new BackupError(`some files cannot be read: check the disk of node ${node} (${summary.unreadable})`);
   }

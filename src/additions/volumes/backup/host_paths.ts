@@ -37,7 +37,7 @@ export async function inspectHostPath(
   const destination = to.startsWith("/") ? await files.resolve(to) : to;
   if (isWithin(path, dataDir)) return { skipped: `${subject} in Wherry's data directory` };
   if (isWithin(path, dockerRoot)) return { skipped: `${subject} in Docker's root directory` };
-  // A destination such as /srv may also contain a workload's directory.
+  // Skip only the destination and its repositories, because a destination such as /srv may also hold workload data.
   if (path === destination || path.startsWith(`${destination}/wherry-volumes-`))
     return { skipped: `${subject} the backup's destination` };
   const kind = await files.kindOf(path);
@@ -48,7 +48,7 @@ export async function inspectHostPath(
   return { path, excludes: nestedDirectories.map((directory) => exactPattern(directory.slice(path.length + 1))) };
 }
 
-/** The patterns that every bind mount and host path is saved with. They hide nothing of the workload's. */
+/** The exclude patterns for every bind mount and host path. They match only Wherry's own files. */
 export const standardExcludes = [restoreDirectory];
 
 /** Rejects with BackupError if `path` is missing, or is empty although it `mustHaveFiles`. */

@@ -1,4 +1,7 @@
-/** The cluster's notes of each item's last good backup. Reports show them, so they must name backups that exist. */
+/**
+ * Reads and clears the recorded last good backup of each item. Reports show these records, so they must not name a
+ * backup that no longer exists.
+ */
 
 import type { Client } from "../../../client/client.ts";
 import { configMapKind } from "../../../kinds/core/config_map.ts";
@@ -21,14 +24,14 @@ function ignoreNotFound(error: unknown): undefined {
 const backupIn = (to: string, status: VolumeBackupStatus | undefined): string | undefined =>
   status?.lastGood !== undefined && isSameDestination(status.lastGood.to, to) ? status.lastGood.backup : undefined;
 
-/** The archives in `to` that are noted as the last good backup of an item. */
+/** The archives in `to` that are recorded as the last good backup of an item. */
 export async function lastGoodBackups(client: Client, to: string): Promise<string[]> {
   const { items: volumes } = await client.listAll(persistentVolumeKind);
   const others = parseItemStatuses((await client.get(configMapKind, itemStatusObject).catch(ignoreNotFound))?.data);
   return [...volumes.map(backupStatusOf), ...Object.values(others)].flatMap((status) => backupIn(to, status) ?? []);
 }
 
-/** Removes the notes that name a backup in `to` which is gone. */
+/** Clears each `lastGood` that names a backup in `to` for which `isGone` returns true. */
 export async function dropLastGood(client: Client, to: string, isGone: (backup: string) => boolean): Promise<void> {
   const isStale = (status: VolumeBackupStatus | undefined) => {
     const backup = backupIn(to, status);

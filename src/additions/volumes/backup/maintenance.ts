@@ -51,7 +51,10 @@ interface OpenedRepository {
   readonly snapshots: readonly Snapshot[];
 }
 
-/** A failure is reported in the result, because failing the backup would write a new one every ten minutes. */
+/**
+ * Checks and prunes the destination. Failures are returned, not thrown, because a failed backup is retried every ten
+ * minutes, and each retry would write a new archive.
+ */
 export async function maintainDestination(
   cluster: VolumeCluster,
   maintenance: Maintenance,
@@ -65,7 +68,7 @@ export async function maintainDestination(
   try {
     const password = await findPassword(cluster.client);
     const isPresent = password !== undefined && (await hasRepository(destination, repositoryName(password)));
-    // The damaged repository was removed, and its loss was accepted.
+    // Without a repository, clear the check state: the user has removed it and accepted the loss.
     if (!isPresent) check = {};
     const opened = isPresent
       ? await open(cluster, { ...target, password }, retention.latest, signal).catch(recordProblem)
@@ -85,7 +88,8 @@ export async function maintainDestination(
     if (remainingFiles.has(retention.latest)) {
       await dropLastGood(cluster.client, target.to, (backup) => !remainingFiles.has(backup));
       const isExpired = (backup: string) => !remainingFiles.has(backup) && isManaged(backup, retention);
-      // Pruning the repository rewrites data, so it follows only the daily check, unless there is no such check.
+      // `restic prune` rewrites data, so it runs only after the daily check. A schedule without that check prunes
+      // whenever a snapshot is forgotten.
       const compacts = shouldCheck ? "always" : before === undefined ? "if-changed" : "never";
       const { released = [] } = retention.schedule;
       if (intact !== undefined)
@@ -98,7 +102,7 @@ export async function maintainDestination(
   return { check, kept, pruned: problem === undefined ? { unadopted } : { unadopted, problem } };
 }
 
-/** Tries each node, because the repository also holds the backups of nodes that are down. */
+/** Lists the snapshots through the first node that can open the repository, trying ready nodes first. */
 async function open(
   { client, caller, clock }: VolumeCluster,
   repository: Repository,
@@ -115,7 +119,8 @@ async function open(
   for (const { name: node } of nodes.map(({ metadata }) => metadata)) {
     const timeout = abortAfter(clock, surveyTimeoutMs);
     try {
-      // Another directory with the same path may have an older repository with the same name.
+      // Check that the node sees the latest archive. A different directory at the same path could hold an older
+      // repository with the same name.
       const file = to.startsWith("/") ? `${to}/${latest}` : undefined;
       const limits = { signal: AbortSignal.any([signal, timeout.signal]) };
       const { hasFile } = await caller.call(node, surveyOperation, { images: [], file }, limits);
@@ -149,7 +154,7 @@ async function readBack(
   }
 }
 
-/** Pruning must see exactly the files that the plan saw. */
+/** Wraps the destination with a cached file list, so that pruning sees exactly the files that the plan saw. */
 async function withFixedListing(destination: Destination): Promise<Destination> {
   const files = await destination.list();
   return { ...destination, list: async () => files };
@@ -181,7 +186,7 @@ interface ForgetOptions {
   readonly compacts: "always" | "if-changed" | "never";
 }
 
-/** Returns the backups that still have a snapshot although their archive is gone. */
+/** Forgets the snapshots of expired backups. Returns the expired backups of which a snapshot had to be kept. */
 async function forget(
   { caller }: VolumeCluster,
   { node, repository, snapshots }: OpenedRepository,

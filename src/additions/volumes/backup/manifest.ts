@@ -30,7 +30,7 @@ const ManifestItem = z.object({
   excludes: z.array(z.string()),
   /** The ID may be abbreviated. */
   snapshot: z.object({ id: z.string(), bytes: z.number(), consistency: Consistency.optional() }).optional(),
-  /** Why there is no snapshot, or no consistent one. Only "failed" was not foreseen. */
+  /** Why the item has no snapshot, or no consistent one. Every cause except "failed" is intentional. */
   gap: z
     .object({
       cause: z.enum(["excluded", "on-request", "system", "unsupported", "deleted", "failed"]),
@@ -65,14 +65,14 @@ const keyOf = (password: string, backup: string): Buffer => derive(password, `ma
 
 export async function writeManifest(destination: Destination, manifest: DataManifest, password: string): Promise<void> {
   const plain = Buffer.from(JSON.stringify(manifest));
-  // Derived from the content, so that it is never used for two different texts.
+  // The nonce is derived from the plaintext, so that it is never reused for a different plaintext.
   const nonce = derive(password, plain).subarray(0, nonceBytes);
   const cipher = createCipheriv("aes-256-gcm", keyOf(password, manifest.backup), nonce);
   const file = Buffer.concat([header, nonce, cipher.update(plain), cipher.final(), cipher.getAuthTag()]);
   await writeSmallFile(destination, manifestFileName(manifest.backup), file);
 }
 
-/** Undefined if the backup has none: it has no volume data, was interrupted, or is from an earlier release. */
+/** Undefined if the backup has no manifest: it has no volume data, was interrupted, or is from an earlier release. */
 export async function readManifest(
   destination: Destination,
   backup: string,

@@ -45,7 +45,7 @@ export interface NodeBackupEffects extends GroupEffects {
 
 export class NodeBackup {
   readonly #effects: NodeBackupEffects;
-  /** Each lock admits one restic, which bounds their memory on the node. */
+  /** Each of these two locks allows one restic process, which limits restic's memory use on the node. */
   readonly #resticLock = new Mutex();
   readonly #slowDumpLock = new Mutex();
   /** Two backups must not capture a namespace's groups, and run its commands, at the same time. */
@@ -156,13 +156,14 @@ export class NodeBackup {
     });
   }
 
-  /** Creates the repository if there is none. */
+  /** Finds the parent snapshot for each volume, path, dump and image. Creates the repository if there is none. */
   async #findParents(repository: ResticRepository, { backup, repository: { to } }: SaveRequest) {
     const { disk, nodeName } = this.#effects;
     // The disk may have been unmounted since the survey.
     if (to.startsWith("/") && !(await disk.exists(`${to}/${backup}`)))
       throw new BackupError(describeUnshared(nodeName, to));
-    // Each restic command takes half a second to derive its key, so this one also finds a missing repository.
+    // Detect a missing repository from this command's error. A separate check would take half a second, because each
+    // restic command derives the key again.
     const found = await repository.snapshots([formatTag]).catch(async (error: unknown) => {
       if (!(error instanceof ResticError && error.code === "NoRepository")) throw error;
       await repository.init();
@@ -174,9 +175,10 @@ export class NodeBackup {
   }
 
   /**
-   * Each namespace runs its own jobs, and the namespaces share restic through a queue. Streams come last: a dump
-   * occupies restic for as long as its command runs, and a stream that came first would need an extra run of `restic
-   * unlock`. Streams do not wait for the groups of another namespace whose commands are slow.
+   * Runs the jobs of each namespace in sequence. The namespaces share restic through a queue. Streams (dumps and
+   * images) run after the groups, because a dump occupies restic for as long as its command runs, and because a stream
+   * that ran first would need an extra `restic unlock`. Streams do not wait for the groups of another namespace whose
+   * commands are slow.
    */
   async #saveAll(request: SaveRequest, run: NodeRun, finish: (results: JobResult[]) => void): Promise<void> {
     const effects = this.#effects;

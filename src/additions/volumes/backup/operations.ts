@@ -30,13 +30,13 @@ export const surveyOperation: Operation<z.infer<typeof SurveyRequest>, Survey> =
   result: Survey,
 };
 
-/** The inventory's ID and title. */
+/** The item's ID and title in the inventory. */
 const itemFields = { item: z.string(), title: z.string() };
 
 const storageFields = {
   ...itemFields,
   excludes: z.array(z.string()),
-  /** An empty directory is an error, because it is probably the mount point of a missing disk. */
+  /** If true, an empty directory is an error, because it is probably the mount point of a missing disk. */
   mustHaveFiles: z.boolean(),
 };
 
@@ -95,7 +95,7 @@ const JobResult = z.object({
   problem: z.string().optional(),
   /** Why the node must not save this path. */
   skipped: z.string().optional(),
-  /** The patterns that the node has added to the job's. */
+  /** The exclude patterns that the node added to those of the job. */
   excludes: z.array(z.string()).optional(),
   frozenMs: z.number().optional(),
 });
@@ -111,7 +111,7 @@ const SaveResult = z.object({
 export type SaveResult = z.infer<typeof SaveResult>;
 
 export const Transfer = z.object({
-  /** "volume shop/data". */
+  /** What is being transferred, for example "volume shop/data". */
   subject: z.string(),
   doneBytes: z.number(),
   totalBytes: z.number().optional(),
@@ -147,7 +147,7 @@ const MaintenanceRequest = z.object({
   check: z.object({ part: z.int().min(1), parts: z.int().min(1).max(256) }).optional(),
   /** Forgets the snapshots of these archives, except for the last good one of each volume, path and dump. */
   forget: z.array(z.string()),
-  /** Those of `forget` whose last good snapshots are forgotten too. */
+  /** The archives in `forget` whose snapshots are forgotten even if they are the last good ones. */
   released: z.array(z.string()).optional(),
   prune: z.boolean(),
 });

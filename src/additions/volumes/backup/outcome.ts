@@ -9,9 +9,9 @@ export type Gap = NonNullable<ManifestItem["gap"]>;
 export interface Outcome extends Pick<JobResult, "saved" | "frozenMs"> {
   readonly item: Item;
   readonly gap?: Gap | undefined;
-  /** The item's own patterns, and those that the node added. */
+  /** The item's own exclude patterns, and those that the node added. */
   readonly excludes: readonly string[];
-  /** It failed only because its node cannot take part in backups to this destination until its setup is changed. */
+  /** True if the item failed only because its node lacks restic or does not see the destination. */
   readonly needsSetup?: boolean | undefined;
 }
 
@@ -26,7 +26,10 @@ export function outcomeOf(item: Item, { saved, problem, skipped, frozenMs, exclu
   return { item, saved, frozenMs, gap, excludes: [...item.excludes, ...excludes] };
 }
 
-/** A database's files are of no use without its log. If one member has failed, no other counts as good. */
+/**
+ * Marks all members of a group as failed if one has failed, because they are useless apart, like a database's files
+ * without its log.
+ */
 export function judgeGroup(members: readonly Outcome[]): Outcome[] {
   const failed = members.find(hasFailed);
   if (failed === undefined) return [...members];

@@ -9,7 +9,7 @@ import type { Gap } from "./outcome.ts";
 
 /** The administrator's options, from `backup now` or from the schedule. */
 export interface BackupSettings {
-  /** Absent in a schedule of an earlier release, which saves none. */
+  /** Whether to save bind mounts. Absent in a schedule of an earlier release; they are then not saved. */
   readonly bindMounts?: boolean | undefined;
   readonly commandLimitMs?: number | undefined;
   readonly dumpLimitBytes?: number | undefined;
@@ -62,7 +62,7 @@ function storageJob(item: Item, statuses: ItemStatuses): StorageJob {
     claim: spec.claimRef?.name ? `${spec.claimRef.namespace}/${spec.claimRef.name}` : undefined,
     path,
     service: image && { namespace: image.namespace, project: image.project, service: image.service },
-    // Wherry's own directories are not mount points.
+    // A directory that Wherry provisioned may be empty, because it cannot be the mount point of a missing disk.
     mustHaveFiles: hadData && metadata.annotations?.[volumeAnnotations.provisionedBy] === undefined,
   };
 }

@@ -28,7 +28,7 @@ export interface VolumeBackupOptions extends SurveyOptions {
 }
 
 export interface PreparedBackup {
-  /** For the archive. If true, `save` writes a key file and a manifest beside it. */
+  /** If true, `save` writes a key file and a manifest beside the archive. The archive records this flag. */
   readonly hasVolumeData: boolean;
   /** Call this with the archive's name when it is stored. A failure of a node or an item is reported, not thrown. */
   save(backup: string): Promise<VolumeBackupReport>;
@@ -112,13 +112,14 @@ async function surveyNodes(options: VolumeBackupOptions, items: readonly Item[],
 }
 
 function localImagesOf(nodes: readonly SurveyedNode[], inUse: readonly string[], statuses: ItemStatuses) {
-  // Nodes that can run restic come first, so that they get the images that several nodes have.
+  // Sort the nodes that can run restic first, so that one of them saves an image that several nodes have.
   const found: LocalImageOnNode[] = nodes
     .toSorted((a, b) => Number(a.obstacle !== undefined) - Number(b.obstacle !== undefined))
     .flatMap(({ name: node, found }) => (found?.localImages ?? []).map((image) => ({ ...image, node })));
   const down = nodes.find(({ found, obstacle }) => found === undefined && obstacle?.needsSetup === false);
   if (down === undefined) return found;
-  // An image that was local before, and that no other node has, fails with the node that is down.
+  // A node is down. Assign to it each local image of an earlier backup that no other node has, so that the image is
+  // reported as failed.
   const missing = new Set(inUse.flatMap((image) => normalizedTag(image) ?? []));
   for (const { image } of found) missing.delete(normalizedTag(image) ?? "");
   const known = Object.keys(statuses).flatMap((id) => /^image\/([^#]+)$/.exec(id)?.[1] ?? []);

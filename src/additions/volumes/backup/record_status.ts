@@ -20,7 +20,7 @@ import type { Outcome } from "./outcome.ts";
 /** The backup that the results belong to. */
 export type Attempt = Omit<NonNullable<VolumeBackupStatus["lastGood"]>, "bytes">;
 
-/** The results of all items share one object, whose size is limited. */
+/** Error messages are truncated, because the results of all items share one ConfigMap, whose size is limited. */
 const maxProblemChars = 600;
 
 function ignoreNotFound(error: unknown): undefined {

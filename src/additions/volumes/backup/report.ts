@@ -25,7 +25,7 @@ export function verdictOf({ items, problems }: VolumeBackupReport): Verdict {
   return failed.length > 0 ? "unavailable" : "saved";
 }
 
-/** "volume shop/data: 120 MB of 1.2 GB, 40 MB/s, 27s left". */
+/** For example, "volume shop/data: 120 MB of 1.2 GB, 40 MB/s, 27s left". */
 export function describeProgress(progress: Transfer): string {
   const { subject, doneBytes, totalBytes, elapsedSeconds } = progress;
   const parts = [`${formatBytes(doneBytes)}${totalBytes ? ` of ${formatBytes(totalBytes)}` : ""}`];
@@ -57,7 +57,10 @@ export interface ReportLine {
   readonly text: string;
 }
 
-/** The lines about the items that were left out without a failure. It is a warning if the user did not choose so. */
+/**
+ * The lines about items that were left out without a failure. A line is a warning unless the user excluded or deleted
+ * the item.
+ */
 export function describeLeftOut(items: readonly ManifestItem[]): ReportLine[] {
   // Many pods mount the same system paths, so those share one line.
   const isPlainSystem = ({ gap, path = "" }: ManifestItem) =>
@@ -89,7 +92,7 @@ export function summariseProblems(report: VolumeBackupReport): string | undefine
   return first && `${first}${others.length === 0 ? "" : ` (and ${others.length} more)`}`;
 }
 
-/** An item that was not saved comes before the rest of its group, because it has the cause. */
+/** Items that were not saved are listed first, because their failure is why the rest of their group failed. */
 function failuresOf({ items, problems }: VolumeBackupReport): string[] {
   const failed = items.filter(hasFailed).sort((a, b) => Number(a.saved !== undefined) - Number(b.saved !== undefined));
   return [...failed.map(describeOutcome), ...problems];

@@ -27,7 +27,7 @@ export type Repository = z.infer<typeof Repository>;
 
 export const defaultMemoryLimitBytes = 512 * 1024 * 1024;
 
-/** The name follows from the random password, so a cluster that lost its password starts a new repository. */
+/** The name is derived from the random password, so a cluster that lost its password starts a new repository. */
 export function repositoryName(password: string): string {
   return `wherry-volumes-${createHash("sha256").update(password).digest("hex").slice(0, 8)}`;
 }

@@ -6,7 +6,10 @@ import type { Repository } from "./repository.ts";
 export const oldestResticVersion = "0.14.0";
 
 export interface Restic {
-  /** "0.14.0". Rejects with the code "NotInstalled" if restic is missing or too old, as every other call does. */
+  /**
+   * The version, such as "0.14.0". Like every other call, it rejects with the code "NotInstalled" if restic is missing
+   * or too old.
+   */
   version(): Promise<string>;
   /** Does no I/O. Aborting `signal` stops the command in progress, which then rejects. */
   open(repository: Repository, signal: AbortSignal): ResticRepository;
@@ -34,7 +37,7 @@ export interface ResticRepository {
   init(): Promise<void>;
   /** Removes the locks of processes that no longer run. */
   unlock(): Promise<void>;
-  /** Also saves a single file. Rejects with the code "NotFound" if `directory` does not exist. */
+  /** `directory` may also be a single file. Rejects with the code "NotFound" if it does not exist. */
   backUpDirectory(directory: string, options: BackupOptions): Promise<BackupSummary>;
   /** If `content` throws, no snapshot is created. */
   backUpStream(fileName: string, content: AsyncIterable<Uint8Array>, options: BackupOptions): Promise<BackupSummary>;

@@ -48,11 +48,11 @@ const commandGraceMs = 15_000;
 
 export interface ResticLocks {
   readonly main: Mutex;
-  /** A dump moves here if it takes long, because its pod decides when its restic exits. */
+  /** A slow dump releases `main` and takes this lock, because its pod decides how long its restic runs. */
   readonly slowDump: Mutex;
 }
 
-/** One job's use of restic. The job gives restic up while a pod's command keeps it waiting. */
+/** One job's turn to run restic. The job releases it while waiting for a pod's slow command. */
 export class ResticSlot {
   readonly #locks: ResticLocks;
   readonly #onSlow: () => void;
@@ -69,7 +69,7 @@ export class ResticSlot {
     this.#signal = signal;
   }
 
-  /** Does nothing if the job has restic already. A job that has begun comes before those that have not. */
+  /** Waits for the job's turn, unless it has it already. Jobs that have begun take priority over new ones. */
   async acquire(): Promise<void> {
     this.#release ??= await this.#locks.main.acquire(this.#signal, this.#hasBegun);
     this.#hasBegun = true;

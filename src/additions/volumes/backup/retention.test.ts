@@ -108,7 +108,7 @@ test.each(Array.from({ length: 16 }, (_, seed) => seed))("no promised backup is 
   const history = new History(policy);
   const subjects = [...items.map((item) => [item]), [data, wal]];
   const goodBackups = new Map(subjects.map((subject) => [subject, [] as { backup: string; generation: number }[]]));
-  /** Subjects that a manifest has not expected at some time. Their older backups expire at the usual pace. */
+  /** Subjects that were excluded or absent on some night. Their older backups expire at the usual pace. */
   const retired = new Set<readonly string[]>();
   const outcomes: Record<string, Outcome> = {};
   const earlierNights = randomBelow(10);
@@ -135,7 +135,9 @@ test.each(Array.from({ length: 16 }, (_, seed) => seed))("no promised backup is 
         continue;
       }
       const names = backups.map((one) => one.backup);
-      const lastOfEachGeneration = [...Map.groupBy(backups, ({ generation }) => generation).values()].map(([last]) => last?.backup);
+      const lastOfEachGeneration = [...Map.groupBy(backups, ({ generation }) => generation).values()].map(
+        ([last]) => last?.backup,
+      );
       const promised = [
         ...(retired.has(subject) ? names.slice(0, 1) : retainedBackups(names, policy)),
         ...(subject[0]?.startsWith("claim/") ? lastOfEachGeneration : []),
@@ -160,7 +162,7 @@ test.each(items)("archives do not pile up while %s fails", (item) => {
   expect([history.archives.length, history.snapshots.length]).toEqual([2, 2 * items.length]);
 });
 
-test("of a deleted claim only the last good backup stays, until it is released", () => {
+test("only the last good backup of a deleted claim is kept, until it is released", () => {
   const history = new History(keepLast(3));
   const [, , last = ""] = [history.backUp(), history.backUp(), history.backUp()];
   const night = { outcomes: { [data]: "absent" } } as const;
@@ -186,7 +188,7 @@ test("a kept backup names every item whose last good copy it is", () => {
   ]);
 });
 
-test("an image that no workload names holds no backup back", () => {
+test("no backup is kept for an image that no workload uses", () => {
   const history = new History(keepLast(1));
   history.backUp();
   history.imagesInUse = [];
@@ -194,7 +196,7 @@ test("an image that no workload names holds no backup back", () => {
   expect(history.kept).toEqual([]);
 });
 
-test("the ephemeral volumes of replaced pods hold no backup back", () => {
+test("no backup is kept for the ephemeral volumes of replaced pods", () => {
   const history = new History(keepLast(1));
   for (const item of history.manifests.get(history.backUp())?.items ?? []) item.isEphemeral = item.claim !== undefined;
   history.generation++;
@@ -209,7 +211,7 @@ test("the backups of an earlier release expire once their items have newer ones"
   expect([history.archives.length, history.snapshots.length]).toEqual([1, items.length]);
 });
 
-test("a backup that lacks its key file replaces none, and one whose manifest is damaged stays", () => {
+test("a backup without a key file does not replace an older one, and a backup with a damaged manifest is kept", () => {
   const history = new History(keepLast(2));
   const [first, second] = [history.backUp(), history.backUp()];
   history.files = history.files.filter((name) => name !== keyFileName(second));

@@ -15,7 +15,7 @@ export interface DestinationContents {
   readonly files: readonly string[];
   /** Undefined if the repository cannot be listed, or is damaged. */
   readonly snapshots: readonly Snapshot[] | undefined;
-  /** By archive. A manifest that is among `files` but not here could not be read. */
+  /** The manifests by archive name. If a manifest is in `files` but not in this map, it could not be read. */
   readonly manifests: ReadonlyMap<string, DataManifest>;
   /** The images that workloads name. */
   readonly imagesInUse: readonly string[];
@@ -28,7 +28,7 @@ interface Backup {
   readonly hasKeyFile: boolean;
   readonly hasManifest: boolean;
   readonly entries: readonly BackupEntry[];
-  /** By each of their keys. */
+  /** The entries, indexed by every key that `keyFunctions` gives them. */
   readonly byKey: ReadonlyMap<string, BackupEntry>;
 }
 
@@ -37,7 +37,10 @@ interface Series {
   readonly keys: readonly string[];
   /** The inventory's IDs. */
   readonly items: readonly string[];
-  /** True if it follows one claim or PersistentVolume, and not the ID that a re-created claim inherits. */
+  /**
+   * True if the series tracks one specific claim or PersistentVolume. False if it tracks the item's ID, which a
+   * re-created claim inherits.
+   */
   readonly isOwner: boolean;
   readonly title: string;
   readonly namespace: string | undefined;
@@ -64,13 +67,14 @@ export function keptBeyondPolicy(contents: DestinationContents, retention: Omit<
     retainedNames.add(backup);
     kept.set(backup, { backup, reason, namespace });
   };
-  // Without a listing, the last good backups are unknown.
+  // If the snapshots cannot be listed, the last good backups are unknown. `whyUnknown` then keeps the backups.
   const series = contents.snapshots === undefined ? [] : seriesOf(backups);
   for (const one of series)
     for (const name of one.isOwner ? [] : retainedOf(one, backups, policy))
       keep(name, `it is a good backup of ${one.title}, and failed backups do not count`, one.namespace);
   for (const one of series)
-    for (const name of lastCopiesOf(one, backups, retainedNames, released)) keep(name, lastBackupReason(one, backups), one.namespace);
+    for (const name of lastCopiesOf(one, backups, retainedNames, released))
+      keep(name, lastBackupReason(one, backups), one.namespace);
   for (const backup of backups) {
     const unknownReason = whyUnknown(backup, contents);
     if (unknownReason !== undefined) keep(backup.name, unknownReason);
@@ -78,7 +82,7 @@ export function keptBeyondPolicy(contents: DestinationContents, retention: Omit<
   return backups.flatMap((backup) => {
     const found = kept.get(backup.name);
     if (found === undefined) return [];
-    // A release deletes the whole backup, so the reason must name everything that would be lost.
+    // Releasing a backup deletes all of it, so the reason must name everything that would be lost.
     const others = new Set([...retainedNames].filter((name) => name !== backup.name));
     const lost = withoutOverlaps(series.filter((one) => isLastCopy(backup, one, backups, others)));
     const reasons = new Set([found.reason, ...lost.map((one) => lastBackupReason(one, backups))]);
@@ -87,7 +91,7 @@ export function keptBeyondPolicy(contents: DestinationContents, retention: Omit<
   });
 }
 
-/** Leaves out each series that has an item of an earlier one. */
+/** Drops each series that shares an item with an earlier series in the list. */
 function withoutOverlaps(series: readonly Series[]): Series[] {
   const named = new Set<string>();
   return series.filter(({ items }) => {
@@ -125,7 +129,10 @@ function readBackups(names: readonly string[], contents: DestinationContents): B
   });
 }
 
-/** Items come before groups, and IDs before owners, so that a kept backup gets the simplest reason. */
+/**
+ * All series in the backups. Single items come before groups, and item IDs before specific claims and volumes, so that
+ * a kept backup gets the simplest reason.
+ */
 function seriesOf(backups: readonly Backup[]): Series[] {
   const series = new Map<string, Series>();
   const items = backups.flatMap(({ entries }) => entries.map((entry) => [entry]));
@@ -161,7 +168,7 @@ function retainedOf(series: Series, backups: readonly Backup[], policy: Retentio
     [...laterBackups, ...good].map(({ name }) => name),
     policy,
   );
-  // The newest is left to the gate, which has a more precise reason.
+  // Leave out the newest good backup, because `lastCopiesOf` keeps it with a more precise reason.
   return good.slice(1).flatMap(({ name }) => (retained.has(name) ? [name] : []));
 }
 
@@ -182,7 +189,7 @@ function lastCopiesOf(
   });
 }
 
-/** Whether the gate would hold `backup` back if only the backups named in `others` remained. */
+/** Whether the gate would forbid deleting `backup` if only the backups named in `others` remained. */
 function isLastCopy(backup: Backup, series: Series, backups: readonly Backup[], others: ReadonlySet<string>): boolean {
   const [target] = copiesOf(series, [backup]);
   if (target === undefined) return false;
@@ -199,7 +206,7 @@ function copiesOf(series: Series, backups: readonly Backup[]): Copy[] {
   });
 }
 
-/** A backup that lacks its key file cannot replace one that has it. */
+/** Whether the gate forbids deleting `target`. A backup without a key file cannot replace one that has it. */
 function isNeeded(target: Copy, remaining: readonly Copy[], isReleased: boolean): boolean {
   const usable = remaining.filter(({ backup }) => backup.hasKeyFile || !target.backup.hasKeyFile);
   return whyKeep({ target, remaining: usable, isReleased }) !== undefined;
@@ -236,7 +243,7 @@ export function expiredSnapshots(
     const copies = series.map((snapshot, rank) => ({ snapshot, timeMs: rank, isGood: isConsistent(snapshot) }));
     const isExpired = ({ snapshot }: { snapshot: LabelledSnapshot }) => expired.includes(snapshot.label.backup);
     const remaining: DataCopy[] = copies.filter((copy) => !isExpired(copy));
-    // Good snapshots are judged first, because each one makes every flawed one redundant.
+    // Check good snapshots first, because keeping one makes every flawed snapshot redundant.
     const targets = copies.filter(isExpired).sort((a, b) => Number(b.isGood) - Number(a.isGood) || b.timeMs - a.timeMs);
     return targets.flatMap((target) => {
       const { id, label } = target.snapshot;

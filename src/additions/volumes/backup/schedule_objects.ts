@@ -67,10 +67,13 @@ export interface ScheduleActions {
   readonly acceptMissing?: boolean | undefined;
 }
 
-/** A released backup is deleted by the next run, so only the latest releases matter. */
+/** Limits the list of released backups. Only the latest matter, because the next run deletes a released backup. */
 const maxReleased = 1000;
 
-/** Replaces `before`, whose backups the new schedule goes on pruning. The leader then starts a backup at once. */
+/**
+ * Replaces the schedule `before`. The new schedule continues to prune the old one's backups. The leader then starts a
+ * backup at once.
+ */
 export async function setSchedule(
   { client, clock, random }: { readonly client: Client; readonly clock: Clock; readonly random: Random },
   before: BackupSchedule | undefined,
@@ -78,7 +81,8 @@ export async function setSchedule(
   { release = [], acceptMissing }: ScheduleActions = {},
 ): Promise<BackupSchedule> {
   const setAt = rfc3339(clock.now());
-  const sameDestinationSchedule = before !== undefined && isSameDestination(before.to, settings.to) ? before : undefined;
+  const sameDestinationSchedule =
+    before !== undefined && isSameDestination(before.to, settings.to) ? before : undefined;
   const released = [...new Set([...(sameDestinationSchedule?.released ?? []), ...release])].slice(-maxReleased);
   const schedule: BackupSchedule = {
     ...settings,
@@ -107,7 +111,7 @@ export async function removeSchedule(client: Client): Promise<void> {
   await client.delete(configMapKind, scheduleObject).catch(ignoreNotFound);
 }
 
-/** Saves what must outlive the schedule and its state. */
+/** Copies the schedule's settings and state into the destination's record, which outlives the schedule. */
 async function saveToHistory(client: Client, schedule: BackupSchedule): Promise<void> {
   const { to, volumes, pausedVolumes } = schedule;
   const archive = await lastArchive(client, to);

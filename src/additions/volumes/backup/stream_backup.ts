@@ -68,7 +68,10 @@ export async function saveDump(effects: StreamEffects, run: JobRun, job: DumpJob
   }
 }
 
-/** The volumes can take hours, during which the pod may have been replaced. */
+/**
+ * Finds the pod to dump, or else another pod of its workload. The pod may have been replaced while the volumes were
+ * saved, which can take hours.
+ */
 function findPod(pods: readonly Observed<Pod>[], job: DumpJob, taken: Set<string>): Observed<Pod> {
   const running = pods.filter((pod) => pod.metadata.namespace === job.namespace && hasDumpCommand(pod));
   const found =

@@ -32,7 +32,7 @@ export interface SurveyedNode {
   readonly imageProblem?: string | undefined;
 }
 
-/** A directory on a hung file system would otherwise block the backup of the objects too. */
+/** Without a timeout, a directory on a hung file system would also block the backup of the API objects. */
 const surveyTimeoutMs = 60_000;
 
 export async function surveyNode(options: SurveyOptions, name: string, images: string[]): Promise<SurveyedNode> {
@@ -40,7 +40,8 @@ export async function surveyNode(options: SurveyOptions, name: string, images: s
   for (const deadlineMs = clock.monotonicMs() + nodeWaitMs; ; await sleep(clock, 5000, signal)) {
     const withImages = await survey(options, name, images);
     if (withImages.obstacle?.needsSetup !== false) return withImages;
-    // On a node of an earlier release, one image can fail the request. The volumes must not depend on it.
+    // Retry without images. On a node of an earlier release, one bad image fails the whole request, which must not
+    // prevent the volumes from being saved.
     const withoutImages = images.length === 0 ? withImages : await survey(options, name, []);
     if (withoutImages.obstacle?.needsSetup === false && clock.monotonicMs() < deadlineMs) continue;
     const retried = withoutImages.found === undefined ? withImages : await survey(options, name, images);
@@ -49,8 +50,8 @@ export async function surveyNode(options: SurveyOptions, name: string, images: s
 }
 
 /**
- * The obstacles of the nodes for which the path `to` is another directory than the destination, by name. A file is
- * created there for the moment, because the archive must already say whether volume data will follow.
+ * Checks that each node sees the destination at the path `to`, and returns the obstacles by node name. It uses a
+ * temporary probe file, because the archive does not exist yet: the archive records whether volume data will follow.
  */
 export async function checkSharedDirectory(options: SurveyOptions, nodes: readonly string[], to: string) {
   const { destination, random } = options;

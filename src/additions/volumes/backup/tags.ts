@@ -52,7 +52,7 @@ export type LabelledSnapshot = Snapshot & { readonly label: SnapshotLabel };
 /** Every snapshot that Wherry creates has this tag. A change to the meaning of the tags needs a new one. */
 export const formatTag = "wherry=1";
 
-/** These values may contain any character, and restic splits a tag at commas. */
+/** The values of these keys are percent-encoded, because they may contain commas, at which restic splits a tag. */
 const encodedKeys = ["item", "group", "path"];
 const encode = (text: string): string => text.replace(/[%,\s]/g, encodeURIComponent);
 const decode = (text: string): string =>

@@ -92,7 +92,7 @@ class Site {
   #restics = 0;
   #nextId = 0;
 
-  /** A node of the earlier release has only its own operation. */
+  /** With `isEarlier`, the node lacks the operations that an earlier release does not have. */
   startNode(nodeName: string, disk: NodeBackupEffects["disk"] = this.disk, { isEarlier = false } = {}): void {
     const { client, clock, steps, files } = this;
     const node = new NodeBackup({
@@ -124,7 +124,14 @@ class Site {
             if (command.at(-1)?.endsWith("hang")) await closed.promise;
           })();
           const exitCode = Promise.resolve(command.at(-1) === "false" ? 1 : 0);
-          return { output, exitCode, close: closed.resolve, endStdin: failIfCalled, writeStdin: failIfCalled, resize: failIfCalled };
+          return {
+            output,
+            exitCode,
+            close: closed.resolve,
+            endStdin: failIfCalled,
+            writeStdin: failIfCalled,
+            resize: failIfCalled,
+          };
         },
       },
       freezer: {

@@ -60,13 +60,13 @@ export class VolumeBackup {
   readonly #plan: BackupPlan;
   readonly #attempt: Attempt;
   readonly #groups: ReadonlyMap<string, readonly Item[]>;
-  /** By item, before the rule for groups is applied. */
+  /** The outcome of each item by ID, before `judgeGroup` fails the other members of a failed item's group. */
   readonly #reported = new Map<string, Outcome>();
   readonly #outcomes: Outcome[] = [];
   readonly #problems: string[];
   readonly #warnings: string[];
   readonly #superseded: string[] = [];
-  /** Groups are concluded one after another, because their results share an object. */
+  /** Serialises the calls of `#conclude`, because all groups write their results to the same ConfigMap. */
   #concluding = Promise.resolve();
   /** A node that has reported superseded snapshots, and can therefore forget them. */
   #nodeForForget: string | undefined;
@@ -102,7 +102,10 @@ export class VolumeBackup {
     return { items, problems: this.#problems, warnings: this.#warnings };
   }
 
-  /** Returns false if a node is to save the item. */
+  /**
+   * Records the outcome of an item that is left out, or whose node cannot save it. Returns false if a node still has to
+   * save the item.
+   */
   #settleBeforehand(item: Item): boolean {
     const { obstacles, isSetUp } = this.#plan;
     const gap = plannedGap(item, this.#options.settings);
@@ -133,7 +136,7 @@ export class VolumeBackup {
       return { node, items, request: { repository, backup, commandLimitMs, dumpLimitBytes, ...jobs } };
     });
     for (const { node, items, request } of requests) {
-      // Two nodes must not both create the repository.
+      // Start the next node only after this one has opened the repository, so that two nodes never both create it.
       const opened = Promise.withResolvers<void>();
       running.push(this.#saveOnNode(node, items, request, opened.resolve).finally(opened.resolve));
       await opened.promise;
@@ -190,7 +193,7 @@ export class VolumeBackup {
     for (const item of items) this.#settle(leftOut(item, { cause: "failed", reason }));
   }
 
-  /** The first outcome of an item counts. The last one of a group concludes it. */
+  /** Records an item's outcome, unless it has one already. Concludes the group once all members have one. */
   #settle(outcome: Outcome): void {
     const { id, group } = outcome.item;
     if (this.#reported.has(id)) return;
@@ -200,7 +203,7 @@ export class VolumeBackup {
       this.#concluding = this.#concluding.then(() => this.#conclude(members));
   }
 
-  /** Never rejects. */
+  /** Records and reports the final results of a group. Never rejects. */
   async #conclude(reported: readonly Outcome[]): Promise<void> {
     const { client, signal, onProgress } = this.#options;
     if (signal.aborted) return;
@@ -232,7 +235,7 @@ export class VolumeBackup {
     await caller
       .call(this.#nodeForForget, forgetOperation, { repository, snapshots: this.#superseded }, { signal })
       .catch(() => {
-        // The manifest does not name them, and they expire with their backup.
+        // A failure is harmless: the manifest does not name these snapshots, and they expire with their backup.
       });
   }
 

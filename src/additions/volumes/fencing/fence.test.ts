@@ -46,7 +46,12 @@ async function setUpHolder(sim: Simulation, parameters: Record<string, string> =
     return found;
   };
   const change = (fields: Partial<ReplicaRecord>) =>
-    admin.patch(persistentVolumeKind, { name }, mergePatch, replicaRecordPatch(volume(), { ...record(), ...fields }, 0));
+    admin.patch(
+      persistentVolumeKind,
+      { name },
+      mergePatch,
+      replicaRecordPatch(volume(), { ...record(), ...fields }, 0),
+    );
   await change({ standby: "n2", state: "Protected" });
 
   const docker = new SimDocker({ clock, random, images: ["busybox"] });

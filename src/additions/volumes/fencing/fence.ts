@@ -45,7 +45,7 @@ interface HeldVolume {
   readonly record: ReplicaRecord;
 }
 
-/** A read, a write and the guard's confirmation must fit into one lease. */
+/** Short enough that a read, a write and the guard's confirmation together take less than one lease. */
 const requestTimeoutMs = 4000;
 const retryGuardMs = 60_000;
 
@@ -128,7 +128,7 @@ export class Fence {
   async disarm(): Promise<void> {
     this.#isStopping = true;
     await this.#requestPass();
-    // A write may have conflicted with one of the controller.
+    // Try once more, because the write may have conflicted with a write of the controller.
     if (this.#orders !== undefined) await this.#requestPass();
     if (this.#orders !== undefined)
       this.#options.log.warn("cannot disarm automatic failover; its pods freeze until this node has a lease again");
@@ -150,7 +150,8 @@ export class Fence {
     await pods.checkFreezer(podUid);
     await this.acquire(volumeNames);
     const pod = pods.get(podUid);
-    if (pod === undefined || isSuperseded(pod.epochs, this.#leases)) throw retryableError("the pod's sandbox was stopped");
+    if (pod === undefined || isSuperseded(pod.epochs, this.#leases))
+      throw retryableError("the pod's sandbox was stopped");
     const isGuarded = pod.canFreeze && this.#guardFailure === undefined && this.#orders?.has(podUid);
     if (!isGuarded && volumeNames.some((name) => this.#leases.get(name)?.mayBeArmed))
       throw retryableError("its volume is armed for automatic failover, but the guard does not protect the pod");
@@ -177,7 +178,9 @@ export class Fence {
   #leasedEpoch(name: string): number {
     const { epoch, expiresAtMs } = this.#leases.get(name) ?? noLease;
     if (typeof epoch === "number" && expiresAtMs > this.#options.guard.nowMs()) return epoch;
-    const cause = this.#heldInCache.has(name) ? "there is no quorum, or the volume is failing over" : "it is not the holder";
+    const cause = this.#heldInCache.has(name)
+      ? "there is no quorum, or the volume is failing over"
+      : "it is not the holder";
     throw retryableError(`this node has no lease on volume ${name}: ${cause}`);
   }
 
@@ -203,7 +206,9 @@ export class Fence {
     // Leases are renewed even if Docker does not respond, but no volume is armed until its pods are known.
     await this.#withTimeout(pods.survey()).catch(() => undefined);
     const names = new Set([...this.#heldInCache, ...this.#leases.keys(), ...pods.volumeNames()]);
-    const held = (await Promise.all([...names].map((name) => this.#renewLease(name)))).filter((one) => one !== undefined);
+    const held = (await Promise.all([...names].map((name) => this.#renewLease(name)))).filter(
+      (one) => one !== undefined,
+    );
     const toArm = held.filter((one) => this.#shouldArm(one)).map(({ volume }) => volume.metadata.name);
     await this.#instructGuard(toArm);
     const written = await Promise.all(held.map((one) => this.#recordArmed(one, toArm)));
@@ -312,7 +317,10 @@ export class Fence {
     events.report(volume, "Warning", "FailoverNotArmed", `Automatic failover is off on node ${nodeName}: ${cause}`);
   }
 
-  /** The guard kills only the pods of armed volumes. This stops the others too, and then forgets the pod. */
+  /**
+   * Stops the pods whose volume has moved to another node, and then forgets them. The guard kills such pods only if
+   * their volume is armed.
+   */
   #killSuperseded(): void {
     const { pods, runtime, log } = this.#options;
     for (const { uid, epochs, sandboxIds } of pods.list()) {

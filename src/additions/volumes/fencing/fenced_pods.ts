@@ -1,9 +1,12 @@
-/** The pods on this node that use a volume with `failoverAfter` and may have processes, even if the API has none. */
+/**
+ * Tracks the pods on this node that use a volume with `failoverAfter` and may still have processes, including pods that
+ * were deleted from the API.
+ */
 import type { ContainerRuntime } from "../../../node/container/runtime.ts";
 import type { Guard } from "./guard.ts";
 import { type Epochs, parseEpochs } from "./lease.ts";
 
-/** On a sandbox: the epochs in which it was created, from `formatEpochs`. */
+/** A sandbox label with the epochs of the pod's volumes when the sandbox was created, from `formatEpochs`. */
 export const epochsLabel = "wherry.io/volume-epochs";
 
 export interface FencedPod {
@@ -46,7 +49,7 @@ export class FencedPods {
     const inUse = new Set(containers.filter(({ state }) => state === "running").map(({ sandboxId }) => sandboxId));
     for (const { id, pod, state, labels } of sandboxes) {
       const epochs = labels[epochsLabel];
-      // A sandbox that has not started is created again, which adds it.
+      // Skip a sandbox that is not running. It is added when the kubelet creates it again.
       if (epochs === undefined || (state !== "running" && !inUse.has(id))) continue;
       this.addSandbox(pod.uid, parseEpochs(epochs), id);
       await this.checkFreezer(pod.uid);

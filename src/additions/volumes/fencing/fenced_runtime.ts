@@ -34,7 +34,7 @@ export function fencedRuntime(runtime: ContainerRuntime, options: FencedRuntimeO
       await fencedPods.survey();
       const epochs = await fence.acquire(volumeNames);
       const labels = { ...config.labels, [epochsLabel]: formatEpochs(epochs) };
-      // Even empty limits give the pod a parent cgroup.
+      // Always pass limits, even empty ones, so that the pod gets a parent cgroup that the guard can freeze.
       const id = await runtime.createPodSandbox({ ...config, labels, limits: config.limits ?? {} });
       fencedPods.addSandbox(config.pod.uid, epochs, id);
       return id;
@@ -74,7 +74,7 @@ export function fencedRuntime(runtime: ContainerRuntime, options: FencedRuntimeO
       fencedPods.removeSandbox(id);
     },
     async removePodSandbox(id) {
-      // Containers can outlive their sandbox, and must not outlive the guard's order.
+      // Stop the containers first. They could otherwise keep running after the guard's order is removed.
       if (fencedPods.list().some(({ sandboxIds }) => sandboxIds.has(id))) await runtime.stopPodSandbox(id);
       fencedPods.removeSandbox(id);
       await runtime.removePodSandbox(id);

@@ -8,7 +8,7 @@ export const renewEveryMs = 2000;
 export interface Lease {
   /** The epoch that this node holds, "lost" if it holds none, and undefined until the record has been read. */
   readonly epoch: number | "lost" | undefined;
-  /** By the guard's clock. */
+  /** When the lease expires, as a time of `Guard.nowMs`. */
   readonly expiresAtMs: number;
   /** The record is armed, or a write that arms it may still be committed. */
   readonly mayBeArmed: boolean;
@@ -60,7 +60,13 @@ export function orderFor(
   leases: ReadonlyMap<string, Lease>,
   guarded: ReadonlySet<string>,
 ): GuardOrder | undefined {
-  const expiryTimes = [...epochs.keys()].filter((name) => guarded.has(name)).map((name) => leases.get(name)?.expiresAtMs ?? 0);
+  const expiryTimes = [...epochs.keys()]
+    .filter((name) => guarded.has(name))
+    .map((name) => leases.get(name)?.expiresAtMs ?? 0);
   if (expiryTimes.length === 0) return undefined;
-  return { podUid, epochs: formatEpochs(epochs), until: isSuperseded(epochs, leases) ? "kill" : Math.min(...expiryTimes) };
+  return {
+    podUid,
+    epochs: formatEpochs(epochs),
+    until: isSuperseded(epochs, leases) ? "kill" : Math.min(...expiryTimes),
+  };
 }

@@ -36,8 +36,9 @@ function isLeaving({ holder, state, armed, failoverBlocked }: ReplicaRecord, nod
 }
 
 /**
- * The pods that are placed on the node before the group with the `own` volumes, in order. The order depends only on the
- * records, so groups that leave a node at the same moment do not all count on the same free capacity.
+ * The pods that will arrive on the node before the group whose volumes are `own`, in order of arrival. The order
+ * depends only on the replica records, so groups that leave a node at the same moment do not all count on the same free
+ * capacity.
  */
 export function expectedPods(objects: ClusterObjects, own: readonly Volume[], nodeName: string): ExpectedPod[] {
   const { nodes, volumes } = objects;

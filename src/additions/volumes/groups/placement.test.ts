@@ -32,7 +32,9 @@ async function whyNotOnN2({ workloads = {}, node = {}, neighbour = undefined as 
 }
 
 const runningPod = (more = {}, container = {}) => ({ pods: [pod("db", podSpec(["data"], more, container))] });
-const idleDeployment = (more = {}, container = {}) => ({ deployments: [deployment("db", podSpec(["data"], more, container))] });
+const idleDeployment = (more = {}, container = {}) => ({
+  deployments: [deployment("db", podSpec(["data"], more, container))],
+});
 
 test.each([
   ["a pod", runningPod],

@@ -113,7 +113,10 @@ export class Placement {
     return undefined;
   }
 
-  /** The workload's next pod, without the claims that come along and those that have no volume yet. */
+  /**
+   * Builds the workload's next pod for the scheduler's filters. It omits the claims that move with the pod (`moving`)
+   * and those that are not bound yet.
+   */
   #podFor({ namespace, name, labels, annotations, spec, pod }: Workload, moving: readonly string[]): ObservedPod {
     const podName = pod?.metadata.name ?? name.slice(name.indexOf("/") + 1);
     const volumes = (spec.volumes ?? []).filter((volume) => {
@@ -122,7 +125,7 @@ export class Placement {
       if (volume.ephemeral !== undefined || moving.includes(claim)) return false;
       return this.#claims.get(namespace, claim)?.status.phase === "Bound";
     });
-    // The API server gives a pod these defaults, but not a template.
+    // Default the requests to the limits, as the API server does for a pod but not for a template.
     const containers = spec.containers.map(({ resources, ...container }) => ({
       ...container,
       resources: { ...resources, requests: { ...resources?.limits, ...resources?.requests } },
@@ -165,7 +168,8 @@ function whyFiltered(
   if (failure === undefined) return undefined;
   const afterPreemption = withoutPods(target, ({ spec }) => (spec.priority ?? 0) < (pod.spec.priority ?? 0));
   const mayPreempt = failure.resolvable && pod.spec.preemptionPolicy !== "Never";
-  if (mayPreempt && filterFailureOn(pod, afterPreemption, [afterPreemption, ...rest], rules) === undefined) return undefined;
+  if (mayPreempt && filterFailureOn(pod, afterPreemption, [afterPreemption, ...rest], rules) === undefined)
+    return undefined;
   return failure.reasons.map((reason) => reason.replace(/^node\(s\) /, "the node ")).join(", ");
 }
 

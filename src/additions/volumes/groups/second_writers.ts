@@ -1,4 +1,4 @@
-/** Keeps a workload that comes back from writing to data that another workload has taken over in the meantime. */
+/** Prevents a restored workload from writing to data that another workload has taken over in the meantime. */
 import type { Client } from "../../../client/client.ts";
 import { StatusError } from "../../../kinds/meta/status_error.ts";
 import { repositoryOf } from "../../../node/images/pull_secrets.ts";
@@ -27,7 +27,7 @@ export interface Writer {
   readonly isUnsaved?: boolean | undefined;
 }
 
-/** A CronJob counts between its runs too, so that its next run is not taken for a new workload. */
+/** An idle CronJob counts as a writer too, so that its next run is not mistaken for a new workload. */
 function mayWrite({ name, pod, isIdle }: Workload): boolean {
   return (!isIdle || name.startsWith("cronjob/")) && pod?.metadata.deletionTimestamp === undefined;
 }
@@ -39,7 +39,10 @@ function writtenClaims({ spec: { volumes = [], containers } }: Workload): string
   );
 }
 
-/** System paths and ReadWriteMany claims are meant to be shared. */
+/**
+ * The workloads that write to each claim or host path. System paths and ReadWriteMany claims are left out, because they
+ * are meant to be shared.
+ */
 export function writersIn(input: InventoryInput): Writer[] {
   const active = workloadsOf(input).filter(mayWrite);
   const shared = (input.claims ?? []).filter(({ spec }) => spec.accessModes?.includes("ReadWriteMany"));
@@ -93,12 +96,12 @@ export async function whySecondWriter(client: Client, returning: ReturningWorklo
   const hasPaths = writers.some(({ data }) => data.startsWith("/"));
   const live: InventoryInput = await readInventoryInput(client, hasPaths ? undefined : namespace).catch(
     (error: unknown) => {
-      // A namespace's own users can restore its objects, but cannot read the inventory.
+      // Skip the check for users of one namespace, who can restore its objects but cannot read the inventory.
       if (error instanceof StatusError && error.code === 403) return {};
       throw error;
     },
   );
-  // A Job or a pod that has finished exists too, so it is not created again.
+  // Finished Jobs and pods count as existing, because the restore does not create them again.
   const existing = [...workloadsOf(live), ...(live.pods ?? []).map(workloadOfPod)].filter(
     (workload) => workload.namespace === namespace,
   );

@@ -35,7 +35,7 @@ const healthOperation: Operation<object, NodeHealth> = {
 };
 
 const timeoutMs = 3000;
-/** Alerts request the report every 30 s, which should not start restic each time. */
+/** How long a successful restic check is cached, because alerts request the report every 30 s. */
 const resticRecheckMs = 10 * 60_000;
 
 interface HealthSources {
@@ -65,7 +65,7 @@ async function poolHealth(pool: HealthSources["pool"]): Promise<NodeHealth> {
         if (name.startsWith(snapshotPrefixes.kept)) kept.push({ volume, snapshot: name });
     report.poolDamage = await pool.damage();
     report.nearlyFull = (await pool.budget()).volumes.filter(isVolumeNearlyFull);
-    // An image grows on demand, so its free space matters only once it cannot grow.
+    // The pool's image file grows on demand, so let it grow before reporting its free space.
     return { ...report, poolSpace: await pool.ensureHeadroom() };
   } catch (error) {
     const isFull = error instanceof PoolError && error.code === "NoSpace";
@@ -83,7 +83,7 @@ export async function readNodeHealth(
   volumes: readonly Observed<PersistentVolume>[],
 ): Promise<(NodeHealth & { readonly node: string; readonly copies?: OtherCopy[] | undefined })[]> {
   const holders = new Set(volumes.map(nodeOfVolume));
-  // Any node may be the former holder of a replicated volume.
+  // With replicated volumes, query every node, because any of them may still have data as a former holder.
   const nodes = volumes.some(isReplicated) ? readyNodes : readyNodes.filter((node) => holders.has(node));
   const { signal, cancel } = abortAfter(clock, timeoutMs);
   const results = await Promise.allSettled(

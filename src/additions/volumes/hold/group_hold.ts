@@ -38,7 +38,7 @@ export async function holdGroup(
 export async function takeGroupHold(api: Api, members: readonly Omit<HeldMember, "nodeName">[]): Promise<string[]> {
   const taken: Omit<HeldMember, "nodeName">[] = [];
   try {
-    // In a fixed order, so that one of two concurrent commands gets all members.
+    // Take the holds in a fixed order, so that of two concurrent commands, one gets all members.
     for (const member of members.toSorted((a, b) => (a.volumeName < b.volumeName ? -1 : 1))) {
       const wasHeld = holdOf(await api.client.get(persistentVolumeKind, { name: member.volumeName })) !== undefined;
       await takeHold(api, member.volumeName, member.request);
@@ -53,7 +53,8 @@ export async function takeGroupHold(api: Api, members: readonly Omit<HeldMember,
 }
 
 /**
- * Call this only when all members are finished, or all are unchanged. A pod waits until its last volume is released.
+ * Releases the holds of all members. Call it only when the operation has changed all of them, or none. A pod waits
+ * until the last of its volumes is released.
  */
 export async function releaseGroup(api: Api, volumeNames: readonly string[], operation: string): Promise<void> {
   for (const volumeName of volumeNames) await releaseHold(api, volumeName, operation);

@@ -63,7 +63,10 @@ export async function checkStoppable(client: Client, volumeName: string, force =
   rejectIfBlocked(volume, await podsOfVolume(client, volume), force);
 }
 
-/** Resumes a hold with the same operation and data. Rejects with 409 if the volume has any other hold. */
+/**
+ * Holds the volume, or resumes an existing hold with the same operation and data. Rejects with 409 if the volume has
+ * any other hold.
+ */
 export async function takeHold({ client, clock }: Api, volumeName: string, request: HoldRequest): Promise<Volume> {
   await useFormat(client, "volume-holds");
   return updateHold(client, volumeName, (hold) => {
@@ -98,7 +101,7 @@ export async function stopGroupPods(
   const seenPodUids = new Set<string>();
   const users: (GroupMember & { readonly pods: readonly Observed<Pod>[] })[] = [];
   for (const member of members) {
-    // A pod that is assigned after this list was read finds the hold when its volumes are set up.
+    // A pod that is scheduled after this list is read cannot start, because its volume setup checks the hold.
     const volume = await client.get(persistentVolumeKind, { name: member.volumeName });
     const pods = await podsOfVolume(client, volume);
     rejectIfBlocked(volume, pods, options.force ?? false);

@@ -39,7 +39,7 @@ describe.skipIf(!hasDocker)("freezing a container (needs Docker)", () => {
     expect(await isPaused()).toBe(false);
   }, 60_000);
 
-  test("the work does not count if the container was thawed meanwhile", async () => {
+  test("the call fails if the container was thawed during the work", async () => {
     const frozen = freezer().whileFrozen([container.id], 60_000, () => container.unpause());
     await expect(frozen).rejects.toThrow("was thawed or stopped");
   }, 60_000);

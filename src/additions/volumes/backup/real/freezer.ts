@@ -12,7 +12,7 @@ import type { Freezer } from "../freezer.ts";
 export interface FreezerOptions {
   readonly dockerHost: string;
   readonly clock: Clock;
-  /** Lists the containers while they are frozen. */
+  /** The file that lists the containers while they are frozen. */
   readonly statePath: string;
   /** Runs `thawContainers` in a new process. The Docker host and the container IDs are appended. */
   readonly thawCommand: { readonly executable: string; readonly args: readonly string[] };
@@ -20,11 +20,12 @@ export interface FreezerOptions {
 
 const guardMarginSeconds = 10;
 const thawAttempts = 3;
-/** Longer than any probe takes. */
+/** How long the time of a thaw is remembered for `wasPausedSince`. It is longer than any probe takes. */
 const thawHistoryMs = 3_600_000;
 /**
- * `cat` exits when Wherry does, because its input is then closed. SIGTERM is ignored, because systemd sends it to the
- * remaining processes of a service that has crashed. The pause lets a request that Wherry had sent reach Docker first.
+ * The guard waits in `cat`, which exits when Wherry does because its input is then closed. It ignores SIGTERM, because
+ * systemd sends that to the remaining processes of a crashed service. `sleep 1` lets a pause request that Wherry had
+ * already sent reach Docker before the guard thaws the containers.
  */
 const guardScript = `trap '' TERM HUP INT; timeout --foreground -s KILL "$0" cat >/dev/null; sleep 1; exec "$@"`;
 
@@ -63,7 +64,7 @@ async function allFinished<T>(work: readonly Promise<T>[]): Promise<T[]> {
 }
 
 export function dockerFreezer({ dockerHost, clock, statePath, thawCommand }: FreezerOptions): Freezer {
-  /** For each container in a freeze, the end of that freeze. */
+  /** For each container that is being frozen, a promise that resolves when it is thawed. */
   const pendingThaws = new Map<string, Promise<void>>();
   /** The containers that this process has paused, and has not thawed. */
   const paused = new Set<string>();
@@ -104,7 +105,7 @@ export function dockerFreezer({ dockerHost, clock, statePath, thawCommand }: Fre
       } catch (error) {
         throw new BackupError(`cannot thaw the pods: run "docker unpause ${ids.join(" ")}" (${describeError(error)})`);
       } finally {
-        // If the guard still runs, this makes it try as well.
+        // If thawing failed, the guard is still running. Closing its input makes it try to thaw the containers too.
         guard.stdin.destroy();
       }
     };
@@ -122,7 +123,8 @@ export function dockerFreezer({ dockerHost, clock, statePath, thawCommand }: Fre
 
   return {
     untilThawed: (id) => pendingThaws.get(id),
-    wasPausedSince: (id, sinceMs) => pendingThaws.has(id) || (thawedAtMs.get(id) ?? Number.NEGATIVE_INFINITY) >= sinceMs,
+    wasPausedSince: (id, sinceMs) =>
+      pendingThaws.has(id) || (thawedAtMs.get(id) ?? Number.NEGATIVE_INFINITY) >= sinceMs,
 
     async whileFrozen(ids, limitMs, work) {
       while (ids.some((id) => pendingThaws.has(id))) await Promise.all(ids.map((id) => pendingThaws.get(id)));

@@ -59,7 +59,7 @@ describe.skipIf(Bun.which(program) === null)("a repository (needs restic)", () =
     expect(await readdir(`${root}/ab`)).toEqual(["file"]);
   }, 60_000);
 
-  test("restores one path, which is not a pattern and must exist", async () => {
+  test("restores one path, treats it literally, and fails if it does not exist", async () => {
     await open().restore(snapshot, `${to}/part`, { path: "a*" });
     expect(await readdir(`${to}/part/${snapshot.root}`)).toEqual(["a*"]);
     expect(await codeOf(open().restore(snapshot, `${to}/part`, { path: "absent" }))).toBe("NotFound");

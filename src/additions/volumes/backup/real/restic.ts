@@ -101,7 +101,7 @@ type Invocation = Partial<Pick<ResticCommand, "cwd" | "input" | "signal" | "onIn
 
 interface Holes {
   readonly files: readonly SparseFile[];
-  /** Undefined if this release of restic can write holes itself. */
+  /** The sparse files that are written from `restic dump`. Undefined if this restic can write holes itself. */
   readonly streamed: readonly StreamedFile[] | undefined;
 }
 
@@ -110,7 +110,7 @@ function restoreFilter(wanted: string | undefined, skipped: readonly string[]): 
   if (wanted === undefined) return skipped.map((path) => `--exclude=${escapePattern(path)}`);
   if (!skipped.includes(wanted))
     return [`--include=${escapePattern(wanted)}`, ...skipped.map((path) => `--include=!${escapePattern(path)}`)];
-  // Only the directories above the file remain, for their owners and modes.
+  // `wanted` itself is skipped, so restore only its parent directories, to get their owners and modes.
   return [`--include=${escapePattern(dirname(wanted))}`, `--include=!${escapePattern(dirname(wanted))}/*`];
 }
 
@@ -140,13 +140,13 @@ class OpenRepository implements ResticRepository {
   }
 
   async restore(snapshot: Snapshot, target: string, { path, onProgress }: RestoreOptions = {}): Promise<void> {
-    // restic succeeds if its filter matches nothing.
+    // Check that the path exists, because restic succeeds even if its filter matches nothing.
     if (path !== undefined) await this.ls(snapshot, path);
     const wanted = path === undefined ? undefined : pathIn(snapshot, path);
     const isWanted = (each: string) => wanted === undefined || `${each}/`.startsWith(`${wanted}/`);
     const holes = await this.#holesOf(snapshot);
     const skipped: string[] = [];
-    // These come first, so that restic sets the times of their directories afterwards.
+    // Write the streamed files first, so that restic sets the times of their directories afterwards.
     for (const file of holes.streamed ?? []) {
       const paths = file.paths.filter(isWanted);
       if (paths[0] === undefined) continue;
@@ -185,7 +185,7 @@ class OpenRepository implements ResticRepository {
       this.#holesOf(snapshot),
     ]);
     const holeBytes = (streamed ?? files).reduce((sum, file) => sum + file.holeBytes, 0);
-    // The holes of a file with several hard links may be counted more than once.
+    // Do not go down to zero or below: the holes of a file with several hard links may be counted more than once.
     return Math.max(Math.min(holeBytes, 1), z.object({ total_size: z.number() }).parse(stats).total_size - holeBytes);
   }
 

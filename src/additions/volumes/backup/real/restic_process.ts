@@ -24,7 +24,10 @@ export interface ResticCommand {
 const stderrBytes = 16 * 1024;
 const monitorMs = 500;
 const stallMs = 15 * 60_000;
-/** After SIGINT, restic removes its lock. A process on a hung file system may not even exit after SIGKILL. */
+/**
+ * How long restic has to remove its lock after SIGINT. It is then killed and no longer awaited, because a process on a
+ * hung file system may never exit.
+ */
 const killAfterMs = 5000;
 const inheritedVariables = /^(PATH|TMPDIR|SSL_CERT_(FILE|DIR)|(HTTPS?|NO)_PROXY|(https?|no)_proxy)$/;
 
@@ -73,7 +76,7 @@ class ResticProcess {
       RESTIC_PROGRESS_FPS: "1",
       GOMEMLIMIT: String(Math.floor(limitBytes * 0.7)),
     };
-    // If restic outlived Wherry, it could finish a snapshot that is tagged as frozen after the pods were thawed.
+    // Kill restic when Wherry exits. Otherwise it could finish a snapshot tagged as frozen after the pods were thawed.
     const argv = ["--pdeathsig", "KILL", "--", program, ...cache, ...backend.flags, ...caFlags, ...args];
     const child = spawn("setpriv", argv, { cwd, env, stdio: [input ? "pipe" : "ignore", "pipe", "pipe"] });
     this.#command = command;
@@ -129,7 +132,7 @@ class ResticProcess {
   async #feed(input: AsyncIterable<Uint8Array>): Promise<void> {
     const { stdin } = this.#child;
     if (stdin === null) return;
-    // If the pipe breaks, restic has failed, and its own message is the better one.
+    // Ignore a broken pipe: it means that restic has failed, and restic's own message is more useful.
     stdin.on("error", () => undefined);
     let resume = () => {};
     void this.#exit.promise.then(() => resume());
@@ -147,7 +150,10 @@ class ResticProcess {
     }
   }
 
-  /** GOMEMLIMIT is only a goal, and restic waits for ever on a destination that does not respond. */
+  /**
+   * Stops restic if it exceeds the memory limit or stalls. This is needed because GOMEMLIMIT is a soft limit, and
+   * because restic waits for ever on a destination that does not respond.
+   */
   #monitor(limitBytes: number): ReturnType<typeof setInterval> {
     const { args, repository } = this.#command;
     let lastActivity = { atMs: performance.now(), readBytes: 0, cpuTicks: 0 };
@@ -165,7 +171,7 @@ class ResticProcess {
         this.stop(new ResticError("Failed", message));
       }
     };
-    // The files disappear when the process exits.
+    // Ignore errors, because the files in /proc disappear when the process exits.
     return setInterval(() => void check().catch(() => undefined), monitorMs);
   }
 }

@@ -16,7 +16,7 @@ const zeroBlock = Buffer.alloc(blockBytes);
 export const zeroBlobId = (): string => createHash("sha256").update(Buffer.alloc(zeroBlobBytes)).digest("hex");
 
 export interface SparseFile {
-  /** In the snapshot, starting with "/". */
+  /** The file's path in the snapshot, starting with "/". */
   readonly path: string;
   /** The ID of its directory's tree. */
   readonly tree: string;
@@ -68,7 +68,10 @@ export interface StreamedFile {
   readonly holeBytes: number;
 }
 
-/** Each such file costs a run of restic. A PostgreSQL log segment, of which there can be hundreds, stays below this. */
+/**
+ * Only files with at least this many bytes of holes are streamed, because each needs its own run of restic. The limit
+ * keeps out PostgreSQL log segments, of which there can be hundreds.
+ */
 const streamedHoleBytes = 16 * 1024 ** 2;
 
 /**
@@ -118,7 +121,10 @@ export async function writeStreamedFile(
   }
   const modeIfBitSet = (bit: number, mode: number) => ((node.mode >>> bit) & 1) * mode;
   await chown(path, node.uid, node.gid);
-  await chmod(path, (node.mode & 0o777) | modeIfBitSet(23, 0o4000) | modeIfBitSet(22, 0o2000) | modeIfBitSet(20, 0o1000));
+  await chmod(
+    path,
+    (node.mode & 0o777) | modeIfBitSet(23, 0o4000) | modeIfBitSet(22, 0o2000) | modeIfBitSet(20, 0o1000),
+  );
   await runCommand("touch", [`--date=${node.mtime}`, "--", path]);
   for (const other of links) await link(path, other);
 }
@@ -138,7 +144,7 @@ function dataRanges(piece: Uint8Array, position: number): [start: number, end: n
 
 /** Frees the blocks of zeros that restic has written. A file system without holes leaves the file as it is. */
 export async function digHoles(path: string): Promise<void> {
-  // restic reports a name that is not valid UTF-8 under another name.
+  // The file may not be found, because restic alters a name that is not valid UTF-8 in its output.
   const before = await lstat(path, { bigint: true }).catch(() => undefined);
   if (before === undefined || !before.isFile()) return;
   await runCommand("fallocate", ["--dig-holes", "--", path]).catch(() => undefined);

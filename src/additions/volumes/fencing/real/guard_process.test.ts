@@ -44,7 +44,7 @@ async function until(condition: () => boolean | Promise<boolean>): Promise<void>
   }
 }
 
-/** Measures time by the guard's passes, so that a busy host cannot shorten it. */
+/** Waits for two passes of the guard. A fixed sleep could be too short on a busy host. */
 async function twoPasses(): Promise<void> {
   const { length } = watchdogWrites();
   await until(() => watchdogWrites().length >= length + 2);
@@ -101,7 +101,9 @@ test("the cause is reported even if the guard has just emptied its error file fo
       }),
   };
   const options = { directory: join(scratch, "guard"), watchdog: async () => scratch, systemd: false, log };
-  await expect(new GuardProcess({ ...options, clock: errorClearingClock }).enforce([])).rejects.toThrow("Is a directory");
+  await expect(new GuardProcess({ ...options, clock: errorClearingClock }).enforce([])).rejects.toThrow(
+    "Is a directory",
+  );
 });
 
 test("a file that is not a watchdog is rejected, and no guard is started", async () => {

@@ -124,12 +124,15 @@ export class GuardProcess implements Guard {
       ...orders.map(({ podUid, epochs, until }) =>
         orderLine(until === "kill" ? until : String(Math.floor(until / 10)), podUid, epochs),
       ),
-      ...[...this.#possiblyFrozen].filter((podUid) => !ordered.has(podUid)).map((podUid) => orderLine("thaw", podUid, "-")),
+      ...[...this.#possiblyFrozen]
+        .filter((podUid) => !ordered.has(podUid))
+        .map((podUid) => orderLine("thaw", podUid, "-")),
     ];
     this.#possiblyFrozen = new Set([...this.#possiblyFrozen, ...ordered]);
     this.#replace("orders", `${lines.join("\n")}\n`);
     let status = await this.#confirmation(action, () => this.#pid() !== undefined);
-    // Outside a scope the guard gets SIGTERM with Wherry's unit, and freezes its pods early. That is safe too.
+    // If the scope cannot be started, start the guard without one. It then gets SIGTERM together with Wherry's unit and
+    // freezes its pods early, which is still safe.
     for (const inScope of systemd ? [true, false] : [false]) {
       if (status !== undefined) break;
       const unresponsivePid = this.#pid();
@@ -148,13 +151,13 @@ export class GuardProcess implements Guard {
   async #confirmation(action: "run" | "exit", isRunning: () => boolean): Promise<GuardStatus | undefined> {
     const { clock } = this.#options;
     let status: GuardStatus | undefined;
-    // Polls are counted, so that a pause of this process is not blamed on the guard.
+    // Count polls instead of elapsed time, so that a pause of this process does not look like a hung guard.
     for (let poll = 0; poll < confirmTimeoutMs / pollMs; poll++) {
       const wasRunning = isRunning();
       const [sequence, result = "", ...detail] = textOf(this.#path("status")).split(" ");
       if (Number(sequence) === this.#sequence && (action === "run" || result === "ok"))
         status = { result, detail: detail.join(" ") };
-      // The device stays busy for a moment after the previous guard was killed.
+      // Keep polling after "no-watchdog", because the device stays busy briefly after the previous guard was killed.
       if (status !== undefined && status.result !== "no-watchdog") return status;
       if (!wasRunning) return undefined;
       await sleep(clock, pollMs);

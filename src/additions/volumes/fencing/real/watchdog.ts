@@ -6,7 +6,7 @@ import { run } from "../../../../env/real/host/run_tool.ts";
 import { watchdogSeconds } from "../guard.ts";
 
 const toolTimeoutMs = 3000;
-/** WDIOF_MAGICCLOSE. Without it, a guard that dies would stop the watchdog. */
+/** WDIOF_MAGICCLOSE. A driver without this flag stops the watchdog when the guard dies, instead of rebooting. */
 const magicClose = 0x100;
 
 /** Resolves with the path of a watchdog that resets the host after `watchdogSeconds`. Loads softdog if needed. */
@@ -16,7 +16,7 @@ export async function prepareWatchdog(device: string): Promise<string> {
       `the watchdog ${device} ${cause}. Name another device with "wherry up --watchdog-device", or accept fencing ` +
         'without a watchdog with "--watchdog-device none"',
     );
-  // The attributes that are checked below show whether a tool has succeeded.
+  // Ignore the tools' errors, because the checks below show whether they succeeded.
   const attempt = (tool: string, ...args: string[]) => run(tool, args, "", toolTimeoutMs).catch(() => undefined);
   if (!existsSync(device)) await attempt("modprobe", "softdog", `soft_margin=${watchdogSeconds}`, "soft_noboot=0");
   if (!existsSync(device)) throw unusable("does not exist, and loading the softdog module did not create it");
