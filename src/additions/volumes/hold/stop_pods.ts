@@ -51,8 +51,8 @@ export async function deletePodsOf(
     options.report?.(`stopping pod ${metadata.namespace}/${metadata.name}`);
     // No kubelet would confirm the deletion on a node that is no longer in the cluster.
     const isOrphan = !nodes.some((node) => node.metadata.name === spec.nodeName);
-    const how = { preconditions: { uid: metadata.uid }, ...(isOrphan ? { gracePeriodSeconds: 0 } : {}) };
-    await client.delete(podKind, metadata, how).catch((error: unknown) => {
+    const deleteOptions = { preconditions: { uid: metadata.uid }, ...(isOrphan ? { gracePeriodSeconds: 0 } : {}) };
+    await client.delete(podKind, metadata, deleteOptions).catch((error: unknown) => {
       if (!isNotFound(error) && !isConflict(error)) throw error;
     });
   }
@@ -61,13 +61,13 @@ export async function deletePodsOf(
   const limitMs = graceSeconds * 1000 + stopMarginMs;
   const deadlineMs = clock.monotonicMs() + limitMs;
   for (const { subject, pods, whyInUse } of held) {
-    const obstacle = async () => {
+    const whyStillInUse = async () => {
       for (const { metadata, spec } of pods)
         if ((await findPod(client, metadata))?.metadata.uid === metadata.uid)
           return `pod "${metadata.namespace}/${metadata.name}" on node "${spec.nodeName}" has not stopped`;
       return whyInUse();
     };
-    for (let problem = await obstacle(); problem !== undefined; problem = await obstacle()) {
+    for (let problem = await whyStillInUse(); problem !== undefined; problem = await whyStillInUse()) {
       if (clock.monotonicMs() > deadlineMs) {
         const message = `${subject} is still in use after ${limitMs / 1000} s: ${problem}`;
         throw new StatusError(504, "Timeout", `${message}. Check that node with "wherry doctor"`);

@@ -23,11 +23,11 @@ export function serveVolumeSizes(
   pool: Pick<Pool, "hasData" | "usage"> | undefined,
 ): void {
   handlers.handle(volumeSizes, async ({ volumes }) => {
-    const taken = await diskStats.usedBytes(volumes.flatMap(({ path }) => path ?? []));
+    const usedBytesByPath = await diskStats.usedBytes(volumes.flatMap(({ path }) => path ?? []));
     const sizes: Record<string, number> = {};
     for (const { name, path } of volumes) {
       const isPooled = path === undefined && pool !== undefined && (await pool.hasData(name));
-      const bytes = isPooled ? (await pool.usage(name)).usedBytes : taken.get(path ?? "");
+      const bytes = isPooled ? (await pool.usage(name)).usedBytes : usedBytesByPath.get(path ?? "");
       if (bytes !== undefined) sizes[name] = bytes;
     }
     return sizes;

@@ -54,8 +54,8 @@ export async function adoptDirectory(
   const path = await chooseDirectory(cluster, volume, oldPath, options);
   if (hold === undefined && oldNode === nodeName && oldPath === path) return path;
   await checkUnshared(cluster, volumeName, nodeName, path);
-  const remaining = oldNode === undefined ? undefined : await findNode(client, oldNode);
-  if (remaining?.status.conditions?.some(({ type, status }) => type === "Ready" && status === "Unknown"))
+  const oldNodeObject = oldNode === undefined ? undefined : await findNode(client, oldNode);
+  if (oldNodeObject?.status.conditions?.some(({ type, status }) => type === "Ready" && status === "Unknown"))
     throw rejection(
       `the volume's node "${oldNode}" is unreachable, and may still run its pods. If that node is powered off or was renamed, run "wherry delete node ${oldNode}" first`,
     );
@@ -63,7 +63,7 @@ export async function adoptDirectory(
   await checkStoppable(client, volumeName, options.force);
   const warnings = hold === undefined ? await checkGroup(cluster, volume, nodeName, path) : [];
   const command = `wherry volume adopt ${volumeArguments(volume)}`;
-  const flags = `--node ${nodeName} --path ${shellWord(path)}${options.allowEmpty ? " --allow-empty" : ""}`;
+  const flags = `--node ${nodeName} --path ${shellQuote(path)}${options.allowEmpty ? " --allow-empty" : ""}`;
   const request = {
     operation: "adopt",
     reason: `it is adopting ${path} on node ${nodeName}`,
@@ -71,7 +71,7 @@ export async function adoptDirectory(
     cancel: `${command} --cancel`,
     data: { nodeName, path },
   };
-  await holdVolume(cluster, volumeName, request, { ...options, nodeName: remaining?.metadata.name });
+  await holdVolume(cluster, volumeName, request, { ...options, nodeName: oldNodeObject?.metadata.name });
   await relocate(client, volumeName, { nodeName, path }, (current) => {
     const { operation, data } = holdOf(current) ?? {};
     return operation === "adopt" && data?.nodeName === nodeName && data.path === path;
@@ -81,7 +81,7 @@ export async function adoptDirectory(
   await releaseHold(cluster, volumeName, "adopt");
   if (localPathLocation(volume) !== undefined && lastSegment(path) !== lastSegment(oldPath))
     report("the volume's reclaim policy is now Retain, because Wherry did not create this directory");
-  if (remaining !== undefined && (oldNode !== nodeName || oldPath !== path))
+  if (oldNodeObject !== undefined && (oldNode !== nodeName || oldPath !== path))
     report(`nothing was deleted at the previous location, ${oldPath} on ${oldNode}`);
   for (const warning of warnings) report(`Warning: ${warning}`);
   return path;
@@ -122,17 +122,17 @@ async function hasData({ caller }: VolumeCluster, volume: Volume): Promise<boole
   return state === "data" || state === "empty";
 }
 
-const shellWord = (text: string) => (/^[\w./-]+$/.test(text) ? text : `'${text.replaceAll("'", "'\\''")}'`);
+const shellQuote = (text: string) => (/^[\w./-]+$/.test(text) ? text : `'${text.replaceAll("'", "'\\''")}'`);
 
 async function chooseDirectory(
   { caller }: VolumeCluster,
   volume: Volume,
   oldPath: string,
-  { nodeName, path: given, allowEmpty }: AdoptOptions,
+  { nodeName, path: requestedPath, allowEmpty }: AdoptOptions,
 ): Promise<string> {
-  const path = given?.replace(/\/+$/, "");
+  const path = requestedPath?.replace(/\/+$/, "");
   if (path !== undefined && (!/^(\/[^/]+)+$/.test(path) || /\/\.\.?(\/|$)/.test(path)))
-    throw rejection(`the path "${given}" must be absolute, below /, and without "." or ".."`);
+    throw rejection(`the path "${requestedPath}" must be absolute, below /, and without "." or ".."`);
   // Without a path, the node describes the directory in its own storage directory.
   const candidates = path !== undefined ? [path] : localPathLocation(volume) ? [oldPath, undefined] : [oldPath];
   const found = await Promise.all(
@@ -163,9 +163,9 @@ async function checkUnshared({ client }: VolumeCluster, volumeName: string, node
   if (path.split("/").includes(".trash"))
     throw rejection(`${path} is in the trash, where it will expire. Use "wherry undelete", or move it elsewhere first`);
   for (const other of (await client.listAll(persistentVolumeKind)).items) {
-    const theirs = other.spec.local?.path;
-    if (other.metadata.name === volumeName || theirs === undefined || nodeOfVolume(other) !== nodeName) continue;
-    if (`${theirs}/`.startsWith(`${path}/`) || path.startsWith(`${theirs}/`))
-      throw rejection(`${path} overlaps ${theirs}, the directory of volume "${other.metadata.name}". Choose another`);
+    const otherPath = other.spec.local?.path;
+    if (other.metadata.name === volumeName || otherPath === undefined || nodeOfVolume(other) !== nodeName) continue;
+    if (`${otherPath}/`.startsWith(`${path}/`) || path.startsWith(`${otherPath}/`))
+      throw rejection(`${path} overlaps ${otherPath}, the directory of volume "${other.metadata.name}". Choose another`);
   }
 }

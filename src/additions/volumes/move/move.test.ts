@@ -16,7 +16,7 @@ import { cancelMove, moveVolume } from "./move.ts";
 setDefaultTimeout(simulationTimeoutMs);
 
 type Shop = Awaited<ReturnType<typeof startShop>>;
-const quiet = { report: () => {} };
+const noReports = { report: () => {} };
 const withShop = (body: (shop: Shop) => Promise<void>, restartPolicy?: string) =>
   simulate(1, async (sim) => body(await startShop(sim, restartPolicy)));
 const failure = ({ run }: Shop, work: Promise<unknown>) => run(work.then(() => "no error", String));
@@ -39,7 +39,7 @@ test("a move includes the last writes, re-creates a pod without a controller, an
     expect(await shop.run(moveVolume(shop.cluster, shop.name, "n2", { report }))).toBe(true);
     await expectSettled(shop, "n2", "ledger and more");
     expect(shop.disks.n1.trash).toEqual(["ledger and more"]);
-    expect(await shop.run(moveVolume(shop.cluster, shop.name, "n2", quiet))).toBe(false);
+    expect(await shop.run(moveVolume(shop.cluster, shop.name, "n2", noReports))).toBe(false);
     const { volumes } = await shop.run(listVolumes(shop.cluster, "default"));
     expect(volumes).toMatchObject([{ claim: "data", node: "n2", usedBytes: 15 }]);
     shop.nodes.stop("n2");
@@ -55,7 +55,7 @@ test("a move re-creates a pod that breaks a validation rule that is newer than t
     await shop.run(client.delete(podKind, dbPod, { gracePeriodSeconds: 0 }));
     spec.hostAliases = [{ ip: "::ffff:192.0.2.1", hostnames: ["a"] }];
     await shop.run(client.create(podKind, { metadata: dbPod, spec }, { restored: true }));
-    expect(await shop.run(moveVolume(shop.cluster, shop.name, "n2", quiet))).toBe(true);
+    expect(await shop.run(moveVolume(shop.cluster, shop.name, "n2", noReports))).toBe(true);
     await expectSettled(shop, "n2");
   });
 });
@@ -66,16 +66,16 @@ test.each(["finished", "cancelled"])("after a power cut at any step, a move can 
     for (let step = 1; ; step++) {
       const to: "n1" | "n2" = from === "n1" ? "n2" : "n1";
       const { cluster, died } = shop.mortal(step);
-      if ((await shop.run(Promise.race([died, moveVolume(cluster, shop.name, to, quiet)]))) !== "died")
+      if ((await shop.run(Promise.race([died, moveVolume(cluster, shop.name, to, noReports)]))) !== "died")
         return expect(step).toBeGreaterThan(10);
       await shop.boot("n1");
       await shop.boot("n2");
       const hasSwitched = localPathLocation(await shop.volume())?.nodeName === to;
-      if (how === "cancelled" && !hasSwitched) await shop.run(cancelMove(shop.cluster, shop.name, quiet));
+      if (how === "cancelled" && !hasSwitched) await shop.run(cancelMove(shop.cluster, shop.name, noReports));
       else {
         if (hasSwitched && holdOf(await shop.volume()))
-          expect(await failure(shop, cancelMove(shop.cluster, shop.name, quiet))).toContain("finish the move with");
-        await shop.run(moveVolume(shop.cluster, shop.name, to, quiet));
+          expect(await failure(shop, cancelMove(shop.cluster, shop.name, noReports))).toContain("finish the move with");
+        await shop.run(moveVolume(shop.cluster, shop.name, to, noReports));
         from = to;
       }
       await expectSettled(shop, from);
@@ -86,7 +86,7 @@ test.each(["finished", "cancelled"])("after a power cut at any step, a move can 
 test("a stream that is cut in either pass leaves the volume on its node, with its pod running", async () => {
   await withShop(async (shop) => {
     shop.nodes.cutNext("move-read", 20);
-    expect(await failure(shop, moveVolume(shop.cluster, shop.name, "n2", quiet))).toContain("the stream was cut");
+    expect(await failure(shop, moveVolume(shop.cluster, shop.name, "n2", noReports))).toContain("the stream was cut");
     await expectSettled(shop, "n1");
     const report = (line: string) => line.startsWith("stopping pod") && shop.nodes.cutNext("move-read", 7);
     expect(await failure(shop, moveVolume(shop.cluster, shop.name, "n2", { report }))).toContain("was cancelled");
@@ -98,7 +98,7 @@ test("a move that cannot succeed is refused before any pod is stopped", async ()
   await withShop(async (shop) => {
     const { cluster, client, name, disks, run } = shop;
     const { uid } = (await run(client.get(podKind, dbPod))).metadata;
-    const move = (to = "n2") => failure(shop, moveVolume(cluster, name, to, quiet));
+    const move = (to = "n2") => failure(shop, moveVolume(cluster, name, to, noReports));
     expect(await move("n3")).toContain('there is no node "n3"');
     disks.n2.freeBytes = 1000;
     expect(await move()).toContain("1.0 kB free");
@@ -121,8 +121,8 @@ test("a running pod with restartPolicy Never is stopped only with force", async 
     await shop.run(
       shop.client.patch(podKind, dbPod, "application/merge-patch+json", { status }, { subresource: "status" }),
     );
-    expect(await failure(shop, moveVolume(shop.cluster, shop.name, "n2", quiet))).toContain("must not run twice");
-    await shop.run(moveVolume(shop.cluster, shop.name, "n2", { ...quiet, force: true }));
+    expect(await failure(shop, moveVolume(shop.cluster, shop.name, "n2", noReports))).toContain("must not run twice");
+    await shop.run(moveVolume(shop.cluster, shop.name, "n2", { ...noReports, force: true }));
     await expectSettled(shop, "n2");
   }, "Never");
 });
@@ -130,7 +130,7 @@ test("a running pod with restartPolicy Never is stopped only with force", async 
 test("a renamed node adopts the directory once the old node is deleted, but not a missing or empty one", async () => {
   await withShop(async (shop) => {
     const { cluster, client, name, disks, run } = shop;
-    const adopt = (path?: string) => adoptDirectory(cluster, name, { ...quiet, nodeName: "n2", path });
+    const adopt = (path?: string) => adoptDirectory(cluster, name, { ...noReports, nodeName: "n2", path });
     shop.stopN1();
     shop.nodes.stop("n1");
     disks.n1.directories.clear();

@@ -134,10 +134,10 @@ export async function startShop(sim: Simulation, restartPolicy = "Always") {
   /** A command that dies after so many requests have taken effect. `died` resolves at that moment. */
   const mortal = (requests: number) => {
     const { promise: died, resolve } = Promise.withResolvers<"died">();
-    let left = requests;
+    let requestsLeft = requests;
     const counted = async <T>(work: Promise<T>): Promise<T> => {
       await work.catch(() => undefined);
-      if (--left > 0) return work;
+      if (--requestsLeft > 0) return work;
       resolve("died");
       return new Promise(() => {});
     };

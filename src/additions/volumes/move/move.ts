@@ -36,7 +36,7 @@ export interface MoveOptions {
 }
 
 /** A local member whose hold records its move. */
-interface Moving extends MoveRecord {
+interface MovingVolume extends MoveRecord {
   readonly volumeName: string;
 }
 
@@ -84,10 +84,10 @@ export async function moveVolume(
     await checkStoppable(client, name, force);
   }
   const transfers = await checkDirectories(cluster, unheld, to);
-  const along = elsewhere
+  const otherClaims = elsewhere
     .filter((member) => member !== volume)
     .map(({ spec, metadata }) => spec.claimRef?.name ?? metadata.name);
-  if (along.length > 0) report(`also moving ${along.join(", ")}, which the same pods use`);
+  if (otherClaims.length > 0) report(`also moving ${otherClaims.join(", ")}, which the same pods use`);
   // The full copy is sent now, while the pods still run.
   const [standbyFor] = interrupted === undefined ? replicated : [];
   if (standbyFor !== undefined) await prepareStandby(cluster, standbyFor.metadata.name, to, { onProgress: report });
@@ -104,7 +104,7 @@ export async function moveVolume(
     id: interrupted?.id ?? attempt,
   };
   const added = transfers.map(({ usedBytes: _, ...transfer }) => ({ ...transfer, ...common }));
-  await hold(cluster, added, `wherry volume move ${volumeArguments(volume)}`);
+  await holdForMove(cluster, added, `wherry volume move ${volumeArguments(volume)}`);
   const moving = [...held, ...added];
   try {
     const switched = members.filter((member) => !elsewhere.includes(member)).map(({ metadata }) => metadata.name);
@@ -142,15 +142,15 @@ async function readMembers(client: Client, volumeName: string) {
   return { volume, group, members };
 }
 
-const movingOf = (members: readonly Volume[]): Moving[] =>
+const movingOf = (members: readonly Volume[]): MovingVolume[] =>
   members.flatMap((member) => {
     const move = moveRecordOf(member);
     return move === undefined ? [] : [{ ...move, volumeName: member.metadata.name }];
   });
 
-const namesOf = (moving: readonly Moving[]) => moving.map(({ volumeName }) => volumeName);
+const namesOf = (moving: readonly MovingVolume[]) => moving.map(({ volumeName }) => volumeName);
 
-async function hold(cluster: VolumeCluster, moving: readonly Required<Omit<Moving, "cancelled">>[], command: string) {
+async function holdForMove(cluster: VolumeCluster, moving: readonly Required<Omit<MovingVolume, "cancelled">>[], command: string) {
   const requests = moving.map(({ volumeName, ...data }) => {
     const reason = `it is moving from node ${data.from} to node ${data.to}`;
     const commands = { finish: `${command} --to ${data.to}`, cancel: `${command} --cancel` };
@@ -158,15 +158,15 @@ async function hold(cluster: VolumeCluster, moving: readonly Required<Omit<Movin
   });
   await takeGroupHold(cluster, requests);
   for (const { volumeName, from, fromPath } of moving) {
-    const now = locationOf(await cluster.client.get(persistentVolumeKind, { name: volumeName }));
-    if (now?.nodeName === from && now.path === fromPath) continue;
+    const currentLocation = locationOf(await cluster.client.get(persistentVolumeKind, { name: volumeName }));
+    if (currentLocation?.nodeName === from && currentLocation.path === fromPath) continue;
     await releaseGroup(cluster, namesOf(moving), "move");
     throw rejection(`another command relocated volume "${volumeName}" during the copy; run this command again`);
   }
 }
 
 /** Runs while the volumes are held. No volume is switched before the target has a verified copy of each. */
-async function switchDirectories(cluster: VolumeCluster, moving: readonly Moving[], id: string, options: MoveOptions) {
+async function switchDirectories(cluster: VolumeCluster, moving: readonly MovingVolume[], id: string, options: MoveOptions) {
   await stopGroupPods(
     cluster,
     moving.map(({ volumeName, from }) => ({ volumeName, nodeName: from })),
@@ -183,14 +183,14 @@ async function switchDirectories(cluster: VolumeCluster, moving: readonly Moving
     });
 }
 
-async function finish(cluster: VolumeCluster, moving: readonly Moving[], options: MoveOptions): Promise<void> {
+async function finish(cluster: VolumeCluster, moving: readonly MovingVolume[], options: MoveOptions): Promise<void> {
   await stopMisplacedPods(cluster, moving, options);
   for (const { volumeName, from, fromPath } of moving) await discard(cluster, volumeName, from, fromPath, options);
   await releaseGroup(cluster, namesOf(moving), "move");
 }
 
 /** A pod that was assigned to a node during the hold could not start there, or would get an empty image volume. */
-async function stopMisplacedPods(cluster: VolumeCluster, moving: readonly Moving[], options: MoveOptions) {
+async function stopMisplacedPods(cluster: VolumeCluster, moving: readonly MovingVolume[], options: MoveOptions) {
   const { client } = cluster;
   await stopGroupPods(
     cluster,
@@ -229,13 +229,13 @@ export async function cancelMove(cluster: VolumeCluster, volumeName: string, opt
   }
   const isSwitched = (name: string) =>
     members.some((member) => member.metadata.name === name && (nodeOfVolume(member) ?? first.to) === first.to);
-  const tooLate = () =>
+  const alreadyMovedError = () =>
     rejection(
       `volume "${volumeName}" is already on node "${first.to}": finish the move with "${members.map(holdOf).find(Boolean)?.finish}"`,
     );
   const planned = first.volumes?.split(",") ?? namesOf(moving);
   const isWaiting = members.some(({ metadata: { name } }) => planned.includes(name) && !isSwitched(name));
-  if (!isWaiting && !moving.some(({ cancelled }) => cancelled)) throw tooLate();
+  if (!isWaiting && !moving.some(({ cancelled }) => cancelled)) throw alreadyMovedError();
 
   // Members that have not switched are marked first. From then on, no other command can finish the move.
   const ordered = moving.toSorted((a, b) => Number(isSwitched(a.volumeName)) - Number(isSwitched(b.volumeName)));
@@ -245,12 +245,12 @@ export async function cancelMove(cluster: VolumeCluster, volumeName: string, opt
       if (hold === undefined || move === undefined)
         throw rejection(`another command changed the hold on volume "${name}"`);
       if (move.cancelled) return hold;
-      if (name === ordered[0]?.volumeName && !isSwitched(name) && nodeOfVolume(latest) === move.to) throw tooLate();
+      if (name === ordered[0]?.volumeName && !isSwitched(name) && nodeOfVolume(latest) === move.to) throw alreadyMovedError();
       const { cancel = hold.finish, ...rest } = hold;
       const reason = `its move to node ${move.to} is being cancelled`;
       return { ...rest, reason, finish: cancel, data: { ...hold.data, cancelled: "true" } };
     });
-  const switched: Moving[] = [];
+  const switched: MovingVolume[] = [];
   for (const each of moving) {
     if (nodeOfVolume(await client.get(persistentVolumeKind, { name: each.volumeName })) !== each.to) continue;
     const source = { nodeName: each.from, path: each.fromPath };

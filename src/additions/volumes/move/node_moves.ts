@@ -256,13 +256,13 @@ export class NodeMoves {
     const staging = stagingOf(move.toPath, volume);
     const { download, copied } = this.#downloader(move.from, attempt, context);
     const verify = async (path: string) => {
-      const [theirs, ours] = await Promise.all([
+      const [sourceSummary, targetSummary] = await Promise.all([
         caller.call(move.from, summarizeVolume, { volumeName }, { signal }),
         copies.summarize(path, signal),
       ]);
-      if (theirs.digest === ours.digest) return;
+      if (sourceSummary.digest === targetSummary.digest) return;
       throw rejection(
-        `the copy ${path} on node "${nodeName}" (${ours.entries} entries) differs from the volume (${theirs.entries} ` +
+        `the copy ${path} on node "${nodeName}" (${targetSummary.entries} entries) differs from the volume (${sourceSummary.entries} ` +
           "entries). Check that no process on the host writes to the volume, and that both file systems support owners and modes",
       );
     };

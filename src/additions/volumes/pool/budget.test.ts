@@ -40,7 +40,7 @@ test("a shrink never causes a growth, and a growth never causes a shrink", () =>
     for (const freeShare of [0, 0.05, 0.2, 0.5, 0.9, 1])
       for (const available of [0, 10, 11.5, 12.6, 15, 16, 39]) {
         const free = total * freeShare;
-        const resized = (by: number) => image(total + by, free + by, available - by);
+        const resized = (delta: number) => image(total + delta, free + delta, available - delta);
         const [growth, shrink] = [planGrowth(resized(0)), planShrink(resized(0))?.bytes ?? 0];
         if (growth > 0) expect([shrink, planShrink(resized(growth / gibibyte))]).toEqual([0, undefined]);
         if (shrink > 0) expect(planGrowth(resized(-shrink / gibibyte))).toBe(0);

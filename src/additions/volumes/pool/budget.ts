@@ -123,8 +123,8 @@ export function planShrink(input: BudgetInput): { bytes: number; isUrgent: boole
   }
   // Until an eviction is close, enough stays free for copying to continue.
   const { reserveBytes } = planBudget(input);
-  const isClose = diskDeficitBytes(disk, urgentMarginShare) > 0;
-  const keptBytes = minFreeBytes(input) + (isClose ? 0 : reserveBytes + copyMarginBytes(input, reserveBytes));
+  const isEvictionClose = diskDeficitBytes(disk, urgentMarginShare) > 0;
+  const keptBytes = minFreeBytes(input) + (isEvictionClose ? 0 : reserveBytes + copyMarginBytes(input, reserveBytes));
   const bytes = Math.max(surplusBytes, Math.min(diskDeficitBytes(disk, 1), space.freeBytes - keptBytes));
   return bytes >= 16 * mebibyte ? { bytes: inMebibytes(bytes), isUrgent: true } : undefined;
 }

@@ -45,10 +45,10 @@ export async function releaseCopy(options: ReleaseOptions, minBytes: number): Pr
     if (candidate !== undefined) candidates.push(candidate);
   }
   // A holder's snapshots go first, because that costs a full transfer but no protection.
-  const isOwn = ({ record }: Candidate) => record.holder === nodeName;
-  candidates.sort((one, other) => Number(isOwn(other)) - Number(isOwn(one)) || other.bytes - one.bytes);
+  const isHeldHere = ({ record }: Candidate) => record.holder === nodeName;
+  candidates.sort((one, other) => Number(isHeldHere(other)) - Number(isHeldHere(one)) || other.bytes - one.bytes);
   for (const candidate of candidates) {
-    const release = isOwn(candidate) ? releaseOwn : releaseStandby;
+    const release = isHeldHere(candidate) ? releaseOwn : releaseStandby;
     if (await release(options, candidate, minBytes).catch(skip(candidate.volume))) return true;
   }
   return false;
@@ -85,15 +85,15 @@ async function releaseStandby(options: ReleaseOptions, candidate: Candidate, min
   const isRedundant = holder.damage === undefined && holder.copies.some(({ id }) => id === copies.at(-1)?.id);
   if (!holder.hasData || holder.epoch !== record.epoch || !isRedundant) return false;
   const reason = `node ${nodeName} has deleted its copy, because it has not enough space in the pool for its own volumes`;
-  const withdraw = () =>
-    changeRecord(client, volume, clock.now(), (now) => {
-      if (now.epoch !== record.epoch || !isSettled(now)) return undefined;
-      return now.standby === nodeName ? { ...now, state: "Behind", reason, copiedAt: undefined } : now;
+  const markBehind = () =>
+    changeRecord(client, volume, clock.now(), (current) => {
+      if (current.epoch !== record.epoch || !isSettled(current)) return undefined;
+      return current.standby === nodeName ? { ...current, state: "Behind", reason, copiedAt: undefined } : current;
     });
   // Before, so that no failover begins, and afterwards, because the holder may have confirmed the copy in between.
-  if ((await withdraw()) === undefined) return false;
+  if ((await markBehind()) === undefined) return false;
   for (const { name } of copies) await pool.deleteSnapshot(volume, name);
   log.warn("deleted a standby copy to free space", { volume, holder: record.holder });
-  await withdraw().catch(() => undefined);
+  await markBehind().catch(() => undefined);
   return true;
 }

@@ -44,9 +44,9 @@ export class PoolMaintenance {
 
   async run(signal: AbortSignal): Promise<void> {
     const { clock, pool, volumes } = this.#options;
-    const used = new AbortController();
-    signal.addEventListener("abort", () => used.abort(), { once: true });
-    volumes.on({ add: (volume) => void (isReplicated(volume) && used.abort()) });
+    const replicatedVolumeSeen = new AbortController();
+    signal.addEventListener("abort", () => replicatedVolumeSeen.abort(), { once: true });
+    volumes.on({ add: (volume) => void (isReplicated(volume) && replicatedVolumeSeen.abort()) });
     /** `step` resolves to the pause before the next one. Separate loops, so that a slow step delays no other. */
     const repeat = async (firstMs: number, step: () => Promise<number>) => {
       await sleep(clock, firstMs, signal);
@@ -54,7 +54,7 @@ export class PoolMaintenance {
         // A step reports the error itself.
         if (await pool.isInitialized().catch(() => true)) await sleep(clock, await step(), signal);
         else {
-          await sleep(clock, unusedCheckMs, used.signal);
+          await sleep(clock, unusedCheckMs, replicatedVolumeSeen.signal);
           await sleep(clock, checkEveryMs, signal);
         }
       }
@@ -88,13 +88,13 @@ export class PoolMaintenance {
   async #checkSpace(): Promise<number> {
     const { clock, pool, trash, volumes } = this.#options;
     try {
-      const full = await pool.ensureHeadroom().then(
+      const noSpaceError = await pool.ensureHeadroom().then(
         () => undefined,
         (error: unknown) => (isNoSpace(error) ? error : Promise.reject(error)),
       );
       if (clock.monotonicMs() >= this.#releaseAtMs && (await this.#releaseIfShort())) return 0;
-      if (full !== undefined && (await trash.purgeOldest(pool.root).catch(() => false))) return 0;
-      if (full !== undefined) this.#warnAboutPool("PoolNearlyFull", "the volume pool is nearly full", full);
+      if (noSpaceError !== undefined && (await trash.purgeOldest(pool.root).catch(() => false))) return 0;
+      if (noSpaceError !== undefined) this.#warnAboutPool("PoolNearlyFull", "the volume pool is nearly full", noSpaceError);
       await this.#shrink();
       return checkEveryMs;
     } catch (error) {
@@ -134,9 +134,9 @@ export class PoolMaintenance {
         await pool.fitQuota(live.name, limitOf(volume));
         if (!isVolumeNearlyFull(live)) continue;
         // The new measurement may have shown that much of it is overhead.
-        const now = (await pool.budget()).volumes.find(({ name }) => name === live.name);
-        if (now === undefined || !isVolumeNearlyFull(now) || !this.#isWarningDue(`full ${live.name}`)) continue;
-        const usage = `the volume uses ${formatBytes(now.usedBytes)} of ${formatBytes(now.sizeBytes)}`;
+        const remeasured = (await pool.budget()).volumes.find(({ name }) => name === live.name);
+        if (remeasured === undefined || !isVolumeNearlyFull(remeasured) || !this.#isWarningDue(`full ${live.name}`)) continue;
+        const usage = `the volume uses ${formatBytes(remeasured.usedBytes)} of ${formatBytes(remeasured.sizeBytes)}`;
         events.report(volume, "Warning", "VolumeNearlyFull", `${usage}. Raise its claim's request, or delete files`);
       } catch (error) {
         const isGone = error instanceof PoolError && error.code === "NotFound";

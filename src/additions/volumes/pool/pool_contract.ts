@@ -167,10 +167,10 @@ export function poolContract(
   test("copies and stages stop short of the space of a small pool's own volumes, also if they arrive at once", async () => {
     const [[a], small] = [nodes(), await smallNode()];
     await small.pool.create("own", limitBytes);
-    const percent = Math.floor((await small.pool.budget()).availableBytes / 100);
-    await small.pool.setLimit("own", 35 * percent);
+    const onePercentBytes = Math.floor((await small.pool.budget()).availableBytes / 100);
+    await small.pool.setLimit("own", 35 * onePercentBytes);
     await a.pool.create("large", 256 * mebibyte);
-    await a.write("large", "file", "x".repeat(45 * percent));
+    await a.write("large", "file", "x".repeat(45 * onePercentBytes));
     await a.pool.snapshot("large", "first");
     const copy = (volume: string) =>
       small.pool.receive(volume, "first", a.pool.send("large", "first", undefined, signal), signal);
@@ -184,8 +184,8 @@ export function poolContract(
       });
     const { availableBytes, isShort } = await small.pool.budget();
     expect(isShort).toBe(false);
-    await expectCode(small.pool.stage("restored", availableBytes - percent), "NoSpace");
-    await small.write("own", "file", "x".repeat(32 * percent));
+    await expectCode(small.pool.stage("restored", availableBytes - onePercentBytes), "NoSpace");
+    await small.write("own", "file", "x".repeat(32 * onePercentBytes));
     await small.pool.snapshot("own", "synced");
     await a.pool.remove("large");
   });

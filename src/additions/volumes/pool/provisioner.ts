@@ -63,7 +63,7 @@ export function runProvisioner(options: ProvisionerOptions, signal: AbortSignal)
   // A claim's key contains a slash, and a volume's key does not.
   const queue = new WorkQueue(options.clock);
   /** Deleted volumes of other holders. This node may have a copy or snapshots of them. */
-  const copies = new Map<string, Volume>();
+  const deletedElsewhere = new Map<string, Volume>();
   const onClaim = (claim: Claim) => {
     const volume = volumes.byKey(claim.spec.volumeName ?? "");
     if (isPendingHere(claim, nodeName) || (volume !== undefined && isReplicated(volume))) queue.add(keyOf(claim));
@@ -71,7 +71,7 @@ export function runProvisioner(options: ProvisionerOptions, signal: AbortSignal)
   const onVolume = (volume: Volume) => {
     const { metadata, spec } = volume;
     const record = replicaRecordOf(volume);
-    if (record !== undefined && record.holder !== nodeName && isBeingDeleted(volume)) copies.set(metadata.name, volume);
+    if (record !== undefined && record.holder !== nodeName && isBeingDeleted(volume)) deletedElsewhere.set(metadata.name, volume);
     else if (record?.holder !== nodeName) return;
     queue.add(metadata.name);
     queue.add(`${spec.claimRef?.namespace}/${spec.claimRef?.name}`);
@@ -80,12 +80,12 @@ export function runProvisioner(options: ProvisionerOptions, signal: AbortSignal)
   volumes.on({ add: onVolume, update: onVolume });
 
   const reconcile = async (key: string) => {
-    const [claim, volume, copy] = [claims.byKey(key), volumes.byKey(key), copies.get(key)];
+    const [claim, volume, copy] = [claims.byKey(key), volumes.byKey(key), deletedElsewhere.get(key)];
     if (claim !== undefined) await (isPendingHere(claim, nodeName) ? provision : expand)(options, claim);
     else if (copy !== undefined) {
       // If the volume has been undeleted in the meantime, the copy is needed again.
       if (volume === undefined || volume.metadata.uid === copy.metadata.uid) await moveToTrash(options, copy);
-      copies.delete(key);
+      deletedElsewhere.delete(key);
     } else if (volume !== undefined && isReleased(volume) && replicaRecordOf(volume)?.holder === nodeName) {
       if (await options.isInUse(key)) return { requeueAfterMs: inUseRetryMs };
       await reclaim(options, volume);

@@ -99,7 +99,7 @@ export function serveSnapshots(handlers: OperationHandlers, options: SnapshotHan
       }),
     );
   /** Users see their own snapshots without the prefix and the set, and kept ones by their stored names. */
-  const visible = (volumeName: string, { name, createdAtMs }: Snapshot): VisibleSnapshot => ({
+  const toVisible = (volumeName: string, { name, createdAtMs }: Snapshot): VisibleSnapshot => ({
     name: name.startsWith(user) ? name.slice(user.length).replace(setSuffix, "") : name,
     createdAtMs,
     path: pool.snapshotPath(volumeName, name),
@@ -109,8 +109,8 @@ export function serveSnapshots(handlers: OperationHandlers, options: SnapshotHan
   const usersSnapshots = async (volumeName: string) =>
     (await pool.snapshots(volumeName)).filter(({ name }) => name.startsWith(user) || name.startsWith(kept));
   const storedName = async (volumeName: string, name: string) =>
-    (await usersSnapshots(volumeName)).find((snapshot) => visible(volumeName, snapshot).name === name)?.name;
-  const heldHere = async (name: string) => {
+    (await usersSnapshots(volumeName)).find((snapshot) => toVisible(volumeName, snapshot).name === name)?.name;
+  const requireMountableHere = async (name: string) => {
     const volume = await client.get(persistentVolumeKind, { name });
     const problem = whyNotMountable(replicaRecordOf(volume), nodeName);
     if (problem !== undefined) throw conflict(`cannot use volume ${name} on node ${nodeName}: ${problem}`);
@@ -123,7 +123,7 @@ export function serveSnapshots(handlers: OperationHandlers, options: SnapshotHan
       throw new StatusError(400, "BadRequest", `${JSON.stringify(name)} is not a valid snapshot name: ${rule}`);
     }
     for (const volumeName of volumeNames) {
-      const volume = await heldHere(volumeName);
+      const volume = await requireMountableHere(volumeName);
       const hold = volumeNames.length > 1 ? holdOf(volume) : undefined;
       if (hold !== undefined) throw conflict(`the volumes may be from different times: ${describeHold(hold)}`);
       const which = volumeNames.length > 1 ? ` of claim "${volume.spec.claimRef?.name}"` : "";
@@ -140,11 +140,11 @@ export function serveSnapshots(handlers: OperationHandlers, options: SnapshotHan
     const orders = volumeNames.map((volume, index) => ({ volume, name: `${user}${name}${suffix(index)}` }));
     const [first] = await snapshotTogether(options, orders);
     if (first === undefined) throw conflict("no volume was named");
-    return visible(volumeNames[0] ?? "", first);
+    return toVisible(volumeNames[0] ?? "", first);
   };
 
   handle(listSnapshotsOperation, async ({ volumeName }) => ({
-    snapshots: (await usersSnapshots(volumeName)).map((snapshot) => visible(volumeName, snapshot)),
+    snapshots: (await usersSnapshots(volumeName)).map((snapshot) => toVisible(volumeName, snapshot)),
   }));
   handle(createSnapshotOperation, ({ volumeName, name }) => create([volumeName], name));
   handle(createSnapshotSetOperation, ({ volumeNames, name }) => create(volumeNames, name));
@@ -156,7 +156,7 @@ export function serveSnapshots(handlers: OperationHandlers, options: SnapshotHan
   });
 
   handle(rollbackOperation, async ({ volumeName, name, keepAs }) => {
-    const volume = await heldHere(volumeName);
+    const volume = await requireMountableHere(volumeName);
     if (holdOf(volume)?.operation !== rollbackOperation.name || (await options.isInUse(volumeName)))
       throw conflict(`cannot roll back volume ${volumeName}, because pods may be using it: run the command again`);
     const stored = await storedName(volumeName, name);

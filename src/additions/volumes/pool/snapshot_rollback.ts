@@ -33,7 +33,7 @@ const conflict = (message: string) => new StatusError(409, "Conflict", message);
 const namesOf = (members: readonly SnapshotMember[]) => members.map(({ volumeName }) => volumeName);
 
 /** The volumes that an interrupted rollback has held, even if the workloads have changed since. */
-function interrupted({ named, others, neighbours }: SnapshotGroup): { hold?: VolumeHold; held: SnapshotMember[] } {
+function findInterruptedRollback({ named, others, neighbours }: SnapshotGroup): { hold?: VolumeHold; held: SnapshotMember[] } {
   const hold = [named, ...others].find((member) => member.hold?.operation === operation)?.hold;
   if (hold === undefined) return { held: [] };
   const isHeld = (member: SnapshotMember) =>
@@ -52,7 +52,7 @@ export async function rollBack(
   options: RollbackOptions = {},
 ): Promise<Rollback> {
   const group = await readSnapshotGroup(cluster.client, claim);
-  const { hold, held } = interrupted(group);
+  const { hold, held } = findInterruptedRollback(group);
   const members = await chooseMembers(cluster, claim, group, name, options);
   const cancel = `wherry volume rollback ${claim.name} --cancel -n ${claim.namespace}`;
   const { holder } = group.named.record;
@@ -119,24 +119,24 @@ async function chooseMembers(
   }
   const problem = [named, ...others].map(({ record }) => whyNotMountable(record, holder)).find(Boolean);
   if (problem !== undefined) throw rejection(problem);
-  const along = await membersWith(cluster, others, snapshot);
-  const left = [
+  const membersInSet = await membersWith(cluster, others, snapshot);
+  const leftOutTitles = [
     ...others
-      .filter((member) => !along.includes(member))
+      .filter((member) => !membersInSet.includes(member))
       .map(({ claimName }) => `volume ${claim.namespace}/${claimName}`),
     ...outsiders,
   ];
-  if (left.length > 0 && !allowMixed)
+  if (leftOutTitles.length > 0 && !allowMixed)
     throw rejection(
-      `its pods also use ${left.join(" and ")}, without a snapshot of the same instant. They would start on data from different times, which can corrupt a database. Restore a backup instead, or add --allow-mixed`,
+      `its pods also use ${leftOutTitles.join(" and ")}, without a snapshot of the same instant. They would start on data from different times, which can corrupt a database. Restore a backup instead, or add --allow-mixed`,
     );
-  const former = neighbours.filter((member) => member !== named && !others.includes(member));
-  const [partner] = allowMixed ? [] : await takenWith(cluster, holder, former, snapshot);
+  const formerPartners = neighbours.filter((member) => member !== named && !others.includes(member));
+  const [partner] = allowMixed ? [] : await takenWith(cluster, holder, formerPartners, snapshot);
   if (partner !== undefined)
     throw rejection(
       `the snapshot was taken together with claim "${partner.claimName}", but no workload uses both now, so that claim would keep its later data. Create the workload first, or add --allow-mixed`,
     );
-  return [named, ...along];
+  return [named, ...membersInSet];
 }
 
 /** The members that have a part of the snapshot's set on the node. */
@@ -168,7 +168,7 @@ async function undo(
 /** Undoes an interrupted rollback, and lets the pods start. Resolves to false if there is none. */
 export async function cancelRollback(cluster: VolumeCluster, claim: ClaimName): Promise<boolean> {
   const group = await readSnapshotGroup(cluster.client, claim);
-  const { hold, held } = interrupted(group);
+  const { hold, held } = findInterruptedRollback(group);
   if (hold === undefined) return false;
   const keepAs = hold.data?.keepAs;
   // A member is released only after all have been replaced, so the rollback can then only be finished.

@@ -82,7 +82,7 @@ export async function runReplicaController(options: ReplicaControllerOptions, si
   const areCurrent = async (members: readonly Member[]) => {
     const latest = await Promise.all(members.map(({ name }) => client.get(persistentVolumeKind, { name })));
     return latest.every(
-      ({ metadata }, at) => metadata.resourceVersion === members[at]?.volume.metadata.resourceVersion,
+      ({ metadata }, index) => metadata.resourceVersion === members[index]?.volume.metadata.resourceVersion,
     );
   };
 

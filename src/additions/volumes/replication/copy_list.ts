@@ -24,12 +24,12 @@ const timeoutMs = 5000;
 
 export async function listCopies(
   cluster: VolumeCluster,
-  only: string | undefined,
+  onlyVolume: string | undefined,
 ): Promise<{ readonly copies: CopyRow[]; readonly unreachable: ReadonlyMap<string, string> }> {
   const { client, caller, clock } = cluster;
   const unreachable = new Map<string, string>();
   const volumesOn = async (node: string) => {
-    if (only !== undefined) return [only];
+    if (onlyVolume !== undefined) return [onlyVolume];
     const timeout = abortAfter(clock, timeoutMs);
     return caller.call(node, poolVolumes, {}, { signal: timeout.signal }).finally(() => timeout.cancel());
   };

@@ -19,14 +19,14 @@ import type { NodeContext } from "./node_context.ts";
 export async function trashIfDeleted(context: NodeContext, name: string): Promise<boolean> {
   const { pool, client, nodeName } = context;
   if (!(await pool.volumes()).includes(name) || (await pool.hasData(name))) return true;
-  const marker = (await pool.readEpoch(name)) ?? 0;
+  const poolEpoch = (await pool.readEpoch(name)) ?? 0;
   const others = (await client.list(nodeKind)).items.filter(({ metadata }) => metadata.name !== nodeName);
   const listings = await Promise.all(others.map(({ metadata }) => readTrashOf(context, metadata.name).catch(() => [])));
   const entry = listings
     .flat()
     .findLast(
       ({ storage, volume }) =>
-        storage === poolStorage && volume.metadata.name === name && (replicaRecordOf(volume)?.epoch ?? 0) >= marker,
+        storage === poolStorage && volume.metadata.name === name && (replicaRecordOf(volume)?.epoch ?? 0) >= poolEpoch,
     );
   if (entry !== undefined) await trashPoolVolume(context, entry.volume);
   return entry !== undefined;

@@ -59,7 +59,7 @@ export class NodeReplicas {
   /** The volumes whose stranded data has been reported. */
   readonly #stranded = new Set<string>();
   /** The epoch in which each volume's record was last compared with the other pools. */
-  readonly #compared = new Map<string, number>();
+  readonly #comparedEpochs = new Map<string, number>();
 
   /** The caller runs the informer. */
   constructor(context: NodeContext, volumes: Informer<PersistentVolume>, handlers: OperationHandlers) {
@@ -67,19 +67,19 @@ export class NodeReplicas {
     this.#volumes = volumes;
     this.#queue = new WorkQueue(context.clock, { retryMaxMs: 5000 });
     this.#receiver = new Receiver(context);
-    const changed = (volume: Volume, old?: Volume) => {
+    const onVolumeChange = (volume: Volume, old?: Volume) => {
       if (!isReplicated(volume)) return;
       const { name } = volume.metadata;
       if (old && rolesOf(replicaRecordOf(volume)) !== rolesOf(replicaRecordOf(old))) this.#transfers.get(name)?.abort();
       for (const other of [name, ...(replicaRecordOf(old ?? volume)?.group ?? [])]) this.#queue.add(other);
     };
     volumes.on({
-      add: (volume) => changed(volume),
-      update: changed,
+      add: (volume) => onVolumeChange(volume),
+      update: onVolumeChange,
       delete: (volume) => {
         if (!isReplicated(volume)) return;
         this.#transfers.get(volume.metadata.name)?.abort();
-        changed(volume);
+        onVolumeChange(volume);
       },
     });
     const { pool } = context;
@@ -137,7 +137,7 @@ export class NodeReplicas {
     const { client, nodeName, pool } = this.#context;
     const { name } = volume.metadata;
     const record = replicaRecordOf(volume);
-    if (record === undefined || this.#compared.get(name) === record.epoch) return;
+    if (record === undefined || this.#comparedEpochs.get(name) === record.epoch) return;
     const nodes = (await client.list(nodeKind)).items.map(({ metadata }) => metadata.name);
     const others = nodes.filter((other) => other !== nodeName);
     const statuses = await readCopyStatuses(this.#context, others, name, compareTimeoutMs);
@@ -155,7 +155,7 @@ export class NodeReplicas {
       await this.#recordConflict(name, ({ epoch }) => (epoch === record.epoch ? why : undefined));
       throw new Error(`the copies of volume ${name} disagree: ${why}`);
     }
-    this.#compared.set(name, record.epoch);
+    this.#comparedEpochs.set(name, record.epoch);
   }
 
   /** The volumes that this node copies in one round with this one. Undefined if it does not copy the volume now. */
@@ -172,12 +172,12 @@ export class NodeReplicas {
     task: (signal: AbortSignal) => Promise<T>,
   ): Promise<T> {
     const run = async () => {
-      const own = abortedWith(signal);
-      for (const name of names) this.#transfers.set(name, own);
+      const taskAbort = abortedWith(signal);
+      for (const name of names) this.#transfers.set(name, taskAbort);
       try {
-        return await task(own.signal);
+        return await task(taskAbort.signal);
       } finally {
-        own.abort();
+        taskAbort.abort();
         for (const name of names) {
           this.#transfers.delete(name);
           if (this.#lastTask.get(name) === result) this.#lastTask.delete(name);
@@ -232,19 +232,19 @@ export class NodeReplicas {
     const cached = this.#volumes.get(undefined, name);
     if (cached === undefined) {
       this.#senders.delete(name);
-      this.#compared.delete(name);
+      this.#comparedEpochs.delete(name);
       if ((await this.#read(name)) !== undefined) return undefined;
       return (await trashIfDeleted(context, name)) ? undefined : deletedPollMs;
     }
-    const known = memberOf(cached)?.record;
-    if (known === undefined) return undefined;
+    const cachedRecord = memberOf(cached)?.record;
+    if (cachedRecord === undefined) return undefined;
     await recoverParts(context, cached);
     const members = this.#roundOf(name);
     if (members !== undefined)
       return members.map((member) => member.name).join() === locked.join() ? this.#send(members, signal) : 0;
     this.#senders.delete(name);
     const state = await this.#poolState(name);
-    const planned = planNode(known, nodeName, state);
+    const planned = planNode(cachedRecord, nodeName, state);
     return planned === "nothing" || planned === "send" ? undefined : this.#changeRole(name, state);
   }
 
@@ -279,7 +279,7 @@ export class NodeReplicas {
         return undefined;
       case "take over":
         // The promotion has compared the pools, and the former holder may be dead.
-        this.#compared.set(name, member.record.epoch);
+        this.#comparedEpochs.set(name, member.record.epoch);
         return (await takeOver(context, member)) ? undefined : takeOverPollMs;
       case "step down":
         return this.#stepDown(member);

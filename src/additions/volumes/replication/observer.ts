@@ -94,8 +94,8 @@ export class Observer {
     informers.of(podKind).addIndex(byClaim, claimKeysOf);
     const nodeChanged = (node: Observed<Node>) => {
       const isReady = readyOf(node)?.status;
-      this.#note(this.#lostAtMs, node.metadata.name, isReady === "Unknown");
-      this.#note(this.#unavailableAtMs, node.metadata.name, isReady !== "True" || node.spec.unschedulable === true);
+      this.#trackSince(this.#lostAtMs, node.metadata.name, isReady === "Unknown");
+      this.#trackSince(this.#unavailableAtMs, node.metadata.name, isReady !== "True" || node.spec.unschedulable === true);
       for (const volume of volumes.list()) enqueue(volume);
     };
     informers.of(nodeKind).on({ add: nodeChanged, update: nodeChanged, delete: nodeChanged });
@@ -135,11 +135,11 @@ export class Observer {
 
   observe(group: ReplicaGroup): Omit<Observation, "statuses"> {
     const { clock, informers } = this.#options;
-    const former = group.members[0]?.record.promotion?.from;
+    const formerHolder = group.members[0]?.record.promotion?.from;
     // A former holder needs only an increment.
     const rank = ({ metadata: { name }, spec }: Observed<Node>) => {
       if (spec.taints?.some(({ effect }) => effect !== "PreferNoSchedule")) return 2;
-      return name === former ? 0 : 1;
+      return name === formerHolder ? 0 : 1;
     };
     return {
       members: group.members.map((member) => this.#memberState(member, group)),
@@ -183,7 +183,7 @@ export class Observer {
         ? (whyPinned(group, name) ?? this.#placement.whyNot(group, name, { ignoreCordon: true }))
         : undefined;
     const histories = group.members.map((member) => this.#historyOf(member));
-    for (const { unfitAtMs } of histories) this.#note(unfitAtMs, name, unfit !== undefined);
+    for (const { unfitAtMs } of histories) this.#trackSince(unfitAtMs, name, unfit !== undefined);
     const lostForMs = this.#elapsed(this.#lostAtMs.get(name));
     // The condition's time outlasts a change of the leader.
     const nowMs = this.#options.clock.now();
@@ -219,7 +219,7 @@ export class Observer {
   }
 
   /** Notes since when a condition has applied to a node. */
-  #note(times: Map<string, number>, nodeName: string, applies: boolean): void {
+  #trackSince(times: Map<string, number>, nodeName: string, applies: boolean): void {
     if (!applies) times.delete(nodeName);
     else if (!times.has(nodeName)) times.set(nodeName, this.#options.clock.monotonicMs());
   }

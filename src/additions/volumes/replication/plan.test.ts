@@ -33,10 +33,10 @@ const healthy = {
 const lost = { isReady: false, lostForMs: 0 };
 type Nodes = Record<string, Partial<NodeState>>;
 
-type Rest = Partial<Observation & MemberState> & { status?: CopyStatus };
+type Overrides = Partial<Observation & MemberState> & { status?: CopyStatus };
 
 /** The records that the leader writes for a group, by volume. */
-function writes(records: Record<string, Partial<ReplicaRecord>>, nodes: Nodes, rest: Rest = {}) {
+function plannedRecords(records: Record<string, Partial<ReplicaRecord>>, nodes: Nodes, rest: Overrides = {}) {
   const names = Object.keys(records);
   const group = groupField(names);
   const plan = planGroup({
@@ -61,25 +61,25 @@ function writes(records: Record<string, Partial<ReplicaRecord>>, nodes: Nodes, r
 }
 
 /** The record that the leader writes for a single volume, or undefined if it waits. */
-const next = (record: Partial<ReplicaRecord>, nodes: Nodes, rest: Rest = {}) =>
-  writes({ data: record }, nodes, rest).data;
+const nextRecord = (record: Partial<ReplicaRecord>, nodes: Nodes, rest: Overrides = {}) =>
+  plannedRecords({ data: record }, nodes, rest).data;
 
 test("fencing starts 30 s before failoverAfter, and the promotion follows a full 30 s later", () => {
   const parameters = { failoverAfterMs: 60_000, maxLossMs: 60_000 };
-  expect(next({ copiedAt }, { a: { ...lost, lostForMs: 29_999 } }, { parameters })).toBeUndefined();
-  expect(next({ copiedAt }, { a: { ...lost, lostForMs: 30_000 } }, { parameters })?.state).toBe("Fencing");
-  expect(next({ state: "Fencing" }, { a: lost }, { unchangedForMs: 29_999 })).toBeUndefined();
-  const promoted = next({ state: "Fencing" }, { a: lost }, { unchangedForMs: 30_000 });
+  expect(nextRecord({ copiedAt }, { a: { ...lost, lostForMs: 29_999 } }, { parameters })).toBeUndefined();
+  expect(nextRecord({ copiedAt }, { a: { ...lost, lostForMs: 30_000 } }, { parameters })?.state).toBe("Fencing");
+  expect(nextRecord({ state: "Fencing" }, { a: lost }, { unchangedForMs: 29_999 })).toBeUndefined();
+  const promoted = nextRecord({ state: "Fencing" }, { a: lost }, { unchangedForMs: 30_000 });
   expect(promoted).toMatchObject({ state: "Promoting", epoch: 2, holder: "b", armed: false });
-  expect(next({ state: "Fencing" }, {}, { unchangedForMs: 30_000 })).toMatchObject({ state: "Protected", epoch: 1 });
+  expect(nextRecord({ state: "Fencing" }, {}, { unchangedForMs: 30_000 })).toMatchObject({ state: "Protected", epoch: 1 });
 });
 
 test("a volume does not fail over unless it is armed, Protected and has a ready standby with a copy", () => {
-  expect(next({ copiedAt, armed: false }, { a: lost })).toBeUndefined();
-  expect(next({ copiedAt, state: "Behind" }, { a: lost })).toBeUndefined();
-  expect(next({ copiedAt }, { a: lost, b: lost })).toBeUndefined();
+  expect(nextRecord({ copiedAt, armed: false }, { a: lost })).toBeUndefined();
+  expect(nextRecord({ copiedAt, state: "Behind" }, { a: lost })).toBeUndefined();
+  expect(nextRecord({ copiedAt }, { a: lost, b: lost })).toBeUndefined();
   const status = { ...copy, copies: [] };
-  expect(next({ state: "Fencing" }, { a: lost }, { unchangedForMs: 30_000, status })?.state).toBe("Behind");
+  expect(nextRecord({ state: "Fencing" }, { a: lost }, { unchangedForMs: 30_000, status })?.state).toBe("Behind");
 });
 
 test("two votes, a standby that cannot run the pods and a cordoned standby block failover, with a reason", () => {
@@ -89,37 +89,37 @@ test("two votes, a standby that cannot run the pods and a cordoned standby block
     [{ b: { isCordoned: true } }, {}, "wherry uncordon b"],
   ];
   for (const [nodes, rest, reason] of cases) {
-    const blocked = next({ copiedAt }, { a: lost, ...nodes }, rest);
+    const blocked = nextRecord({ copiedAt }, { a: lost, ...nodes }, rest);
     expect(blocked?.failoverBlocked).toContain(reason);
-    expect(next({ ...blocked }, { a: lost, ...nodes }, rest)).toBeUndefined();
+    expect(nextRecord({ ...blocked }, { a: lost, ...nodes }, rest)).toBeUndefined();
   }
 });
 
 test("a person's promotion fences an armed holder first, and passes every epoch in the pools", () => {
   const requested = { node: "b", action: "promote", afterEpoch: 7 } as const;
-  expect(next({ requested }, { a: lost })).toMatchObject({ state: "Fencing", epoch: 1 });
-  expect(next({ requested, armed: false }, { a: lost })).toMatchObject({ state: "Promoting", epoch: 8 });
+  expect(nextRecord({ requested }, { a: lost })).toMatchObject({ state: "Fencing", epoch: 1 });
+  expect(nextRecord({ requested, armed: false }, { a: lost })).toMatchObject({ state: "Promoting", epoch: 8 });
 });
 
 test("a cordoned holder keeps a volume that is in use or held, or whose pods cannot run on the standby", () => {
   const a = { isCordoned: true };
-  expect(next({}, { a })).toBeUndefined();
-  expect(next({}, { a }, { isInUse: false, isHeld: true })).toBeUndefined();
-  expect(next({}, { a, b: { unfit: "a selector" } }, { isInUse: false })?.state).toBe("Protected");
-  expect(next({}, { a }, { isInUse: false })?.state).toBe("Switching");
+  expect(nextRecord({}, { a })).toBeUndefined();
+  expect(nextRecord({}, { a }, { isInUse: false, isHeld: true })).toBeUndefined();
+  expect(nextRecord({}, { a, b: { unfit: "a selector" } }, { isInUse: false })?.state).toBe("Protected");
+  expect(nextRecord({}, { a }, { isInUse: false })?.state).toBe("Switching");
 });
 
 test("a standby is replaced after ten minutes, only by a server, and never while the holder is lost", () => {
   const b = { ...lost, unavailableForMs: replaceStandbyAfterMs };
-  expect(next({}, { b: lost, c: {} })).toBeUndefined();
-  expect(next({}, { b, c: {} })).toMatchObject({ standby: "c", state: "Copying" });
-  expect(next({}, { b, c: { isServer: false } })).toBeUndefined();
-  expect(next({ copiedAt }, { a: lost, b, c: {} })).toBeUndefined();
+  expect(nextRecord({}, { b: lost, c: {} })).toBeUndefined();
+  expect(nextRecord({}, { b, c: {} })).toMatchObject({ standby: "c", state: "Copying" });
+  expect(nextRecord({}, { b, c: { isServer: false } })).toBeUndefined();
+  expect(nextRecord({ copiedAt }, { a: lost, b, c: {} })).toBeUndefined();
 });
 
 test("a server without btrfs does not become the standby", () => {
   const status = { ...copy, unsupported: "btrfs-progs is missing" };
-  const alone = next({ state: "Alone", standby: undefined }, {}, { status });
+  const alone = nextRecord({ state: "Alone", standby: undefined }, {}, { status });
   expect(alone).toMatchObject({ state: "Alone", reason: expect.stringContaining("btrfs-progs") });
 });
 
@@ -150,13 +150,13 @@ test("a class with an unknown parameter or too short a duration is invalid", () 
 test("a copy that lacks more than maxLoss of writes is neither fenced for nor promoted", () => {
   const status = { ...copy, ageMs: 100_000 };
   for (const state of ["Protected", "Fencing"] as const) {
-    const after = (silentForMs: number, idleCopy?: string) =>
-      next({ state, copiedAt, idleCopy }, { a: { ...lost, silentForMs } }, { status, unchangedForMs: 30_000 });
-    const onward = state === "Protected" ? "Fencing" : "Promoting";
-    expect(after(39_000)).toMatchObject({ state: "Behind", epoch: 1, reason: expect.stringContaining("maxLoss") });
-    expect([after(40_000)?.state, after(0, "copy-1-01")?.state, after(0, "other")?.state]).toEqual([
-      onward,
-      onward,
+    const recordAfterSilence = (silentForMs: number, idleCopy?: string) =>
+      nextRecord({ state, copiedAt, idleCopy }, { a: { ...lost, silentForMs } }, { status, unchangedForMs: 30_000 });
+    const nextState = state === "Protected" ? "Fencing" : "Promoting";
+    expect(recordAfterSilence(39_000)).toMatchObject({ state: "Behind", epoch: 1, reason: expect.stringContaining("maxLoss") });
+    expect([recordAfterSilence(40_000)?.state, recordAfterSilence(0, "copy-1-01")?.state, recordAfterSilence(0, "other")?.state]).toEqual([
+      nextState,
+      nextState,
       "Behind",
     ]);
   }
@@ -164,21 +164,21 @@ test("a copy that lacks more than maxLoss of writes is neither fenced for nor pr
 
 test("a group is promoted from its newest complete round, and any leader finishes that from the first record", () => {
   const withCopies = (...names: string[]) => ({ ...copy, copies: names.map((name) => ({ name, id: name, ageMs: 0 })) });
-  const fail = (data: CopyStatus, wal: CopyStatus) => {
+  const failOver = (data: CopyStatus, wal: CopyStatus) => {
     const statuses = new Map([["b", new Map(Object.entries({ data, wal }))]]);
     const fencing = { state: "Fencing" } as const;
-    return writes({ data: fencing, wal: fencing }, { a: lost }, { unchangedForMs: 30_000, statuses });
+    return plannedRecords({ data: fencing, wal: fencing }, { a: lost }, { unchangedForMs: 30_000, statuses });
   };
-  const { data = {}, wal } = fail(withCopies("copy-1-05", "copy-1-06"), withCopies("copy-1-05"));
+  const { data = {}, wal } = failOver(withCopies("copy-1-05", "copy-1-06"), withCopies("copy-1-05"));
   for (const record of [data, wal]) expect(record).toMatchObject({ holder: "b", promotion: { snapshot: "copy-1-05" } });
-  expect(writes({ data, wal: { state: "Fencing" } }, {})).toMatchObject({ wal: wal ?? base });
+  expect(plannedRecords({ data, wal: { state: "Fencing" } }, {})).toMatchObject({ wal: wal ?? base });
   // An earlier release takes separate snapshots, which can have the same time.
-  expect(fail(withCopies("copy-1-5"), withCopies("copy-1-5")).data).toMatchObject({ state: "Behind", epoch: 1 });
+  expect(failOver(withCopies("copy-1-5"), withCopies("copy-1-5")).data).toMatchObject({ state: "Behind", epoch: 1 });
 });
 
 test("a group does not fail over if it is split, or if an earlier release copies it", () => {
   const blocked = (wal: Partial<ReplicaRecord>) =>
-    writes({ data: { copiedAt }, wal: { copiedAt, ...wal } }, { a: lost }).data;
+    plannedRecords({ data: { copiedAt }, wal: { copiedAt, ...wal } }, { a: lost }).data;
   expect(blocked({})?.state).toBe("Fencing");
   expect(blocked({ holder: "b", standby: "a" })).toMatchObject({
     state: "Protected",
@@ -189,11 +189,11 @@ test("a group does not fail over if it is split, or if an earlier release copies
 });
 
 test("a group gets one standby, and a split one is reunited unless a promotion with loss has split it", () => {
-  expect(writes({ data: {}, wal: { standby: "c" } }, { c: {} })).toMatchObject({
+  expect(plannedRecords({ data: {}, wal: { standby: "c" } }, { c: {} })).toMatchObject({
     wal: { standby: "b", state: "Copying" },
   });
   const split = (kind: "switchover" | "manual") =>
-    writes(
+    plannedRecords(
       { data: {}, wal: { holder: "b", standby: "a", promotion: { from: "a", at: copiedAt, kind } } },
       {},
       { isInUse: false },

@@ -62,7 +62,7 @@ function planHolding(holding: Holding): Plan {
 }
 
 /** A group shrinks only while it is at rest, because a change of the holder deletes the pods that define it. */
-function noteGroup({ members, held }: Holding, isAtRest: boolean): Plan | undefined {
+function planGroupUpdate({ members, held }: Holding, isAtRest: boolean): Plan | undefined {
   const all = groupField(members.map(({ name }) => name));
   const groupOf = ({ wantedGroup }: MemberState) => (isAtRest ? wantedGroup : all);
   if (held.every((member) => isSameGroup(member.record.group, groupOf(member)))) return undefined;
@@ -73,7 +73,7 @@ function noteGroup({ members, held }: Holding, isAtRest: boolean): Plan | undefi
 }
 
 /** The node on which a split group is reunited. After a promotion with loss, only a person may combine the parts. */
-function homeOf(observed: Observation): string | undefined {
+function reunionNodeOf(observed: Observation): string | undefined {
   const { members } = observed;
   if (members.some(({ record }) => (record.promotion?.kind ?? "switchover") !== "switchover")) return undefined;
   const movedAt = ({ record }: MemberState) => record.promotion?.at ?? "";
@@ -90,7 +90,7 @@ function planLiveHolder(holding: Holding, holder: NodeState): Plan {
   const isSwitching = records.some(({ state }) => state === "Switching");
   const isInUse = held.some((member) => member.isInUse);
   const isDrained = holder.isCordoned && !isInUse;
-  const regrouped = noteGroup(holding, isAvailable(holder) && requested === undefined && !isSwitching);
+  const regrouped = planGroupUpdate(holding, isAvailable(holder) && requested === undefined && !isSwitching);
   if (regrouped !== undefined) return regrouped;
 
   const reject = (reason: string) =>
@@ -101,7 +101,7 @@ function planLiveHolder(holding: Holding, holder: NodeState): Plan {
     const reason = isUsable ? target.unfit : `node ${requested.node} is not a ready, uncordoned server`;
     if (reason !== undefined) return reject(reason) ?? wait;
   }
-  const home = held.length < members.length && !isInUse ? homeOf(holding) : undefined;
+  const home = held.length < members.length && !isInUse ? reunionNodeOf(holding) : undefined;
   const target = requested?.node ?? (home === holder.name ? undefined : home);
   // A working standby is not given up for a node that cannot store the copy.
   if (target !== undefined && records.some(({ standby }) => standby !== target)) {
@@ -137,11 +137,11 @@ export function withStandby(record: ReplicaRecord, standby: string): ReplicaReco
 
 /** How long the standby stays, or undefined if there is no reason to replace it. */
 function untilReplacedMs({ held, nowMs }: Holding, standby: NodeState, isDrained: boolean): number | undefined {
-  const full = held.find(({ record }) => record.state === "Behind" && record.noSpaceOn?.includes(standby.name));
-  if (isFit(standby) && full === undefined) return undefined;
+  const memberWithoutSpace = held.find(({ record }) => record.state === "Behind" && record.noSpaceOn?.includes(standby.name));
+  if (isFit(standby) && memberWithoutSpace === undefined) return undefined;
   if (isDrained) return 0;
   if (!isAvailable(standby)) return replaceStandbyAfterMs - standby.unavailableForMs;
-  return replaceUnfitAfterMs - (full === undefined ? standby.unfitForMs : nowMs - Date.parse(full.record.since));
+  return replaceUnfitAfterMs - (memberWithoutSpace === undefined ? standby.unfitForMs : nowMs - Date.parse(memberWithoutSpace.record.since));
 }
 
 function planStandby(holding: Holding, standby: NodeState | undefined, isDrained: boolean): Plan {
@@ -159,13 +159,13 @@ function planStandby(holding: Holding, standby: NodeState | undefined, isDrained
   if (forMs === undefined) return wait;
   if (forMs > 0) return { action: "wait", forMs };
 
-  const full = held.flatMap(({ record }) =>
+  const fullNodes = held.flatMap(({ record }) =>
     nowMs - Date.parse(record.since) < forgetFullAfterMs ? (record.noSpaceOn ?? []) : [],
   );
   const others = nodes.filter((node) => node.isServer && node.name !== holder && node !== standby);
-  const withSpace = others.filter(({ name }) => !hasStandby || !full.includes(name));
+  const withSpace = others.filter(({ name }) => !hasStandby || !fullNodes.includes(name));
   // A copy on a node that cannot run the pods is better than no copy.
-  const needsCopy = !hasStandby || !isUsable || full.includes(standby.name);
+  const needsCopy = !hasStandby || !isUsable || fullNodes.includes(standby.name);
   const candidates = [
     ...withSpace.filter(isFit),
     ...withSpace.filter((node) => needsCopy && node.isReady && !isFit(node)),

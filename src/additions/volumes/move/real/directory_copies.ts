@@ -78,7 +78,7 @@ export const realDirectoryCopies: DirectoryCopies = {
     for await (const batch of listEntries(directory, false, signal))
       for (const { attributes } of batch) {
         const digest = digestOf(attributes);
-        for (let at = 0; at < digestBytes; at++) sum[at] = (sum[at] ?? 0) ^ digest.charCodeAt(at);
+        for (let index = 0; index < digestBytes; index++) sum[index] = (sum[index] ?? 0) ^ digest.charCodeAt(index);
         entries++;
       }
     return { entries, digest: sum.toString("hex") };

@@ -33,8 +33,8 @@ export async function* listEntries(directory: string, isLive: boolean, signal: A
     const complete = fields.length - 1 - ((fields.length - 1) % fieldsPerEntry);
     rest = fields.slice(complete).join("\0");
     const batch: Entry[] = [];
-    for (let at = 0; at < complete; at += fieldsPerEntry) {
-      const [numbers = "", target = "", path = ""] = fields.slice(at, at + fieldsPerEntry);
+    for (let index = 0; index < complete; index += fieldsPerEntry) {
+      const [numbers = "", target = "", path = ""] = fields.slice(index, index + fieldsPerEntry);
       const [type, inode = "", links, changed = "", size, metadata] = numbers.split(" ");
       const isDirectory = type === "d";
       const attributes = [type, isDirectory ? "" : size, metadata, target, path].join("\0");

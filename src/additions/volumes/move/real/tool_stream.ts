@@ -43,7 +43,7 @@ export async function* toolOutput(
     hasExited = true;
     resume();
   });
-  const fed = (async () => {
+  const inputWritten = (async () => {
     for await (const chunk of input ?? []) {
       if (hasExited) return;
       await new Promise<void>((resolve) => {
@@ -62,7 +62,7 @@ export async function* toolOutput(
     if (child.pid !== undefined) yield* child.stdout;
     const code = await exited;
     signal.throwIfAborted();
-    if (code === 0) await fed;
+    if (code === 0) await inputWritten;
     if (inputFailure !== undefined) throw inputFailure.error;
     if (code instanceof Error) throw code;
     if (code !== 0 && !tolerated.includes(code))

@@ -181,12 +181,12 @@ describe.skipIf(!canRun)("the btrfs pool (needs root) (needs btrfs)", () => {
     await file.sync().finally(() => file.close());
     await pool.scrubIfDue(signal);
     expect(await pool.damage()).toEqual({ volumes: [{ volume: "rotten", part: "copy", file: "file" }] });
-    const flags = async (volume: string) => (await pool.snapshots(volume)).map(({ isDamaged }) => isDamaged);
-    expect([await flags("rotten"), await flags("sound")]).toEqual([[true], [undefined]]);
+    const damageFlags = async (volume: string) => (await pool.snapshots(volume)).map(({ isDamaged }) => isDamaged);
+    expect([await damageFlags("rotten"), await damageFlags("sound")]).toEqual([[true], [undefined]]);
     await a.snapshot("rotten", "copy-1-2");
     await expectCode(copy(a, pool, "rotten", "copy-1-2", "copy-1-1"), "BadStream");
     await copy(a, pool, "rotten", "copy-1-1");
-    expect([await flags("rotten"), await pool.damage()]).toEqual([[undefined], undefined]);
+    expect([await damageFlags("rotten"), await pool.damage()]).toEqual([[undefined], undefined]);
     expect(readFileSync(join(pool.snapshotPath("rotten", "copy-1-1"), "file"), "utf8")).toBe(text);
   });
 
@@ -201,16 +201,16 @@ describe.skipIf(!canRun)("the btrfs pool (needs root) (needs btrfs)", () => {
     await file.write("damage", (await file.readFile()).indexOf(text));
     await file.sync().finally(() => file.close());
     await pool.scrubIfDue(signal);
-    const parts = async () => (await pool.damage())?.volumes.map(({ part }) => part);
+    const damagedParts = async () => (await pool.damage())?.volumes.map(({ part }) => part);
     await pool.clone("v", "user-full", { keepAs: "kept-1", limitBytes: 8 * mebibyte });
-    expect(await parts()).toEqual(["data"]);
+    expect(await damagedParts()).toEqual(["data"]);
     await pool.snapshot("v", "copy-1-1");
     await pool.retire("v", "kept-2");
-    expect(await parts()).toEqual(["copy"]);
+    expect(await damagedParts()).toEqual(["copy"]);
     expect((await pool.snapshots("v")).find(({ name }) => name === "copy-1-1")?.isDamaged).toBe(true);
     await pool.clone("v", "user-empty", { keepAs: "kept-3", limitBytes: 8 * mebibyte });
     await pool.scrubIfDue(signal);
-    expect(await parts()).toEqual([]);
+    expect(await damagedParts()).toEqual([]);
   });
 
   test("checking an idle volume writes nothing, and a write through mmap is a change", async () => {

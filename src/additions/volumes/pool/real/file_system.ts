@@ -126,7 +126,7 @@ export class PoolFileSystem {
     const { dataDir } = this.#options;
     const { thresholds, dockerRootDir } = this.evictionLimits;
     const dockerDir = await dockerRootDir();
-    const [own, docker] = await Promise.all([
+    const [dataDirStats, dockerDirStats] = await Promise.all([
       stat(dataDir),
       dockerDir === undefined ? undefined : stat(dockerDir).catch(() => undefined),
     ]);
@@ -135,7 +135,7 @@ export class PoolFileSystem {
       sizeBytes: blocks * bsize,
       availableBytes: bavail * bsize,
       thresholds,
-      isImageFs: own.dev === docker?.dev,
+      isImageFs: dataDirStats.dev === dockerDirStats?.dev,
     };
   }
 

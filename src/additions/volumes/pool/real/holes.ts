@@ -41,8 +41,8 @@ const crcTable = Uint32Array.from({ length: 256 }, (_, byte) => {
 /** CRC-32C without its two inversions. The checksum's own field counts as zeros. */
 function checksumOf(command: Buffer): number {
   let crc = 0;
-  for (let at = 0; at < command.length; at++) {
-    const byte = at >= 6 && at < commandHeaderBytes ? 0 : (command[at] ?? 0);
+  for (let offset = 0; offset < command.length; offset++) {
+    const byte = offset >= 6 && offset < commandHeaderBytes ? 0 : (command[offset] ?? 0);
     crc = (crc >>> 8) ^ (crcTable[(crc ^ byte) & 0xff] ?? 0);
   }
   return crc >>> 0;
@@ -82,8 +82,8 @@ const punch = ({ path, start, end }: Hole) => [
 ];
 
 function attributeOf(command: Buffer, attribute: number): Buffer | undefined {
-  for (let at = commandHeaderBytes; at + 4 <= command.length; at += 4 + command.readUInt16LE(at + 2))
-    if (command.readUInt16LE(at) === attribute) return command.subarray(at + 4, at + 4 + command.readUInt16LE(at + 2));
+  for (let offset = commandHeaderBytes; offset + 4 <= command.length; offset += 4 + command.readUInt16LE(offset + 2))
+    if (command.readUInt16LE(offset) === attribute) return command.subarray(offset + 4, offset + 4 + command.readUInt16LE(offset + 2));
   return undefined;
 }
 

@@ -96,13 +96,13 @@ async function shrinkFileSystem(target: string, size: number, bytes: number): Pr
 export async function shrinkImage(image: string, target: string, bytes: number): Promise<void> {
   const { size } = await stat(image);
   // In a pool without any data, btrfs wants to allocate a chunk before it removes one, and may have no space for it.
-  const ballast = `${target}/shrinking`;
+  const placeholderFile = `${target}/shrinking`;
   try {
-    await execute("fallocate", "--length", "4096", ballast);
+    await execute("fallocate", "--length", "4096", placeholderFile);
     await btrfs("filesystem", "sync", target);
     await shrinkFileSystem(target, size, bytes);
   } finally {
-    await rm(ballast, { force: true });
+    await rm(placeholderFile, { force: true });
   }
   await btrfs("filesystem", "sync", target);
   await syncPath(image);

@@ -85,7 +85,7 @@ export async function scrub(root: string, counters: Counters, targets: readonly 
   const scratch = `${root}/scrub`;
   await removeWithSubvolumes(scratch);
   const errors = await countErrors(root, counters, signal);
-  const found = new Set<string>();
+  const damagedVolumes = new Set<string>();
   // A scrub names the damaged files only in the kernel's log, so each volume is read to find them.
   for (const { volume, withPath } of errors > 0 ? targets : []) {
     // A private snapshot, because replication replaces its own every few seconds.
@@ -95,7 +95,7 @@ export async function scrub(root: string, counters: Counters, targets: readonly 
       if (file === undefined) continue;
       // Increments that arrived during the check share the damage, and no other may arrive before it is recorded.
       await withPath(async (path, part) => {
-        found.add(volume);
+        damagedVolumes.add(volume);
         await recordDamage(root, { volume, part, file, lastSubvolume: (await showSubvolume(path)).number });
       });
     } finally {
@@ -107,7 +107,7 @@ export async function scrub(root: string, counters: Counters, targets: readonly 
     finishedAtMs: Date.now(),
     errors,
     deviceErrors,
-    damaged: damaged.filter(({ volume }) => found.has(volume)),
+    damaged: damaged.filter(({ volume }) => damagedVolumes.has(volume)),
   }));
 }
 

@@ -20,7 +20,7 @@ export class Subvolumes {
   /** Keys: a volume's name, "receive VOLUME", and "" for the file system. */
   readonly locks = new KeyedMutex();
   /** Snapshots never change, so each is read once. By volume and snapshot; `stamp` detects a reused name. */
-  readonly #known = new Map<string, Map<string, { stamp: string; subvolume: Subvolume }>>();
+  readonly #snapshotCache = new Map<string, Map<string, { stamp: string; subvolume: Subvolume }>>();
 
   constructor(fileSystem: PoolFileSystem) {
     this.fileSystem = fileSystem;
@@ -93,11 +93,11 @@ export class Subvolumes {
     const [parent, stats] = [await statIfExists(this.snapshotDirectory(volume, name)), await statIfExists(path)];
     if (stats === undefined) throw new PoolError("NotFound", `volume ${volume} has no snapshot ${name}`);
     const stamp = `${parent?.ino} ${parent?.ctimeMs}`;
-    const known = this.#known.get(volume) ?? new Map<string, { stamp: string; subvolume: Subvolume }>();
+    const known = this.#snapshotCache.get(volume) ?? new Map<string, { stamp: string; subvolume: Subvolume }>();
     const cached = known.get(name);
     if (cached?.stamp === stamp) return cached.subvolume;
     const subvolume = await showSubvolume(path);
-    this.#known.set(volume, known.set(name, { stamp, subvolume }));
+    this.#snapshotCache.set(volume, known.set(name, { stamp, subvolume }));
     return subvolume;
   }
 
@@ -161,7 +161,7 @@ export class Subvolumes {
 
   /** Drops what is cached of one snapshot, or of all of the volume's. */
   forget(volume: string, snapshot?: string): void {
-    if (snapshot === undefined) this.#known.delete(volume);
-    else this.#known.get(volume)?.delete(snapshot);
+    if (snapshot === undefined) this.#snapshotCache.delete(volume);
+    else this.#snapshotCache.get(volume)?.delete(snapshot);
   }
 }
