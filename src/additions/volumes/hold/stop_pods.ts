@@ -49,7 +49,7 @@ export async function deletePodsOf(
   const { items: nodes } = await client.list(nodeKind);
   for (const { metadata, spec } of allPods) {
     options.report?.(`stopping pod ${metadata.namespace}/${metadata.name}`);
-    // No kubelet would confirm the deletion on a node that is no longer in the cluster.
+    // Force-delete a pod whose node is no longer in the cluster, because no kubelet would confirm the deletion.
     const isOrphan = !nodes.some((node) => node.metadata.name === spec.nodeName);
     const deleteOptions = { preconditions: { uid: metadata.uid }, ...(isOrphan ? { gracePeriodSeconds: 0 } : {}) };
     await client.delete(podKind, metadata, deleteOptions).catch((error: unknown) => {
@@ -88,7 +88,7 @@ async function recreate(
   subject: string,
   { uid, manifest }: NonNullable<VolumeHold["pods"]>[number],
 ): Promise<void> {
-  // The API server validates the manifest.
+  // Safe cast: the API server validates the manifest.
   const pod = manifest as Pod;
   const name = { namespace: pod.metadata?.namespace, name: pod.metadata?.name ?? "" };
   const limitMs = Number(pod.spec?.terminationGracePeriodSeconds ?? 30) * 1000 + stopMarginMs;

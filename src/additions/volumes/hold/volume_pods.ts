@@ -8,7 +8,7 @@ import { lastPodAnnotation } from "../../wherry_api/storage/image_volumes.ts";
 /** The pods that are assigned to a node and may still run containers on the volume. */
 export async function podsOfVolume(client: Client, volume: Observed<PersistentVolume>): Promise<Observed<Pod>[]> {
   const { namespace, name } = volume.spec.claimRef ?? {};
-  // A pod's spec does not mention the volumes of its image.
+  // The pod of an image volume is recorded on the PersistentVolume, because the pod's spec does not list that volume.
   const imageUser = volume.metadata.annotations?.[lastPodAnnotation];
   if (!namespace || !name) return [];
   const { items } = await client.listAll(podKind, { namespace });
@@ -28,7 +28,7 @@ export async function podsOfVolume(client: Client, volume: Observed<PersistentVo
 
 const controllerOf = ({ metadata }: Observed<Pod>) => metadata.ownerReferences?.find(({ controller }) => controller);
 
-/** No controller replaces the pod, and no user has deleted it. */
+/** Whether Wherry must re-create the pod after stopping it: it has no controller, and is not being deleted. */
 export const needsRecreating = (pod: Observed<Pod>): boolean =>
   controllerOf(pod) === undefined && pod.metadata.deletionTimestamp === undefined;
 
@@ -52,7 +52,7 @@ export function stopObstacle(pod: Observed<Pod>, claimName: string, force: boole
   return undefined;
 }
 
-/** The pod as it can be created again. The scheduler chooses its node, because the volume may have moved. */
+/** A manifest for re-creating the pod. It has no node name, because the volume may have moved. */
 export function manifestOf(pod: Observed<Pod>): Record<string, unknown> {
   const { metadata, spec } = editable(pod);
   const { name, namespace, labels, annotations, ownerReferences } = metadata;

@@ -1,4 +1,4 @@
-/** Queries the pools for the age of their copies. The reports use the same rounds as a promotion. */
+/** Queries the pools for the age of their copies. The age is that of the round that a promotion would use. */
 import type { PersistentVolume } from "../../../kinds/core/persistent_volume.ts";
 import type { Observed } from "../../../kinds/kind.ts";
 import { copyAgeMs, type ReplicaRecord, replicaRecordOf, stallMs } from "../../../kinds/storage/replicated.ts";
@@ -24,7 +24,7 @@ export interface OtherCopy {
 async function readCopy(reader: StatusReader, node: string, volume: string, record: ReplicaRecord): Promise<OtherCopy> {
   const others = (record.group ?? []).filter((name) => name !== volume);
   const statuses = await readGroupStatus(reader, node, [volume, ...others], timeoutMs);
-  // The record's `copiedAt` may describe a newer copy than the node has, if it has returned with an older disk.
+  // Do not use the record's `copiedAt`: a node that has come back with an older disk has an older copy than that.
   const [ageMs, ownAgeMs] = [statuses, statuses.slice(0, 1)].map((some) => newestRound(some)?.ageMs);
   return { volume, ageMs, ownAgeMs, stranded: statuses[0]?.stranded };
 }
@@ -37,7 +37,8 @@ export async function standbyAgeMs(reader: StatusReader, volume: Volume): Promis
     ({ ageMs }) => ageMs,
     () => {
       const recordedMs = copyAgeMs(record, reader.clock.now());
-      // The holder records the copy's time once rounds have stalled, so until then only that limit is known.
+      // The holder records the copy's time only once rounds have stalled. Until then, report the stall limit, which is
+      // an upper bound.
       return recordedMs !== undefined && record.copiedAt === undefined ? stallMs + timeoutMs : recordedMs;
     },
   );

@@ -76,7 +76,7 @@ export async function adoptDirectory(
     const { operation, data } = holdOf(current) ?? {};
     return operation === "adopt" && data?.nodeName === nodeName && data.path === path;
   });
-  // A pod that was assigned to the old node during the hold could never start there.
+  // Stop the pods again, because a pod that was scheduled to the old node during the hold could never start there.
   await holdVolume(cluster, volumeName, request, { ...options, nodeName: undefined });
   await releaseHold(cluster, volumeName, "adopt");
   if (localPathLocation(volume) !== undefined && lastSegment(path) !== lastSegment(oldPath))
@@ -87,7 +87,10 @@ export async function adoptDirectory(
   return path;
 }
 
-/** Rejects if the pods could not run afterwards, although a move could bring them along. Returns warnings. */
+/**
+ * Checks the other volumes that the same pods use, and returns warnings. Rejects if adopting would split the group
+ * across nodes, and the group can be moved first instead.
+ */
 async function checkGroup(cluster: VolumeCluster, volume: Volume, nodeName: string, path: string): Promise<string[]> {
   const group = await readGroup(cluster.client, volume);
   const unfit = (await whyNotPlaceable(cluster, group, [nodeName], { ignoreCordon: true })).get(nodeName);
@@ -104,7 +107,8 @@ async function checkGroup(cluster: VolumeCluster, volume: Volume, nodeName: stri
     const verb = canMove ? "move" : "adopt";
     const command =
       item.volume && `wherry volume ${verb} ${volumeArguments(item.volume)} ${canMove ? "--to" : "--node"} ${nodeName}`;
-    // Otherwise a move would refuse: it needs this volume's data, and a free name for it on the target.
+    // Moving the group after such an adoption would be rejected, because a move needs this volume's data, and a free
+    // name for it on the target. The user must therefore move first.
     const isSplitting =
       canMove &&
       locationOf(volume)?.nodeName === pinned &&
@@ -158,7 +162,10 @@ async function chooseDirectory(
   throw rejection(`node "${nodeName}" has no directory ${tried}. Give the directory that has the data with --path`);
 }
 
-/** Two volumes in one directory would overwrite, and delete, each other's data. */
+/**
+ * Rejects if the path is in the trash, or overlaps the directory of another volume. Two volumes in one directory would
+ * overwrite and delete each other's data.
+ */
 async function checkUnshared({ client }: VolumeCluster, volumeName: string, nodeName: string, path: string) {
   if (path.split("/").includes(".trash"))
     throw rejection(`${path} is in the trash, where it will expire. Use "wherry undelete", or move it elsewhere first`);
@@ -166,6 +173,8 @@ async function checkUnshared({ client }: VolumeCluster, volumeName: string, node
     const otherPath = other.spec.local?.path;
     if (other.metadata.name === volumeName || otherPath === undefined || nodeOfVolume(other) !== nodeName) continue;
     if (`${otherPath}/`.startsWith(`${path}/`) || path.startsWith(`${otherPath}/`))
-      throw rejection(`${path} overlaps ${otherPath}, the directory of volume "${other.metadata.name}". Choose another`);
+      throw rejection(
+        `${path} overlaps ${otherPath}, the directory of volume "${other.metadata.name}". Choose another`,
+      );
   }
 }

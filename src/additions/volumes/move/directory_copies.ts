@@ -10,7 +10,9 @@ export interface DirectorySummary {
 
 /** The state of a directory before its first pass. */
 export interface Baseline {
-  /** Identifies the directories, and the other entries that have not changed. No process may be writing. */
+  /**
+   * Streams the identities of all directories and all unchanged entries. No process may be writing to the directory.
+   */
   unchanged(signal: AbortSignal): Bytes;
   /** An archive of the directories, and of the entries that `unchanged` left out. Call it after `unchanged`. */
   changes(signal: AbortSignal): Bytes;

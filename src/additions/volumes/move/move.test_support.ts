@@ -15,7 +15,7 @@ import { serveVolumeSizes } from "../listing/volume_sizes.ts";
 import type { Bytes, DirectoryCopies } from "./directory_copies.ts";
 import { NodeMoves } from "./node_moves.ts";
 
-/** A directory is one string. */
+/** A node's disk, on which each directory's contents are a single string. */
 export class MemoryDisk {
   readonly directories = new Map<string, string>();
   readonly trash: string[] = [];
@@ -131,7 +131,7 @@ export async function startShop(sim: Simulation, restartPolicy = "Always") {
   };
   await run(podNode());
 
-  /** A command that dies after so many requests have taken effect. `died` resolves at that moment. */
+  /** A cluster client for a command that dies after `requests` requests have taken effect. `died` then resolves. */
   const mortal = (requests: number) => {
     const { promise: died, resolve } = Promise.withResolvers<"died">();
     let requestsLeft = requests;
@@ -146,7 +146,7 @@ export async function startShop(sim: Simulation, restartPolicy = "Always") {
       clock,
       client: new Client({
         watch: transport.watch,
-        // A read changes nothing, so dying after it equals dying before it.
+        // Reads are not counted, because dying after a read is the same as dying before it.
         send: (call) =>
           call.verb === "get" || call.verb === "list" ? transport.send(call) : counted(transport.send(call)),
       }),

@@ -56,7 +56,7 @@ export async function moveVolume(
     );
   for (const member of members) {
     const [hold, move] = [holdOf(member), moveRecordOf(member)];
-    // A switchover has its own rules for holds.
+    // Skip replicated volumes here, because the switchover checks their holds itself.
     if (hold !== undefined && !isReplicated(member) && (move?.to !== to || move.cancelled))
       throw heldError(member.metadata.name, hold);
   }
@@ -65,7 +65,7 @@ export async function moveVolume(
   const replicated = elsewhere.filter(isReplicated);
   const unheld = elsewhere.filter((member) => locationOf(member) !== undefined && holdOf(member) === undefined);
   const switchHolders = async () => {
-    // One call moves all of them, and reports those that the user did not name.
+    // One switchover moves all replicated volumes of the group, and reports those that the user did not name.
     const named = isReplicated(volume) ? volume : replicated[0];
     if (named !== undefined) await switchOver(cluster, named.metadata.name, to, { force, onProgress: report });
   };
@@ -127,7 +127,10 @@ export async function moveVolume(
   return true;
 }
 
-/** The group's volumes. A pod without a controller exists only in a hold, so an interrupted move also names them. */
+/**
+ * Reads the volumes that move together: the volume's group, and those that an interrupted move lists. The list is
+ * needed because a stopped pod without a controller exists only in a hold, so it no longer defines the group.
+ */
 async function readMembers(client: Client, volumeName: string) {
   const group = await readGroup(client, await client.get(persistentVolumeKind, { name: volumeName }));
   const names = new Set([volumeName, ...group.items.flatMap(({ volume }) => volume?.metadata.name ?? [])]);
@@ -150,7 +153,11 @@ const movingOf = (members: readonly Volume[]): MovingVolume[] =>
 
 const namesOf = (moving: readonly MovingVolume[]) => moving.map(({ volumeName }) => volumeName);
 
-async function holdForMove(cluster: VolumeCluster, moving: readonly Required<Omit<MovingVolume, "cancelled">>[], command: string) {
+async function holdForMove(
+  cluster: VolumeCluster,
+  moving: readonly Required<Omit<MovingVolume, "cancelled">>[],
+  command: string,
+) {
   const requests = moving.map(({ volumeName, ...data }) => {
     const reason = `it is moving from node ${data.from} to node ${data.to}`;
     const commands = { finish: `${command} --to ${data.to}`, cancel: `${command} --cancel` };
@@ -166,7 +173,12 @@ async function holdForMove(cluster: VolumeCluster, moving: readonly Required<Omi
 }
 
 /** Runs while the volumes are held. No volume is switched before the target has a verified copy of each. */
-async function switchDirectories(cluster: VolumeCluster, moving: readonly MovingVolume[], id: string, options: MoveOptions) {
+async function switchDirectories(
+  cluster: VolumeCluster,
+  moving: readonly MovingVolume[],
+  id: string,
+  options: MoveOptions,
+) {
   await stopGroupPods(
     cluster,
     moving.map(({ volumeName, from }) => ({ volumeName, nodeName: from })),
@@ -189,7 +201,10 @@ async function finish(cluster: VolumeCluster, moving: readonly MovingVolume[], o
   await releaseGroup(cluster, namesOf(moving), "move");
 }
 
-/** A pod that was assigned to a node during the hold could not start there, or would get an empty image volume. */
+/**
+ * Deletes the pods that were scheduled to another node during the hold. They could not start there, or would get an
+ * empty image volume.
+ */
 async function stopMisplacedPods(cluster: VolumeCluster, moving: readonly MovingVolume[], options: MoveOptions) {
   const { client } = cluster;
   await stopGroupPods(
@@ -237,7 +252,7 @@ export async function cancelMove(cluster: VolumeCluster, volumeName: string, opt
   const isWaiting = members.some(({ metadata: { name } }) => planned.includes(name) && !isSwitched(name));
   if (!isWaiting && !moving.some(({ cancelled }) => cancelled)) throw alreadyMovedError();
 
-  // Members that have not switched are marked first. From then on, no other command can finish the move.
+  // Mark the members that have not switched as cancelled first. From then on, no other command can finish the move.
   const ordered = moving.toSorted((a, b) => Number(isSwitched(a.volumeName)) - Number(isSwitched(b.volumeName)));
   for (const { volumeName: name } of ordered)
     await updateHold(client, name, (hold, latest) => {
@@ -245,7 +260,8 @@ export async function cancelMove(cluster: VolumeCluster, volumeName: string, opt
       if (hold === undefined || move === undefined)
         throw rejection(`another command changed the hold on volume "${name}"`);
       if (move.cancelled) return hold;
-      if (name === ordered[0]?.volumeName && !isSwitched(name) && nodeOfVolume(latest) === move.to) throw alreadyMovedError();
+      if (name === ordered[0]?.volumeName && !isSwitched(name) && nodeOfVolume(latest) === move.to)
+        throw alreadyMovedError();
       const { cancel = hold.finish, ...rest } = hold;
       const reason = `its move to node ${move.to} is being cancelled`;
       return { ...rest, reason, finish: cancel, data: { ...hold.data, cancelled: "true" } };
@@ -263,7 +279,7 @@ export async function cancelMove(cluster: VolumeCluster, volumeName: string, opt
   return true;
 }
 
-/** A copy that stays behind only takes space, which is no reason to keep the pods stopped. */
+/** Discards the unused copy on a node. A failure is only a warning, so that it does not keep the pods stopped. */
 async function discard(
   { caller }: VolumeCluster,
   volumeName: string,

@@ -36,7 +36,7 @@ export async function existingNode(client: Client, name: string): Promise<Observ
   return node;
 }
 
-/** Empty for a volume that never had a claim. */
+/** The volume's group in the inventory. It is empty for a volume that never had a claim. */
 export async function readGroup(client: Client, volume: Volume): Promise<Pick<Group, "items" | "workloads">> {
   const namespace = volume.spec.claimRef?.namespace;
   const items = namespace ? takeInventory(await readInventoryInput(client, namespace)) : [];
@@ -86,7 +86,7 @@ export async function checkDirectories(
   to: string,
 ): Promise<Transfer[]> {
   const transfers: Transfer[] = [];
-  /** By the directory that contains the targets, which stands for their file system. */
+  /** The bytes needed on each file system of the target. The parent directory identifies the file system. */
   const needed = new Map<string, number>();
   for (const volume of volumes) {
     const { name: volumeName } = volume.metadata;

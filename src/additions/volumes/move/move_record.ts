@@ -13,7 +13,7 @@ const MoveRecord = z.object({
   toPath: z.string(),
   /** The names of all volumes that move together, separated by commas. Absent if an earlier release began the move. */
   volumes: z.string().optional(),
-  /** The same for all of them. */
+  /** The move's ID, which is the same for all volumes that move together. */
   id: z.string().optional(),
   /** Set before the target's copy is discarded, so that a concurrent command can no longer switch to it. */
   cancelled: z.literal("true").optional(),

@@ -56,12 +56,15 @@ interface Attempt {
 
 const stagingPrefix = ".move-";
 const reportEveryMs = 500;
-/** A first pass that no second pass follows is forgotten after this time. */
+/** The state of a first pass is discarded if no second pass follows within this time. */
 const abandonAfterMs = 3_600_000;
 
 const rejection = (message: string) => new StatusError(409, "MoveRefused", message);
 
-/** Beside the directory. For an image volume it is in Docker's root, because Docker owns everything in `volumes`. */
+/**
+ * The staging directory, beside the volume's directory. For an image volume it is in Docker's root directory instead,
+ * because Docker owns everything in `volumes`.
+ */
 function stagingOf(path: string, volume: Volume): string {
   const base = imageVolumeOf(volume) === undefined ? parentOf(path) : parentOf(parentOf(parentOf(path)));
   return `${base}/${stagingPrefix}${volume.metadata.name}`;
@@ -69,9 +72,9 @@ function stagingOf(path: string, volume: Volume): string {
 
 export class NodeMoves {
   readonly #options: NodeMovesOptions;
-  /** By volume name: work on the target's directories runs one at a time. */
+  /** Serialises the work on the target's directories, by volume name. */
   readonly #mutex = new KeyedMutex();
-  /** On the source, by volume name. */
+  /** On the source: the baseline of each volume's first pass, by volume name. */
   readonly #baselines = new Map<string, { readonly id: string; readonly baseline: Baseline; timer?: Timer }>();
   /** On the target, by volume name: the attempt whose first pass is complete in the staging directory. */
   readonly #staged = new Map<string, { readonly id: string; readonly timer: Timer }>();
@@ -139,7 +142,7 @@ export class NodeMoves {
     if (docker === undefined) throw rejection(`node "${nodeName}" has no Docker volumes`);
     const isNew = !(await docker.exists(name));
     const path = await docker.ensure(name);
-    // Docker adopts any data that it finds in a new volume's directory.
+    // Remove the temporary volume only if it is empty, because Docker adopts any data already in its directory.
     if (isNew && (await directories.list(path)).length === 0) await docker.remove(name);
     return path;
   }
@@ -213,7 +216,7 @@ export class NodeMoves {
     const { directories } = this.#options;
     await this.#clearStaging(metadata.name, staging);
     await directories.create(staging);
-    // An image volume's capacity is nominal.
+    // An image volume gets no size limit, because its capacity is only nominal.
     if (imageVolumeOf({ metadata }) !== undefined) return;
     await directories.limit(staging, integerValue(parseQuantity(spec.capacity?.storage ?? "0")));
   }
@@ -228,7 +231,7 @@ export class NodeMoves {
     try {
       await this.#newStaging(volume, staging);
       await copies.extract(staging, download("live"), context.signal);
-      // Now rather than while the pods are stopped.
+      // Sync now, so that there is less to sync while the pods are stopped.
       await copies.sync(staging, context.signal);
     } catch (error) {
       await this.#clearStaging(volumeName, staging);
@@ -282,7 +285,8 @@ export class NodeMoves {
       }
     };
     try {
-      // An interrupted command got as far as the rename, and the volume has been held since.
+      // If the target directory exists, an interrupted command has already renamed the copy into place. The volume has
+      // been held since, so the copy only needs to be verified.
       const dockerVolume = imageVolumeOf(volume)?.dockerVolume;
       const { state } = await this.#inspect(move.toPath);
       if (state !== "missing" && (state !== "empty" || dockerVolume === undefined)) await verify(move.toPath);
@@ -320,7 +324,7 @@ export class NodeMoves {
       throw rejection(`the directory ${current.path} is missing on node "${current.nodeName}", so this copy is kept`);
     const group = isSource && move.id !== undefined ? `move-${move.id}` : undefined;
     const path = isSource ? move.fromPath : move.toPath;
-    // An undelete binds the data where it is, not where the volume went.
+    // Record an image volume with this node's location, because an undelete binds the data where it is stored.
     const image = imageVolumeOf(volume);
     await trash.put({ path, reason: "moved", volume: image ? relocated(volume, { nodeName, path }) : volume, group });
     if (image !== undefined) await docker?.remove(image.dockerVolume);

@@ -29,7 +29,8 @@ export function relocated(volume: Volume, { nodeName, path }: Location) {
   const annotations = image && { [imageVolumeKey]: JSON.stringify({ ...image, node: nodeName }) };
   copy.metadata.annotations = { ...copy.metadata.annotations, ...annotations };
   const provisioned = localPathLocation(volume);
-  // The provisioner deletes only directories that have its names, so the volume becomes a static one.
+  // If the directory's name changes, make the volume a static one, because the provisioner deletes only directories
+  // that it has named itself.
   if (provisioned !== undefined && lastSegment(provisioned.path) !== lastSegment(path)) {
     delete copy.metadata.annotations?.[volumeAnnotations.provisionedBy];
     copy.metadata.finalizers = copy.metadata.finalizers?.filter((each) => each !== localPathFinalizer);
@@ -55,7 +56,8 @@ export async function relocate(
       const { namespace, name } = volume.spec.claimRef ?? {};
       const record = copy.metadata.annotations?.[imageVolumeKey];
       if (record === undefined || name === undefined) return;
-      // The claim repeats the record, for restores. No node reads the node from it.
+      // Also update the claim's copy of the annotation. It is used by restores; nodes do not read the node name from
+      // it.
       const patch = { metadata: { annotations: { [imageVolumeKey]: record } } };
       await client
         .patch(persistentVolumeClaimKind, { namespace, name }, "application/merge-patch+json", patch)

@@ -29,7 +29,7 @@ test.each<[Partial<ThresholdFlags>, boolean, number]>([
   expect(planGrowth(image(2, 0, floor + 0.5, flags, isImageFs))).toBe(0.5 * gibibyte);
 });
 
-test("an emptied image shrinks to its first size, and one on a short disk gives back what the disk needs", () => {
+test("an emptied image shrinks to its initial size, and an image on a nearly full disk frees what the disk needs", () => {
   expect(planShrink(image(40, 40, 50))).toEqual({ bytes: 38 * gibibyte, isUrgent: false });
   expect(planShrink(image(40, 8, 50))).toBeUndefined();
   expect(planShrink(image(40, 8, 10))).toEqual({ bytes: 5 * gibibyte, isUrgent: true });
@@ -47,7 +47,7 @@ test("a shrink never causes a growth, and a growth never causes a shrink", () =>
       }
 });
 
-test("copies continue while the disk is only getting short, and give way when an eviction is close", () => {
+test("copying continues while the disk is low on space, and stops when an eviction is close", () => {
   expect(planBudget(image(10, 2, 12)).copyBytes).toBeGreaterThan(0);
   expect(planBudget({ ...image(10, 1.25, 10), volumes: [] })).toMatchObject({ copyBytes: 0, isShort: true });
 });

@@ -44,7 +44,7 @@ function limitsOf({ sizeBytes, thresholds, isImageFs }: ImageDisk) {
   return { evictionBytes: Math.max(0, ...amounts), marginBytes: Math.min(sizeBytes / 20, 10 * gibibyte) };
 }
 
-/** The image never grows into this much of its disk. */
+/** The space that the image always leaves free on its disk. */
 export function diskFloorBytes(disk: ImageDisk): number {
   const { evictionBytes, marginBytes } = limitsOf(disk);
   return evictionBytes + marginBytes;
@@ -54,7 +54,7 @@ export function growableBytes(disk: ImageDisk): number {
   return Math.max(0, Math.floor((disk.availableBytes - diskFloorBytes(disk)) / mebibyte) * mebibyte);
 }
 
-/** The space that the disk needs to regain this fraction of its margin. */
+/** The space that the disk lacks to be `marginShare` of its margin above the eviction threshold. */
 function diskDeficitBytes(disk: ImageDisk, marginShare: number): number {
   const { evictionBytes, marginBytes } = limitsOf(disk);
   return Math.max(0, evictionBytes + marginShare * marginBytes - disk.availableBytes);
@@ -66,11 +66,11 @@ const shortMarginShare = 0.5;
 const wantedFreeBytes = ({ space, headroomBytes }: BudgetInput) =>
   Math.max(headroomBytes, (space.totalBytes - space.freeBytes) / 5);
 
-/** btrfs needs this much to move a chunk while volumes are being written. */
+/** The free space that btrfs needs to relocate a chunk while volumes are being written. */
 const minFreeBytes = ({ space, headroomBytes }: BudgetInput) =>
   Math.max(headroomBytes / 4, Math.min(1.25 * headroomBytes, space.totalBytes / 8));
 
-/** Copies stop this far short of the reserve, so that a copy that was just received is not released again. */
+/** Copying stops this many bytes before the reserve, so that a copy that was just received is not deleted again. */
 const copyMarginBytes = ({ space }: BudgetInput, reserveBytes: number) =>
   Math.max(Math.min(32 * mebibyte, space.totalBytes / 8), reserveBytes / 4);
 
@@ -83,7 +83,8 @@ export function planBudget(input: BudgetInput): Budget {
     (sum, each) => sum + Math.max(each.sizeBytes - each.usedBytes, each.sizeBytes / 4),
     0,
   );
-  // Sizes are limits and may add up to more than the disk, so the reserve only has to last until copies are released.
+  // Cap the reserve, because volume sizes are limits and may add up to more than the disk. The reserve only has to last
+  // until copies have been deleted.
   const reserveBytes = Math.min(demandBytes, Math.max(headroomBytes, capacityBytes / 20), capacityBytes / 2);
   const deficitBytes = disk === undefined ? 0 : diskDeficitBytes(disk, urgentMarginShare);
   const unmetDeficitBytes = deficitBytes - Math.max(0, space.freeBytes - minFreeBytes(input));
@@ -157,7 +158,7 @@ function noSpace(what: string, input: BudgetInput): PoolError {
 export const noSpaceForCopy = (volume: string, input: BudgetInput): PoolError =>
   noSpace(`a copy of volume ${volume}`, input);
 
-/** A restore competes only with the other volumes, because it replaces this one. */
+/** Throws if a restore of `bytes` does not fit. Only the other volumes reserve space, because it replaces this one. */
 export function checkStageFits(volume: string, bytes: number, input: BudgetInput): void {
   const others = { ...input, volumes: input.volumes.filter(({ name }) => name !== volume) };
   const { availableBytes, reserveBytes } = planBudget(others);

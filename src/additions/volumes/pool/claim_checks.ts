@@ -7,7 +7,7 @@ import { checkReplicationParameters } from "../../../kinds/storage/replicated.ts
 
 type Claim = Observed<PersistentVolumeClaim>;
 
-/** The limit includes btrfs metadata, so a smaller volume could not hold a file. */
+/** The minimum size of a volume. Its quota includes btrfs metadata, so a smaller volume could not hold a file. */
 const smallestBytes = 8 * 2 ** 20;
 
 export const bytesOf = (quantity: string | undefined): number => integerValue(parseQuantity(quantity ?? "0"));

@@ -24,7 +24,7 @@ interface Candidate {
   readonly bytes: number;
 }
 
-/** A younger snapshot may be about to be sent. */
+/** Younger snapshots are not deleted, because they may be about to be sent. */
 const minAgeMs = 30_000;
 
 /** No change of the holder is in progress, and the pools agree with the record. */
@@ -44,7 +44,7 @@ export async function releaseCopy(options: ReleaseOptions, minBytes: number): Pr
     const candidate = await candidateOf(options, volume, record).catch(skip(volume));
     if (candidate !== undefined) candidates.push(candidate);
   }
-  // A holder's snapshots go first, because that costs a full transfer but no protection.
+  // Delete this node's snapshots as a holder first. That forces a full transfer, but the standby keeps its copy.
   const isHeldHere = ({ record }: Candidate) => record.holder === nodeName;
   candidates.sort((one, other) => Number(isHeldHere(other)) - Number(isHeldHere(one)) || other.bytes - one.bytes);
   for (const candidate of candidates) {
@@ -63,11 +63,15 @@ async function candidateOf({ pool, nodeName }: ReleaseOptions, volume: string, r
   return { volume, record, copies, bytes: isHolder ? exclusiveBytes : totalBytes };
 }
 
-/** While copying has stalled, the holder's snapshots pin everything that its pods have overwritten since. */
+/**
+ * Deletes a snapshot of a volume that this node holds. While copying is stalled, such snapshots retain every block that
+ * the pods have overwritten since.
+ */
 async function releaseOwn({ pool, clock, log }: ReleaseOptions, candidate: Candidate, minBytes: number) {
   const { volume, record, copies, bytes } = candidate;
   if (record.state === "Protected" && record.copiedAt === undefined) return false;
-  // The oldest is the parent of the next increment. What it pins is only known once it shares nothing with later ones.
+  // Delete the newest snapshot first, because the oldest is the parent of the next increment. The space that the oldest
+  // retains is known only once no later snapshot shares its blocks.
   const victim = copies.length > 1 || bytes >= minBytes ? copies.at(-1) : undefined;
   if (victim === undefined || clock.now() - victim.takenAtMs < minAgeMs) return false;
   await pool.deleteSnapshot(volume, victim.name);
@@ -80,7 +84,8 @@ async function releaseStandby(options: ReleaseOptions, candidate: Candidate, min
   const { client, clock, pool, log, nodeName } = options;
   const { volume, record, copies, bytes } = candidate;
   if (bytes < minBytes) return false;
-  // The holder must be alive and have this very snapshot, intact. Otherwise the copy may have data that only it has.
+  // Delete the copy only if the holder responds and has an intact snapshot with the same ID. Otherwise the copy may be
+  // the only one with some of the data.
   const holder = await readCopyStatus(options, record.holder, volume);
   const isRedundant = holder.damage === undefined && holder.copies.some(({ id }) => id === copies.at(-1)?.id);
   if (!holder.hasData || holder.epoch !== record.epoch || !isRedundant) return false;
@@ -90,7 +95,8 @@ async function releaseStandby(options: ReleaseOptions, candidate: Candidate, min
       if (current.epoch !== record.epoch || !isSettled(current)) return undefined;
       return current.standby === nodeName ? { ...current, state: "Behind", reason, copiedAt: undefined } : current;
     });
-  // Before, so that no failover begins, and afterwards, because the holder may have confirmed the copy in between.
+  // Mark the volume as Behind before deleting, so that no failover begins. Mark it again afterwards, because the holder
+  // may have confirmed the copy in between.
   if ((await markBehind()) === undefined) return false;
   for (const { name } of copies) await pool.deleteSnapshot(volume, name);
   log.warn("deleted a standby copy to free space", { volume, holder: record.holder });

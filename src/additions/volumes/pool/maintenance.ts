@@ -18,7 +18,7 @@ export interface MaintenanceOptions extends ReleaseOptions {
   readonly trash: Pick<Trash, "purgeOldest">;
 }
 
-/** A check reads a few counters. With 1 GiB of headroom, it keeps up with 500 MB/s. */
+/** A check only reads a few counters. At this interval, 1 GiB of headroom is enough for writes at 500 MB/s. */
 const checkEveryMs = 2000;
 const retryAfterMs = 15_000;
 const shrinkRetryMs = 300_000;
@@ -26,7 +26,10 @@ const relieveLimitMs = 60_000;
 const scrubCheckMs = 60_000;
 const scrubRetryMs = 3_600_000;
 const repeatWarningMs = 600_000;
-/** Until the cluster has a replicated volume, only a restore can create a pool. */
+/**
+ * The check interval on a node without a pool. It is long because only a restore can create a pool until the cluster
+ * has a replicated volume.
+ */
 const unusedCheckMs = 600_000;
 
 const isNoSpace = (error: unknown) => error instanceof PoolError && error.code === "NoSpace";
@@ -47,11 +50,14 @@ export class PoolMaintenance {
     const replicatedVolumeSeen = new AbortController();
     signal.addEventListener("abort", () => replicatedVolumeSeen.abort(), { once: true });
     volumes.on({ add: (volume) => void (isReplicated(volume) && replicatedVolumeSeen.abort()) });
-    /** `step` resolves to the pause before the next one. Separate loops, so that a slow step delays no other. */
+    /**
+     * Runs `step` in a loop; it resolves to the delay before its next run. Each step has its own loop, so that a slow
+     * step does not delay the others.
+     */
     const repeat = async (firstMs: number, step: () => Promise<number>) => {
       await sleep(clock, firstMs, signal);
       while (!signal.aborted) {
-        // A step reports the error itself.
+        // If the check fails, run the step anyway, because the step reports the error.
         if (await pool.isInitialized().catch(() => true)) await sleep(clock, await step(), signal);
         else {
           await sleep(clock, unusedCheckMs, replicatedVolumeSeen.signal);
@@ -66,7 +72,10 @@ export class PoolMaintenance {
     ]);
   }
 
-  /** For the kubelet, before it evicts a pod. Never rejects, and leaves the work running if it takes too long. */
+  /**
+   * Frees disk space before the kubelet evicts a pod. Never rejects. If the work takes too long, it continues in the
+   * background.
+   */
   async relieveDisk(): Promise<void> {
     const { clock, pool, log } = this.#options;
     const relieve = async () => {
@@ -94,7 +103,8 @@ export class PoolMaintenance {
       );
       if (clock.monotonicMs() >= this.#releaseAtMs && (await this.#releaseIfShort())) return 0;
       if (noSpaceError !== undefined && (await trash.purgeOldest(pool.root).catch(() => false))) return 0;
-      if (noSpaceError !== undefined) this.#warnAboutPool("PoolNearlyFull", "the volume pool is nearly full", noSpaceError);
+      if (noSpaceError !== undefined)
+        this.#warnAboutPool("PoolNearlyFull", "the volume pool is nearly full", noSpaceError);
       await this.#shrink();
       return checkEveryMs;
     } catch (error) {
@@ -126,16 +136,17 @@ export class PoolMaintenance {
 
   async #fitQuotas(): Promise<number> {
     const { pool, volumes, events, log } = this.#options;
-    // `checkSpace` reports a pool that is unavailable.
+    // Ignore an unavailable pool, because `#checkSpace` reports it.
     for (const live of (await pool.budget().catch(() => undefined))?.volumes ?? []) {
       const volume = volumes.byKey(live.name);
       if (volume === undefined) continue;
       try {
         await pool.fitQuota(live.name, limitOf(volume));
         if (!isVolumeNearlyFull(live)) continue;
-        // The new measurement may have shown that much of it is overhead.
+        // Read the usage again, because `fitQuota` may have found that much of it is overhead.
         const remeasured = (await pool.budget()).volumes.find(({ name }) => name === live.name);
-        if (remeasured === undefined || !isVolumeNearlyFull(remeasured) || !this.#isWarningDue(`full ${live.name}`)) continue;
+        if (remeasured === undefined || !isVolumeNearlyFull(remeasured) || !this.#isWarningDue(`full ${live.name}`))
+          continue;
         const usage = `the volume uses ${formatBytes(remeasured.usedBytes)} of ${formatBytes(remeasured.sizeBytes)}`;
         events.report(volume, "Warning", "VolumeNearlyFull", `${usage}. Raise its claim's request, or delete files`);
       } catch (error) {
@@ -167,7 +178,7 @@ export class PoolMaintenance {
 
   #warnAboutPool(reason: string, summary: string, error: unknown): void {
     const { volumes, events, log, nodeName } = this.#options;
-    // The events need the list of volumes.
+    // Wait for the volume cache, because the events are reported on the volumes.
     if (!volumes.hasSynced || !this.#isWarningDue(reason)) return;
     log.warn(summary, { error: describeError(error) });
     for (const volume of volumes.list()) {

@@ -42,13 +42,13 @@ export interface Budget {
   readonly volumes: readonly LiveVolume[];
   /** The free space, and what an image can still grow by. */
   readonly availableBytes: number;
-  /** The part of it that is kept for `volumes`. */
+  /** The part of `availableBytes` that is reserved for `volumes`. */
   readonly reserveBytes: number;
   /** The space that copies may still use. */
   readonly copyBytes: number;
-  /** Whether `volumes` or the kubelet need space that copies have. */
+  /** Whether copies must be deleted, because `volumes` or the kubelet need their space. */
   readonly isShort: boolean;
-  /** Releasing a smaller copy would cost its protection without ending the shortage. */
+  /** Copies smaller than this are not deleted, because that would lose protection without freeing enough space. */
   readonly minReleaseBytes: number;
   readonly isNearlyFull: boolean;
 }
@@ -59,7 +59,7 @@ export interface EvictionLimits {
   dockerRootDir(): Promise<string | undefined>;
 }
 
-/** The damage that the last scrub found, unless it has been replaced since. */
+/** The damage that the last scrub found, except in data that has been replaced since. */
 export interface PoolDamage {
   /** Empty if the damage is elsewhere: in other snapshots, in the trash or in the file system's own structures. */
   readonly volumes: readonly { readonly volume: string; readonly part: "data" | "copy"; readonly file: string }[];
@@ -73,7 +73,7 @@ export interface Pool {
   /** Why this node cannot have a pool, such as a missing btrfs-progs, and what to do. Undefined if it can. */
   unsupportedReason(): Promise<string | undefined>;
 
-  /** Sets the limits that an image keeps its distance from. */
+  /** Sets the kubelet's eviction thresholds. The image does not grow so far that its disk gets close to them. */
   setEvictionLimits(limits: EvictionLimits): void;
   /**
    * Grows an image that is running out of space, and returns the result. Rejects with "NoSpace" if it is nearly full.

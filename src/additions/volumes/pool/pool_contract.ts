@@ -127,7 +127,7 @@ export function poolContract(
     expect(await b.read("cut", "first")).toEqual({ file: "one" });
   });
 
-  test("a clone never overwrites data that it cannot keep", async () => {
+  test("a clone fails if the existing data cannot be kept as a snapshot", async () => {
     const { a } = await volumeWithSnapshot("guarded");
     await a.write("guarded", "file", "two");
     await expectCode(a.pool.clone("guarded", "first", { keepAs: "first", limitBytes }), "Exists");
@@ -140,7 +140,7 @@ export function poolContract(
     expect(await a.pool.volumes()).not.toContain("guarded");
   });
 
-  test("staged data replaces the data only when it is committed, and can follow as an increment", async () => {
+  test("staged data replaces the data only when it is committed, and can then be sent as an increment", async () => {
     const { a, b } = await volumeWithSnapshot("staged");
     await b.pool.receive("staged", "first", a.pool.send("staged", "first", undefined, signal), signal);
     await a.writeAt(await a.pool.stage("staged", 1000), "abandoned", "zero");
@@ -164,7 +164,7 @@ export function poolContract(
     expect((await a.pool.snapshotBytes("pinned", "second")).exclusiveBytes).toBeGreaterThanOrEqual(2 * mebibyte);
   });
 
-  test("copies and stages stop short of the space of a small pool's own volumes, also if they arrive at once", async () => {
+  test("copies and stages never use the space reserved for a small pool's own volumes, even concurrently", async () => {
     const [[a], small] = [nodes(), await smallNode()];
     await small.pool.create("own", limitBytes);
     const onePercentBytes = Math.floor((await small.pool.budget()).availableBytes / 100);

@@ -11,7 +11,10 @@ import type { StoragePlugin } from "../../../node/volumes/storage_plugin.ts";
 import { VolumeError } from "../../../node/volumes/volume_error.ts";
 import type { Pool } from "./pool.ts";
 
-/** Gets the volume as the store has it now. If it rejects, the pod waits and its events show the message. */
+/**
+ * A check before a mount, called with the latest stored volume. If it rejects, the pod waits and its events show the
+ * message.
+ */
 export type MountCheck = (volume: Observed<PersistentVolume>) => Promise<void>;
 
 export interface PoolStorageOptions {
@@ -53,8 +56,9 @@ export function poolStoragePlugin(options: PoolStorageOptions): StoragePlugin {
       if (persistent === undefined) throw new VolumeError(name, `${replicatedDriver} needs a PersistentVolumeClaim`);
       const isShared = await isLocalVolumeInUse(files, podsDir, name);
       const wasMarked = (await files.list(markersDir(root))).includes(name);
-      // The marker precedes the read. Code that changes the record and then finds no marker therefore knows that every
-      // later pod sees its change. The plugin for local volumes removes the marker when the pod is torn down.
+      // Create the in-use marker before reading the record. Code that changes the record and then finds no marker can
+      // therefore be sure that every later pod sees the change. The plugin for local volumes removes the marker when
+      // the pod is torn down.
       signal.throwIfAborted();
       await files.makeDirectory(`${markersDir(root)}/${name}`, 0o700);
       try {
@@ -64,7 +68,8 @@ export function poolStoragePlugin(options: PoolStorageOptions): StoragePlugin {
         throw error;
       }
       const group = fsGroupOf(pod);
-      // As for local-path: databases refuse to start if their files become group-writable on every start.
+      // Default to OnRootMismatch, as local-path does. Databases refuse to start if their files become group-writable
+      // on every start.
       const { fsGroupChangePolicy = "OnRootMismatch" } = pod.spec.securityContext ?? {};
       if (group !== undefined && !readOnly && !isShared)
         await files.applyFsGroup(pool.dataPath(name), group, fsGroupChangePolicy === "OnRootMismatch");

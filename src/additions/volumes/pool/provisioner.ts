@@ -60,7 +60,7 @@ const inUseRetryMs = 500;
  */
 export function runProvisioner(options: ProvisionerOptions, signal: AbortSignal): Promise<void> {
   const { claims, volumes, nodeName } = options;
-  // A claim's key contains a slash, and a volume's key does not.
+  // Claims and volumes share one queue. Their keys cannot collide, because only a claim's key contains a slash.
   const queue = new WorkQueue(options.clock);
   /** Deleted volumes of other holders. This node may have a copy or snapshots of them. */
   const deletedElsewhere = new Map<string, Volume>();
@@ -71,7 +71,8 @@ export function runProvisioner(options: ProvisionerOptions, signal: AbortSignal)
   const onVolume = (volume: Volume) => {
     const { metadata, spec } = volume;
     const record = replicaRecordOf(volume);
-    if (record !== undefined && record.holder !== nodeName && isBeingDeleted(volume)) deletedElsewhere.set(metadata.name, volume);
+    if (record !== undefined && record.holder !== nodeName && isBeingDeleted(volume))
+      deletedElsewhere.set(metadata.name, volume);
     else if (record?.holder !== nodeName) return;
     queue.add(metadata.name);
     queue.add(`${spec.claimRef?.namespace}/${spec.claimRef?.name}`);
@@ -128,7 +129,7 @@ async function provision(
     if ((await pool.readEpoch(name)) === undefined) await pool.writeEpoch(name, 1);
   } catch (error) {
     fail(`on node ${nodeName}, ${describeError(error)}`);
-    // Without the annotation, the scheduler chooses a node again.
+    // Remove the selected-node annotation, so that the scheduler chooses a node again.
     const copy = editable(claim);
     delete copy.metadata.annotations?.[volumeAnnotations.selectedNode];
     await client.update(persistentVolumeClaimKind, copy);
@@ -138,7 +139,7 @@ async function provision(
     await client.create(persistentVolumeKind, volume);
   } catch (error) {
     if (!isAlreadyExists(error)) throw error;
-    // Another node was faster, so no pod has ever used the subvolume that this node created.
+    // If another node provisioned the volume first, remove the subvolume that this node created. No pod has used it.
     const record = replicaRecordOf(await client.get(persistentVolumeKind, { name }));
     if (isNew && record?.epoch === 1 && record.holder !== nodeName) await pool.remove(name);
     return;
@@ -171,7 +172,7 @@ async function expand({ client, events, volumes, pool, nodeName }: ProvisionerOp
 async function reclaim(options: ProvisionerOptions, cached: Volume): Promise<void> {
   const { client, nodeName } = options;
   const { name, uid } = cached.metadata;
-  // The reclaim policy and the holder may have changed since the cache saw them.
+  // Read the volume again, because the cached reclaim policy and holder may be out of date.
   const volume = await findVolume(client, name);
   if (volume?.metadata.uid !== uid || !isReleased(volume) || replicaRecordOf(volume)?.holder !== nodeName) return;
   const { deletionTimestamp, resourceVersion } = volume.metadata;

@@ -15,7 +15,10 @@ export interface QuotaInput {
   readonly fileBytes: number;
 }
 
-/** Below half of its size, a volume can overwrite all of its files within the plain quota. */
+/**
+ * Whether the quota must exceed the volume's size. A volume that is at most half full can overwrite all of its files
+ * without that.
+ */
 export const needsSlack = (sizeBytes: number, referencedBytes: number): boolean => referencedBytes > sizeBytes / 2;
 
 /** `overheadBytes` is the part of `referencedBytes` that does not count towards the size. */
@@ -23,10 +26,11 @@ export function planQuota(input: QuotaInput): { quotaBytes: number; overheadByte
   const { sizeBytes, referencedBytes, fileBytes } = input;
   if (!needsSlack(sizeBytes, referencedBytes)) return { quotaBytes: sizeBytes, overheadBytes: 0 };
   const overheadBytes = Math.max(0, Math.min(referencedBytes - fileBytes, largestOverheadShare * sizeBytes));
-  // For overwrites until the next measurement. It ends at the size, so that files cannot keep growing into it.
+  // Allow extra space for overwrites until the next measurement. The allowance drops to zero as the files reach the
+  // volume's size, so that they cannot keep growing into it.
   const allowanceCapBytes = Math.max(minAllowanceCapBytes, sizeBytes / 10);
   const allowanceBytes = Math.max(0, Math.min(fileBytes / 2, sizeBytes - fileBytes, allowanceCapBytes));
-  // Above its quota, a volume could not even truncate a file.
+  // Never set the quota below the current usage, because the volume could then not even truncate a file.
   const quotaBytes = Math.max(sizeBytes + overheadBytes + allowanceBytes, referencedBytes);
   return { quotaBytes: Math.ceil(quotaBytes), overheadBytes };
 }

@@ -45,7 +45,7 @@ export async function readSnapshotGroup(client: Client, claim: ClaimName): Promi
     const problem = `claim "${claim.name}" has class "${volume.spec.storageClassName ?? ""}", which has no snapshots`;
     throw new StatusError(400, "BadRequest", `${problem}: use the class "replicated", or "wherry backup now"`);
   }
-  // The records still name the group while its workload is deleted, as after "compose down".
+  // Use the replica records too, because they still name the group after its workload is deleted, as by "compose down".
   const members = replicaGroupOf(items, named.volumeName).items;
   const inside = neighbours.filter(
     ({ volumeName, record }) =>

@@ -17,9 +17,9 @@ const VisibleSnapshot = z.object({
   name: z.string(),
   createdAtMs: z.number(),
   path: z.string(),
-  /** Equal in the snapshots of several volumes that were taken at one instant. */
+  /** The ID of the snapshot set. The snapshots of several volumes that were taken at one instant share it. */
   set: z.string().optional(),
-  /** True if the command that took the set named another claim. */
+  /** True if the user named another claim of the group, and this snapshot was taken along with that one. */
   wasTakenAlong: z.boolean().optional(),
 });
 export type VisibleSnapshot = z.infer<typeof VisibleSnapshot>;
@@ -40,7 +40,7 @@ export const createSnapshotOperation: Operation<SnapshotRequest, VisibleSnapshot
   result: VisibleSnapshot,
 };
 
-/** Takes a snapshot of all volumes at one instant, or of none. The result is the first volume's. */
+/** Takes a snapshot of all volumes at one instant, or of none. The result is the first volume's snapshot. */
 export const createSnapshotSetOperation: Operation<{ volumeNames: string[]; name: string }, VisibleSnapshot> = {
   name: "snapshot-create-set",
   allowed: "admins",
@@ -79,7 +79,9 @@ export function freeName(base: string, taken: readonly string[]): string {
   return name;
 }
 
-/** ".set-TIME-INDEX". The set is part of the stored name, so that it goes wherever the snapshot goes. */
+/**
+ * Matches the suffix ".set-TIME-INDEX". The set is stored in the snapshot's name, so that the two cannot be separated.
+ */
 const setSuffix = /\.set-(\d{13})-(\d+)$/;
 const conflict = (message: string) => new StatusError(409, "Conflict", message);
 
@@ -98,7 +100,7 @@ export function serveSnapshots(handlers: OperationHandlers, options: SnapshotHan
         throw error instanceof PoolError ? conflict(`on node ${nodeName}, ${error.message}`) : error;
       }),
     );
-  /** Users see their own snapshots without the prefix and the set, and kept ones by their stored names. */
+  /** Describes a snapshot for users. The name of a user's snapshot loses its prefix and set suffix. */
   const toVisible = (volumeName: string, { name, createdAtMs }: Snapshot): VisibleSnapshot => ({
     name: name.startsWith(user) ? name.slice(user.length).replace(setSuffix, "") : name,
     createdAtMs,
@@ -161,7 +163,7 @@ export function serveSnapshots(handlers: OperationHandlers, options: SnapshotHan
       throw conflict(`cannot roll back volume ${volumeName}, because pods may be using it: run the command again`);
     const stored = await storedName(volumeName, name);
     if (stored === undefined) throw conflict(`node ${nodeName} has no snapshot "${name}" of volume ${volumeName}`);
-    // Only a client of an earlier release omits `keepAs`, and it would leave the set's other volumes as they are.
+    // Reject a client of an earlier release, which omits `keepAs`. It would not roll back the set's other volumes.
     if (keepAs === undefined && setSuffix.test(stored))
       throw conflict(`snapshot "${name}" covers several volumes: roll it back with an upgraded wherry command`);
     const keptAs = freeName(

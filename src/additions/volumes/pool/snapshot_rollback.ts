@@ -1,7 +1,7 @@
 /**
- * Rolls a group of volumes back to one instant. The group stays held from before the first volume is replaced until all
- * have the snapshot's data, or all have their own again. The hold names the volumes and the snapshots of their own
- * data.
+ * Rolls a group of volumes back to one instant. The group is held before the first volume is replaced, and stays held
+ * until all volumes are rolled back, or all have their previous data again. The hold names the snapshot in which each
+ * volume's previous data is kept.
  */
 import { describeError } from "../../../env/log.ts";
 import { StatusError } from "../../../kinds/meta/status_error.ts";
@@ -33,7 +33,10 @@ const conflict = (message: string) => new StatusError(409, "Conflict", message);
 const namesOf = (members: readonly SnapshotMember[]) => members.map(({ volumeName }) => volumeName);
 
 /** The volumes that an interrupted rollback has held, even if the workloads have changed since. */
-function findInterruptedRollback({ named, others, neighbours }: SnapshotGroup): { hold?: VolumeHold; held: SnapshotMember[] } {
+function findInterruptedRollback({ named, others, neighbours }: SnapshotGroup): {
+  hold?: VolumeHold;
+  held: SnapshotMember[];
+} {
   const hold = [named, ...others].find((member) => member.hold?.operation === operation)?.hold;
   if (hold === undefined) return { held: [] };
   const isHeld = (member: SnapshotMember) =>
@@ -67,7 +70,7 @@ export async function rollBack(
     hold?.data?.keepAs ?? freeName(`${snapshotPrefixes.kept}rollback-${timeName(cluster.clock.now())}`, taken);
   const finish = `wherry volume rollback ${claim.name} ${name} -n ${claim.namespace}${options.allowMixed ? " --allow-mixed" : ""}`;
   const reason = "it is being rolled back to a snapshot";
-  // Every member is replaced, so a rollback to another snapshot may take over an interrupted one's hold.
+  // Reuse the hold of an interrupted rollback, even one to another snapshot, because every member is replaced anyway.
   const request: HoldRequest = hold ?? { operation, reason, finish, cancel, data: { keepAs } };
   await holdGroup(
     cluster,
@@ -139,7 +142,7 @@ async function chooseMembers(
   return [named, ...membersInSet];
 }
 
-/** The members that have a part of the snapshot's set on the node. */
+/** The members that have a snapshot from the same set on the node. */
 async function takenWith(
   cluster: VolumeCluster,
   nodeName: string,
@@ -151,7 +154,7 @@ async function takenWith(
   return members.filter((_, index) => lists[index]?.some((other) => other.name === name && other.set === set));
 }
 
-/** Gives each member that was replaced its own data back, and releases the group. */
+/** Restores the previous data of each member that was already rolled back, and releases the group. */
 async function undo(
   cluster: VolumeCluster,
   members: readonly SnapshotMember[],
@@ -171,7 +174,7 @@ export async function cancelRollback(cluster: VolumeCluster, claim: ClaimName): 
   const { hold, held } = findInterruptedRollback(group);
   if (hold === undefined) return false;
   const keepAs = hold.data?.keepAs;
-  // A member is released only after all have been replaced, so the rollback can then only be finished.
+  // If a member is already released, all members have been replaced, so the rollback can only be finished.
   const released = [group.named, ...group.others].filter((member) => !held.includes(member));
   const done = keepAs === undefined ? [] : await membersWith(cluster, released, { name: keepAs });
   if (done.length > 0)

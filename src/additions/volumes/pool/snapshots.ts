@@ -28,12 +28,14 @@ export interface CreatedSnapshot extends VisibleSnapshot {
   readonly along: readonly string[];
   /** The workload's other data, which the snapshot does not include. */
   readonly outsiders: readonly string[];
-  /** False if the snapshot had just been taken with another claim. */
+  /** False if the snapshot already existed, because it was just taken along with another claim of the group. */
   readonly isNew: boolean;
 }
 
 const listTimeoutMs = 15_000;
-/** A script may name each claim of a group in turn. */
+/**
+ * A script may snapshot each claim of a group in turn. Within this time, it gets the existing set instead of an error.
+ */
 const sameScriptMs = 60_000;
 
 export async function snapshotsOn(
@@ -80,7 +82,8 @@ export async function membersWith(
   members: readonly SnapshotMember[],
   { name, set }: Pick<VisibleSnapshot, "name" | "set">,
 ): Promise<SnapshotMember[]> {
-  // Users who took a snapshot of each volume in turn gave them one name too. Only Wherry names kept data.
+  // Outside a set, equal names do not prove the same instant, because a user may have reused the name. The exception is
+  // "kept-" snapshots, which only Wherry names.
   if (set === undefined && !name.startsWith("kept-")) return [];
   const lists = await Promise.all(
     members.map(({ record, volumeName }) => snapshotsOn(cluster, record.holder, volumeName)),

@@ -21,14 +21,17 @@ import { planGroup, planPod } from "./plan.ts";
 import type { Change } from "./promotion.ts";
 
 export interface ReplicaControllerOptions extends Omit<ObserverOptions, "informers"> {
-  /** Its writes count only in this leader's term. */
+  /** The client's writes succeed only during this leader's term. */
   readonly client: Client;
   readonly caller: NodeCaller;
   readonly random: Random;
   readonly log: Log;
 }
 
-/** No event reports a change of the cluster's members, and other workloads' pods can fill a standby. */
+/**
+ * A periodic resync is needed because no event reports a change of the cluster's members, and because other workloads'
+ * pods can fill a standby.
+ */
 const resyncMs = 30_000;
 const retryMs = 100;
 
@@ -78,7 +81,10 @@ export async function runReplicaController(options: ReplicaControllerOptions, si
       () => "unreachable" as const,
     );
 
-  /** A compare-and-swap covers only the record that it writes, but the plan depends on all of them. */
+  /**
+   * Whether no member has changed since it was cached. The plan depends on all records, but a compare-and-swap checks
+   * only the record that it writes.
+   */
   const areCurrent = async (members: readonly Member[]) => {
     const latest = await Promise.all(members.map(({ name }) => client.get(persistentVolumeKind, { name })));
     return latest.every(

@@ -47,7 +47,7 @@ export function whyNoStandby(node: string, statuses: readonly CopyStatus[] | "un
   return problem && `node ${node} cannot be the standby: ${problem}`;
 }
 
-/** Queries the node for `whyNoStandby`. */
+/** Queries the node, and returns why it cannot be the standby of these volumes. Undefined if it can. */
 export async function checkStandby(
   reader: StatusReader,
   node: string,
@@ -60,7 +60,7 @@ export async function checkStandby(
   return whyNoStandby(node, statuses);
 }
 
-/** By node name. Nodes that do not respond are left out. */
+/** The volume's status on each node, by node name. Nodes that do not respond are left out. */
 export async function readCopyStatuses(
   reader: StatusReader,
   nodeNames: readonly string[],

@@ -12,9 +12,9 @@ import { poolStorage } from "../trash/trash.ts";
 import type { NodeContext } from "./node_context.ts";
 
 /**
- * Call this for a volume that is not in the API. That alone does not prove a deletion: the store may be a restored or a
- * new one, and this copy the last. So this node's parts go to its trash only if another node's trash has the volume.
- * Resolves to true if there is nothing left to do.
+ * Moves this node's copies of a volume that is missing from the API to the trash, but only if another node's trash has
+ * the volume. A missing volume alone does not prove a deletion: the store may be restored or new, and this copy may be
+ * the last one. Resolves to true if there is nothing left to do.
  */
 export async function trashIfDeleted(context: NodeContext, name: string): Promise<boolean> {
   const { pool, client, nodeName } = context;

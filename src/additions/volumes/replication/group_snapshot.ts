@@ -12,7 +12,10 @@ export interface GroupSnapshotEffects {
   readonly files: Pick<PodFiles, "list">;
   /** The kubelet's directory of pods. */
   readonly podsDir: string;
-  /** Whether the fencing guard has frozen the pod. With cgroups v1, Docker could not resume its containers then. */
+  /**
+   * Whether the fencing guard has frozen the pod. Such a pod is not paused, because with cgroups v1 Docker could not
+   * resume its containers.
+   */
   readonly isFenced?: (podUid: string) => boolean;
 }
 
@@ -36,7 +39,7 @@ export async function snapshotTogether(
     return snapshot;
   };
   const takeAll = async () => {
-    // Concurrent snapshots can share a transaction.
+    // Take the snapshots concurrently, so that they can share a btrfs transaction.
     const snapshots = orders.map(take);
     await Promise.allSettled(snapshots);
     return Promise.all(snapshots);
@@ -61,7 +64,10 @@ export async function snapshotTogether(
   }
 }
 
-/** The kubelet's markers also cover a pod that was force-deleted from the API. */
+/**
+ * The containers that use the volumes. They are found by the kubelet's in-use markers, which also cover a pod that was
+ * force-deleted from the API.
+ */
 async function containersOf(
   { runtime, files, podsDir, isFenced }: GroupSnapshotEffects,
   orders: readonly SnapshotOrder[],

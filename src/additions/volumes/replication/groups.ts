@@ -39,8 +39,8 @@ export interface ReplicaGroup extends Pick<Group, "items" | "workloads"> {
 }
 
 /**
- * The volumes that change their holder together with this one: those that a workload uses with it, and those that
- * their records name. The records outlast a pod that is deleted during a failover.
+ * The volumes that change their holder together with this one: those that a workload uses with it, and those that their
+ * replica records name. The records are needed because a failover deletes the pods.
  */
 export function replicaGroupOf(inventory: readonly Item[], volumeName: string): ReplicaGroup {
   const all = groupsOf(inventory).map((group) => {

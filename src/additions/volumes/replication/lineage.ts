@@ -9,20 +9,23 @@ import type { Copy } from "./snapshot_names.ts";
 export const Lineage = z.object({
   /** Unbroken series of rounds, oldest first. The times are those in the names of the snapshots. */
   spans: z.array(z.object({ epoch: z.number(), fromMs: z.number(), toMs: z.number() })),
-  /** When a restore put the data into an empty pool. A person has chosen it over every copy that is older. */
+  /** When a restore put the data into an empty pool. The restored data takes precedence over every older copy. */
   restoredAtMs: z.number().optional(),
 });
 export type Lineage = z.infer<typeof Lineage>;
 
 type Point = Pick<Copy, "epoch" | "takenAtMs">;
-/** A copy from a span that has been forgotten is kept, as any other whose ancestry is unknown. */
+/** Older spans are dropped. A copy from a dropped span then has unknown ancestry, so it is kept rather than deleted. */
 const maxSpans = 64;
 
 export function descendsFrom({ spans }: Lineage, { epoch, takenAtMs }: Point): boolean {
   return spans.some((span) => span.epoch === epoch && span.fromMs <= takenAtMs && takenAtMs <= span.toMs);
 }
 
-/** Adds a snapshot. The last span grows only if it ends with `previous`, the caller's own previous snapshot. */
+/**
+ * Returns the lineage with a new snapshot. It extends the last span if that ends at `previousMs`, the time of the
+ * caller's previous snapshot, and otherwise starts a new span.
+ */
 export function extended(lineage: Lineage, { epoch, takenAtMs }: Point, previousMs?: number): Lineage {
   const last = lineage.spans.at(-1);
   const spans =
@@ -44,7 +47,10 @@ export function lineageAt(lineage: Lineage, source: Point): Lineage {
   };
 }
 
-/** Without a readable file, as in the pool of an earlier release, only the node's own `copies` are known ancestors. */
+/**
+ * Reads the volume's lineage. If the file is unreadable or missing, as in an earlier release's pool, only the node's
+ * own `copies` count as ancestors.
+ */
 export async function readLineage(pool: Pool, volume: string, copies: readonly Point[]): Promise<Lineage> {
   const text = await pool.readLineage(volume);
   try {

@@ -5,7 +5,7 @@ import type { Lineage } from "./lineage.ts";
 import { parseCopyName } from "./snapshot_names.ts";
 
 export interface PoolState {
-  /** The marker: the latest epoch in which this node was the holder or the standby, or stopped being one. */
+  /** The epoch marker: the latest epoch in which this node was the holder or the standby, or stopped being one. */
   readonly epoch?: number | undefined;
   readonly hasData: boolean;
   readonly copies: readonly unknown[];
@@ -19,14 +19,14 @@ export type NodeAction =
   | "take over"
   /** Run a round of replication. */
   | "send"
-  /** Set the data of an earlier epoch aside, and move the marker. */
+  /** Set the data of an earlier epoch aside, and advance the epoch marker. */
   | "step down"
   | "remove copies";
 
 /** Why a pool contradicts the record, which happens only if the store was restored or recovered. */
 export function disagreement(record: ReplicaRecord, nodeName: string, pool: PoolState): string | undefined {
   const { epoch = 0, hasData } = pool;
-  // A person has seen this pool, and has chosen.
+  // A user's promotion request has already resolved the conflicts up to `afterEpoch`.
   if (epoch <= (record.requested?.afterEpoch ?? 0)) return undefined;
   if (epoch < record.epoch || (epoch === record.epoch && (!hasData || record.holder === nodeName))) return undefined;
   const has = hasData ? "held the volume" : "has a copy";
@@ -34,8 +34,8 @@ export function disagreement(record: ReplicaRecord, nodeName: string, pool: Pool
 }
 
 /**
- * Why another node's copy shows that the holder has gone back to older data, as after an earlier disk image was put
- * back. A copy that is merely not known to be an ancestor is no conflict; it is kept when it is replaced.
+ * Describes the conflict if another node has a copy that is newer than the holder's data, as after the holder's disk
+ * was restored from an older image. A copy with unknown ancestry is not a conflict; it is kept when it is replaced.
  */
 export function newerCopy(
   holder: { readonly epoch: number; readonly lineage: Lineage; readonly local: readonly { readonly id: string }[] },

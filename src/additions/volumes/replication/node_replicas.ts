@@ -50,7 +50,7 @@ export class NodeReplicas {
   readonly #volumes: Informer<PersistentVolume>;
   readonly #queue: WorkQueue;
   readonly #receiver: Receiver;
-  /** By volume. The volumes of a group share one. */
+  /** The senders by volume name. The volumes of a group share one sender. */
   readonly #senders = new Map<string, Sender>();
   /** The last task in each volume's queue. */
   readonly #lastTask = new Map<string, Promise<unknown>>();
@@ -120,14 +120,20 @@ export class NodeReplicas {
     );
   }
 
-  /** False while the record promises a copy that this holder has failed to deliver. The lease must lapse then. */
+  /**
+   * False while the record claims an up-to-date copy that this holder has failed to deliver. The lease must then
+   * expire.
+   */
   mayRenew(name: string): boolean {
     const volume = this.#volumes.get(undefined, name);
     const record = volume && replicaRecordOf(volume);
     return record === undefined || this.#senders.get(name)?.isOverdue(record) !== true;
   }
 
-  /** False until this process has delivered a fresh copy. Pods may have written for hours while it was stopped. */
+  /**
+   * False until this process has delivered a fresh copy, because pods may have written for hours while Wherry was
+   * stopped.
+   */
   mayArm(name: string): boolean {
     return this.#senders.get(name)?.isFresh === true;
   }
@@ -194,7 +200,7 @@ export class NodeReplicas {
     const status = await this.#receiver.status(name);
     const holder = memberOf(this.#volumes.get(undefined, name))?.record.holder ?? nodeName;
     if (!status.hasData || holder === nodeName) return status;
-    // The data may have been set aside since it was found.
+    // Ignore errors, because the data may have been set aside since its status was read.
     const nested = await pool.nestedSubvolumes(name).catch(() => []);
     if (nested.length === 0) return status;
     const path = pool.dataPath(name);
@@ -256,7 +262,7 @@ export class NodeReplicas {
       return running.step(members, signal);
     for (const { name } of members) this.#senders.delete(name);
     for (const { name, record } of members) {
-      // An unreadable pool must still lead to Behind.
+      // Treat an unreadable pool as empty, so that the sender still runs and marks the volume as Behind.
       const state = await this.#poolState(name).catch((): PoolState => ({ hasData: false, copies: [] }));
       if (planNode(record, context.nodeName, state) === "conflict") return this.#changeRole(name, state);
       if (state.hasData) await markData(context, name, record.epoch);
@@ -268,7 +274,9 @@ export class NodeReplicas {
     return sender.step(members, signal);
   }
 
-  /** These actions change the pool, so they do not rely on the cache. */
+  /**
+   * Plans and executes a role change. It reads the record from the store, not the cache, because it changes the pool.
+   */
   async #changeRole(name: string, state: PoolState): Promise<number | undefined> {
     const context = this.#context;
     const member = memberOf(await this.#read(name));
@@ -278,7 +286,7 @@ export class NodeReplicas {
         await this.#recordConflict(name, (record) => disagreement(record, context.nodeName, state));
         return undefined;
       case "take over":
-        // The promotion has compared the pools, and the former holder may be dead.
+        // Skip the comparison of pools in `beforeMount`: the promotion has done it, and the former holder may be dead.
         this.#comparedEpochs.set(name, member.record.epoch);
         return (await takeOver(context, member)) ? undefined : takeOverPollMs;
       case "step down":

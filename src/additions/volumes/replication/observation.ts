@@ -29,7 +29,7 @@ export interface MemberState extends Change {
   readonly isInUse: boolean;
   /** Whether a restore or a rollback has a hold on the volume. */
   readonly isHeld: boolean;
-  /** The value of `record.group` that the workloads call for now. */
+  /** The value that `record.group` should have, according to the current workloads. */
   readonly wantedGroup: readonly string[] | undefined;
 }
 
@@ -40,7 +40,10 @@ export interface Observation {
   /** In the order in which they are preferred as a standby. */
   readonly nodes: readonly NodeState[];
   readonly hasThirdVote: boolean;
-  /** By node and volume: the responses to the queries of earlier plans; "unreachable" if there was none. */
+  /**
+   * The results of the queries that earlier plans requested, by node and volume. "unreachable" if the node did not
+   * respond.
+   */
   readonly statuses: ReadonlyMap<string, ReadonlyMap<string, CopyStatus> | "unreachable">;
 }
 

@@ -26,7 +26,7 @@ import { claimKeyOf, claimKeysOf } from "./volume_pods.ts";
 export interface ObserverOptions {
   readonly client: Client;
   readonly clock: Clock;
-  /** They have been started. */
+  /** The informers must already be started. */
   readonly informers: Informers;
   isServer(nodeName: string): boolean;
   hasThirdVote(): boolean;
@@ -36,14 +36,14 @@ export interface ObserverOptions {
 
 type Volume = Observed<PersistentVolume>;
 
-/** This leader's monotonic times for one volume. A new leader starts every count again. */
+/** When this leader observed changes to one volume, by its monotonic clock. A new leader starts again from zero. */
 interface History {
   readonly version: string;
   readonly changedAtMs: number;
   readonly isArmed: boolean;
   /** When the holder armed the volume, if this leader saw that. The holder was running then. */
   readonly armedAtMs: number | undefined;
-  /** By node. */
+  /** Since when each node has been unable to run the group's workloads. */
   readonly unfitAtMs: Map<string, number>;
 }
 
@@ -95,7 +95,11 @@ export class Observer {
     const nodeChanged = (node: Observed<Node>) => {
       const isReady = readyOf(node)?.status;
       this.#trackSince(this.#lostAtMs, node.metadata.name, isReady === "Unknown");
-      this.#trackSince(this.#unavailableAtMs, node.metadata.name, isReady !== "True" || node.spec.unschedulable === true);
+      this.#trackSince(
+        this.#unavailableAtMs,
+        node.metadata.name,
+        isReady !== "True" || node.spec.unschedulable === true,
+      );
       for (const volume of volumes.list()) enqueue(volume);
     };
     informers.of(nodeKind).on({ add: nodeChanged, update: nodeChanged, delete: nodeChanged });
@@ -136,7 +140,7 @@ export class Observer {
   observe(group: ReplicaGroup): Omit<Observation, "statuses"> {
     const { clock, informers } = this.#options;
     const formerHolder = group.members[0]?.record.promotion?.from;
-    // A former holder needs only an increment.
+    // Prefer the former holder as the standby, because it needs only an increment. Tainted nodes come last.
     const rank = ({ metadata: { name }, spec }: Observed<Node>) => {
       if (spec.taints?.some(({ effect }) => effect !== "PreferNoSchedule")) return 2;
       return name === formerHolder ? 0 : 1;
@@ -155,8 +159,8 @@ export class Observer {
 
   #memberState(member: Member, { items, workloads, members }: ReplicaGroup): MemberState {
     const { name, volume, record } = member;
-    // Volumes that no workload uses stay together, because they were written together.
-    // Pods that are deleted together stop in any order, so the last one does not define the group.
+    // If no workload uses the volumes, keep the group as it is, because they were written together. The same applies
+    // while all pods are terminating: they stop in any order, so the last one must not redefine the group.
     const wanted = workloads.every(({ pod }) => pod?.metadata.deletionTimestamp !== undefined)
       ? members
       : (groupOfVolume(items, name)?.items ?? []).flatMap((item) => memberOf(item.volume) ?? []);
@@ -185,7 +189,7 @@ export class Observer {
     const histories = group.members.map((member) => this.#historyOf(member));
     for (const { unfitAtMs } of histories) this.#trackSince(unfitAtMs, name, unfit !== undefined);
     const lostForMs = this.#elapsed(this.#lostAtMs.get(name));
-    // The condition's time outlasts a change of the leader.
+    // Also use the condition's timestamp, because this leader may have been elected after the node was lost.
     const nowMs = this.#options.clock.now();
     const unknownForMs = Math.max(lostForMs ?? 0, nowMs - (timeMs(ready?.lastTransitionTime) ?? nowMs));
     const armedForMs = histories.flatMap(({ armedAtMs }) => this.#elapsed(armedAtMs) ?? []);

@@ -14,7 +14,7 @@ export const CopyStatus = z.object({
   hasData: z.boolean(),
   /** Whether the node's trash has the deleted volume. */
   inTrash: z.boolean(),
-  /** The snapshots of replication, oldest first. Each has every write that is older than its `ageMs`. */
+  /** The replication snapshots, oldest first. Each contains every write that is older than its `ageMs`. */
   copies: z.array(z.object({ name: z.string(), id: z.string(), ageMs: z.number().optional() })),
   /** The newest copy has every write that is older than this. Absent if there is no copy. */
   ageMs: z.number().optional(),
@@ -22,7 +22,10 @@ export const CopyStatus = z.object({
   kept: z.array(z.object({ name: z.string(), createdAtMs: z.number(), path: z.string() })),
   /** The lineage of the node's data. Absent if the node's release keeps neither lineages nor complete rounds. */
   lineage: Lineage.optional(),
-  /** A file that a scrub could not read, and the path of the data or copy that has it. `copies` omits such a copy. */
+  /**
+   * A file that a scrub could not read, and the path of the data or copy that contains it. `copies` omits a damaged
+   * copy.
+   */
   damage: z.object({ file: z.string(), path: z.string() }).optional(),
   /** Data of an earlier epoch that the node cannot set aside. Only this node has those files. */
   stranded: z.object({ path: z.string(), reason: z.string() }).optional(),

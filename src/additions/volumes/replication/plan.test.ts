@@ -71,7 +71,10 @@ test("fencing starts 30 s before failoverAfter, and the promotion follows a full
   expect(nextRecord({ state: "Fencing" }, { a: lost }, { unchangedForMs: 29_999 })).toBeUndefined();
   const promoted = nextRecord({ state: "Fencing" }, { a: lost }, { unchangedForMs: 30_000 });
   expect(promoted).toMatchObject({ state: "Promoting", epoch: 2, holder: "b", armed: false });
-  expect(nextRecord({ state: "Fencing" }, {}, { unchangedForMs: 30_000 })).toMatchObject({ state: "Protected", epoch: 1 });
+  expect(nextRecord({ state: "Fencing" }, {}, { unchangedForMs: 30_000 })).toMatchObject({
+    state: "Protected",
+    epoch: 1,
+  });
 });
 
 test("a volume does not fail over unless it is armed, Protected and has a ready standby with a copy", () => {
@@ -95,7 +98,7 @@ test("two votes, a standby that cannot run the pods and a cordoned standby block
   }
 });
 
-test("a person's promotion fences an armed holder first, and passes every epoch in the pools", () => {
+test("a manual promotion fences an armed holder first, and uses an epoch above every epoch in the pools", () => {
   const requested = { node: "b", action: "promote", afterEpoch: 7 } as const;
   expect(nextRecord({ requested }, { a: lost })).toMatchObject({ state: "Fencing", epoch: 1 });
   expect(nextRecord({ requested, armed: false }, { a: lost })).toMatchObject({ state: "Promoting", epoch: 8 });
@@ -147,18 +150,22 @@ test("a class with an unknown parameter or too short a duration is invalid", () 
   );
 });
 
-test("a copy that lacks more than maxLoss of writes is neither fenced for nor promoted", () => {
+test("a copy that lacks more than maxLoss of writes causes neither fencing nor a promotion", () => {
   const status = { ...copy, ageMs: 100_000 };
   for (const state of ["Protected", "Fencing"] as const) {
     const recordAfterSilence = (silentForMs: number, idleCopy?: string) =>
       nextRecord({ state, copiedAt, idleCopy }, { a: { ...lost, silentForMs } }, { status, unchangedForMs: 30_000 });
     const nextState = state === "Protected" ? "Fencing" : "Promoting";
-    expect(recordAfterSilence(39_000)).toMatchObject({ state: "Behind", epoch: 1, reason: expect.stringContaining("maxLoss") });
-    expect([recordAfterSilence(40_000)?.state, recordAfterSilence(0, "copy-1-01")?.state, recordAfterSilence(0, "other")?.state]).toEqual([
-      nextState,
-      nextState,
-      "Behind",
-    ]);
+    expect(recordAfterSilence(39_000)).toMatchObject({
+      state: "Behind",
+      epoch: 1,
+      reason: expect.stringContaining("maxLoss"),
+    });
+    expect([
+      recordAfterSilence(40_000)?.state,
+      recordAfterSilence(0, "copy-1-01")?.state,
+      recordAfterSilence(0, "other")?.state,
+    ]).toEqual([nextState, nextState, "Behind"]);
   }
 });
 

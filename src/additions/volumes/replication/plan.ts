@@ -18,7 +18,10 @@ import { unfinished } from "./promotion.ts";
 
 /** A standby that is down or cordoned is replaced after this long, so that a reboot does not cause a full copy. */
 export const replaceStandbyAfterMs = 10 * 60_000;
-/** The same for a standby that is full, cannot store a copy or cannot run the pods, which is often brief. */
+/**
+ * The shorter delay for a standby that is full, cannot store a copy or cannot run the pods. Such problems are often
+ * brief.
+ */
 export const replaceUnfitAfterMs = 30_000;
 /** Standbys that had no space are tried again after this long. */
 const forgetFullAfterMs = 3_600_000;
@@ -61,7 +64,10 @@ function planHolding(holding: Holding): Plan {
   return unfenced ?? planLiveHolder(holding, holder);
 }
 
-/** A group shrinks only while it is at rest, because a change of the holder deletes the pods that define it. */
+/**
+ * Updates `group` in the records. A group shrinks only while no change of the holder is in progress, because such a
+ * change deletes the pods that define the group.
+ */
 function planGroupUpdate({ members, held }: Holding, isAtRest: boolean): Plan | undefined {
   const all = groupField(members.map(({ name }) => name));
   const groupOf = ({ wantedGroup }: MemberState) => (isAtRest ? wantedGroup : all);
@@ -72,7 +78,10 @@ function planGroupUpdate({ members, held }: Holding, isAtRest: boolean): Plan | 
   }));
 }
 
-/** The node on which a split group is reunited. After a promotion with loss, only a person may combine the parts. */
+/**
+ * The node on which to reunite a split group. Undefined after a promotion that may have lost data, because only a user
+ * may combine the parts then.
+ */
 function reunionNodeOf(observed: Observation): string | undefined {
   const { members } = observed;
   if (members.some(({ record }) => (record.promotion?.kind ?? "switchover") !== "switchover")) return undefined;
@@ -103,7 +112,7 @@ function planLiveHolder(holding: Holding, holder: NodeState): Plan {
   }
   const home = held.length < members.length && !isInUse ? reunionNodeOf(holding) : undefined;
   const target = requested?.node ?? (home === holder.name ? undefined : home);
-  // A working standby is not given up for a node that cannot store the copy.
+  // Before replacing the standby, check that the target can store the copy.
   if (target !== undefined && records.some(({ standby }) => standby !== target)) {
     const statuses = statusesOn(holding, target);
     if (statuses === undefined) return { action: "query", node: target };
@@ -119,7 +128,8 @@ function planLiveHolder(holding: Holding, holder: NodeState): Plan {
     isFit(standby) &&
     !held.some(({ isHeld }) => isHeld) &&
     records.every((record) => record.standby === standbyName && notSwitching(record.state) === "Protected");
-  // The first record changes first in both directions, because it is the one in which the holder commits.
+  // Starting and cancelling a switchover both change the first record first, because the holder commits the switchover
+  // in that record.
   if (shouldSwitch) return update(held, () => ({ state: "Switching", requested })) ?? wait;
   if (isSwitching) return update(held, ({ state }) => ({ state: notSwitching(state) })) ?? wait;
 
@@ -135,13 +145,18 @@ export function withStandby(record: ReplicaRecord, standby: string): ReplicaReco
   return { ...record, ...noCopy, standby, state: "Copying", reason: undefined };
 }
 
-/** How long the standby stays, or undefined if there is no reason to replace it. */
+/** The time until the standby is replaced, or undefined if there is no reason to replace it. */
 function untilReplacedMs({ held, nowMs }: Holding, standby: NodeState, isDrained: boolean): number | undefined {
-  const memberWithoutSpace = held.find(({ record }) => record.state === "Behind" && record.noSpaceOn?.includes(standby.name));
+  const memberWithoutSpace = held.find(
+    ({ record }) => record.state === "Behind" && record.noSpaceOn?.includes(standby.name),
+  );
   if (isFit(standby) && memberWithoutSpace === undefined) return undefined;
   if (isDrained) return 0;
   if (!isAvailable(standby)) return replaceStandbyAfterMs - standby.unavailableForMs;
-  return replaceUnfitAfterMs - (memberWithoutSpace === undefined ? standby.unfitForMs : nowMs - Date.parse(memberWithoutSpace.record.since));
+  return (
+    replaceUnfitAfterMs -
+    (memberWithoutSpace === undefined ? standby.unfitForMs : nowMs - Date.parse(memberWithoutSpace.record.since))
+  );
 }
 
 function planStandby(holding: Holding, standby: NodeState | undefined, isDrained: boolean): Plan {
@@ -195,7 +210,8 @@ export function planPod(record: ReplicaRecord, pod: VolumePod, isNodeLost: boole
   if (pod.nodeName === undefined) return undefined;
   const gracefully = pod.isTerminating ? undefined : "delete";
   if (state === "Switching" && requested !== undefined && pod.nodeName === holder) return gracefully;
-  // A later pod on the wrong node has bypassed the scheduler. Its controller would re-create it there without end.
+  // Leave pods that were created after the promotion. One on the wrong node has bypassed the scheduler, so its
+  // controller would re-create it there for ever.
   if (promotion === undefined || state === "Conflict" || pod.createdAtMs > Date.parse(promotion.at)) return undefined;
   if (pod.nodeName !== holder) return isNodeLost ? "force" : gracefully;
   const replacesData = state === "Promoting" && promotion.kind === "chosen" && promotion.snapshot !== undefined;

@@ -24,7 +24,7 @@ function setUp(script: string) {
 
 /** Runs both passes with `change` between them, and returns the size of the second archive. */
 async function copyTwice(source: string, target: string, change: () => void): Promise<number> {
-  // The files count as settled, without a wait.
+  // Advance the clock, so that the baseline does not treat the new files as recently changed.
   setSystemTime(Date.now() + 10_000);
   const baseline = await copies.baseline(source, signal);
   setSystemTime();

@@ -19,11 +19,17 @@ const extractOptions = [
   ...tarOptions,
 ];
 
-/** Timestamps are coarse, so a file that changed this recently could change again and keep its ctime. */
+/**
+ * Files that changed this recently are always copied again. Timestamps are coarse, so such a file could change again
+ * and keep its ctime.
+ */
 const settleMs = 2000;
 
 const versionOf = ({ inode, changed, path }: Entry) => digestOf(`${inode} ${changed} ${path}`);
-/** A directory stays whatever its attributes are, because the second pass sets them again. */
+/**
+ * Identifies an entry for `prune`. A directory is identified by its path alone, because the second pass sets its
+ * attributes again.
+ */
 const identityOf = (entry: Entry) => digestOf(entry.isDirectory ? entry.path : entry.attributes);
 const bytesOf = (texts: readonly string[]) => Buffer.from(texts.join(""), "latin1");
 

@@ -20,7 +20,7 @@ export async function* toolOutput(
   { directory, signal, input, tolerated = [] }: ToolOptions,
 ): AsyncGenerator<Uint8Array> {
   signal.throwIfAborted();
-  // The variable would add options to tar.
+  // Clear TAR_OPTIONS, so that the environment cannot add options to tar.
   const env = { ...toolEnvironment(), TAR_OPTIONS: "" };
   const child = spawn(program, args, { cwd: directory, env, stdio: ["pipe", "pipe", "pipe"] });
   const kill = () => void child.kill("SIGKILL");

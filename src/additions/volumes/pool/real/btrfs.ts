@@ -82,7 +82,7 @@ export async function* sendStream(path: string, parent: string | undefined, sign
     if (child.pid !== undefined) for await (const chunk of child.stdout) yield chunk as Uint8Array;
     await exited;
   } finally {
-    // A snapshot cannot be deleted while it is being sent.
+    // Stop btrfs and wait for it to exit, because a snapshot cannot be deleted while it is being sent.
     kill();
     child.stdout?.destroy();
     await exited.catch(() => undefined);
@@ -109,7 +109,7 @@ export async function receiveStream(directory: string, stream: AsyncIterable<Uin
       kill();
     }
   }
-  // If btrfs exits early, its own message explains more than the broken pipe.
+  // Ignore a broken pipe. If btrfs exits early, its own message is more useful.
   if (child.pid !== undefined)
     pipeline(Readable.from(input(), { objectMode: false }), child.stdin).catch(() => undefined);
   await exited.catch((error: unknown) => {
@@ -161,7 +161,8 @@ export async function showQuota(
   path: string,
 ): Promise<{ usedBytes: number; exclusiveBytes: number; limitBytes: number }> {
   const { stdout, stderr } = await execute("btrfs", "qgroup", "show", "-rf", "--raw", path);
-  // The kernel stops counting, and so enforcing, until a rescan. The command fails if a rescan is already running.
+  // If the quota data is inconsistent, the kernel enforces no quota until a rescan, so start one. The command fails if
+  // a rescan is already running.
   if (stderr.includes("inconsistent")) await btrfs("quota", "rescan", path).catch(() => undefined);
   const [, used, exclusive, limit] = /^0\/\d+\s+(\d+)\s+(\d+)\s+(\d+|none)/m.exec(stdout) ?? [];
   if (used === undefined) throw new PoolError("Failed", `${path} has no quota group: ${stdout.trim()}`);

@@ -166,7 +166,7 @@ describe.skipIf(!canRun)("the btrfs pool (needs root) (needs btrfs)", () => {
     await unmountAll(disk);
   });
 
-  test("a scrub finds a damaged copy, which takes no increments until a full stream has replaced it", async () => {
+  test("a scrub finds a damaged copy, which rejects increments until a full stream has replaced it", async () => {
     const [{ pool: a, write }] = nodes;
     const { pool, image } = node("rotten");
     const text = "this block will rot ".repeat(1000);

@@ -21,7 +21,7 @@ import { removeWithSubvolumes } from "./subvolume_removal.ts";
 import { Subvolumes } from "./subvolumes.ts";
 import { VolumeQuotas } from "./volume_quotas.ts";
 
-/** Before Linux 6.11, every deleted snapshot leaves its quota group behind. */
+/** Stale quota groups are cleared this often, because before Linux 6.11 every deleted snapshot leaves one behind. */
 const deletionsPerQuotaCleanup = 100;
 
 export class BtrfsPool implements Pool {
@@ -130,7 +130,7 @@ export class BtrfsPool implements Pool {
   async usage(volume: string): Promise<VolumeUsage> {
     await this.#subvolumes.open();
     const data = await this.#subvolumes.data(volume);
-    // This also restarts the accounting if the kernel has given it up.
+    // Called for its side effect: it starts a rescan if the kernel has stopped quota accounting.
     await showQuota(data);
     const { usedBytes, sizeBytes: limitBytes } = await this.#quotas.describe(volume, data);
     const { freeBytes } = await this.#fileSystem.space();
@@ -272,7 +272,8 @@ export class BtrfsPool implements Pool {
     if (!(await this.#subvolumes.openIfInitialized())) return;
     await this.#subvolumes.change(volume, async () => {
       if (await this.#subvolumes.keep(volume, keepAs)) {
-        // The node's snapshots become the standby's copy, and share the blocks of its data.
+        // Mark the node's snapshots as damaged if its data was. They now serve as the standby's copy, and share its
+        // blocks.
         await this.#scrubber.passDamageOn(volume, "copy", this.snapshotPath(volume, keepAs));
         await btrfs("subvolume", "delete", this.dataPath(volume));
       }

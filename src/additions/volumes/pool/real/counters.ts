@@ -14,7 +14,10 @@ export class Counters {
     this.#directory = directory;
   }
 
-  /** Searches by device, because copies of one image have the same UUID. */
+  /**
+   * Finds the counters of the file system at `path`. It searches by device, because copies of one image have the same
+   * UUID.
+   */
   static async of(path: string): Promise<Counters> {
     const { stdout } = await execute("findmnt", "--noheadings", "--nofsroot", "--output", "SOURCE", "--target", path);
     const source = stdout.trim().split("\n").at(-1) ?? "";
@@ -24,7 +27,7 @@ export class Counters {
     return new Counters();
   }
 
-  /** Data that has been accepted, but that statfs still counts as free. */
+  /** The bytes of buffered writes, which statfs still counts as free. */
   async pendingBytes(): Promise<number> {
     return (await this.#sum("allocation/data/bytes_may_use", "allocation/data/bytes_reserved")) ?? 0;
   }
@@ -40,7 +43,7 @@ export class Counters {
     return (await listNames(`${this.#directory}/devinfo`)).map((id) => `${this.#directory}/devinfo/${id}`);
   }
 
-  /** The read and checksum errors that the kernel has ever met. Always 0 before Linux 5.14. */
+  /** The total number of read and checksum errors that the kernel has recorded. Always 0 before Linux 5.14. */
   async readErrors(): Promise<number> {
     const texts = await Promise.all((await this.devices()).map((device) => readText(`${device}/error_stats`)));
     const counts = texts.join("\n").matchAll(/^(?:read|corruption)_errs (\d+)$/gm);

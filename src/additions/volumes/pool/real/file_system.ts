@@ -1,4 +1,4 @@
-/** Finds, creates and mounts the file system of a node's pool, and makes sure that it is the one that the node had. */
+/** Finds, creates and mounts the file system of a node's pool, and checks that it is the same pool as before. */
 import { randomUUID } from "node:crypto";
 import { mkdir, rm, stat, statfs } from "node:fs/promises";
 import { describeError } from "../../../../env/log.ts";
@@ -24,14 +24,14 @@ export interface PoolOptions extends PoolLocation {
 const typeOf = async (path: string) => (await statfs(path).catch(() => undefined))?.type;
 const isType = (type: number | undefined, magic: number) => type !== undefined && type >>> 0 === magic;
 
-/** The caller runs one of `open`, `grow` and `shrink` at a time. */
+/** The caller must not run `open`, `grow` and `shrink` concurrently. */
 export class PoolFileSystem {
   readonly root: string;
   readonly headroomBytes: number;
   evictionLimits: EvictionLimits = { thresholds: [], dockerRootDir: async () => undefined };
   counters = new Counters();
   readonly #options: PoolOptions;
-  /** Undefined on the owner's file system. */
+  /** The path of the image file. Undefined if the pool is a directory given by --volume-pool-path. */
   readonly #image: string | undefined;
   /** The pool's random ID is stored twice: in the data directory, and in the pool. */
   readonly #expectedIdFile: string;
@@ -103,13 +103,13 @@ export class PoolFileSystem {
   }
 
   async space(): Promise<PoolSpace> {
-    // In this order, pages that are written in between count twice rather than not at all.
+    // Read the pending bytes first, so that pages flushed between the two reads count twice rather than not at all.
     const pendingBytes = await this.counters.pendingBytes();
     const { blocks, bavail, bsize } = await statfs(this.root);
     return { totalBytes: blocks * bsize, freeBytes: Math.max(0, bavail * bsize - pendingBytes) };
   }
 
-  /** Undefined on the owner's file system. */
+  /** The disk that contains the image. Undefined if the pool is a directory given by --volume-pool-path. */
   async disk(): Promise<ImageDisk | undefined> {
     return this.#image === undefined ? undefined : this.#dataDisk();
   }

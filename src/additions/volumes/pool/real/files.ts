@@ -4,7 +4,7 @@ import { lstat, open, readdir, readFile, rename } from "node:fs/promises";
 import { dirname } from "node:path";
 import { syncPath } from "../../../../env/real/fs/sync_path.ts";
 
-/** Only a missing path is "absent". An I/O error must never be taken for a missing volume. */
+/** Ignores ENOENT and rethrows other errors, so that an I/O error is never mistaken for a missing volume. */
 function unlessMissing(error: unknown): undefined {
   if (error instanceof Error && "code" in error && error.code === "ENOENT") return undefined;
   throw error;

@@ -75,7 +75,10 @@ function fallocate(path: Buffer, mode: number, start: bigint, end: bigint): Buff
   ]);
 }
 
-/** The writes may have extended the file, which punching does not do. Allocating their last byte does. */
+/**
+ * The commands that replace writes of zeros. The first allocates the last byte, because the writes may have extended
+ * the file, and punching a hole does not.
+ */
 const punch = ({ path, start, end }: Hole) => [
   fallocate(path, 0, end - 1n, end),
   fallocate(path, punchMode, start, end),
@@ -83,7 +86,8 @@ const punch = ({ path, start, end }: Hole) => [
 
 function attributeOf(command: Buffer, attribute: number): Buffer | undefined {
   for (let offset = commandHeaderBytes; offset + 4 <= command.length; offset += 4 + command.readUInt16LE(offset + 2))
-    if (command.readUInt16LE(offset) === attribute) return command.subarray(offset + 4, offset + 4 + command.readUInt16LE(offset + 2));
+    if (command.readUInt16LE(offset) === attribute)
+      return command.subarray(offset + 4, offset + 4 + command.readUInt16LE(offset + 2));
   return undefined;
 }
 
@@ -100,7 +104,9 @@ function holeOf(command: Buffer): Hole | undefined {
 
 class HoleFilter {
   #hole: Hole | undefined;
-  /** The file that the stream has just created. Its holes are skipped by the sender, so its zeros are data. */
+  /**
+   * The file that the stream has just created. The sender skips the holes of a new file, so its zeros are real data.
+   */
   #newFile: Buffer | undefined;
 
   /** Returns the commands to pass on. */
@@ -121,7 +127,7 @@ class HoleFilter {
   }
 }
 
-/** Anything but an increment in protocol 1 passes unchanged. */
+/** Converts writes of zeros into holes. A stream that is not an increment in protocol 1 passes unchanged. */
 export async function* withHoles(stream: AsyncIterable<Uint8Array>): AsyncIterable<Uint8Array> {
   const filter = new HoleFilter();
   let state: "header" | "commands" | "unchanged" = "header";
@@ -154,7 +160,10 @@ export async function* withHoles(stream: AsyncIterable<Uint8Array>): AsyncIterab
   if (state !== "unchanged" && rest.length > 0) yield rest;
 }
 
-/** btrfs-progs before 5.19 do not know the fallocate command, and some of those skip it silently. */
+/**
+ * Probes whether `btrfs receive` supports the fallocate command. Versions before 5.19 do not, and some of them skip it
+ * silently.
+ */
 export async function canReceiveHoles(): Promise<boolean> {
   const subvolume = encodeCommand(commands.subvolume, [
     [attributes.path, Buffer.from("probe")],

@@ -14,7 +14,7 @@ async function allocate(image: string, offset: number, length: number): Promise<
   await syncPath(image);
 }
 
-/** The image gets its name last, so a power cut never leaves an unformatted image under that name. */
+/** Formats the image under a temporary name, so that a power cut never leaves an unformatted image at `image`. */
 export async function createImage(image: string, bytes: number): Promise<void> {
   const draft = `${image}.new`;
   try {
@@ -30,7 +30,7 @@ export async function createImage(image: string, bytes: number): Promise<void> {
 }
 
 export async function mountImage(image: string, target: string): Promise<void> {
-  // A copy of the image may be sparse, and mkfs.btrfs may punch holes where it wipes signatures.
+  // Allocate any holes. A copy of the image may be sparse, and mkfs.btrfs may punch holes where it wipes signatures.
   const { size, blocks } = await stat(image);
   if (blocks * 512 < size) await allocate(image, 0, size);
   await mkdir(target, { recursive: true, mode: 0o700 });
@@ -43,7 +43,7 @@ export async function mountImage(image: string, target: string): Promise<void> {
     await writeFile(`/sys/block/${basename(device)}/queue/discard_max_bytes`, "0");
     await mount(["-t", "btrfs", "-o", "noatime,nodiscard", device], target);
   } finally {
-    // A mounted device is only marked, and the kernel detaches it at the unmount.
+    // If the device is mounted, this only marks it, and the kernel detaches it at the unmount.
     await execute("losetup", "--detach", device);
   }
 }
@@ -64,7 +64,7 @@ export async function fillImage(image: string, target: string): Promise<void> {
 
 export async function growImage(image: string, target: string, bytes: number): Promise<void> {
   const { size, blocks } = await stat(image);
-  // Starting at 0 also fills any holes, but XFS then demands free space for the whole range.
+  // Allocate from offset 0 only if the image has holes, because XFS then requires free space for the whole range.
   const offset = blocks * 512 < size ? 0 : size;
   await allocate(image, offset, size + bytes - offset);
   await fillImage(image, target);
@@ -72,7 +72,7 @@ export async function growImage(image: string, target: string, bytes: number): P
 
 /** Moves the file system's end below `size` by `bytes`, or by less if btrfs cannot clear that much. */
 async function shrinkFileSystem(target: string, size: number, bytes: number): Promise<void> {
-  // If this ends a resize, the chunks that it has moved stay moved, and the next attempt continues.
+  // If the timeout interrupts a resize, the next attempt continues from the chunks that were already moved.
   const signal = AbortSignal.timeout(shrinkLimitMs);
   const resize = (step: number) => {
     const newSize = size - Math.ceil(step / mebibyte) * mebibyte;
@@ -80,7 +80,8 @@ async function shrinkFileSystem(target: string, size: number, bytes: number): Pr
   };
   await resize(bytes).catch(async (error: unknown) => {
     if (!(error instanceof PoolError) || error.code !== "NoSpace") throw error;
-    // The free space is inside chunks, but a chunk from the end can only move to unallocated space.
+    // Compact half-empty chunks and retry. A chunk from the end can move only to unallocated space, not to free space
+    // inside other chunks.
     for (const usage of [0, 50])
       await run("btrfs", ["balance", "start", `-dusage=${usage}`, target], { signal }).catch(() => undefined);
     await resize(bytes)
@@ -95,7 +96,8 @@ async function shrinkFileSystem(target: string, size: number, bytes: number): Pr
  */
 export async function shrinkImage(image: string, target: string, bytes: number): Promise<void> {
   const { size } = await stat(image);
-  // In a pool without any data, btrfs wants to allocate a chunk before it removes one, and may have no space for it.
+  // Create a small file first. In a pool without any data, btrfs allocates a chunk before it removes one, and may have
+  // no space for it.
   const placeholderFile = `${target}/shrinking`;
   try {
     await execute("fallocate", "--length", "4096", placeholderFile);

@@ -38,14 +38,20 @@ export class Incoming {
     }
   }
 
-  /** A stream that has stalled never reaches its next check, but its space may be needed. */
+  /**
+   * Aborts the streams if the pool is short of space. This also covers a stalled stream, which never reaches its own
+   * next check.
+   */
   stopIfShort(input: BudgetInput): void {
     if (!planBudget(input).isShort) return;
     for (const { volume, stop, writtenBytes } of this.#streams)
       if (writtenBytes > 0) stop.abort(noSpaceForCopy(volume, input));
   }
 
-  /** Checks before the first chunk, and then more often the less space is left. */
+  /**
+   * Passes the chunks on, and throws when the budget for copies is used up. It checks before the first chunk, and more
+   * often as space runs out.
+   */
   async *limit(stream: IncomingStream, chunks: AsyncIterable<Uint8Array>): AsyncIterable<Uint8Array> {
     let checkAtBytes = 0;
     let hasFreed = false;
@@ -59,7 +65,8 @@ export class Incoming {
         }
         const { copyBytes } = planBudget(input);
         if (copyBytes < chunk.length) throw noSpaceForCopy(stream.volume, input);
-        // Small files take several times the space that they have in the stream.
+        // Check again after an eighth of the budget, because small files take several times as much space on disk as in
+        // the stream.
         const shareBytes = copyBytes / 8 / this.#streams.size;
         checkAtBytes = stream.writtenBytes + Math.min(32 * mebibyte, Math.max(mebibyte / 2, shareBytes));
       }

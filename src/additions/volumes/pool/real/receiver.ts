@@ -69,7 +69,7 @@ export class Receiver {
       });
       return describe(name, received);
     } catch (error) {
-      // If this fails too, the next stream removes it.
+      // If this cleanup fails too, the next stream removes the directory.
       await removeWithSubvolumes(incoming).catch(() => undefined);
       const cause =
         stop.signal.reason instanceof PoolError ? stop.signal.reason : asNoSpace(error, this.#subvolumes.root);

@@ -10,10 +10,10 @@ import { removeWithSubvolumes } from "./subvolume_removal.ts";
 
 const hourMs = 3_600_000;
 const intervalMs = 7 * 24 * hourMs;
-/** So that a report of damage ends soon after the repair. */
+/** The interval is shorter after errors, so that a report of damage is cleared soon after the repair. */
 const intervalAfterErrorsMs = 24 * hourMs;
 const timeoutMs = 72 * hourMs;
-/** Most I/O schedulers ignore the idle class. */
+/** The scrub's speed limit. It is needed because most I/O schedulers ignore the idle class. */
 const bytesPerSecond = 64 * 2 ** 20;
 
 const ScrubRecord = z.object({
@@ -38,7 +38,10 @@ export type Damage = ScrubRecord["damaged"][number];
 
 export interface ScrubTarget {
   readonly volume: string;
-  /** Calls `use` with the data or else the newest copy, while it cannot be deleted. False if there is neither. */
+  /**
+   * Calls `use` with the path of the volume's data, or else of its newest copy, and prevents its deletion meanwhile.
+   * Resolves to false if the volume has neither.
+   */
   withPath(use: (path: string, part: Damage["part"]) => Promise<void>): Promise<boolean>;
 }
 
@@ -75,7 +78,8 @@ export async function isScrubDue(root: string, counters: Counters): Promise<bool
   const record = await readScrubRecord(root);
   if (record === undefined) return true;
   const ageMs = Math.abs(Date.now() - record.finishedAtMs);
-  // A pod that keeps reading a damaged file must not cause one scrub after the other.
+  // New read errors make a scrub due, but at most hourly once damage is known, because a pod may keep reading a damaged
+  // file.
   if ((record.errors === 0 || ageMs >= hourMs) && (await counters.readErrors()) > record.deviceErrors) return true;
   return ageMs >= (record.errors > 0 ? intervalAfterErrorsMs : intervalMs);
 }
@@ -88,12 +92,13 @@ export async function scrub(root: string, counters: Counters, targets: readonly 
   const damagedVolumes = new Set<string>();
   // A scrub names the damaged files only in the kernel's log, so each volume is read to find them.
   for (const { volume, withPath } of errors > 0 ? targets : []) {
-    // A private snapshot, because replication replaces its own every few seconds.
+    // Check a private snapshot, because replication replaces its own snapshots every few seconds.
     if (!(await withPath(async (path) => void (await btrfs("subvolume", "snapshot", path, scratch))))) continue;
     try {
       const file = await firstUnreadableFile(scratch, signal);
       if (file === undefined) continue;
-      // Increments that arrived during the check share the damage, and no other may arrive before it is recorded.
+      // Record the damage against the latest subvolume, under the volume's lock. Increments that arrived during the
+      // check share the damaged blocks.
       await withPath(async (path, part) => {
         damagedVolumes.add(volume);
         await recordDamage(root, { volume, part, file, lastSubvolume: (await showSubvolume(path)).number });
@@ -116,7 +121,7 @@ async function countErrors(root: string, counters: Counters, signal: AbortSignal
   for (const device of await counters.devices())
     if ((await readText(`${device}/scrub_speed_max`))?.trim() === "0") unlimited.push(`${device}/scrub_speed_max`);
   const setSpeed = (speed: number) => Promise.allSettled(unlimited.map((file) => writeFile(file, String(speed))));
-  // The kernel continues a scrub whose process was killed.
+  // Cancel the scrub explicitly, because the kernel continues it even if the process is killed.
   const cancel = () => void btrfs("scrub", "cancel", root).catch(() => undefined);
   signal.addEventListener("abort", cancel);
   await setSpeed(bytesPerSecond);

@@ -20,7 +20,7 @@ export class Scrubber {
     for (const volume of await listNames(`${this.#subvolumes.root}/volumes`)) {
       const withPath: ScrubTarget["withPath"] = (use) =>
         this.#subvolumes.locked(volume, async () => {
-          // A scrub can take hours, and the node's role can change meanwhile.
+          // Decide between data and copy only now, because the node's role can change during a scrub of several hours.
           const part = (await exists(this.#subvolumes.dataPath(volume))) ? "data" : "copy";
           const path = await this.#subvolumes.pathOf(volume, part);
           if (path !== undefined) await use(path, part);
@@ -44,7 +44,7 @@ export class Scrubber {
     return volumes.length === 0 && record.damaged.length > 0 ? undefined : { volumes };
   }
 
-  /** Oldest first, with the damaged ones marked. */
+  /** The volume's snapshots, oldest first, with the damaged ones marked. */
   async snapshots(volume: string): Promise<Snapshot[]> {
     if (!(await this.#subvolumes.openIfInitialized())) return [];
     return this.#subvolumes.locked(volume, async () => {

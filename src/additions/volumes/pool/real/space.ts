@@ -12,7 +12,7 @@ const surplusDelayMs = 30_000;
 
 export class Space {
   readonly incoming = new Incoming({ measure: () => this.grow(), freeDeleted: () => this.freeDeleted() });
-  /** The expected size of each stage. */
+  /** The expected size of each staged restore, by volume name. */
   readonly stages = new Map<string, number>();
   readonly #subvolumes: Subvolumes;
   readonly #quotas: VolumeQuotas;
@@ -39,7 +39,7 @@ export class Space {
     await this.#subvolumes.locks.run("", async () => {
       const plan = planShrink(await this.#measureOpen());
       const nowMs = performance.now();
-      // The image has just grown for a stage, which is still being filled.
+      // Free space does not count as surplus while a restore is staged, because the image has just grown for it.
       this.#surplusSinceMs = plan === undefined || this.stages.size > 0 ? undefined : (this.#surplusSinceMs ?? nowMs);
       if (plan === undefined || (!plan.isUrgent && nowMs - (this.#surplusSinceMs ?? nowMs) < surplusDelayMs)) return;
       await this.#subvolumes.fileSystem.shrink(plan.bytes);
@@ -63,7 +63,7 @@ export class Space {
     const volumes: LiveVolume[] = [];
     for (const name of await listNames(`${this.#subvolumes.root}/volumes`)) {
       const data = `${this.#subvolumes.root}/volumes/${name}/data`;
-      // Without the volume's lock, its data can vanish at any time.
+      // Ignore errors, because the volume is not locked and its data can vanish at any time.
       const live = (await exists(data)) ? await this.#quotas.describe(name, data).catch(() => undefined) : undefined;
       if (live === undefined) this.#quotas.forget(name);
       const stagedBytes = this.stages.get(name);
@@ -81,7 +81,10 @@ export class Space {
     };
   }
 
-  /** `extraBytes` are about to be written. It waits for a shrink only if the image has to grow. */
+  /**
+   * Grows the image if `extraBytes` more would not fit, and returns the new measurements. It waits for a running shrink
+   * only if the image has to grow.
+   */
   async grow(extraBytes = 0): Promise<BudgetInput> {
     const input = await this.measure();
     if (planGrowth(input, extraBytes) === 0) return input;

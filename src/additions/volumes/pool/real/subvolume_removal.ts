@@ -12,7 +12,7 @@ export async function removeWithSubvolumes(path: string): Promise<void> {
   if (stats === undefined) return;
   if (stats.isDirectory() && stats.ino === subvolumeInode) {
     await btrfs("subvolume", "delete", path).catch(async () => {
-      // It contains subvolumes that a pod created. find(1) passes their names as arguments, the innermost first.
+      // The deletion fails if a pod created nested subvolumes. Delete them all with find(1), the innermost first.
       const subvolumes = ["-depth", "-type", "d", "-inum", String(subvolumeInode)];
       await execute("find", path, ...subvolumes, "-exec", "btrfs", "subvolume", "delete", "{}", "+");
     });

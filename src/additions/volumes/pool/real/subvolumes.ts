@@ -19,7 +19,7 @@ export class Subvolumes {
   readonly fileSystem: PoolFileSystem;
   /** Keys: a volume's name, "receive VOLUME", and "" for the file system. */
   readonly locks = new KeyedMutex();
-  /** Snapshots never change, so each is read once. By volume and snapshot; `stamp` detects a reused name. */
+  /** Caches the snapshots by volume and name, because they never change. `stamp` detects a reused name. */
   readonly #snapshotCache = new Map<string, Map<string, { stamp: string; subvolume: Subvolume }>>();
 
   constructor(fileSystem: PoolFileSystem) {
@@ -52,7 +52,7 @@ export class Subvolumes {
     return true;
   }
 
-  /** Runs `action` alone on the volume, after completing or undoing a `create` or `clone` that was interrupted. */
+  /** Runs `action` under the volume's lock, after completing or undoing an interrupted `create` or `clone`. */
   async locked<T>(volume: string, action: () => Promise<T>): Promise<T> {
     const data = this.dataPath(volume);
     await this.open();
@@ -106,7 +106,7 @@ export class Subvolumes {
       throw new PoolError("Exists", `volume ${volume} already has a snapshot ${name}`);
   }
 
-  /** The ioctl commits the transaction, so no further sync is needed. */
+  /** Takes a read-only snapshot. No sync is needed, because the ioctl commits the transaction. */
   async snapshot(volume: string, name: string): Promise<Snapshot> {
     const data = await this.data(volume);
     await this.checkUnused(volume, name);
@@ -118,7 +118,7 @@ export class Subvolumes {
   async hasChanged(volume: string, name: string): Promise<boolean> {
     const path = await this.data(volume);
     const snapshot = await this.find(volume, name);
-    // The generation advances only when a transaction commits, and dirty pages are not yet part of any transaction.
+    // Sync first: the generation advances only when a transaction commits, and dirty pages are in no transaction yet.
     await syncFileSystem(path);
     const data = await showSubvolume(path);
     return snapshot.parentUuid !== data.uuid || data.generation > snapshot.generationAtCreation;
@@ -144,7 +144,7 @@ export class Subvolumes {
     return true;
   }
 
-  /** Oldest first. */
+  /** The volume's snapshots, oldest first. */
   async list(volume: string): Promise<[string, Subvolume][]> {
     const found: [string, Subvolume][] = [];
     for (const name of await listNames(`${this.directoryOf(volume)}/snapshots`))
@@ -152,7 +152,7 @@ export class Subvolumes {
     return found.sort(([, one], [, other]) => one.number - other.number);
   }
 
-  /** The data, or the newest copy. */
+  /** The path of the volume's data, or of its newest copy. */
   async pathOf(volume: string, part: "data" | "copy"): Promise<string | undefined> {
     if (part === "data") return (await exists(this.dataPath(volume))) ? this.dataPath(volume) : undefined;
     const [name] = (await this.list(volume)).findLast(([each]) => isReplicationCopy(each)) ?? [];

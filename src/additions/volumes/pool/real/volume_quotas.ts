@@ -7,7 +7,7 @@ import { digHoles } from "./holes.ts";
 
 const measureTimeoutMs = 60_000;
 const remeasureMs = 60_000;
-/** Walking a volume takes at most this share of the time. */
+/** The largest fraction of time that is spent measuring a volume with du. */
 const measuringShare = 0.05;
 const digLimitSeconds = 20;
 
@@ -38,17 +38,21 @@ export class VolumeQuotas {
   /** Sets the size of a subvolume that is, or is about to become, the volume's data. */
   async limit(volume: string, path: string, sizeBytes: number): Promise<void> {
     const { usedBytes } = await showQuota(path);
-    // Until `planFit` has measured it, data that fitted on its former holder must stay writable here.
+    // Leave room above the current usage, so that data that fitted on the former holder stays writable until `planFit`
+    // has measured it.
     const quotaBytes = Math.ceil(Math.max(sizeBytes, usedBytes + sizeBytes / 10));
     await btrfs("qgroup", "limit", String(quotaBytes), path);
     const { number } = await showSubvolume(path);
     this.#entries.set(volume, { subvolume: number, sizeBytes, quotaBytes, overheadBytes: 0 });
   }
 
-  /** An earlier release, or an old btrfs-progs, received holes as zeros. A clone of such a copy may exceed its size. */
+  /**
+   * Punches holes in a clone that exceeds its size, because an earlier release or an old btrfs-progs may have received
+   * its holes as zeros.
+   */
   async restoreHoles(path: string, sizeBytes: number): Promise<void> {
     if ((await showQuota(path)).usedBytes <= sizeBytes) return;
-    // If only partly overwritten extents exceed the size, reading every file would delay the takeover for nothing.
+    // Skip this if the files fit and only partly overwritten extents exceed the size. It would only delay the takeover.
     if ((await fileBytesOf(path).catch(() => 0)) <= sizeBytes) return;
     await digHoles(path, digLimitSeconds);
     await syncFileSystem(path);
@@ -65,10 +69,13 @@ export class VolumeQuotas {
     return { name: volume, sizeBytes: entry.sizeBytes ?? entry.quotaBytes, usedBytes };
   }
 
-  /** Measures without the lock, because that can take long. Resolves to the step that needs the lock, if any. */
+  /**
+   * Measures the volume and plans its quota. This can be slow, so it runs without the volume's lock. If the quota must
+   * change, resolves to a function that the caller runs under the lock.
+   */
   async planFit(volume: string, path: string, claimedBytes: number): Promise<(() => Promise<void>) | undefined> {
     const { entry, referencedBytes } = await this.#read(volume, path);
-    // An expansion reaches the pool before the PersistentVolume.
+    // Use the larger size, because an expansion updates the pool before the PersistentVolume.
     const sizeBytes = Math.max(claimedBytes, entry.sizeBytes ?? 0);
     if (sizeBytes !== entry.sizeBytes) entry.measured = undefined;
     entry.sizeBytes = sizeBytes;
