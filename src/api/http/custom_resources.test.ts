@@ -106,8 +106,8 @@ test("OpenAPI v2, which kubectl reads for the items of a List, has the resource 
   const where = { name: "boats.example.com", patchType: "application/json-patch+json" };
   await cluster.send("patch", "customresourcedefinitions", where, unserved);
   const later = await (await fetchV2(first.headers.get("etag"))).json();
-  const gone = Object.keys(definitions).filter((name) => !(name in later.definitions));
-  expect(gone).toEqual(["com.example.v1beta1.Boat", "com.example.v1beta1.BoatList"]);
+  const removedDefinitions = Object.keys(definitions).filter((name) => !(name in later.definitions));
+  expect(removedDefinitions).toEqual(["com.example.v1beta1.Boat", "com.example.v1beta1.BoatList"]);
   const accept = "application/com.github.proto-openapi.spec.v2@v1.0+protobuf";
   expect((await fetch("/openapi/v2", { headers: { accept } })).status).toBe(200);
 });

@@ -23,14 +23,14 @@ export async function healthResponse(path: HealthPath, url: URL, checks: readonl
   const excluded = new Set(url.searchParams.getAll("exclude"));
   let text = "";
   let failed = false;
-  for (const one of checksOf(path, checks)) {
-    if (excluded.delete(one.name)) {
-      text += `[+]${one.name} excluded: ok\n`;
+  for (const healthCheck of checksOf(path, checks)) {
+    if (excluded.delete(healthCheck.name)) {
+      text += `[+]${healthCheck.name} excluded: ok\n`;
       continue;
     }
-    const isHealthy = (await problemOf(one)) === undefined;
+    const isHealthy = (await problemOf(healthCheck)) === undefined;
     failed ||= !isHealthy;
-    text += isHealthy ? `[+]${one.name} ok\n` : `[-]${one.name} failed: reason withheld\n`;
+    text += isHealthy ? `[+]${healthCheck.name} ok\n` : `[-]${healthCheck.name} failed: reason withheld\n`;
   }
   if (excluded.size > 0) {
     const names = [...excluded].sort().map((name) => JSON.stringify(name));
@@ -46,18 +46,18 @@ export async function healthCheckResponse(
   name: string,
   checks: readonly HealthCheck[],
 ): Promise<Response | undefined> {
-  const one = checksOf(path, checks).find((check) => check.name === name);
-  if (one === undefined) return undefined;
-  const problem = await problemOf(one);
+  const namedCheck = checksOf(path, checks).find((check) => check.name === name);
+  if (namedCheck === undefined) return undefined;
+  const problem = await problemOf(namedCheck);
   return problem === undefined ? textResponse(200, "ok") : textResponse(500, `internal server error: ${problem}\n`);
 }
 
 const checksOf = (path: HealthPath, checks: readonly HealthCheck[]) =>
   [ping, ...checks].filter(({ live }) => live || path === "readyz");
 
-async function problemOf(one: HealthCheck): Promise<string | undefined> {
+async function problemOf(checkToRun: HealthCheck): Promise<string | undefined> {
   try {
-    return await one.check();
+    return await checkToRun.check();
   } catch (error) {
     return describeError(error);
   }

@@ -23,12 +23,12 @@ function authorizer(...permissions: string[]): Authorizer & { readonly checked: 
   };
 }
 
-function as(headers: Record<string, string>, permissions: Authorizer): Identity {
+function impersonate(headers: Record<string, string>, permissions: Authorizer): Identity {
   return impersonatedIdentity(new Request("https://localhost/", { headers }), ann, permissions);
 }
 
 test("without impersonation headers, the identity is unchanged", () => {
-  expect(as({}, authorizer())).toBe(ann);
+  expect(impersonate({}, authorizer())).toBe(ann);
 });
 
 test("each impersonated attribute requires a separate permission", () => {
@@ -39,7 +39,7 @@ test("each impersonated attribute requires a separate permission", () => {
     "Impersonate-Uid": "7",
     "Impersonate-Extra-Example.com%2fReason": "audit",
   };
-  expect(as(headers, all)).toEqual({
+  expect(impersonate(headers, all)).toEqual({
     name: "jane",
     groups: ["clerks", "cn=night, o=shop", "system:authenticated"],
     uid: "7",
@@ -54,16 +54,16 @@ test("each impersonated attribute requires a separate permission", () => {
   ]);
   for (const missing of all.checked) {
     const rest = authorizer(...all.checked.filter((permission) => permission !== missing));
-    expect(() => as(headers, rest)).toThrow(StatusError);
+    expect(() => impersonate(headers, rest)).toThrow(StatusError);
   }
-  expect(() => as({ "impersonate-user": "jane" }, authorizer())).toThrow(
+  expect(() => impersonate({ "impersonate-user": "jane" }, authorizer())).toThrow(
     'users "jane" is forbidden: User "ann" cannot impersonate resource "users" in API group "" at the cluster scope',
   );
 });
 
 test("an impersonated ServiceAccount gets its groups", () => {
   const headers = { "impersonate-user": "system:serviceaccount:shop:till" };
-  expect(as(headers, authorizer("shop/serviceaccounts/till")).groups).toEqual([
+  expect(impersonate(headers, authorizer("shop/serviceaccounts/till")).groups).toEqual([
     "system:serviceaccounts",
     "system:serviceaccounts:shop",
     "system:authenticated",
@@ -71,10 +71,12 @@ test("an impersonated ServiceAccount gets its groups", () => {
 });
 
 test("system:anonymous can be impersonated, and is not in system:authenticated", () => {
-  expect(as({ "impersonate-user": "system:anonymous" }, authorizer("*")).groups).toEqual(["system:unauthenticated"]);
+  expect(impersonate({ "impersonate-user": "system:anonymous" }, authorizer("*")).groups).toEqual([
+    "system:unauthenticated",
+  ]);
 });
 
 test("impersonating a group, UID or extra without a user is rejected", () => {
   for (const header of ["impersonate-group", "impersonate-uid", "impersonate-extra-scopes"])
-    expect(() => as({ [header]: "clerks" }, authorizer("*"))).toThrow("without impersonating a user");
+    expect(() => impersonate({ [header]: "clerks" }, authorizer("*"))).toThrow("without impersonating a user");
 });

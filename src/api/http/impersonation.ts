@@ -32,15 +32,15 @@ export function impersonatedIdentity({ headers }: Request, identity: Identity, a
   else check("users", user);
   const groups = splitHeaderValues(group);
   for (const each of groups) check("groups", each);
-  const review = "authentication.k8s.io";
+  const authenticationGroup = "authentication.k8s.io";
   const extra: Record<string, string[]> = {};
   for (const [header, value] of headers) {
     if (!header.startsWith(extraPrefix)) continue;
     const key = decoded(header.slice(extraPrefix.length));
     extra[key] = [...splitHeaderValues(value)];
-    for (const each of extra[key]) check("userextras", each, { group: review, subresource: key });
+    for (const each of extra[key]) check("userextras", each, { group: authenticationGroup, subresource: key });
   }
-  if (uid !== null) check("uids", uid, { group: review });
+  if (uid !== null) check("uids", uid, { group: authenticationGroup });
 
   const effectiveGroups = group === null && namespace !== undefined ? serviceAccountGroups(namespace) : groups;
   const impersonated: Identity = {

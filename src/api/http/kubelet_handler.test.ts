@@ -4,7 +4,10 @@ import type { Identity } from "../core.ts";
 import { unauthorized } from "./authentication.ts";
 import { createKubeletHandler } from "./kubelet_handler.ts";
 
-/** The token is the user's name, and the name is the user's only permission. */
+/**
+ * In these tests, the token is the user's name, and that name spells out the user's only permission, such as
+ * "get-nodes/stats".
+ */
 const handler = createKubeletHandler({
   nodeName: "boat",
   authenticate: (request) => {

@@ -39,13 +39,13 @@ export function createKubeletHandler(options: KubeletHandlerOptions): HttpHandle
   const { authenticate, authorizer, nodeName: name, kubelet } = options;
   const respond = async (request: Request, identity: Identity): Promise<Response> => {
     const url = new URL(request.url);
-    const wanted = subresources.find(([path]) => path.test(url.pathname))?.[1] ?? ["proxy"];
+    const acceptedSubresources = subresources.find(([path]) => path.test(url.pathname))?.[1] ?? ["proxy"];
     const verb = verbs[request.method] ?? request.method.toLowerCase();
     if (authorizer.loading) await authorizer.loading;
     const isAllowed = (subresource: string) =>
       authorizer.decide({ identity, verb, group: "", resource: "nodes", subresource, name }).allowed;
-    if (!wanted.some(isAllowed)) {
-      const what = `verb=${verb}, resource=nodes, subresource(s)=[${wanted.join(" ")}]`;
+    if (!acceptedSubresources.some(isAllowed)) {
+      const what = `verb=${verb}, resource=nodes, subresource(s)=[${acceptedSubresources.join(" ")}]`;
       return textResponse(403, `Forbidden (user=${identity.name}, ${what})\n`);
     }
     const link = kubelet();

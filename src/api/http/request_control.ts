@@ -46,11 +46,11 @@ export class RequestControl {
 
   begin(request: Request, peer: RequestContext["peer"]): RequestContext {
     this.metrics.started();
-    const given = request.headers.get("audit-id");
-    const id = given !== null && /^[\w-]{1,64}$/.test(given) ? given : this.#nextId();
+    const clientAuditId = request.headers.get("audit-id");
+    const id = clientAuditId !== null && /^[\w-]{1,64}$/.test(clientAuditId) ? clientAuditId : this.#nextId();
     const url = new URL(request.url);
     const parsedPath = url.pathname.startsWith("/api") ? parseResourcePath(url.pathname) : undefined;
-    const isStream = isLong(request.method, url, parsedPath);
+    const isStream = isLongRunning(request.method, url, parsedPath);
     return { peer, url, id, parsedPath, isStream, receivedMs: this.#options.clock.monotonicMs() };
   }
 
@@ -237,7 +237,7 @@ function stepsOf(
   };
 }
 
-function isLong(method: string, url: URL, path: ResourcePath | undefined): boolean {
+function isLongRunning(method: string, url: URL, path: ResourcePath | undefined): boolean {
   if (path === undefined) return false;
   if (path.subresource !== undefined) return streams.has(path.subresource);
   const hasWatchParameter =
@@ -255,8 +255,8 @@ export function requestAttributes(method: string, { url, parsedPath }: RequestCo
 /** The request's timeout. A parameter such as `timeout=32s` can shorten it. */
 function timeoutOf({ url }: RequestContext): number {
   if (!url.search.includes("timeout=")) return maxTimeoutMs;
-  const wanted = parseTimeoutMs(url.searchParams.get("timeout") ?? "") ?? 0;
-  return wanted === 0 ? maxTimeoutMs : Math.min(wanted, maxTimeoutMs);
+  const requestedMs = parseTimeoutMs(url.searchParams.get("timeout") ?? "") ?? 0;
+  return requestedMs === 0 ? maxTimeoutMs : Math.min(requestedMs, maxTimeoutMs);
 }
 
 /** Throws 400 if the `timeout` parameter is invalid. */

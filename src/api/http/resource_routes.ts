@@ -107,8 +107,11 @@ export async function serveResource(options: HttpContext, resource: ResourceRequ
   return prettyPrinted(url, objectResponse(result.code, represented, format, result.warnings));
 }
 
-/** A body of this size takes milliseconds to parse as JSON, and tens of milliseconds as YAML. */
-const longBytes = 64 * 1024;
+/**
+ * Larger bodies are decoded one at a time, because parsing this much takes milliseconds as JSON, and tens of
+ * milliseconds as YAML.
+ */
+const throttledBodyBytes = 64 * 1024;
 
 async function bodyOf(
   options: HttpContext,
@@ -127,7 +130,7 @@ async function bodyOf(
     expectedKind: deletion ? "DeleteOptions" : expected,
     findDuplicates: query.fieldValidation !== "Ignore" && !deletion,
   };
-  if (body.length > longBytes) await options.throttle.next(identity.name);
+  if (body.length > throttledBodyBytes) await options.throttle.next(identity.name);
   if (verb === "patch") {
     const { value, problems, patchType } = decodePatch(body, context);
     return { body: value, decodeProblems: problems, patchType };
@@ -180,8 +183,10 @@ function serveWatch(
 ): Promise<Response> {
   if (path.subresource !== undefined || !verbsOf(kind).includes("watch")) throw methodNotAllowed();
   const { group, version, plural, namespace, name } = path;
-  const named = name === undefined ? undefined : `metadata.name=${name}`;
-  const fieldSelector = [query.fieldSelector, named].filter((part) => part !== undefined && part !== "").join(",");
+  const nameSelector = name === undefined ? undefined : `metadata.name=${name}`;
+  const fieldSelector = [query.fieldSelector, nameSelector]
+    .filter((part) => part !== undefined && part !== "")
+    .join(",");
   const includeObject = parseIncludeObject(query.includeObject);
   let first = true;
   const frame = (type: string, object: unknown) => encodeWatchFrame(options.kinds, type, object);
@@ -230,11 +235,19 @@ export function attributesOf(
   identity: Identity,
 ): ResourceAttributes {
   const { group, plural, subresource, namespace, name } = path;
-  const reads = method === "GET" || method === "HEAD";
-  const verb = reads && (path.watch || (name === undefined && isTrue(query.watch))) ? "watch" : verbOf(method, path);
+  const isRead = method === "GET" || method === "HEAD";
+  const verb = isRead && (path.watch || (name === undefined && isTrue(query.watch))) ? "watch" : verbOf(method, path);
   const { fieldSelector } = query;
-  const only = name === undefined && reads && fieldSelector ? selectedName(fieldSelector) : name;
-  return { identity, verb: verb ?? method.toLowerCase(), group, resource: plural, subresource, namespace, name: only };
+  const objectName = name === undefined && isRead && fieldSelector ? selectedName(fieldSelector) : name;
+  return {
+    identity,
+    verb: verb ?? method.toLowerCase(),
+    group,
+    resource: plural,
+    subresource,
+    namespace,
+    name: objectName,
+  };
 }
 
 function verbOf(method: string, { name, subresource }: ResourcePath): CoreRequest["verb"] | undefined {

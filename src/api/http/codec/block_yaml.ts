@@ -138,20 +138,20 @@ class BlockReader {
     return end;
   }
 
-  #enter(depth: number): void {
+  #countCollection(depth: number): void {
     if (depth >= this.#limits.depth || ++this.#objects > this.#limits.objects) throw new UnsupportedYaml();
   }
 
   #map(column: number, depth: number): unknown {
-    this.#enter(depth);
+    this.#countCollection(depth);
     const map: Record<string, unknown> = {};
     while (this.#column === column) {
       const end = this.#endOfKey();
       if (end === undefined) throw new UnsupportedYaml();
       const key = this.#key(this.#at, end);
-      const repeated = Object.hasOwn(map, key);
+      const isDuplicate = Object.hasOwn(map, key);
       const at = this.#skipSpaces(end + 1);
-      map[key] = this.#valueOf(at, column, depth, repeated ? key : undefined);
+      map[key] = this.#valueOf(at, column, depth, isDuplicate ? key : undefined);
     }
     if (this.#column > column) throw new UnsupportedYaml();
     return map;
@@ -159,28 +159,28 @@ class BlockReader {
 
   #key(start: number, end: number): string {
     const quote = this.#text[start];
-    if (quote === '"' || quote === "'") return ownKey(this.#quoted(start, this.#endOfQuoted(start)));
+    if (quote === '"' || quote === "'") return checkedKey(this.#quoted(start, this.#endOfQuoted(start)));
     const token = trimTrailingSpaces(this.#text.slice(start, end));
     // Non-string keys and the merge key `<<` have special rules.
     if (token === "<<" || this.#resolve(token) !== token) throw new UnsupportedYaml();
-    return ownKey(token);
+    return checkedKey(token);
   }
 
-  #valueOf(at: number, column: number, depth: number, repeated: string | undefined): unknown {
+  #valueOf(at: number, column: number, depth: number, duplicateKey: string | undefined): unknown {
     const code = this.#text.charCodeAt(at);
-    const note = (offset: number) => {
-      if (repeated !== undefined && this.duplicates.length < this.#limits.duplicates)
-        this.duplicates.push({ key: repeated, offset });
+    const recordDuplicate = (offset: number) => {
+      if (duplicateKey !== undefined && this.duplicates.length < this.#limits.duplicates)
+        this.duplicates.push({ key: duplicateKey, offset });
     };
     if (at < this.#text.length && code !== lineEnd && code !== hash) {
-      note(at);
+      recordDuplicate(at);
       return this.#scalar(at, column, depth);
     }
     this.#nextLine(at);
     // A list may have the same indentation as its key.
-    const below = this.#column > column || (this.#column === column && this.#isItem());
-    note(below ? this.#at : at - 1);
-    if (!below) return null;
+    const hasNestedValue = this.#column > column || (this.#column === column && this.#isItem());
+    recordDuplicate(hasNestedValue ? this.#at : at - 1);
+    if (!hasNestedValue) return null;
     return this.#node(column, depth);
   }
 
@@ -193,7 +193,7 @@ class BlockReader {
   }
 
   #list(column: number, depth: number): unknown {
-    this.#enter(depth);
+    this.#countCollection(depth);
     const list: unknown[] = [];
     while (this.#column === column && this.#isItem()) {
       const at = this.#skipSpaces(this.#at + 1);
@@ -244,9 +244,9 @@ class BlockReader {
       // A plain scalar cannot continue after a comment.
       const between = this.#text.slice(next, this.#at);
       if (commented || between.includes("#")) throw new UnsupportedYaml();
-      const empty = between.split("\n").length - 1;
+      const emptyLines = between.split("\n").length - 1;
       end = this.#endOfPlain(this.#at, false);
-      value += (empty === 0 ? " " : "\n".repeat(empty)) + trimTrailingSpaces(this.#text.slice(this.#at, end));
+      value += (emptyLines === 0 ? " " : "\n".repeat(emptyLines)) + trimTrailingSpaces(this.#text.slice(this.#at, end));
       lines++;
     }
     return lines === 1 ? this.#resolve(value) : value;
@@ -271,17 +271,17 @@ class BlockReader {
    */
   #endOfQuoted(start: number, parent?: number): number {
     const quote = this.#text.charCodeAt(start);
-    const double = quote === 0x22;
+    const isDoubleQuoted = quote === 0x22;
     for (let at = start + 1; ; at++) {
       const code = this.#text.charCodeAt(at);
       if (at >= this.#text.length) throw new UnsupportedYaml();
-      if (double && code === 0x5c && this.#text.charCodeAt(at + 1) !== lineEnd) at++;
+      if (isDoubleQuoted && code === 0x5c && this.#text.charCodeAt(at + 1) !== lineEnd) at++;
       else if (code === lineEnd) {
         const token = this.#skipSpaces(at + 1);
         if (parent === undefined || (token - at - 1 <= parent && this.#text.charCodeAt(token) !== lineEnd))
           throw new UnsupportedYaml();
       } else if (code === quote) {
-        if (double || this.#text.charCodeAt(at + 1) !== quote) return at + 1;
+        if (isDoubleQuoted || this.#text.charCodeAt(at + 1) !== quote) return at + 1;
         at++;
       }
     }
@@ -289,7 +289,7 @@ class BlockReader {
 
   #quoted(start: number, end: number): string {
     const raw = this.#text.slice(start + 1, end - 1);
-    const joined = raw.includes("\n") ? unfolded(raw, this.#text[start] === '"') : raw;
+    const joined = raw.includes("\n") ? foldQuotedLines(raw, this.#text[start] === '"') : raw;
     if (this.#text[start] === "'") return joined.replaceAll("''", "'");
     if (!joined.includes("\\")) return joined;
     // Escapes that JSON lacks are left to the full parser, except for the escaped space that line folding needs.
@@ -304,11 +304,11 @@ class BlockReader {
   /** Parses a literal (`|`) or folded (`>`) block scalar. */
   #blockText(start: number, parent: number): string {
     blockHeader.lastIndex = start;
-    const [header = "", style, indicated, chomp] = blockHeader.exec(this.#text) ?? [];
+    const [header = "", style, indentIndicator, chomp] = blockHeader.exec(this.#text) ?? [];
     if (header === "") throw new UnsupportedYaml();
     const text = this.#text;
     const lines: string[] = [];
-    let indent = indicated ? Math.max(parent, 0) + Number(indicated) : 0;
+    let indent = indentIndicator ? Math.max(parent, 0) + Number(indentIndicator) : 0;
     let at = start + header.length;
     while (at < text.length) {
       const end = this.#endOfLine(at);
@@ -331,8 +331,8 @@ class BlockReader {
     let last = lines.length;
     while (lines[last - 1] === "") last--;
     const tail = chomp === "-" ? "" : chomp === "+" ? "\n".repeat(lines.length - last + 1) : "\n";
-    const kept = lines.slice(0, last);
-    return (style === "|" ? kept.join("\n") : folded(kept)) + tail;
+    const contentLines = lines.slice(0, last);
+    return (style === "|" ? contentLines.join("\n") : foldBlockLines(contentLines)) + tail;
   }
 
   /** Parses a value in flow style, on one line. */
@@ -351,7 +351,7 @@ class BlockReader {
       this.#at += token.length;
       return this.#resolve(token);
     }
-    this.#enter(depth);
+    this.#countCollection(depth);
     const list: unknown[] = [];
     const map: Record<string, unknown> = {};
     const close = first === "[" ? "]" : "}";
@@ -381,12 +381,12 @@ class BlockReader {
     if (typeof key !== "string" || this.#text.charCodeAt(at) !== colon) throw new UnsupportedYaml();
     if (!quoted && this.#text.charCodeAt(at + 1) !== space) throw new UnsupportedYaml();
     this.#at = this.#skipSpaces(at + 1);
-    return ownKey(key);
+    return checkedKey(key);
   }
 }
 
 /** Rejects `__proto__`, which a plain assignment cannot set. */
-function ownKey(key: string): string {
+function checkedKey(key: string): string {
   if (key === "__proto__") throw new UnsupportedYaml();
   return key;
 }
@@ -402,7 +402,7 @@ function trimTrailingSpaces(text: string): string {
  * Folds a multi-line quoted scalar. A line break becomes a space, an empty line becomes a line break, and a trailing
  * backslash removes the line break.
  */
-function unfolded(raw: string, double: boolean): string {
+function foldQuotedLines(raw: string, double: boolean): string {
   let text = "";
   let [empty, joined] = [0, true];
   const lines = raw.split("\n");
@@ -425,7 +425,7 @@ function unfolded(raw: string, double: boolean): string {
   return double ? text.replaceAll("\n", "\\n") : text;
 }
 
-function folded(lines: readonly string[]): string {
+function foldBlockLines(lines: readonly string[]): string {
   let text = "";
   let empty = 0;
   for (const line of lines) {

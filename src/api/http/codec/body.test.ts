@@ -34,7 +34,7 @@ test("JSON sent as YAML is parsed as JSON, and duplicate keys are reported", () 
  * The RSS growth in megabytes while reading `size` one-byte chunks. Runs in a child process, because garbage from other
  * tests would distort the measurement.
  */
-async function grownBy(size: number): Promise<number> {
+async function rssGrowthMegabytes(size: number): Promise<number> {
   const read = async (path: string, size: number) => {
     const { readBody } = await import(path);
     let sent = 0;
@@ -55,5 +55,5 @@ async function grownBy(size: number): Promise<number> {
 }
 
 test("a body in one-byte chunks uses memory proportional to its length", async () => {
-  expect(await grownBy(2_000_000)).toBeLessThan(100);
+  expect(await rssGrowthMegabytes(2_000_000)).toBeLessThan(100);
 }, 120_000);

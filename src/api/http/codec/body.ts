@@ -39,20 +39,20 @@ export async function readBody(request: Request, maxBytes = maxBodyBytes): Promi
       throw badRequest(`the body could not be read: ${describeError(error)}`, error);
     });
     if (done) break;
-    const before = size;
+    const previousSize = size;
     size += value.length;
     if (size > maxBytes) {
       await reader.cancel();
       throw tooLarge();
     }
-    if (before === 0) body = value;
+    if (previousSize === 0) body = value;
     else {
       if (size > body.length) {
         const larger = new Uint8Array(Math.max(size, 2 * body.length));
-        larger.set(body.subarray(0, before));
+        larger.set(body.subarray(0, previousSize));
         body = larger;
       }
-      body.set(value, before);
+      body.set(value, previousSize);
     }
   }
   // An HTTP/2 stream that the client aborts can look complete, and truncated YAML is often still valid.
@@ -129,7 +129,7 @@ export function unsupportedMediaType(types: readonly string[]): StatusError {
 const decoder = new TextDecoder();
 
 function decodeText(body: Uint8Array): string {
-  // Go also replaces invalid UTF-8 with U+FFFD.
+  // Invalid UTF-8 is replaced with U+FFFD, as in Go.
   return decoder.decode(body);
 }
 
@@ -182,9 +182,9 @@ function unrecognized(context: BodyContext, problem: string, body: Uint8Array): 
 function summary(body: Uint8Array): string {
   if (body.length === 0) return "<empty>";
   const start = body.subarray(0, 30);
-  const shown =
+  const quotedStart =
     body[0] === 0x7b
       ? new TextDecoder().decode(start)
       : Array.from(start, (byte) => byte.toString(16).padStart(2, "0")).join("");
-  return body.length > 30 ? `${shown} ...` : shown;
+  return body.length > 30 ? `${quotedStart} ...` : quotedStart;
 }

@@ -29,122 +29,122 @@ class JsonSyntaxError extends Error {}
 
 export function scanJson(text: string): JsonScan {
   const duplicates: RepeatedKey[] = [];
-  let at = 0;
+  let offset = 0;
   let objects = 0;
 
   const quoted = (char: string): string =>
     char === "'" ? `'\\''` : char === '"' ? `'"'` : `'${JSON.stringify(char).slice(1, -1)}'`;
   const fail = (context: string): never => {
-    if (at >= text.length) throw new JsonSyntaxError("unexpected end of JSON input");
+    if (offset >= text.length) throw new JsonSyntaxError("unexpected end of JSON input");
     throw new JsonSyntaxError(
-      `invalid character ${quoted(String.fromCodePoint(text.codePointAt(at) ?? 0))} ${context}`,
+      `invalid character ${quoted(String.fromCodePoint(text.codePointAt(offset) ?? 0))} ${context}`,
     );
   };
-  const space = () => {
+  const skipWhitespace = () => {
     for (;;) {
-      const char = text[at];
+      const char = text[offset];
       if (char !== " " && char !== "\n" && char !== "\t" && char !== "\r") return;
-      at++;
+      offset++;
     }
   };
   /** Reads a string, and decodes it only if it contains escapes. */
   const string = (): string => {
-    const start = ++at;
+    const start = ++offset;
     let escaped = false;
     for (;;) {
-      const code = text.charCodeAt(at);
+      const code = text.charCodeAt(offset);
       if (Number.isNaN(code) || code < 0x20) fail("in string literal");
       if (code === 0x22) break;
       if (code === 0x5c) {
         escaped = true;
-        at++;
-        if (!/["\\/bfnrtu]/.test(text[at] ?? "")) fail("in string escape code");
-        if (text[at] === "u")
+        offset++;
+        if (!/["\\/bfnrtu]/.test(text[offset] ?? "")) fail("in string escape code");
+        if (text[offset] === "u")
           for (let digit = 0; digit < 4; digit++) {
-            at++;
-            if (!/[0-9a-fA-F]/.test(text[at] ?? "")) fail("in \\u hexadecimal character escape");
+            offset++;
+            if (!/[0-9a-fA-F]/.test(text[offset] ?? "")) fail("in \\u hexadecimal character escape");
           }
       }
-      at++;
+      offset++;
     }
-    const raw = text.slice(start, at++);
+    const raw = text.slice(start, offset++);
     return escaped ? String(JSON.parse(`"${raw}"`)) : raw;
   };
   const literal = (expected: string) => {
-    for (let index = 0; index < expected.length; index++, at++)
-      if (text[at] !== expected[index]) fail(`in literal ${expected} (expecting ${quoted(expected[index] ?? "")})`);
+    for (let index = 0; index < expected.length; index++, offset++)
+      if (text[offset] !== expected[index]) fail(`in literal ${expected} (expecting ${quoted(expected[index] ?? "")})`);
   };
   const digits = (context: string) => {
-    if (!/[0-9]/.test(text[at] ?? "")) fail(context);
-    while (/[0-9]/.test(text[at] ?? "")) at++;
+    if (!/[0-9]/.test(text[offset] ?? "")) fail(context);
+    while (/[0-9]/.test(text[offset] ?? "")) offset++;
   };
   const number = () => {
-    if (text[at] === "-") at++;
-    if (text[at] === "0") at++;
+    if (text[offset] === "-") offset++;
+    if (text[offset] === "0") offset++;
     else digits("in numeric literal");
-    if (text[at] === ".") {
-      at++;
+    if (text[offset] === ".") {
+      offset++;
       digits("after decimal point in numeric literal");
     }
-    if (text[at] === "e" || text[at] === "E") {
-      at++;
-      if (text[at] === "+" || text[at] === "-") at++;
+    if (text[offset] === "e" || text[offset] === "E") {
+      offset++;
+      if (text[offset] === "+" || text[offset] === "-") offset++;
       digits("in exponent of numeric literal");
     }
   };
   const object = (path: string, depth: number) => {
     const seen = new Set<string>();
-    at++;
-    space();
-    if (text[at] === "}") {
-      at++;
+    offset++;
+    skipWhitespace();
+    if (text[offset] === "}") {
+      offset++;
       return;
     }
     for (;;) {
-      space();
-      if (text[at] !== '"') fail("looking for beginning of object key string");
+      skipWhitespace();
+      if (text[offset] !== '"') fail("looking for beginning of object key string");
       const key = string();
-      const here = path === "" ? key : `${path}.${key}`;
-      space();
-      if (text[at] !== ":") fail("after object key");
-      at++;
+      const keyPath = path === "" ? key : `${path}.${key}`;
+      skipWhitespace();
+      if (text[offset] !== ":") fail("after object key");
+      offset++;
       if (seen.has(key)) {
-        space();
+        skipWhitespace();
         if (duplicates.length < maxDuplicates)
-          duplicates.push({ key, path: truncated(here, maxPathLength), offset: at });
+          duplicates.push({ key, path: truncated(keyPath, maxPathLength), offset: offset });
       } else seen.add(key);
-      value(here, depth);
-      space();
-      const char = text[at];
-      if (char === ",") at++;
+      value(keyPath, depth);
+      skipWhitespace();
+      const char = text[offset];
+      if (char === ",") offset++;
       else if (char === "}") {
-        at++;
+        offset++;
         return;
       } else fail("after object key:value pair");
     }
   };
   const array = (path: string, depth: number) => {
-    at++;
-    space();
-    if (text[at] === "]") {
-      at++;
+    offset++;
+    skipWhitespace();
+    if (text[offset] === "]") {
+      offset++;
       return;
     }
     for (let index = 0; ; index++) {
       value(`${path}[${index}]`, depth);
-      space();
-      const char = text[at];
-      if (char === ",") at++;
+      skipWhitespace();
+      const char = text[offset];
+      if (char === ",") offset++;
       else if (char === "]") {
-        at++;
+        offset++;
         return;
       } else fail("after array element");
     }
   };
   const value = (path: string, depth: number): void => {
     if (depth > maxDepth) throw new JsonSyntaxError("exceeded max depth");
-    space();
-    const char = text[at];
+    skipWhitespace();
+    const char = text[offset];
     if ((char === "{" || char === "[") && ++objects > maxJsonObjects) throw new JsonSyntaxError(tooManyObjects);
     if (char === "{") object(path, depth + 1);
     else if (char === "[") array(path, depth + 1);
@@ -158,8 +158,8 @@ export function scanJson(text: string): JsonScan {
 
   try {
     value("", 0);
-    space();
-    if (at < text.length) fail("after top-level value");
+    skipWhitespace();
+    if (offset < text.length) fail("after top-level value");
     return { duplicates };
   } catch (error) {
     if (error instanceof JsonSyntaxError) return { error: error.message, duplicates };

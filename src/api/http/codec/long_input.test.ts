@@ -22,10 +22,10 @@ import { parseYaml } from "./yaml_body.ts";
 // The tests measure CPU time, so the timeout allows for a busy host.
 setDefaultTimeout(60_000);
 
-const many = <T>(count: number, make: (at: number) => T): T[] => Array.from({ length: count }, (_, at) => make(at));
+const arrayOf = <T>(count: number, make: (at: number) => T): T[] => Array.from({ length: count }, (_, at) => make(at));
 const merge = (metadata: object, patch: object) =>
   strategicMerge(configMapKind.schema, { metadata }, { metadata: patch });
-const labelled = many(5000, () => ({ a: "x" }));
+const labelled = arrayOf(5000, () => ({ a: "x" }));
 
 const inputs: Readonly<Record<string, () => unknown>> = {
   "a quantity of many digits": () => parseQuantity(`0.${"0".repeat(50_000)}x`),
@@ -40,44 +40,45 @@ const inputs: Readonly<Record<string, () => unknown>> = {
     expect(() => decodeFrame(Uint8Array.of(1, 8, 1, 0x80, 0xc2, 0xd7, 0x2f))).toThrow("unexpected end of data"),
   "a binding that names one user many times": () => {
     const index = new RoleIndex();
-    const subjects = many(30_000, () => ({ kind: "User", name: "ann", apiGroup: "rbac.authorization.k8s.io" }));
+    const subjects = arrayOf(30_000, () => ({ kind: "User", name: "ann", apiGroup: "rbac.authorization.k8s.io" }));
     const roleRef = { kind: "ClusterRole", name: "view", apiGroup: "rbac.authorization.k8s.io" };
     for (const name of ["a", "a"]) index.setBinding({ metadata: { name }, roleRef, subjects });
   },
   "JSON with repeated keys below a long one": () =>
-    scanJson(`{"${"k".repeat(1_000_000)}":{${many(50_000, () => '"a":1').join()}}}`),
+    scanJson(`{"${"k".repeat(1_000_000)}":{${arrayOf(50_000, () => '"a":1').join()}}}`),
   "YAML with repeated keys below a long one": () => parseYaml(`${"k".repeat(100_000)}:\n${" a: 1\n".repeat(10_000)}`),
   "YAML with an anchor and an alias in each line": () =>
-    parseYaml(many(20_000, (at) => `a${at}: &a${at} x\nb${at}: *a${at}`).join("\n")),
+    parseYaml(arrayOf(20_000, (at) => `a${at}: &a${at} x\nb${at}: *a${at}`).join("\n")),
   "YAML whose keys are keys of keys": () => parseYaml(`${"? ".repeat(900)}${"[a, b]"}`),
   "YAML of many short items": () => parseYaml("- 1\n".repeat(750_000)),
-  "a strategic merge patch of a long list of strings": () => merge({}, { finalizers: many(50_000, (at) => `a/${at}`) }),
+  "a strategic merge patch of a long list of strings": () =>
+    merge({}, { finalizers: arrayOf(50_000, (at) => `a/${at}`) }),
   "a strategic merge patch of a long list of objects": () =>
     merge(
-      { ownerReferences: many(20_000, (at) => ({ uid: `${at}` })) },
+      { ownerReferences: arrayOf(20_000, (at) => ({ uid: `${at}` })) },
       {
-        ownerReferences: many(20_000, (at) => ({ uid: `${20_000 - at}`, ...(at % 2 ? { $patch: "delete" } : {}) })),
+        ownerReferences: arrayOf(20_000, (at) => ({ uid: `${20_000 - at}`, ...(at % 2 ? { $patch: "delete" } : {}) })),
       },
     ),
   "a strategic merge patch that removes many strings from a list": () =>
     merge(
-      { finalizers: many(50_000, String) },
-      { "$deleteFromPrimitiveList/finalizers": many(50_000, String).reverse() },
+      { finalizers: arrayOf(50_000, String) },
+      { "$deleteFromPrimitiveList/finalizers": arrayOf(50_000, String).reverse() },
     ),
   "a JSON patch that moves items within a long list": () =>
     jsonPatch(
-      { a: many(1_000_000, () => 1) },
-      many(10_000, () => ({ op: "move", from: "/a/999999", path: "/a/500000" })),
+      { a: arrayOf(1_000_000, () => 1) },
+      arrayOf(10_000, () => ({ op: "move", from: "/a/999999", path: "/a/500000" })),
     ),
   "a label selector of many terms, for many objects": () => {
-    const matches = labelMatcher(parseLabelSelector(many(20_000, (at) => `!a${at}`).join()));
+    const matches = labelMatcher(parseLabelSelector(arrayOf(20_000, (at) => `!a${at}`).join()));
     return labelled.filter(matches);
   },
   "a label selector of many values, for many objects": () => {
-    const matches = labelMatcher(parseLabelSelector(`a in (${many(50_000, String).join()})`));
+    const matches = labelMatcher(parseLabelSelector(`a in (${arrayOf(50_000, String).join()})`));
     return labelled.filter(matches);
   },
-  "a field selector of many terms": () => parseFieldSelector(many(100_000, (at) => `metadata.name!=a${at}`).join()),
+  "a field selector of many terms": () => parseFieldSelector(arrayOf(100_000, (at) => `metadata.name!=a${at}`).join()),
 };
 
 test.each(Object.keys(inputs))("%s is parsed or rejected in about a second at most", (what) => {
@@ -93,7 +94,7 @@ test.each(Object.keys(inputs))("%s is parsed or rejected in about a second at mo
 
 test("3 MB of YAML is accepted, like 3 MB of JSON", () => {
   const context = { kinds: new TestCluster().kinds, expectedKind: "ConfigMap", findDuplicates: true };
-  const lines = many(140_000, (at) => `  key-${at}: value-${at}`).join("\n");
+  const lines = arrayOf(140_000, (at) => `  key-${at}: value-${at}`).join("\n");
   const body = new TextEncoder().encode(`apiVersion: v1\nkind: ConfigMap\ndata:\n${lines}\n`);
   expect(body.length).toBeGreaterThan(3_000_000);
   const start = process.cpuUsage();
@@ -106,8 +107,8 @@ test("a body with very many invalid items gets 1,000 errors, and no error repeat
   const cluster = await TestCluster.started();
   const owner = { apiVersion: "v1", kind: "Pod", name: "a", uid: "u", controller: true };
   for (const metadata of [
-    { name: "a", finalizers: many(500_000, () => "") },
-    { name: "a", ownerReferences: many(20_000, () => owner) },
+    { name: "a", finalizers: arrayOf(500_000, () => "") },
+    { name: "a", ownerReferences: arrayOf(20_000, () => owner) },
   ]) {
     const { details, message } = await rejectionOf(cluster.create("configmaps", { metadata }));
     expect(details?.causes).toHaveLength(1000);

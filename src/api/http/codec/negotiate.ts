@@ -45,7 +45,8 @@ export interface Representation {
  */
 export function negotiate(accept: string | null, hasTable = true, isCustom = false): Representation | undefined {
   const ranges = parseAccept(accept);
-  // JSON is stored and needs no encoding, so protobuf is only for clients that accept nothing else.
+  // Prefer JSON, because objects are stored as JSON and need no encoding. Protobuf is used only if the client accepts
+  // nothing else.
   const text = firstOf(ranges, hasTable);
   if (text !== undefined) return text;
   for (const range of ranges) {

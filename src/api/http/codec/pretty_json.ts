@@ -36,49 +36,49 @@ const [openObject, closeObject, openList, closeList] = [code("{"), code("}"), co
 export class JsonIndenter {
   #depth = 0;
   /** True if the previous token was an opening bracket. */
-  #isEmpty = false;
-  #isText = false;
+  #isAfterOpeningBracket = false;
+  #isInString = false;
   #isEscaped = false;
 
   indent(piece: Uint8Array): Uint8Array<ArrayBuffer> {
     // Each input byte produces at most two output bytes, apart from line breaks, which grow the buffer.
     let output = new Uint8Array(piece.length * 3);
-    let at = 0;
-    let from = 0;
-    const line = () => {
-      const end = at + 1 + 2 * this.#depth;
-      const needed = end + 2 * (piece.length - from);
+    let outputOffset = 0;
+    let inputOffset = 0;
+    const startNewLine = () => {
+      const end = outputOffset + 1 + 2 * this.#depth;
+      const needed = end + 2 * (piece.length - inputOffset);
       if (needed > output.length) {
         const larger = new Uint8Array(needed * 2);
-        larger.set(output.subarray(0, at));
+        larger.set(output.subarray(0, outputOffset));
         output = larger;
       }
-      output[at] = newline;
-      output.fill(space, at + 1, end);
-      at = end;
+      output[outputOffset] = newline;
+      output.fill(space, outputOffset + 1, end);
+      outputOffset = end;
     };
-    for (; from < piece.length; from += 1) {
-      const byte = piece[from] ?? 0;
-      if (this.#isText) {
-        output[at++] = byte;
+    for (; inputOffset < piece.length; inputOffset += 1) {
+      const byte = piece[inputOffset] ?? 0;
+      if (this.#isInString) {
+        output[outputOffset++] = byte;
         if (this.#isEscaped) this.#isEscaped = false;
         else if (byte === backslash) this.#isEscaped = true;
-        else if (byte === quote) this.#isText = false;
+        else if (byte === quote) this.#isInString = false;
       } else if (byte === closeObject || byte === closeList) {
         this.#depth -= 1;
-        if (!this.#isEmpty) line();
-        this.#isEmpty = false;
-        output[at++] = byte;
+        if (!this.#isAfterOpeningBracket) startNewLine();
+        this.#isAfterOpeningBracket = false;
+        output[outputOffset++] = byte;
       } else if (byte > space) {
-        if (this.#isEmpty) line();
-        this.#isEmpty = byte === openObject || byte === openList;
-        output[at++] = byte;
-        if (this.#isEmpty) this.#depth += 1;
-        else if (byte === comma) line();
-        else if (byte === colon) output[at++] = space;
-        else if (byte === quote) this.#isText = true;
+        if (this.#isAfterOpeningBracket) startNewLine();
+        this.#isAfterOpeningBracket = byte === openObject || byte === openList;
+        output[outputOffset++] = byte;
+        if (this.#isAfterOpeningBracket) this.#depth += 1;
+        else if (byte === comma) startNewLine();
+        else if (byte === colon) output[outputOffset++] = space;
+        else if (byte === quote) this.#isInString = true;
       }
     }
-    return output.subarray(0, at);
+    return output.subarray(0, outputOffset);
   }
 }

@@ -12,7 +12,9 @@ import { alternativeOf, wireFields } from "./protobuf_alternatives.ts";
 
 const magic = [0x6b, 0x38, 0x73, 0x00];
 const maxDepth = 100;
-/** The maximum number of values in a body. Objects and lists have the same lower limit as in JSON. */
+/**
+ * The maximum number of values in a body. Objects and lists are also subject to JSON's lower limit, `maxJsonObjects`.
+ */
 const maxValues = 500_000;
 
 export interface ProtobufEnvelope {
@@ -111,7 +113,7 @@ class Decoder {
     depth: number,
   ): void {
     const type = fieldType(field);
-    const before = own(into, name);
+    const before = ownProperty(into, name);
     if (type.type === "list") {
       const items: unknown[] = Array.isArray(before) ? before : [];
       if (wire === 2 && isVarint(type.item)) {
@@ -127,7 +129,7 @@ class Decoder {
     } else {
       const value = this.#value(type, wire, reader, depth);
       if (value !== undefined && !(isZero(value) && !field.required && omitsZero(plan.schema, name, type.type)))
-        define(into, name, value);
+        setOwnProperty(into, name, value);
     }
   }
 
@@ -140,7 +142,7 @@ class Decoder {
       else if (number === 2) value = this.#value(type, wire, reader, depth) ?? null;
       else reader.skip(wire);
     }
-    define(into, key, value);
+    setOwnProperty(into, key, value);
   }
 
   /** Returns undefined if JSON would omit the value. */
@@ -170,8 +172,8 @@ class Decoder {
 }
 
 function scalar(type: Scalar, wire: WireType, reader: WireReader): unknown {
-  const want = isVarint(type) ? 0 : type.type === "double" ? 1 : 2;
-  expectWire(wire, want, type.type);
+  const expectedWire = isVarint(type) ? 0 : type.type === "double" ? 1 : 2;
+  expectWire(wire, expectedWire, type.type);
   switch (type.type) {
     case "string":
       return reader.strictText();
@@ -308,12 +310,12 @@ function zeroOf(type: Type): unknown {
   }
 }
 
-function own(record: Record<string, unknown>, key: string): unknown {
+function ownProperty(record: Record<string, unknown>, key: string): unknown {
   return Object.hasOwn(record, key) ? record[key] : undefined;
 }
 
 /** Sets an own property, even for the key "__proto__", where an assignment would change the prototype. */
-function define(record: Record<string, unknown>, key: string, value: unknown): void {
+function setOwnProperty(record: Record<string, unknown>, key: string, value: unknown): void {
   if (key === "__proto__") Object.defineProperty(record, key, { value, enumerable: true, writable: true });
   else record[key] = value;
 }

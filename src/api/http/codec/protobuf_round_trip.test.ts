@@ -25,61 +25,61 @@ function double(at: number, value: number): Uint8Array {
   return concatBytes([varint(BigInt((at << 3) | 1)), bytes]);
 }
 
-/** Encodes a value as field number `at`, as Go does. */
-function written(at: number, type: Type, value: unknown): Uint8Array {
+/** Encodes a value as the given field, as Go does. */
+function encodeField(fieldNumber: number, type: Type, value: unknown): Uint8Array {
   switch (type.type) {
     case "message":
-      return field(at, encoded(type, value));
+      return field(fieldNumber, encodeMessage(type, value));
     case "list":
-      return concatBytes((Array.isArray(value) ? value : []).map((item) => written(at, type.item, item)));
+      return concatBytes((Array.isArray(value) ? value : []).map((item) => encodeField(fieldNumber, type.item, item)));
     case "map":
       return concatBytes(
         Object.entries(isRecord(value) ? value : {}).map(([key, member]) => {
           // A list in a map is wrapped in a message.
-          const inner = written(type.value.type === "list" ? 1 : 2, type.value, member);
-          return field(at, concatBytes([field(1, key), type.value.type === "list" ? field(2, inner) : inner]));
+          const inner = encodeField(type.value.type === "list" ? 1 : 2, type.value, member);
+          return field(fieldNumber, concatBytes([field(1, key), type.value.type === "list" ? field(2, inner) : inner]));
         }),
       );
     case "int32":
     case "int64":
-      return number(at, Number(value));
+      return number(fieldNumber, Number(value));
     case "boolean":
-      return number(at, value === true ? 1 : 0);
+      return number(fieldNumber, value === true ? 1 : 0);
     case "double":
-      return double(at, Number(value));
+      return double(fieldNumber, Number(value));
     case "bytes":
-      return field(at, Uint8Array.fromBase64(String(value)));
+      return field(fieldNumber, Uint8Array.fromBase64(String(value)));
     case "quantity":
-      return field(at, field(1, String(value)));
+      return field(fieldNumber, field(1, String(value)));
     case "intOrString":
       return field(
-        at,
+        fieldNumber,
         typeof value === "number" ? number(2, value) : concatBytes([number(1, 1), field(3, String(value))]),
       );
     case "time":
     case "microTime": {
       const ms = Date.parse(String(value));
-      return field(at, concatBytes([number(1, Math.floor(ms / 1000)), number(2, (ms % 1000) * 1_000_000)]));
+      return field(fieldNumber, concatBytes([number(1, Math.floor(ms / 1000)), number(2, (ms % 1000) * 1_000_000)]));
     }
     case "duration":
-      return field(at, number(1, (durationMs(String(value)) ?? 0) * 1_000_000));
+      return field(fieldNumber, number(1, (durationMs(String(value)) ?? 0) * 1_000_000));
     case "fieldsV1":
     case "any":
     case "json":
-      return field(at, field(1, JSON.stringify(value)));
+      return field(fieldNumber, field(1, JSON.stringify(value)));
     default:
-      return field(at, String(value));
+      return field(fieldNumber, String(value));
   }
 }
 
-function encoded(message: Message, value: unknown): Uint8Array {
+function encodeMessage(message: Message, value: unknown): Uint8Array {
   const parts = Object.entries(isRecord(value) ? value : {}).flatMap(([name, member]) => {
-    const of = message.fields[name];
-    const [first, ...inner] = of?.number ?? [];
-    if (of === undefined || first === undefined) return [];
+    const descriptor = message.fields[name];
+    const [first, ...inner] = descriptor?.number ?? [];
+    if (descriptor === undefined || first === undefined) return [];
     const last = inner.pop();
     // A field of a struct that Go inlines is wrapped in a message, which may occur several times.
-    const bytes = written(last ?? first, fieldType(of), member);
+    const bytes = encodeField(last ?? first, fieldType(descriptor), member);
     return [[...(last === undefined ? [] : [first, ...inner])].reduceRight((body, at) => field(at, body), bytes)];
   });
   return concatBytes(parts);
@@ -90,12 +90,13 @@ function normalized(type: Type, value: unknown): unknown {
   if (type.type === "list") return Array.isArray(value) ? value.map((item) => normalized(type.item, item)) : value;
   if (!isRecord(value) || (type.type !== "message" && type.type !== "map")) return value;
   const entries = Object.entries(value).flatMap(([name, member]) => {
-    const of = type.type === "message" ? type.fields[name] : undefined;
-    const inner = type.type === "map" ? type.value : of && fieldType(of);
+    const fieldDescriptor = type.type === "message" ? type.fields[name] : undefined;
+    const inner = type.type === "map" ? type.value : fieldDescriptor && fieldType(fieldDescriptor);
     // An embedded object has apiVersion and kind only in JSON, because they have no field number.
-    if (!inner || member === null || of?.number.length === 0) return [];
+    if (!inner || member === null || fieldDescriptor?.number.length === 0) return [];
     const zero = member === "" || member === 0 || member === false;
-    if (type.type === "message" && zero && !of?.required && omitsZero(type.name, name, inner.type)) return [];
+    if (type.type === "message" && zero && !fieldDescriptor?.required && omitsZero(type.name, name, inner.type))
+      return [];
     const after = normalized(inner, member);
     const container = inner.type === "message" || inner.type === "list" || inner.type === "map";
     return container && isRecord(after) && Object.keys(after).length === 0 ? [] : [[name, after] as const];
@@ -111,7 +112,7 @@ describe("protobuf round trip:", () => {
         fc.property(valuesOf(schema, 7), (value) => {
           const { object } = checkMessage(schema, value);
           const { apiVersion, kind, ...before } = Object(object);
-          const after = checkMessage(schema, decodeMessage(schema, encoded(schema, before))).object;
+          const after = checkMessage(schema, decodeMessage(schema, encodeMessage(schema, before))).object;
           expect(normalized(schema, after)).toEqual(normalized(schema, before));
         }),
         { numRuns: 100 },

@@ -52,12 +52,12 @@ function row(
   columns: readonly Column<KubeObject>[],
   options: TableOptions,
 ): unknown {
-  // Safe: the core returns schema-checked objects of the columns' kind. Bookmarks are not passed to the columns.
+  // Safe cast: the core returns schema-checked objects of the columns' kind. Bookmarks are not passed to the columns.
   const object = item as Observed<KubeObject>;
   const rows = items as readonly Observed<KubeObject>[];
-  const live = stringAt(recordAt(item, "metadata"), "name") !== "";
+  const hasName = stringAt(recordAt(item, "metadata"), "name") !== "";
   return {
-    cells: live ? columns.map((column) => column.cell(object, options.nowMs, rows)) : columns.map(() => ""),
+    cells: hasName ? columns.map((column) => column.cell(object, options.nowMs, rows)) : columns.map(() => ""),
     ...(options.includeObject === "None"
       ? {}
       : { object: options.includeObject === "Object" ? item : toPartial(item, options.metaVersion) }),

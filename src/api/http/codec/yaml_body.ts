@@ -37,14 +37,14 @@ interface ParsedYaml {
 }
 
 /** At this length, the full parser blocks the event loop for about 15 ms. */
-const longText = 16 * 1024;
+const longTextLength = 16 * 1024;
 
 /**
  * Parses YAML as Kubernetes does: YAML 1.1 booleans such as `yes`, merge keys and no timestamps. Reports duplicate
  * keys.
  */
 export function parseYaml(text: string): ParsedYaml {
-  return readYaml(withLineFeeds(text), text.length > longText);
+  return readYaml(withLineFeeds(text), text.length > longTextLength);
 }
 
 /** If `isLong`, tries the fast block parser before the full parser. */
@@ -59,13 +59,14 @@ export function readYaml(text: string, isLong: boolean): ParsedYaml {
 }
 
 /**
- * Clients often send JSON as YAML, and JSON parses a hundred times faster. Returns undefined unless it is valid JSON.
+ * Parses the text as JSON, or returns undefined if it is not valid JSON. Clients often send JSON as YAML, and JSON
+ * parses a hundred times faster.
  */
 function asJson(text: string): ParsedYaml | undefined {
   if (!/^\s*[{[]/.test(text)) return undefined;
   const { error, duplicates } = scanJson(text);
   if (error !== undefined) return undefined;
-  return { value: parseJson(text), problems: repetitions(text, duplicates) };
+  return { value: parseJson(text), problems: describeDuplicates(text, duplicates) };
 }
 
 /** Tries the fast block parser, which handles almost all long documents. */
@@ -75,7 +76,7 @@ function asBlocks(text: string): ParsedYaml | undefined {
     objects: maxJsonObjects,
     duplicates: maxProblems,
   });
-  return read && { value: read.value, problems: repetitions(text, read.duplicates) };
+  return read && { value: read.value, problems: describeDuplicates(text, read.duplicates) };
 }
 
 /** Resolves plain scalars for the fast parser with the full parser's rules. */
@@ -83,7 +84,7 @@ function scalarResolver(): (scalar: string) => unknown {
   const { schema, options: resolved } = new Document(null, options);
   const tags = schema.tags.flatMap((tag) => (tag.collection || tag.default !== true || !tag.test ? [] : [tag]));
   return (scalar) => {
-    // `false` is the longest non-string scalar that starts with a letter.
+    // Fast path: no boolean or null is longer than `false`, so any longer scalar that starts with a letter is a string.
     if (scalar.length > 5 && /^[A-Za-z/]/.test(scalar)) return scalar;
     const tag = tags.find(({ test }) => test?.test(scalar));
     if (!tag) return scalar;
@@ -93,17 +94,20 @@ function scalarResolver(): (scalar: string) => unknown {
 }
 
 /** Formats duplicate keys with their line numbers. `duplicates` must be in document order. */
-function repetitions(text: string, duplicates: readonly { readonly key: string; readonly offset: number }[]): string[] {
+function describeDuplicates(
+  text: string,
+  duplicates: readonly { readonly key: string; readonly offset: number }[],
+): string[] {
   let line = 1;
   let counted = 0;
   return duplicates.map(({ key, offset }) => {
     for (; counted < offset; counted++) if (text[counted] === "\n") line++;
-    return repeated(line, key);
+    return duplicateKeyMessage(line, key);
   });
 }
 
 const maxKeyLength = 1024;
-const repeated = (line: number, key: unknown) =>
+const duplicateKeyMessage = (line: number, key: unknown) =>
   `line ${line}: key ${JSON.stringify(typeof key === "string" ? truncated(key, maxKeyLength) : key)} already set in map`;
 
 const options: ParseOptions & DocumentOptions & SchemaOptions = {
@@ -123,8 +127,8 @@ export function parseAny(text: string): ParsedYaml {
   const [problem] = document.errors;
   if (problem !== undefined || another !== undefined) {
     const { line } = lines.linePos(problem?.pos[0] ?? another?.range[0] ?? 0);
-    const what = problem ? first(problem.message) : "Source contains multiple documents";
-    throw failed(`${line === 0 ? "" : `line ${line}: `}${what}`);
+    const what = problem ? firstLineWithoutPosition(problem.message) : "Source contains multiple documents";
+    throw yamlError(`${line === 0 ? "" : `line ${line}: `}${what}`);
   }
   const problems: string[] = [];
   const lineOf = ({ key, value }: Pair) => {
@@ -132,14 +136,14 @@ export function parseAny(text: string): ParsedYaml {
     return lines.linePos(node?.range?.[0] ?? 0).line;
   };
   const checker = new DocumentChecker((pair, key) => {
-    if (problems.length < maxProblems) problems.push(repeated(lineOf(pair), key));
+    if (problems.length < maxProblems) problems.push(duplicateKeyMessage(lineOf(pair), key));
   });
   checker.at(document.contents, 0);
   try {
     const value: unknown = document.toJS({ maxAliasCount: 100 });
     return { value, problems };
   } catch (cause) {
-    throw failed(cause instanceof Error ? cause.message : String(cause));
+    throw yamlError(cause instanceof Error ? cause.message : String(cause));
   }
 }
 
@@ -154,60 +158,61 @@ function* tokensOf(text: string, lines: LineCounter) {
   let [lexemes, aliases] = [0, 0];
   for (const lexeme of new Lexer().lex(text)) {
     if (++lexemes > maxLexemes)
-      throw failed(
+      throw yamlError(
         "the document is invalid, or too long for the YAML features it uses (anchors, tags, multi-line brackets): send it as JSON",
       );
     if (lexeme[0] === "*") aliases++;
-    if (aliases * lexemes > maxAliasWork) throw failed("too many aliases for a document of this size: send it as JSON");
+    if (aliases * lexemes > maxAliasWork)
+      throw yamlError("too many aliases for a document of this size: send it as JSON");
     yield* parser.next(lexeme);
   }
   yield* parser.end();
 }
 
-function failed(why: string): YamlError {
+function yamlError(why: string): YamlError {
   return new YamlError(`error converting YAML to JSON: yaml: ${why}`);
 }
 
-function first(message: string): string {
+function firstLineWithoutPosition(message: string): string {
   return (message.split("\n")[0] ?? message).replace(/ at line \d+, column \d+:?$/, "");
 }
 
 /** Checks a document for duplicate keys, exceeded limits and keys that JSON cannot represent. */
 class DocumentChecker {
-  readonly #repeated: (pair: Pair, key: unknown) => void;
+  readonly #onDuplicate: (pair: Pair, key: unknown) => void;
   /** Maps each anchor's name to whether it is a scalar and can therefore be a key. */
   readonly #anchors = new Map<string, boolean>();
   #objects = 0;
 
   constructor(repeated: (pair: Pair, key: unknown) => void) {
-    this.#repeated = repeated;
+    this.#onDuplicate = repeated;
   }
 
   at(node: unknown, depth: number): void {
-    if (depth > maxDepth) throw failed("exceeded max depth");
-    this.#note(node);
+    if (depth > maxDepth) throw yamlError("exceeded max depth");
+    this.#recordAnchor(node);
     if (!isCollection(node)) return;
-    if (++this.#objects > maxJsonObjects) throw failed(tooManyObjects);
+    if (++this.#objects > maxJsonObjects) throw yamlError(tooManyObjects);
     if (isSeq(node)) for (const item of node.items) this.at(item, depth + 1);
     if (!isMap(node)) return;
     const seen = new Set<unknown>();
     for (const pair of node.items) {
       const key = this.#keyOf(pair.key);
-      if (seen.has(key) && key !== "<<") this.#repeated(pair, key);
+      if (seen.has(key) && key !== "<<") this.#onDuplicate(pair, key);
       seen.add(key);
       this.at(pair.value, depth + 1);
     }
   }
 
-  #note(node: unknown): void {
+  #recordAnchor(node: unknown): void {
     if (isNode(node) && !isAlias(node) && node.anchor !== undefined) this.#anchors.set(node.anchor, isScalar(node));
   }
 
   /** Rejects collections as keys, because each would be serialized to a string again at every nesting level. */
   #keyOf(key: unknown): unknown {
-    this.#note(key);
+    this.#recordAnchor(key);
     if (isScalar(key)) return key.value;
     if (key === null || (isAlias(key) && this.#anchors.get(key.source) !== false)) return String(key);
-    throw failed("unsupported map key: must be a string, a number or a boolean");
+    throw yamlError("unsupported map key: must be a string, a number or a boolean");
   }
 }

@@ -11,6 +11,6 @@ export type Descriptions = Readonly<Record<string, Readonly<Record<string, strin
 export async function loadDescriptions(): Promise<Descriptions> {
   const { default: packed } = await import("./descriptions.json", { with: { type: "json" } });
   const text = new TextDecoder().decode(brotliDecompressSync(Uint8Array.fromBase64(packed.brotli)));
-  // Safe: the script generated this from definitions that it checked.
+  // Safe cast: the script generated this from definitions that it checked.
   return JSON.parse(text) as Descriptions;
 }

@@ -47,27 +47,34 @@ export class OpenApiRoutes {
 
   index(): Response {
     const paths: Record<string, { serverRelativeURL: string }> = {};
-    for (const one of this.#groupVersions()) {
-      const hash = this.#knownHash(one) ?? this.#generate(one).hash;
-      paths[one.path] = { serverRelativeURL: `/openapi/v3/${one.path}?hash=${hash}` };
+    for (const groupVersion of this.#groupVersions()) {
+      const hash = this.#knownHash(groupVersion) ?? this.#generate(groupVersion).hash;
+      paths[groupVersion.path] = { serverRelativeURL: `/openapi/v3/${groupVersion.path}?hash=${hash}` };
     }
     return jsonResponse(200, { paths });
   }
 
   /** `path` is a group version path, such as "api/v1" or "apis/apps/v1". */
   async document(path: string, request: Request): Promise<Response> {
-    const found = this.#groupVersions().find((one) => one.path === path);
-    if (!found) return pathNotFound();
+    const requested = this.#groupVersions().find((one) => one.path === path);
+    if (!requested) return pathNotFound();
     const requestedHash = new URL(request.url).searchParams.get("hash");
-    const etagHash = this.#knownHash(found);
+    const etagHash = this.#knownHash(requested);
     if (etagHash !== undefined && matchesEtag(request, etagHash)) return notModified(etagHash);
-    const hash = etagHash ?? this.#generate(found).hash;
-    const { group, version, kinds } = found;
-    const described = openApiDocument(this.#kinds, group, version, kinds, this.#version, await loadDescriptions());
+    const hash = etagHash ?? this.#generate(requested).hash;
+    const { group, version, kinds } = requested;
+    const documentWithDescriptions = openApiDocument(
+      this.#kinds,
+      group,
+      version,
+      kinds,
+      this.#version,
+      await loadDescriptions(),
+    );
     return buildResponse({
       code: 200,
       contentType: json,
-      bytes: encoder.encode(stringifyJson(described)),
+      bytes: encoder.encode(stringifyJson(documentWithDescriptions)),
       headers: {
         etag: `"${hash}"`,
         vary: "Accept",
@@ -95,7 +102,10 @@ export class OpenApiRoutes {
     }));
   }
 
-  /** The hash omits descriptions, which change only between releases, because the index needs all hashes at once. */
+  /**
+   * Generates a document and caches its hash. The hash leaves out the descriptions, which change only between releases,
+   * because the index needs the hashes of all documents at once.
+   */
   #generate({ group, version, kinds, path }: GroupVersion) {
     const document = openApiDocument(this.#kinds, group, version, kinds, this.#version);
     const bytes = encoder.encode(stringifyJson(document));

@@ -61,7 +61,7 @@ function namedScalars({ quantity, intOrString, any }: OpenApiDialect) {
   };
   return named;
 }
-const plain: Readonly<Record<string, JsonSchema>> = {
+const plainScalars: Readonly<Record<string, JsonSchema>> = {
   string: { type: "string" },
   int32: { type: "integer", format: "int32" },
   int64: { type: "integer", format: "int64" },
@@ -73,20 +73,23 @@ const plain: Readonly<Record<string, JsonSchema>> = {
 /** The enum values, by definition and field. */
 const valuesOf: Readonly<Record<string, Readonly<Record<string, readonly string[]>> | undefined>> = published.values;
 
-/** A descriptor's `required` means that Go always writes the field. What a client must send can differ from that. */
+/**
+ * The fields that Kubernetes publishes as required, by definition. They differ from a descriptor's `required`, which
+ * only means that Go always writes the field.
+ */
 const requiredOf: Readonly<Record<string, readonly string[] | undefined>> = published.required;
 
 /** Adds an enum. For a list or a map, it applies to the elements. */
 function withValues(schema: JsonSchema, values: readonly string[]): JsonSchema {
   for (const inner of ["items", "additionalProperties"]) {
-    // Safe: both keywords hold schemas that `SchemaCollection` built.
+    // Safe cast: both keywords hold schemas that `SchemaCollection` built.
     if (inner in schema) return { ...schema, [inner]: withValues(schema[inner] as JsonSchema, values) };
   }
   return { ...schema, enum: values };
 }
 
-/** For messages that are not in Kubernetes' own definitions, such as those of the metrics API. */
-function ownRequired({ name, fields }: Message): string[] {
+/** The required fields of a message that is not in Kubernetes' own definitions, such as those of the metrics API. */
+function requiredFromDescriptors({ name, fields }: Message): string[] {
   if (name.startsWith("io.k8s.api.")) return [];
   return Object.entries(fields).flatMap(([field, { required }]) => (required ? [field] : []));
 }
@@ -125,14 +128,14 @@ export class SchemaCollection {
       // Register the name before visiting the fields, because a type may refer to itself.
       this.#schemas[message.name] = {};
       const properties: Record<string, JsonSchema> = {};
-      const required = requiredOf[message.name] ?? ownRequired(message);
+      const required = requiredOf[message.name] ?? requiredFromDescriptors(message);
       for (const [name, field] of Object.entries(message.fields)) {
         const property = this.#property(field, this.#descriptions[message.name]?.[name]);
         const values = valuesOf[message.name]?.[name];
         properties[name] = values === undefined ? property : withValues(property, values);
       }
       this.#schemas[message.name] = {
-        ...this.#described(message.name),
+        ...this.#descriptionOf(message.name),
         type: "object",
         ...(Object.keys(properties).length > 0 ? { properties } : {}),
         ...(required.length > 0 ? { required } : {}),
@@ -162,9 +165,9 @@ export class SchemaCollection {
     const { group, version } = kind;
     const identity: GroupVersionKind = { group, version, kind: listKindOf(kind) };
     const list = `${definitionName(kind)}List`;
-    const field = (name: string, schema: JsonSchema) => this.#withKeywords(schema, this.#described(list, name));
+    const field = (name: string, schema: JsonSchema) => this.#withKeywords(schema, this.#descriptionOf(list, name));
     this.#schemas[list] = {
-      ...this.#described(list),
+      ...this.#descriptionOf(list),
       type: "object",
       properties: {
         apiVersion: field("apiVersion", { type: "string" }),
@@ -180,7 +183,7 @@ export class SchemaCollection {
 
   /** The fields that every object has, with the published descriptions, which are the same for all kinds. */
   #objectFields(): JsonSchema {
-    const field = (name: string, schema: JsonSchema) => this.#withKeywords(schema, this.#described(anyKind, name));
+    const field = (name: string, schema: JsonSchema) => this.#withKeywords(schema, this.#descriptionOf(anyKind, name));
     return {
       apiVersion: field("apiVersion", { type: "string" }),
       kind: field("kind", { type: "string" }),
@@ -192,7 +195,7 @@ export class SchemaCollection {
     return { $ref: `${this.#dialect.references}${name}` };
   }
 
-  #described(definition: string, field = ""): JsonSchema {
+  #descriptionOf(definition: string, field = ""): JsonSchema {
     const description = this.#descriptions[definition]?.[field];
     return description === undefined ? {} : { description };
   }
@@ -220,9 +223,9 @@ export class SchemaCollection {
     if (type.type === "list") return { type: "array", items: this.#type(type.item) };
     if (type.type === "map") return { type: "object", additionalProperties: this.#type(type.value) };
     const known = this.#named[type.type];
-    if (!known) return plain[type.type] ?? {};
+    if (!known) return plainScalars[type.type] ?? {};
     const [name, schema] = known;
-    this.#schemas[name] = { ...this.#described(name), ...schema };
+    this.#schemas[name] = { ...this.#descriptionOf(name), ...schema };
     return this.#reference(name);
   }
 }

@@ -111,16 +111,16 @@ const validationKeywords: ReadonlySet<string> = new Set(
   ),
 );
 
-const written: ReadonlySet<string> = new Set(
+const encodedKeywords: ReadonlySet<string> = new Set(
   "$ref format title description default enum required additionalProperties type items properties".split(" "),
 );
 
 /** Whether both encodings accept a keyword. Used to filter the schemas of extension servers. */
 export function isWritable(keyword: string): boolean {
-  return written.has(keyword) || validationKeywords.has(keyword) || keyword.startsWith("x-");
+  return encodedKeywords.has(keyword) || validationKeywords.has(keyword) || keyword.startsWith("x-");
 }
 
-/** openapi.v2.Any holds YAML; JSON is YAML. */
+/** Encodes openapi.v2.Any. It holds YAML text, and JSON is valid YAML. */
 function anyValue(value: unknown): Uint8Array {
   return field(2, stringifyJson(value));
 }

@@ -21,8 +21,8 @@ export function definitionsOfVersion(document: unknown, group: string, version: 
   const found = new Map<string, unknown>();
   const root = `/apis/${group}/${version}/`;
   const paths = Object.entries(recordAt(document, "paths")).filter(([path]) => path.startsWith(root));
-  const left = paths.flatMap(([, operations]) => referencesOf(operations));
-  for (let name = left.pop(); name !== undefined; name = left.pop()) {
+  const namesToVisit = paths.flatMap(([, operations]) => referencesOf(operations));
+  for (let name = namesToVisit.pop(); name !== undefined; name = namesToVisit.pop()) {
     const definition = all[name];
     if (found.has(name) || !isRecord(definition)) continue;
     // Drop other groups' kinds, so that clients do not find an extension server's definition of a built-in kind.
@@ -31,7 +31,7 @@ export function definitionsOfVersion(document: unknown, group: string, version: 
     );
     const { [kindsKey]: _, ...schema } = definition;
     found.set(name, kinds.length === 0 ? schema : { ...schema, [kindsKey]: kinds });
-    left.push(...referencesOf(definition));
+    namesToVisit.push(...referencesOf(definition));
   }
   return Object.fromEntries([...found].sort(([a], [b]) => (a < b ? -1 : 1)));
 }
@@ -51,9 +51,10 @@ export function withUniqueNames(taken: ReadonlySet<string>, servers: readonly Ag
   for (const definitions of servers) {
     const names = new Map<string, string>();
     for (const name of Object.keys(definitions)) {
-      let own = name;
-      for (let number = 2; taken.has(own) || Object.hasOwn(merged, own); number++) own = `${name}_v${number}`;
-      names.set(name, own);
+      let uniqueName = name;
+      for (let number = 2; taken.has(uniqueName) || Object.hasOwn(merged, uniqueName); number++)
+        uniqueName = `${name}_v${number}`;
+      names.set(name, uniqueName);
     }
     for (const [name, schema] of Object.entries(definitions)) merged[names.get(name) ?? name] = renamed(schema, names);
   }
@@ -63,7 +64,7 @@ export function withUniqueNames(taken: ReadonlySet<string>, servers: readonly Ag
 /** Rewrites a schema's references to the new names, and drops keywords that cannot be encoded. */
 function renamed(schema: unknown, names: ReadonlyMap<string, string>, depth = 0): JsonSchema {
   if (!isRecord(schema) || depth > maxDepth) return {};
-  const below = (value: unknown) => renamed(value, names, depth + 1);
+  const renameChild = (value: unknown) => renamed(value, names, depth + 1);
   return Object.fromEntries(
     Object.entries(schema)
       .filter(([keyword, value]) => isWritable(keyword) && (keyword !== "additionalProperties" || isRecord(value)))
@@ -72,11 +73,11 @@ function renamed(schema: unknown, names: ReadonlyMap<string, string>, depth = 0)
           const name = String(value).slice(prefix.length);
           return [keyword, prefix + (names.get(name) ?? name)];
         }
-        if (keyword === "items" || keyword === "additionalProperties") return [keyword, below(value)];
+        if (keyword === "items" || keyword === "additionalProperties") return [keyword, renameChild(value)];
         if (keyword === "properties" && isRecord(value))
           return [
             keyword,
-            Object.fromEntries(Object.entries(value).map(([name, property]) => [name, below(property)])),
+            Object.fromEntries(Object.entries(value).map(([name, property]) => [name, renameChild(property)])),
           ];
         return [keyword, value];
       }),

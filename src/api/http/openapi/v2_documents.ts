@@ -26,7 +26,7 @@ export class OpenApiV2Documents {
   readonly #clock: Clock;
   readonly #version: string;
   readonly #builtIn = new Map<DocumentEncoding, Promise<BuiltIn>>();
-  #release: Timer | undefined;
+  #cacheExpiry: Timer | undefined;
   readonly #hashes = new Map<DocumentEncoding, string>();
   #generation = 0;
 
@@ -50,8 +50,8 @@ export class OpenApiV2Documents {
   ): Promise<{ readonly bytes: Uint8Array<ArrayBuffer>; readonly hash: string }> {
     const { written, hash: builtInHash, names, descriptions } = await this.#builtInAs(form);
     const { generation } = this.#kinds;
-    const defined = this.#kinds.kinds.filter((kind) => kind.custom !== undefined);
-    const all = Object.entries(definitionsOf(defined, descriptions));
+    const customKinds = this.#kinds.kinds.filter((kind) => kind.custom !== undefined);
+    const all = Object.entries(definitionsOf(customKinds, descriptions));
     // Skip shared definitions such as ObjectMeta, which the built-in part already has.
     const custom = Object.fromEntries(all.filter(([name]) => !names.has(name)));
     const foreign = others.length === 0 ? {} : withUniqueNames(new Set([...names, ...Object.keys(custom)]), others);
@@ -62,8 +62,8 @@ export class OpenApiV2Documents {
   }
 
   #builtInAs(form: DocumentEncoding): Promise<BuiltIn> {
-    this.#release?.cancel();
-    this.#release = this.#clock.schedule(cacheTtlMs, () => this.#builtIn.clear());
+    this.#cacheExpiry?.cancel();
+    this.#cacheExpiry = this.#clock.schedule(cacheTtlMs, () => this.#builtIn.clear());
     const present = this.#builtIn.get(form);
     if (present) return present;
     const pending = this.#generate(form);

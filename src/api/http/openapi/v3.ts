@@ -66,11 +66,11 @@ interface OperationOptions {
 
 function operation({ verb, kind, schemas, schema }: OperationOptions): JsonSchema {
   const identity = { group: kind.group, kind: kind.kind, version: kind.version };
-  const done = { 200: { description: "OK", content: content(bodyTypes, schema) } };
+  const okResponse = { 200: { description: "OK", content: content(bodyTypes, schema) } };
   const base = {
     "x-kubernetes-action": actions[verb] ?? verb,
     "x-kubernetes-group-version-kind": identity,
-    responses: done,
+    responses: okResponse,
   };
   switch (verb) {
     case "list":
@@ -80,7 +80,7 @@ function operation({ verb, kind, schemas, schema }: OperationOptions): JsonSchem
         ...base,
         parameters: writeParameters,
         requestBody: { required: true, content: content(["*/*"], schema) },
-        responses: { ...done, 201: { description: "Created", content: content(bodyTypes, schema) } },
+        responses: { ...okResponse, 201: { description: "Created", content: content(bodyTypes, schema) } },
       };
     case "update":
       return {
@@ -147,13 +147,14 @@ export function openApiDocument(
     if (kind.namespaced && verbs.includes("list")) paths[`${root}/${kind.plural}`] = operationFor("list");
     Object.assign(paths, watchPaths(kind, root, schemas));
     const objectParameters = [pathParameter("name"), ...scopeParameters, parameter("pretty")];
-    const one = {
+    const objectOperations = {
       ...operationFor("get"),
       ...operationFor("update"),
       ...operationFor("patch"),
       ...operationFor("delete"),
     };
-    if (Object.keys(one).length > 0) paths[`${collection}/{name}`] = { ...one, parameters: objectParameters };
+    if (Object.keys(objectOperations).length > 0)
+      paths[`${collection}/{name}`] = { ...objectOperations, parameters: objectParameters };
     for (const sub of subresourcesOf(kind)) {
       const path = `${collection}/{name}/${sub.name}`;
       const operations = subresourceOperations(kinds, sub, schemas);

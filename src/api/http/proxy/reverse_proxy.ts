@@ -28,9 +28,12 @@ export async function reverseProxy(
   request: Request,
   upstream: UpstreamRequest,
 ): Promise<Response | ProtocolSwitch> {
-  const reads = request.method === "GET" || request.method === "HEAD";
+  const isGetOrHead = request.method === "GET" || request.method === "HEAD";
   // Request does not expose the body of a GET or HEAD, so the upstream would wait for a body that never arrives.
-  if (reads && (Number(request.headers.get("content-length") ?? 0) > 0 || request.headers.has("transfer-encoding")))
+  if (
+    isGetOrHead &&
+    (Number(request.headers.get("content-length") ?? 0) > 0 || request.headers.has("transfer-encoding"))
+  )
     throw badRequest(`a ${request.method} request with a body cannot be proxied: send it as a POST`);
   const upgrade = wantsUpgrade(request) ? request.headers.get("upgrade") : null;
   const headers = forwardedHeaders(request.headers, upstream);
@@ -41,10 +44,13 @@ export async function reverseProxy(
   let response: RelayedResponse;
   try {
     const { method, signal } = request;
-    const body = reads ? null : request.body;
+    const body = isGetOrHead ? null : request.body;
     const { url, tls, identity: repeated } = upstream;
-    const how = { ...(tls === undefined ? {} : { tls }), ...(repeated === undefined ? {} : { repeated }) };
-    response = await relays.send({ url, method, headers, body, signal, ...how });
+    const connectionOptions = {
+      ...(tls === undefined ? {} : { tls }),
+      ...(repeated === undefined ? {} : { repeated }),
+    };
+    response = await relays.send({ url, method, headers, body, signal, ...connectionOptions });
   } catch (error) {
     throw new StatusError(
       503,
@@ -68,20 +74,22 @@ export async function reverseProxy(
 }
 
 function forwardedHeaders(original: Headers, { headers = [], clientAddress }: UpstreamRequest): Headers {
-  const passed = new Headers(original);
-  withoutHopByHop(passed);
+  const forwarded = new Headers(original);
+  withoutHopByHop(forwarded);
   // Credentials and identity headers are for this server and must not reach the upstream.
-  for (const name of [...passed.keys()])
-    if (/^(authorization|host|expect|impersonate-.*|x-remote-.*)$/.test(name)) passed.delete(name);
-  const protocols = passed.get("sec-websocket-protocol")?.split(",") ?? [];
-  const kept = protocols.filter((offer) => !offer.trim().startsWith("base64url.bearer.authorization.k8s.io."));
-  if (kept.length < protocols.length) {
-    if (kept.length === 0) passed.delete("sec-websocket-protocol");
-    else passed.set("sec-websocket-protocol", kept.join(","));
+  for (const name of [...forwarded.keys()])
+    if (/^(authorization|host|expect|impersonate-.*|x-remote-.*)$/.test(name)) forwarded.delete(name);
+  const protocols = forwarded.get("sec-websocket-protocol")?.split(",") ?? [];
+  const protocolsWithoutToken = protocols.filter(
+    (offer) => !offer.trim().startsWith("base64url.bearer.authorization.k8s.io."),
+  );
+  if (protocolsWithoutToken.length < protocols.length) {
+    if (protocolsWithoutToken.length === 0) forwarded.delete("sec-websocket-protocol");
+    else forwarded.set("sec-websocket-protocol", protocolsWithoutToken.join(","));
   }
-  const before = passed.get("x-forwarded-for");
-  passed.set("x-forwarded-for", before === null ? clientAddress : `${before}, ${clientAddress}`);
-  for (const [name] of headers) passed.delete(name);
-  for (const [name, value] of headers) passed.append(name, value);
-  return passed;
+  const before = forwarded.get("x-forwarded-for");
+  forwarded.set("x-forwarded-for", before === null ? clientAddress : `${before}, ${clientAddress}`);
+  for (const [name] of headers) forwarded.delete(name);
+  for (const [name, value] of headers) forwarded.append(name, value);
+  return forwarded;
 }

@@ -69,8 +69,8 @@ export async function serviceEndpoints(
     return arrayAt(slice, "endpoints").flatMap((endpoint) => {
       const [address] = arrayAt(endpoint, "addresses");
       if (recordAt(endpoint, "conditions").ready === false || typeof address !== "string") return [];
-      const of = recordAt(endpoint, "targetRef");
-      const pod = stringAt(of, "kind") === "Pod" ? stringAt(of, "name") : undefined;
+      const targetRef = recordAt(endpoint, "targetRef");
+      const pod = stringAt(targetRef, "kind") === "Pod" ? stringAt(targetRef, "name") : undefined;
       return [{ address, port: portOf(target), pod }];
     });
   });

@@ -17,8 +17,8 @@ export interface ProxyName {
 export function parseProxyName(text: string): ProxyName | undefined {
   const parts = text.split(":");
   const [scheme, name = "", port = ""] = parts.length === 3 ? parts : ["", ...parts];
-  const known = scheme === "" || scheme === "http" || scheme === "https";
-  if (!known || name === "" || parts.length > 3) return undefined;
+  const isKnownScheme = scheme === "" || scheme === "http" || scheme === "https";
+  if (!isKnownScheme || name === "" || parts.length > 3) return undefined;
   return { scheme: scheme === "https" ? "https" : "http", name, port };
 }
 
@@ -71,22 +71,22 @@ async function serviceOrigin(
 }
 
 /** As in Kubernetes, loopback, link-local, unspecified and multicast addresses are not proxied. */
-const notProxied = /^(127\.|169\.254\.|0\.|22[4-9]\.|23\d\.|255\.|::1?$|fe[89ab]|ff)/;
+const forbiddenAddresses = /^(127\.|169\.254\.|0\.|22[4-9]\.|23\d\.|255\.|::1?$|fe[89ab]|ff)/;
 
 /**
  * Normalizes the address first, because "0:0:0:0:0:0:0:1" and "::ffff:127.0.0.1" are also loopback. Hostnames are
  * rejected, because they could resolve to any address.
  */
-function isProxied(address: string): boolean {
+function isAllowedAddress(address: string): boolean {
   const ip = parseIp(address);
   if (ip === undefined) return false;
   const isMapped = ip.family === "IPv6" && ip.value >> 32n === 0xffffn;
   const plain = isMapped ? ({ family: "IPv4", value: ip.value & 0xffff_ffffn } as const) : ip;
-  return !notProxied.test(formatIp(plain));
+  return !forbiddenAddresses.test(formatIp(plain));
 }
 
 function originOf(scheme: string, address: string, port: string): string {
-  if (!isProxied(address)) throw badRequest("address not allowed");
+  if (!isAllowedAddress(address)) throw badRequest("address not allowed");
   if (port !== "" && !(/^\d{1,5}$/.test(port) && Number(port) >= 1 && Number(port) <= 65535))
     throw badRequest(`invalid port ${JSON.stringify(port)}: must be a number from 1 to 65535`);
   return `${scheme}://${address.includes(":") ? `[${address}]` : address}${port === "" ? "" : `:${port}`}`;

@@ -65,12 +65,12 @@ async function copyInput(
   stream: ContainerStream,
   options: ChannelOptions,
 ): Promise<void> {
-  let open = options.stdin;
+  let isStdinOpen = options.stdin;
   for await (const message of connection.messages) {
     const payload = message.subarray(1);
     switch (message[0]) {
       case channel.stdin:
-        if (open && payload.length > 0) await stream.writeStdin(payload);
+        if (isStdinOpen && payload.length > 0) await stream.writeStdin(payload);
         break;
       case channel.resize: {
         const size = terminalSize(payload);
@@ -78,8 +78,8 @@ async function copyInput(
         break;
       }
       case channel.close:
-        if (open && payload[0] === channel.stdin && connection.protocol === "v5.channel.k8s.io") {
-          open = false;
+        if (isStdinOpen && payload[0] === channel.stdin && connection.protocol === "v5.channel.k8s.io") {
+          isStdinOpen = false;
           stream.endStdin();
         }
         break;

@@ -9,7 +9,7 @@ const comma = 0x2c;
 const noBytes = new Uint8Array();
 const end = encoder.encode("]}\n");
 /** Lists with fewer items are sent in one piece. */
-const streamedItems = 500;
+const minStreamedItems = 500;
 const chunkBytes = 64 << 10;
 
 export interface ItemList {
@@ -22,7 +22,7 @@ export function isItemList(object: unknown): object is ItemList {
 
 /** `hasMore` is true if more pages follow the items in `object`. */
 export function isLongList(object: unknown, hasMore = false): object is ItemList {
-  return isItemList(object) && (hasMore || object.items.length >= streamedItems);
+  return isItemList(object) && (hasMore || object.items.length >= minStreamedItems);
 }
 
 /** Whether each item includes kind and apiVersion. Items of built-in kinds omit them. */

@@ -92,7 +92,9 @@ function podServer(link: Partial<KubeletLink>, extra: Record<string, unknown> = 
   };
   return server;
 }
-const two = { spec: { nodeName: "n1", containers: [{ name: "a" }, { name: "b" }], initContainers: [{ name: "i" }] } };
+const twoContainers = {
+  spec: { nodeName: "n1", containers: [{ name: "a" }, { name: "b" }], initContainers: [{ name: "i" }] },
+};
 
 describe("exec and attach", () => {
   test("the request reaches the pod's kubelet unchanged", async () => {
@@ -185,7 +187,7 @@ describe("exec and attach", () => {
   );
 
   test("a missing pod or an ambiguous container is rejected with a Status", async () => {
-    const several = podServer({}, two);
+    const several = podServer({}, twoContainers);
     const result = await several.upgrade(`${path}/exec?command=ls&stdout=1`);
     if (!(result instanceof Response)) throw new Error("the upgrade was not rejected");
     expect((await result.json()).message).toBe(
@@ -262,7 +264,7 @@ describe("logs", () => {
   });
 
   test.each([
-    ["", two, 400, "a container name must be specified for pod web, choose one of: [i a b]"],
+    ["", twoContainers, 400, "a container name must be specified for pod web, choose one of: [i a b]"],
     ["?container=x", {}, 400, "container x is not valid for pod web"],
     ["?tailLines=-1", {}, 422, "tailLines: Invalid value: -1: must be greater than or equal to 0"],
     ["?sinceSeconds=1&sinceTime=2026-01-01T00:00:00Z", {}, 422, "at most one of `sinceTime` or `sinceSeconds`"],

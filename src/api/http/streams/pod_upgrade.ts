@@ -30,17 +30,23 @@ export async function upgradePod(
   const { request, url, path } = resource;
   const { subresource } = path;
   if (path.plural === "pods" && path.group === "" && subresource === "log") return upgradeLog(options, resource);
-  const known = subresource === "exec" || subresource === "attach" || subresource === "portforward";
-  if (path.plural !== "pods" || path.group !== "" || !known)
+  const isStreamSubresource = subresource === "exec" || subresource === "attach" || subresource === "portforward";
+  if (path.plural !== "pods" || path.group !== "" || !isStreamSubresource)
     throw badRequest(
       `Cannot upgrade ${url.pathname}: only watches, pods/exec, pods/attach, pods/portforward and pods/log are streams`,
     );
   const target = await podTarget(options, resource, "create");
   const { namespace, name, group, version, plural } = path;
-  const about = { identity: resource.identity, resource: { group, version, plural }, namespace, name, subresource };
+  const connectRequest = {
+    identity: resource.identity,
+    resource: { group, version, plural },
+    namespace,
+    name,
+    subresource,
+  };
   if (subresource === "portforward") {
     const ports = url.searchParams.getAll("ports").flatMap((text) => text.split(",").map(Number));
-    await options.core.connect({ ...about, options: { kind: "PodPortForwardOptions", ports } });
+    await options.core.connect({ ...connectRequest, options: { kind: "PodPortForwardOptions", ports } });
     return upgradePortForward(options, resource, target);
   }
   const container = chooseContainer(target, url.searchParams.get("container"));
@@ -50,26 +56,28 @@ export async function upgradePod(
   };
   const tty = flag("tty");
   // A TTY merges stderr into stdout.
-  const wanted = { stdin: flag("stdin"), stdout: flag("stdout"), stderr: flag("stderr") && !tty, tty };
-  if (!wanted.stdin && !wanted.stdout && !wanted.stderr)
+  const requestedStreams = { stdin: flag("stdin"), stdout: flag("stdout"), stderr: flag("stderr") && !tty, tty };
+  if (!requestedStreams.stdin && !requestedStreams.stdout && !requestedStreams.stderr)
     throw badRequest("you must specify at least 1 of stdin, stdout, stderr");
   const kubelet = kubeletOf(options, target);
-  const streamRequest = { pod: target.ref, container, ...wanted };
+  const streamRequest = { pod: target.ref, container, ...requestedStreams };
   const command = url.searchParams.getAll("command");
   if (subresource === "exec" && command.length === 0) throw badRequest("you must specify a command to execute");
   const protocol = isSpdy(request) ? undefined : agreedProtocol(request, withBase64Forms(webSocketChannelProtocols));
   const kind = subresource === "exec" ? "PodExecOptions" : "PodAttachOptions";
   await options.core.connect({
-    ...about,
-    options: { kind, container, ...wanted, ...(subresource === "exec" ? { command } : {}) },
+    ...connectRequest,
+    options: { kind, container, ...requestedStreams, ...(subresource === "exec" ? { command } : {}) },
   });
   const open = () =>
     subresource === "exec" ? kubelet.exec({ ...streamRequest, command }) : kubelet.attach(streamRequest);
   if (protocol === undefined)
-    return switchToSpdy(request, channelProtocols, (connection) => serveSpdyStreams(connection, open(), wanted));
+    return switchToSpdy(request, channelProtocols, (connection) =>
+      serveSpdyStreams(connection, open(), requestedStreams),
+    );
   try {
     const stream = await open();
-    return acceptChannels(protocol, (connection) => serveChannels(connection, stream, wanted));
+    return acceptChannels(protocol, (connection) => serveChannels(connection, stream, requestedStreams));
   } catch (error) {
     // Report the error in the stream. After a failed handshake, kubectl would retry over SPDY and print that error
     // instead.

@@ -29,18 +29,18 @@ export async function serveTunnel(
   connection: Pick<WebSocketConnection, "send" | "messages" | "close">,
   dial: Dial,
 ): Promise<void> {
-  /** The error stream comes first and waits here for its data stream. */
-  const waiting = new Map<string, SpdyStream>();
+  /** A client opens each connection's error stream first. That stream is held here until the data stream arrives. */
+  const errorStreamsByRequestId = new Map<string, SpdyStream>();
   const session = new SpdySession({
     send: (bytes) => connection.send(bytes),
     onStream(stream) {
       const request = stream.headers.get("requestid") ?? "";
       if (stream.headers.get("streamtype") === "error") {
-        waiting.set(request, stream);
+        errorStreamsByRequestId.set(request, stream);
         return;
       }
-      const errors = waiting.get(request);
-      waiting.delete(request);
+      const errors = errorStreamsByRequestId.get(request);
+      errorStreamsByRequestId.delete(request);
       void forward(stream, errors, Number(stream.headers.get("port")), dial);
     },
   });
@@ -63,7 +63,8 @@ async function forward(data: SpdyStream, errors: SpdyStream | undefined, port: n
     queuedBytes += bytes.length;
     writing = writing
       .then(async () => (await opening).write(bytes))
-      // The pod closed the connection. The read loop below ends and reports any error.
+      // Ignore write errors, which mean that the pod closed the connection. The read loop below then ends and reports
+      // any error.
       .catch(() => undefined)
       .then(() => {
         queuedBytes -= bytes.length;
@@ -72,12 +73,12 @@ async function forward(data: SpdyStream, errors: SpdyStream | undefined, port: n
     return queuedBytes > maxQueuedBytes ? writing.then(() => undefined) : undefined;
   };
   data.onEnd = (reset) => {
-    const act = async () => {
+    const closeOrHalfClose = async () => {
       const stream = await opening;
       if (reset) stream.close();
       else stream.end();
     };
-    void (reset ? act() : writing.then(act)).catch(() => undefined);
+    void (reset ? closeOrHalfClose() : writing.then(closeOrHalfClose)).catch(() => undefined);
   };
   try {
     const stream = await opening;
@@ -113,10 +114,10 @@ export async function servePortChannels(
     return opening;
   });
   const copies = ports.map(async (port, index) => {
-    const name = Uint8Array.from([port & 255, port >> 8]);
+    const portBytes = Uint8Array.from([port & 255, port >> 8]);
     try {
-      await send(2 * index, name);
-      await send(2 * index + 1, name);
+      await send(2 * index, portBytes);
+      await send(2 * index + 1, portBytes);
       const stream = await streams[index];
       if (!stream) return;
       for await (const bytes of stream.input) await send(2 * index, bytes);
@@ -124,7 +125,7 @@ export async function servePortChannels(
       await send(2 * index + 1, encoder.encode(`error forwarding port ${port} to pod: ${describeError(error)}`));
     }
   });
-  const over = Promise.allSettled(copies).then(() => connection.close(1000));
+  const allPortsDone = Promise.allSettled(copies).then(() => connection.close(1000));
   for await (const message of connection.messages) {
     const channel = message[0] ?? 0;
     if (channel === 255 && connection.protocol === halfClosingPortProtocol)
@@ -134,5 +135,5 @@ export async function servePortChannels(
     await streams[channel / 2]?.then((stream) => stream.write(message.slice(1))).catch(() => undefined);
   }
   for (const stream of streams) void stream.then((open) => open.close()).catch(() => undefined);
-  await over;
+  await allPortsDone;
 }

@@ -56,49 +56,50 @@ describe.each([
   const get = (path: string, session = openSession()): ClientHttp2Stream =>
     session.request({ ":path": path }).on("error", () => {});
   const stateOf = async (name: string) => State.parse(JSON.parse(await text(get(`/state/${name}`, control))));
-  async function stateWhen(name: string, holds: (now: State, before: State) => boolean): Promise<State> {
+  async function stateWhen(name: string, condition: (now: State, before: State) => boolean): Promise<State> {
     for (let before = await stateOf(name); ; ) {
       const now = await stateOf(name);
-      if (holds(now, before)) return now;
+      if (condition(now, before)) return now;
       before = now;
     }
   }
-  const stalled = (name: string) =>
+  const waitUntilStalled = (name: string) =>
     stateWhen(name, ({ produced = 0 }, before) => produced > 0 && produced === before.produced);
-  const finished = (name: string) => stateWhen(name, ({ isWritten, released }) => isWritten === true && released !== 0);
+  const waitUntilFinished = (name: string) =>
+    stateWhen(name, ({ isWritten, released }) => isWritten === true && released !== 0);
 
   describe.each(["direct", "piped"])("a %s body", (path) => {
     test("stops while the client does not read, and then arrives complete and in order", async () => {
       const [name, count] = [`slow-${path}`, 10_000];
       const response = get(`/lines/${name}?${path}&count=${count}&after=end`);
-      expect((await stalled(name)).produced).toBeLessThan(count / 4);
+      expect((await waitUntilStalled(name)).produced).toBeLessThan(count / 4);
       const numbers = (await text(response)).trimEnd().split("\n").map(Number);
       expect(numbers).toEqual(Array.from({ length: count }, (_, number) => number));
-      expect(await finished(name)).toEqual({ produced: count, released: 1, isWritten: true });
+      expect(await waitUntilFinished(name)).toEqual({ produced: count, released: 1, isWritten: true });
     });
 
     test.each([
       ["an idle source", 1],
       ["a slow client", 10_000],
-    ])("that waits for %s is released after a reset, a disconnect or an abort", async (_, count) => {
+    ])("is released after a reset, a disconnect or an abort while waiting for %s", async (_, count) => {
       for (const ending of ["reset", "disconnect", "abort"]) {
         const name = `${ending}-${path}-${count}`;
         const session = openSession();
         const response = get(`/lines/${name}?${path}&count=${count}`, session);
-        await stalled(name);
+        await waitUntilStalled(name);
         if (ending === "reset") response.destroy();
         else if (ending === "disconnect") session.destroy();
         else await text(get(`/abort/${name}`, control));
-        const { released, produced } = await finished(name);
+        const { released, produced } = await waitUntilFinished(name);
         expect(released).toBe(1);
         expect(produced).toBeLessThan(2500);
       }
     });
 
-    test("whose source fails resets its stream", async () => {
+    test("resets its stream if the source fails", async () => {
       const response = get(`/lines/failing-${path}?${path}&count=1&after=fail`).resume();
       expect(String(await once(response, "error"))).toContain("INTERNAL_ERROR");
-      expect((await finished(`failing-${path}`)).released).toBe(1);
+      expect((await waitUntilFinished(`failing-${path}`)).released).toBe(1);
     });
   });
 });

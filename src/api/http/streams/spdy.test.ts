@@ -87,8 +87,8 @@ test("a header whose length exceeds the block is rejected", async () => {
   const compress = compressor(9);
   const reader = new HeaderReader();
   expect(reader.read(await compress(headerBlock({ Port: "80" })))).toEqual(new Map([["port", "80"]]));
-  const lying = await compress(Uint8Array.from([0, 0, 0, 1, 0, 0, 255, 255, 65]));
-  expect(() => reader.read(lying)).toThrow(InflateError);
+  const blockWithWrongLength = await compress(Uint8Array.from([0, 0, 0, 1, 0, 0, 255, 255, 65]));
+  expect(() => reader.read(blockWithWrongLength)).toThrow(InflateError);
 });
 
 /** Builders for client frames. */

@@ -39,7 +39,7 @@ export interface ContainerStreamOptions extends ChannelOptions {
   readonly tty: boolean;
 }
 
-const known: readonly string[] = ["error", "stdin", "stdout", "stderr", "resize"];
+const streamTypes: readonly string[] = ["error", "stdin", "stdout", "stderr", "resize"];
 
 /**
  * Copies data in both directions until the process exits or the client disconnects. If `open` rejects, the error is
@@ -52,20 +52,21 @@ export async function serveSpdyStreams(
 ): Promise<void> {
   // The error is handled once all streams are open.
   open.catch(() => undefined);
-  const wanted = ["error", ...(["stdin", "stdout", "stderr"] as const).filter((name) => options[name])];
-  if (options.tty) wanted.push("resize");
+  const expectedStreams = ["error", ...(["stdin", "stdout", "stderr"] as const).filter((name) => options[name])];
+  if (options.tty) expectedStreams.push("resize");
   const streams = new Map<string, SpdyStream>();
-  const complete = Promise.withResolvers<void>();
+  const allStreamsOpen = Promise.withResolvers<void>();
   const session = new SpdySession({
     send: (bytes) => connection.write(bytes),
     onStream(stream) {
       const name = stream.headers.get("streamtype") ?? "";
-      if (!known.includes(name) || streams.has(name)) throw badRequest(`invalid stream type ${JSON.stringify(name)}`);
+      if (!streamTypes.includes(name) || streams.has(name))
+        throw badRequest(`invalid stream type ${JSON.stringify(name)}`);
       streams.set(name, stream);
       if (name === "stdin") forwardStdin(stream, open);
       if (name === "resize") forwardResizes(stream, open);
       // Compare only the count, as Kubernetes does: a client with a TTY may open stderr instead of resize.
-      if (streams.size === wanted.length) complete.resolve();
+      if (streams.size === expectedStreams.length) allStreamsOpen.resolve();
     },
   });
   const reading = (async () => {
@@ -73,16 +74,16 @@ export async function serveSpdyStreams(
       for await (const bytes of connection.input) await session.receive(bytes);
     } finally {
       session.close();
-      complete.reject(new Error("the client disconnected"));
+      allStreamsOpen.reject(new Error("the client disconnected"));
       open.then((stream) => stream.close()).catch(() => undefined);
     }
   })();
   reading.catch(() => connection.close());
-  complete.promise.catch(() => undefined);
+  allStreamsOpen.promise.catch(() => undefined);
 
   let status: unknown;
   try {
-    await complete.promise;
+    await allStreamsOpen.promise;
     const stream = await open;
     for await (const { stream: name, bytes } of stream.output) if (options[name]) await streams.get(name)?.write(bytes);
     status = exitStatus(await stream.exitCode);

@@ -87,12 +87,12 @@ export async function watchResponse(options: WatchStreamOptions): Promise<Respon
     grace.cancel();
   }
 
-  let pending: Promise<IteratorResult<CoreEvent>> | undefined = first;
+  let unreadFirstEvent: Promise<IteratorResult<CoreEvent>> | undefined = first;
   const body = pullStream<CoreEvent>({
     source: {
       next() {
-        const next = pending ?? events.next();
-        pending = undefined;
+        const next = unreadFirstEvent ?? events.next();
+        unreadFirstEvent = undefined;
         return next;
       },
       return: () => events.return?.() ?? Promise.resolve({ done: true, value: undefined }),

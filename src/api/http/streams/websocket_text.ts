@@ -30,7 +30,7 @@ export function bodyFrames(
     sendsText: isBase64 || form === "text",
     async serve(connection) {
       setResponseAborter(response, () => connection.close(1013, "the client is not reading"));
-      void ignore(connection.messages);
+      void drain(connection.messages);
       // When the connection closes, the request's signal ends this loop.
       for await (const chunk of response.body ?? []) {
         const piece = chunk.subarray(skipBytes);
@@ -43,7 +43,7 @@ export function bodyFrames(
 }
 
 /** Drains incoming messages. Otherwise they would stall the connection, and a disconnect would go unnoticed. */
-async function ignore(messages: WebSocketConnection["messages"]): Promise<void> {
+async function drain(messages: WebSocketConnection["messages"]): Promise<void> {
   for await (const _ of messages);
 }
 

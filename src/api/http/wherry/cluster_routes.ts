@@ -80,13 +80,13 @@ export async function serveBackup(
 /** Any authenticated user gets the traffic of the namespaces in which they can list pods. */
 export async function serveTraffic({ traffic, authorizer }: HttpOptions, identity: Identity): Promise<Response> {
   if (traffic === undefined) return pathNotFound();
-  const known = new Map<string, boolean>();
+  const visibleByNamespace = new Map<string, boolean>();
   const isVisible = (namespace: string) => {
-    const seen =
-      known.get(namespace) ??
+    const isAllowed =
+      visibleByNamespace.get(namespace) ??
       authorizer.decide({ identity, verb: "list", group: "", resource: "pods", namespace }).allowed;
-    known.set(namespace, seen);
-    return seen;
+    visibleByNamespace.set(namespace, isAllowed);
+    return isAllowed;
   };
   return jsonResponse(200, await traffic(isVisible));
 }

@@ -31,7 +31,7 @@ export async function readJson<T>(request: Request, schema: z.ZodType<T>, option
   try {
     value = JSON.parse(text);
   } catch {
-    // The parser's message would quote the body, which may have credentials.
+    // Omit the parser's message, because it would quote the body, which may contain credentials.
     throw new StatusError(400, "BadRequest", "The request body is not valid JSON", options.details);
   }
   const parsed = schema.safeParse(value);

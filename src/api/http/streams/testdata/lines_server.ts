@@ -45,8 +45,13 @@ const handler: HttpHandler = {
 };
 const pki = realPki(realClock, realRandom);
 const ca = await pki.createCa("ca", 1);
-const own = await pki.issue(ca, { commonName: "s", ipAddresses: ["127.0.0.1"], usages: ["server"], validDays: 1 });
+const serverCertificate = await pki.issue(ca, {
+  commonName: "s",
+  ipAddresses: ["127.0.0.1"],
+  usages: ["server"],
+  validDays: 1,
+});
 const log = createLog({ level: "error", format: "text", clock: realClock, write: console.error });
-const tls = { ...own, clientCaPem: ca.certificatePem };
+const tls = { ...serverCertificate, clientCaPem: ca.certificatePem };
 const { port } = await realHttpServer(log).listen({ address: "127.0.0.1", port: 0, tls }, handler);
 console.log(JSON.stringify({ port, ca: ca.certificatePem }));
