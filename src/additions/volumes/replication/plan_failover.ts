@@ -134,7 +134,7 @@ export function planRequestedPromotion(holding: Holding, requested: NonNullable<
   if (fence) return fence;
   const leftMs = fencingMs - Math.min(...armed.map(({ unchangedForMs }) => unchangedForMs));
   if (leftMs > 0) return { action: "wait", forMs: leftMs };
-  const isUsual =
+  const isPlainStandbyPromotion =
     snapshot === undefined &&
     moving.every(({ record }) => record.standby === node) &&
     moving.some(({ record }) => afterEpoch <= record.epoch);
@@ -145,6 +145,6 @@ export function planRequestedPromotion(holding: Holding, requested: NonNullable<
     );
   return {
     action: "write",
-    changes: promoted(moving, node, { kind: isUsual ? "manual" : "chosen", nowMs, snapshots }),
+    changes: promoted(moving, node, { kind: isPlainStandbyPromotion ? "manual" : "chosen", nowMs, snapshots }),
   };
 }

@@ -37,7 +37,7 @@ async function pruneBelowData(context: NodeContext, name: string, except: string
 export async function takeOver(context: NodeContext, member: Member): Promise<boolean> {
   const { pool, client, clock } = context;
   const { name, record } = member;
-  const change = (next: (now: ReplicaRecord) => ReplicaRecord) =>
+  const changeWhilePromoting = (next: (now: ReplicaRecord) => ReplicaRecord) =>
     changeRecord(client, name, clock.now(), (now) =>
       now.epoch === record.epoch && now.state === "Promoting" ? next(now) : undefined,
     );
@@ -47,13 +47,13 @@ export async function takeOver(context: NodeContext, member: Member): Promise<bo
       await pool.writeEpoch(name, record.epoch);
     }
   } catch (error) {
-    await change((now) => ({ ...now, reason: now.reason ?? describeError(error) }));
+    await changeWhilePromoting((now) => ({ ...now, reason: now.reason ?? describeError(error) }));
     throw error;
   }
   // Only a record in Promoting makes the leader promote the rest of the group.
   if (unfinished(record, await readFollowers(context, record)).length > 0) return false;
   await endRollback(context, member);
-  await change((now) => ({ ...now, state: now.standby === undefined ? "Alone" : "Copying", reason: undefined }));
+  await changeWhilePromoting((now) => ({ ...now, state: now.standby === undefined ? "Alone" : "Copying", reason: undefined }));
   return true;
 }
 

@@ -20,7 +20,7 @@ export interface ConfirmedRound {
   readonly atMs: number;
 }
 
-interface Part {
+interface VolumeState {
   readonly volume: string;
   readonly epoch: number;
   local: readonly Copy[];
@@ -40,7 +40,7 @@ export class RoundCopier {
   keepsRounds = false;
   readonly #context: NodeContext;
   readonly #standby: string;
-  readonly #parts: readonly Part[];
+  readonly #parts: readonly VolumeState[];
   #isStandbyKnown = false;
 
   constructor(context: NodeContext, volumes: readonly { volume: string; epoch: number }[], standby: string) {
@@ -80,7 +80,7 @@ export class RoundCopier {
     return this.confirmed;
   }
 
-  async #load(part: Part): Promise<void> {
+  async #load(part: VolumeState): Promise<void> {
     const { pool, nodeName } = this.#context;
     const { volume } = part;
     if (!(await pool.hasData(volume)))
@@ -98,11 +98,11 @@ export class RoundCopier {
     // A volume that has just joined the group has no copy yet.
     const complete = newestRound(statuses.filter(({ copies }) => copies.length > 0))?.snapshots ?? [];
     for (const [at, part] of parts.entries()) {
-      const theirs: CopyStatus["copies"] = statuses[at]?.copies ?? [];
-      const why = newerCopy(part, this.#standby, theirs);
+      const standbyCopies: CopyStatus["copies"] = statuses[at]?.copies ?? [];
+      const why = newerCopy(part, this.#standby, standbyCopies);
       if (why !== undefined) throw new OlderDataError(why);
-      part.parent = part.local.findLast(({ id }) => theirs.some((copy) => copy.id === id));
-      part.retain = (theirs.findLast(({ name }) => complete.includes(name)) ?? theirs[0])?.name;
+      part.parent = part.local.findLast(({ id }) => standbyCopies.some((copy) => copy.id === id));
+      part.retain = (standbyCopies.findLast(({ name }) => complete.includes(name)) ?? standbyCopies[0])?.name;
     }
   }
 
@@ -143,7 +143,7 @@ export class RoundCopier {
     return snapshots.map((snapshot, at) => ({ ...snapshot, epoch: parts[at]?.epoch ?? 0, takenAtMs }));
   }
 
-  async #send(part: Part, copy: Copy | undefined, atMs: number, signal: AbortSignal): Promise<void> {
+  async #send(part: VolumeState, copy: Copy | undefined, atMs: number, signal: AbortSignal): Promise<void> {
     if (copy === undefined) return;
     const { caller, clock, nodeName } = this.#context;
     const { volume, epoch, parent, lineage } = part;
@@ -168,7 +168,7 @@ export class RoundCopier {
     part.rejectedIncrements = 0;
   }
 
-  #prune({ volume, lineage }: Part, except: readonly (string | undefined)[]): Promise<void> {
+  #prune({ volume, lineage }: VolumeState, except: readonly (string | undefined)[]): Promise<void> {
     const pruning = { except, replacedAtMs: this.#context.clock.now() };
     return pruneCopies(this.#context, volume, { ...pruning, descendsFrom: (copy) => descendsFrom(lineage, copy) });
   }

@@ -119,28 +119,28 @@ export class Sender {
   async #attempt(members: readonly Member[], isFinal: boolean, signal: AbortSignal): Promise<void> {
     const { clock } = this.#context;
     this.#dueAtMs = clock.monotonicMs() + copyIntervalMs;
-    const watch = (delayMs: number, write: () => Promise<void>) =>
+    const scheduleStatusWrite = (delayMs: number, write: () => Promise<void>) =>
       clock.schedule(Math.max(delayMs, quickRetryMs), () => {
         // If Behind cannot be written, `isOverdue` lets the lease lapse.
         if (anyProtected(members)) write().catch(() => undefined);
       });
-    const watches = [
-      watch(this.#untilBehindMs(), () => this.#recordBehind(tooSlow)),
-      watch(this.#untilStalledMs(), () => this.#recordStall()),
+    const statusTimers = [
+      scheduleStatusWrite(this.#untilBehindMs(), () => this.#recordBehind(tooSlow)),
+      scheduleStatusWrite(this.#untilStalledMs(), () => this.#recordStall()),
     ];
     let round: ConfirmedRound;
-    let omission: string | undefined;
+    let nestedSubvolumeProblem: string | undefined;
     try {
       round = await this.#copier.run(this.#isHeld, signal);
-      omission = await this.#nestedSubvolume();
+      nestedSubvolumeProblem = await this.#nestedSubvolume();
     } catch (error) {
       if (!signal.aborted) await this.#fail(error, members, isFinal);
       return;
     } finally {
-      for (const timer of watches) timer.cancel();
+      for (const timer of statusTimers) timer.cancel();
     }
     [this.#failures, this.#failedTransfers, this.#isStandbyFull, this.#lastError] = [0, 0, false, tooSlow];
-    if (omission !== undefined) return this.#recordBehind(omission, members);
+    if (nestedSubvolumeProblem !== undefined) return this.#recordBehind(nestedSubvolumeProblem, members);
     if (this.#untilBehindMs() <= 0) return;
     await (isFinal ? this.#handOver(round) : this.#recordProtected(members, round));
   }

@@ -43,14 +43,14 @@ export async function chooseBackup(query: BackupQuery, reader: ArchiveReader): P
       return parsed === undefined ? [] : [{ name, ...parsed }];
     });
   if (backups.length === 0) throw new BackupError(`there are no backups in ${source}`);
-  const isEarly = ({ created }: BackupName) => atMs === undefined || Date.parse(created) <= atMs;
-  const tooEarly = (oldest: BackupName | undefined) =>
+  const isEarlyEnough = ({ created }: BackupName) => atMs === undefined || Date.parse(created) <= atMs;
+  const noEarlyBackupError = (oldest: BackupName | undefined) =>
     new BackupError(
       `${source} has no backup from ${rfc3339(atMs ?? 0)} or earlier: the oldest is from ${oldest?.created}`,
     );
-  const candidates = backups.filter(isEarly);
+  const candidates = backups.filter(isEarlyEnough);
   const [newest] = candidates;
-  if (newest === undefined) throw tooEarly(backups.at(-1));
+  if (newest === undefined) throw noEarlyBackupError(backups.at(-1));
   const tags = new Map(backups.flatMap(({ name, owner }) => (owner ? [[name, owner.cluster] as const] : [])));
   const locked = new Set<string>();
   const tagOf = async (name: string) => {
@@ -68,8 +68,8 @@ export async function chooseBackup(query: BackupQuery, reader: ArchiveReader): P
       const newer = candidates.slice(0, index).map((each) => each.name);
       return { name, foreign: newer.filter((each) => tags.has(each)), locked: newer.filter((each) => !tags.has(each)) };
     }
-    for (const later of backups.filter((each) => !isEarly(each)).reverse())
-      if ((await tagOf(later.name)) === own) throw tooEarly(later);
+    for (const later of backups.filter((each) => !isEarlyEnough(each)).reverse())
+      if ((await tagOf(later.name)) === own) throw noEarlyBackupError(later);
   } else if (backups.length > 1) for (const { name } of candidates.slice(0, maxCompared)) await tagOf(name);
   if (new Set(tags.values()).size > 1)
     throw new BackupError(

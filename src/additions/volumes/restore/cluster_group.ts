@@ -84,7 +84,7 @@ interface Member {
 const logProgressEveryMs = 10_000;
 
 /** A user's restore that takes a hold over gives it a `runId`, or replaces its data. */
-const isOwn = (hold: VolumeHold | undefined): boolean =>
+const isClusterRestoreHold = (hold: VolumeHold | undefined): boolean =>
   hold?.data?.scope === clusterHoldData.scope && hold.data.runId === undefined;
 
 const keyOf = (pending: PendingVolume | PendingPath) =>
@@ -131,11 +131,11 @@ export async function bringBackGroup(context: GroupContext, group: PendingGroup)
     return found;
   };
   const isKept = ({ hasData, pending }: Member) => hasData && !context.hasBegun(keyOf(pending));
-  const decided = movedTo ?? (await begunNode(context, group));
-  const found = await membersOn(decided ?? home);
-  const isOpen = decided === undefined && !found.some(isKept) && found.some(({ pending }) => pending.snapshot);
-  const nodeName = decided ?? (isOpen ? await chooseNode(context, group, found, home) : home);
-  const members = nodeName === (decided ?? home) ? found : await membersOn(nodeName);
+  const decidedNode = movedTo ?? (await begunNode(context, group));
+  const found = await membersOn(decidedNode ?? home);
+  const mayChooseNode = decidedNode === undefined && !found.some(isKept) && found.some(({ pending }) => pending.snapshot);
+  const nodeName = decidedNode ?? (mayChooseNode ? await chooseNode(context, group, found, home) : home);
+  const members = nodeName === (decidedNode ?? home) ? found : await membersOn(nodeName);
 
   const kept = members.filter(isKept);
   const restored = members.filter((member) => !isKept(member) && member.pending.snapshot !== undefined);
@@ -258,7 +258,7 @@ export async function explainGroup(context: GroupContext, group: PendingGroup, p
   const { client, takeover } = context;
   const reason = `the cluster was restored, and its data is not back yet: ${problem}`;
   const explained = <Hold extends VolumeHold>(held: Hold | undefined) =>
-    held && isOwn(held) ? { ...held, reason } : held;
+    held && isClusterRestoreHold(held) ? { ...held, reason } : held;
   for (const { path, oldNode } of group.paths.filter(({ id }) => !takeover.collisions.includes(id)))
     for (const nodeName of new Set([successorOf(takeover, oldNode), takeover.nodeName]))
       await updatePathHold(client, { nodeName, path }, (held) =>
@@ -280,7 +280,7 @@ async function pendingVolumes({ client, takeover }: GroupContext, group: Pending
       !isReplicated(current) &&
       successor !== pending.oldNode &&
       nodeOfVolume(current) === pending.oldNode;
-    if (hold === undefined ? mayHaveMoved : isOwn(hold)) found.push({ pending, current });
+    if (hold === undefined ? mayHaveMoved : isClusterRestoreHold(hold)) found.push({ pending, current });
   }
   return found;
 }
@@ -290,7 +290,7 @@ async function pendingPaths({ client, takeover }: GroupContext, { paths }: Pendi
   const found = new Map<string, PendingPath>();
   for (const pending of paths) {
     const { id, path } = pending;
-    if (takeover.collisions.includes(id) || isOwn(await pathHoldOf(client, { nodeName, path })))
+    if (takeover.collisions.includes(id) || isClusterRestoreHold(await pathHoldOf(client, { nodeName, path })))
       found.set(path, pending);
   }
   return [...found.values()];
@@ -400,7 +400,7 @@ async function pathMember(context: GroupContext, pending: PendingPath, nodeName:
       const finish = pathCommand(plan.source, pending);
       const request = { ...target, ...scope, ...source, namespace, itemId, finish, force: true };
       const staged = await stagePath(context, request, listener);
-      return { ...staged, hold: () => checkOwn(pathHoldOf(client, target), pending), release };
+      return { ...staged, hold: () => requireClusterRestoreHold(pathHoldOf(client, target), pending), release };
     },
     leaveWithoutData: () =>
       updatePathHold(client, target, (held) => {
@@ -448,7 +448,7 @@ async function volumeMember(context: GroupContext, pending: PendingVolume, curre
       const epoch = isReplicated(volume) ? nextEpoch(current, poolEpoch) : undefined;
       const request = { ...source, volume, nodeName, epoch, finish: hold?.finish ?? "wherry up" };
       const staged = await stageVolume(context, request, listener);
-      return { ...staged, hold: () => checkOwn(client.get(persistentVolumeKind, { name }).then(holdOf), pending) };
+      return { ...staged, hold: () => requireClusterRestoreHold(client.get(persistentVolumeKind, { name }).then(holdOf), pending) };
     },
     async leaveWithoutData() {
       // A hold would keep the user from adopting a directory or promoting a copy.
@@ -465,8 +465,8 @@ async function volumeMember(context: GroupContext, pending: PendingVolume, curre
 }
 
 /** Staging can take hours. If the user has taken over in that time, pods may have written newer data. */
-async function checkOwn(hold: Promise<VolumeHold | undefined>, pending: PendingVolume | PendingPath): Promise<false> {
-  if (isOwn(await hold)) return false;
+async function requireClusterRestoreHold(hold: Promise<VolumeHold | undefined>, pending: PendingVolume | PendingPath): Promise<false> {
+  if (isClusterRestoreHold(await hold)) return false;
   throw new NeedsDecision(`${titleOf(pending)} was released or restored by another command`);
 }
 

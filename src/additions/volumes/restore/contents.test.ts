@@ -10,7 +10,7 @@ import { joinGroups, matchMembers, slotFor } from "./members.ts";
 
 const day = (number: number) => `wherry-2026110${number}T030000Z.tar.gz.age`;
 const snapshot = (id: string, label: SnapshotLabel) => ({ id, time: "", root: "data", tags: tagsOf(label) });
-const saved = (name: string, number: number, consistency: Consistency = "frozen", more = {}) =>
+const volumeSnapshot = (name: string, number: number, consistency: Consistency = "frozen", more = {}) =>
   snapshot(`${name}${number}${consistency[0]}`, {
     ...{ kind: "volume", backup: day(number), node: "n1", volume: `pv-${name}`, claim: `shop/${name}`, consistency },
     ...more,
@@ -34,10 +34,10 @@ const idsOf = (contents: BackupContents, items = pair) =>
 
 test("an older or inconsistent snapshot comes with a warning, and a later one is never used", () => {
   const snapshots = [
-    saved("data", 2),
-    saved("data", 4, "inconsistent"),
-    saved("data", 5),
-    saved("data", 5, "inconsistent"),
+    volumeSnapshot("data", 2),
+    volumeSnapshot("data", 4, "inconsistent"),
+    volumeSnapshot("data", 5),
+    volumeSnapshot("data", 5, "inconsistent"),
   ];
   const chosen = (number: number) => {
     const found = contentsOf(number, snapshots).group(alone).chosen.get("claim/shop/data");
@@ -53,20 +53,20 @@ test("an older or inconsistent snapshot comes with a warning, and a later one is
 
 test("the members of a group come from one backup, in which they are of one instant", () => {
   const snapshots = [
-    saved("data", 1),
-    saved("wal", 1),
-    saved("data", 2),
-    saved("wal", 2, "inconsistent"),
-    saved("wal", 3),
+    volumeSnapshot("data", 1),
+    volumeSnapshot("wal", 1),
+    volumeSnapshot("data", 2),
+    volumeSnapshot("wal", 2, "inconsistent"),
+    volumeSnapshot("wal", 3),
   ];
   for (const number of [1, 2, 3, 4]) expect(idsOf(contentsOf(number, snapshots))).toEqual(["data1f", "wal1f"]);
-  const apart = contentsOf(2, [saved("data", 1), saved("wal", 2)]);
+  const apart = contentsOf(2, [volumeSnapshot("data", 1), volumeSnapshot("wal", 2)]);
   expect(idsOf(apart)).toEqual(["wal2f"]);
   expect(apart.group(pair).missing.get("claim/shop/data")?.reason).toContain(day(1));
 });
 
 test("a manifest overrides the tags, and a damaged one is an error only if its backup is needed", () => {
-  const snapshots = [saved("data", 1), saved("data", 2)];
+  const snapshots = [volumeSnapshot("data", 1), volumeSnapshot("data", 2)];
   const failed = { items: [{ id: "claim/shop/data", gap: { cause: "failed", reason: "full" } }] } as never;
   expect(idsOf(contentsOf(2, snapshots, new Map([[day(2), failed]])), alone)).toEqual(["data1f"]);
   const damaged = new Map([[day(1), new BackupError("damaged")]]);
@@ -75,12 +75,12 @@ test("a manifest overrides the tags, and a damaged one is an error only if its b
 });
 
 test("a claim gets no data of another claim, of an earlier namespace, or from before it was excluded", () => {
-  expect(idsOf(contentsOf(2, [saved("data", 1, "frozen", { claim: "bank/data" })]), alone)).toEqual([]);
-  const earlier = [saved("data", 1, "frozen", { volume: "pv-deleted" })];
+  expect(idsOf(contentsOf(2, [volumeSnapshot("data", 1, "frozen", { claim: "bank/data" })]), alone)).toEqual([]);
+  const earlier = [volumeSnapshot("data", 1, "frozen", { volume: "pv-deleted" })];
   expect(idsOf(contentsOf(2, earlier), alone)).toEqual(["data1f"]);
   expect(idsOf(contentsOf(2, earlier, undefined, "2026-11-02"), alone)).toEqual([]);
   const excluded = itemsOf(["data"], { annotations: { "wherry.io/backup": "false" } });
-  expect(idsOf(contentsOf(2, [saved("data", 1)]), excluded)).toEqual([]);
+  expect(idsOf(contentsOf(2, [volumeSnapshot("data", 1)]), excluded)).toEqual([]);
 });
 
 test("an image that a backup lacks comes from an earlier one only if an object names it, and so does a dump", () => {

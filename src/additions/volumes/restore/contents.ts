@@ -65,13 +65,13 @@ export interface ContentsSource {
 }
 
 /** A snapshot, with what its backup's manifest says about it. */
-interface Saved extends Origin {
+interface SavedSnapshot extends Origin {
   readonly snapshot: LabelledSnapshot;
   readonly entry: ManifestItem | undefined;
 }
 
 const fileNameOf = (path: string): string => path.slice(path.lastIndexOf("/") + 1);
-const isGood = ({ snapshot, entry }: Saved): boolean => isConsistent(snapshot) && entry?.gap === undefined;
+const isGood = ({ snapshot, entry }: SavedSnapshot): boolean => isConsistent(snapshot) && entry?.gap === undefined;
 
 export const lostKeyFileError = (path: string): BackupError =>
   new BackupError(
@@ -83,7 +83,7 @@ export class BackupContents {
   readonly #backup: string;
   readonly #manifests: Manifests;
   /** Newest first. */
-  readonly #saved: readonly Saved[];
+  readonly #saved: readonly SavedSnapshot[];
   readonly #namespaces: InventoryInput["namespaces"];
 
   /** `namespaces` are those in the archive. Throws if the backup's key file is lost. */
@@ -103,8 +103,8 @@ export class BackupContents {
       const all = byBackup.get(backup) ?? [];
       const entries = this.#entriesOf(backup);
       if (entries === undefined)
-        return snapshotsOfBackup(all, backup).map((snapshot): Saved => ({ ...origin, snapshot, entry: undefined }));
-      return entries.flatMap((entry): Saved[] => {
+        return snapshotsOfBackup(all, backup).map((snapshot): SavedSnapshot => ({ ...origin, snapshot, entry: undefined }));
+      return entries.flatMap((entry): SavedSnapshot[] => {
         const snapshot = all.find(({ id }) => entry.snapshot !== undefined && id.startsWith(entry.snapshot.id));
         return snapshot === undefined ? [] : [{ ...origin, snapshot, entry }];
       });
@@ -117,16 +117,16 @@ export class BackupContents {
    */
   group(items: readonly Item[]): GroupChoice {
     const copies = new Map(items.map((item) => [item, this.#saved.filter((saved) => this.#isUsable(item, saved))]));
-    const inBackup = (backup: string) => [...copies.values()].flatMap((all) => all.find(isOf(backup)) ?? []);
+    const inBackup = (backup: string) => [...copies.values()].flatMap((all) => all.find(isFromBackup(backup)) ?? []);
     // A single volume is more useful inconsistent than old. Several inconsistent volumes are not of one instant.
-    const score = (members: readonly Saved[]) =>
+    const score = (members: readonly SavedSnapshot[]) =>
       members.length * 2 + Number(members.length > 1 && members.every(isGood));
     const backups = [...new Set(this.#saved.map(({ backup }) => backup))];
     const scores = backups.map((backup) => score(inBackup(backup)));
     const best = backups[scores.indexOf(Math.max(...scores))] ?? this.#backup;
     const [chosen, missing] = [new Map<string, ChosenSnapshot>(), new Map<string, MissingData>()];
     for (const [item, all] of copies) {
-      const saved = all.find(isOf(best));
+      const saved = all.find(isFromBackup(best));
       if (saved === undefined) missing.set(item.id, this.#whyMissing(item, all));
       else chosen.set(item.id, this.#describe(item, saved, all));
     }
@@ -140,7 +140,7 @@ export class BackupContents {
     );
     return [...Map.groupBy(images, ({ image }) => image)].flatMap(([image, copies]) => {
       const newest = copies[0]?.backup ?? "";
-      return newest === this.#backup || isUsed(image) ? copies.filter(isOf(newest)) : [];
+      return newest === this.#backup || isUsed(image) ? copies.filter(isFromBackup(newest)) : [];
     });
   }
 
@@ -212,7 +212,7 @@ export class BackupContents {
     if (manifest instanceof BackupError) throw manifest;
   }
 
-  #isUsable(item: Item, saved: Saved): boolean {
+  #isUsable(item: Item, saved: SavedSnapshot): boolean {
     if (isSameVolume(item, saved)) return saved.backup === this.#backup || this.#whyLeftOut(item) === undefined;
     if (!hasSameId(item, saved)) return false;
     if (saved.backup === this.#backup) return item.volume === undefined;
@@ -226,7 +226,7 @@ export class BackupContents {
     return gap === undefined || gap.cause === "failed" || gap.cause === "deleted" ? undefined : gap.reason;
   }
 
-  #whyMissing(item: Item, usable: readonly Saved[]): MissingData {
+  #whyMissing(item: Item, usable: readonly SavedSnapshot[]): MissingData {
     const [other] = usable;
     if (other !== undefined)
       return {
@@ -235,27 +235,27 @@ export class BackupContents {
         isElsewhere: true,
       };
     const last = this.#saved.find((saved) => isSameVolume(item, saved) || hasSameId(item, saved));
-    const because = (cause: string, isIntended: boolean): MissingData => ({
+    const missingBecause = (cause: string, isIntended: boolean): MissingData => ({
       reason: last === undefined ? cause : `${cause}. Older data of this name is in ${last.backup}`,
       isIntended,
       isElsewhere: last !== undefined,
     });
     const leftOut = this.#whyLeftOut(item);
-    if (leftOut !== undefined) return because(`it was left out: ${leftOut}`, true);
+    if (leftOut !== undefined) return missingBecause(`it was left out: ${leftOut}`, true);
     const { snapshot, gap } = this.#entriesOf(this.#backup)?.find(({ id }) => id === item.id) ?? {};
-    if (snapshot !== undefined) return because(`its snapshot ${snapshot.id} is no longer in the repository`, false);
-    if (gap !== undefined) return because(`its backup failed: ${gap.reason}`, false);
+    if (snapshot !== undefined) return missingBecause(`its snapshot ${snapshot.id} is no longer in the repository`, false);
+    if (gap !== undefined) return missingBecause(`its backup failed: ${gap.reason}`, false);
     // Earlier releases saved no paths.
-    return because("this backup did not save it", item.volume === undefined);
+    return missingBecause("this backup did not save it", item.volume === undefined);
   }
 
-  #describe(item: Item, saved: Saved, usable: readonly Saved[]): ChosenSnapshot {
+  #describe(item: Item, saved: SavedSnapshot, usable: readonly SavedSnapshot[]): ChosenSnapshot {
     const { snapshot, backup, time, entry } = saved;
     this.#checkManifest(backup);
     const warnings: string[] = [];
     if (backup !== this.#backup)
       warnings.push(
-        usable.some(isOf(this.#backup))
+        usable.some(isFromBackup(this.#backup))
           ? `this backup does not have all volumes of its workload at one instant, so the older data of ${backup} is used`
           : olderData(backup),
       );
@@ -281,17 +281,17 @@ export class BackupContents {
   }
 }
 
-const isOf = (name: string) => (each: Origin) => each.backup === name;
+const isFromBackup = (name: string) => (each: Origin) => each.backup === name;
 const olderData = (backup: string) => `this backup does not have its data, so the older data of ${backup} is used`;
 
 /** A volume that was bound to another claim at that time has that claim's data. */
-function isSameVolume({ volume }: Item, { snapshot: { label } }: Saved): boolean {
+function isSameVolume({ volume }: Item, { snapshot: { label } }: SavedSnapshot): boolean {
   if (label.kind !== "volume" || label.volume !== volume?.metadata.name) return false;
   const { namespace, name } = volume.spec.claimRef ?? {};
   return label.claim === undefined || !name || label.claim === `${namespace}/${name}`;
 }
 
-function hasSameId({ id, kind }: Item, { snapshot: { label } }: Saved): boolean {
+function hasSameId({ id, kind }: Item, { snapshot: { label } }: SavedSnapshot): boolean {
   if (label.kind === "path") return label.item === id;
   return label.kind === "volume" && kind !== "volume" && (label.item ?? `claim/${label.claim}`) === id;
 }

@@ -78,32 +78,32 @@ export class NodeChooser {
     const workloads = workloadsOf(members, namespace);
     const isPinned = workloads.some(({ spec }) => pinnedNodeOf(spec) === oldNode);
     const mapped = mappedNode(isPinned ? this.moves : this.#nodeMap, oldNode);
-    const anchors = members.filter((member) => this.fixedNodeOf(member) !== undefined);
-    const [anchor] = anchors;
+    const membersWithNode = members.filter((member) => this.fixedNodeOf(member) !== undefined);
+    const [anchor] = membersWithNode;
     const fixed = anchor && this.fixedNodeOf(anchor);
-    const homeless = members.find((member) => member.data !== undefined && this.fixedNodeOf(member) === undefined);
-    const staysPut = anchors.some((member) => this.fixedNodeOf(member) === (member.live?.node ?? member.saved?.node));
-    if (homeless === undefined && (staysPut || fixed === undefined)) return { node: fixed ?? this.#ready[0] };
-    const wanted = mappedNode(this.#nodeMap, homeless?.data?.snapshot.label.node ?? "");
-    if (homeless !== undefined && anchor !== undefined && wanted !== undefined && wanted !== fixed)
+    const memberWithoutNode = members.find((member) => member.data !== undefined && this.fixedNodeOf(member) === undefined);
+    const staysPut = membersWithNode.some((member) => this.fixedNodeOf(member) === (member.live?.node ?? member.saved?.node));
+    if (memberWithoutNode === undefined && (staysPut || fixed === undefined)) return { node: fixed ?? this.#ready[0] };
+    const wanted = mappedNode(this.#nodeMap, memberWithoutNode?.data?.snapshot.label.node ?? "");
+    if (memberWithoutNode !== undefined && anchor !== undefined && wanted !== undefined && wanted !== fixed)
       throw new BackupError(
-        `${labelOf(homeless)} cannot go to node ${wanted}, because its workload also uses ${labelOf(anchor)} on node ${fixed}. Restore without --map-node, and then use "wherry volume move"`,
+        `${labelOf(memberWithoutNode)} cannot go to node ${wanted}, because its workload also uses ${labelOf(anchor)} on node ${fixed}. Restore without --map-node, and then use "wherry volume move"`,
       );
-    const given = fixed ?? mapped;
-    const first = given ?? oldNode;
-    const candidates = [...new Set([given ?? [], this.#ready].flat())].sort(
+    const requiredNode = fixed ?? mapped;
+    const first = requiredNode ?? oldNode;
+    const candidates = [...new Set([requiredNode ?? [], this.#ready].flat())].sort(
       (a, b) => Number(b === first) - Number(a === first),
     );
     const isMoved = this.successorOf(oldNode) !== oldNode;
     const group = {
       items: members.flatMap(({ saved, live }) => [saved ?? [], live ?? []].flat()),
-      workloads: isMoved ? workloads.map((workload) => following(workload, oldNode, given)) : workloads,
+      workloads: isMoved ? workloads.map((workload) => afterDataMove(workload, oldNode, requiredNode)) : workloads,
     };
     const isChecked = (this.#names.length > 1 || isMoved) && workloads.length > 0;
     const reasons = isChecked ? await whyNotPlaceable(this.#cluster, group, candidates) : new Map<string, string>();
     const fitting = candidates.find((name) => !reasons.has(name));
     // Data on a node where its pods cannot run yet is better than no data.
-    const node = given ?? fitting ?? candidates[0] ?? this.#ready[0];
+    const node = requiredNode ?? fitting ?? candidates[0] ?? this.#ready[0];
     if (isMoved && isPinned) this.moves[oldNode] = node;
     const reason = reasons.get(node);
     if (reason === undefined) return { node };
@@ -133,7 +133,7 @@ function workloadsOf(members: readonly ChosenMember[], namespace: string): Workl
 }
 
 /** The workload after its data has left `oldNode`, for `newNode` if that is already decided. */
-function following(workload: Workload, oldNode: string, newNode: string | undefined): Workload {
+function afterDataMove(workload: Workload, oldNode: string, newNode: string | undefined): Workload {
   const { [hostNameLabel]: pinned, ...nodeSelector } = workload.spec.nodeSelector ?? {};
   const spec = pinned === oldNode ? { ...workload.spec, nodeSelector } : workload.spec;
   if (newNode === undefined) return { ...workload, spec };

@@ -86,8 +86,8 @@ function host(changes: Partial<NodeRestoreOptions> = {}) {
     const { stageId } = await stage(node, request);
     return node.commit({ target, stageId, path: request.path, volume });
   };
-  const isUntouched = () => expect([read(directory), fs.readdirSync(dirname(directory))]).toEqual([live, ["pv"]]);
-  return { root, directory, trashed, claims, options, target, stage, restore, isUntouched };
+  const expectUntouched = () => expect([read(directory), fs.readdirSync(dirname(directory))]).toEqual([live, ["pv"]]);
+  return { root, directory, trashed, claims, options, target, stage, restore, isUntouched: expectUntouched };
 }
 
 test.each([

@@ -68,7 +68,7 @@ export class NodeRestore {
   stage(request: StageRequest, context: OperationContext<RestoreProgress>) {
     const { restic, files, directories, random } = this.#options;
     const { snapshot, path, excludes = [] } = request;
-    return this.#alone(request.target.volume, async () => {
+    return this.#exclusively(request.target.volume, async () => {
       const target = await this.#resolve(request.target);
       const repository = restic.open(request.repository, context.signal);
       const bytes = await sizeOf(repository, request);
@@ -105,7 +105,7 @@ export class NodeRestore {
   commit(request: CommitRequest): Promise<Committed> {
     const { volume } = request.target;
     const { isInUse, nodeName, files } = this.#options;
-    return this.#alone(volume, async () => {
+    return this.#exclusively(volume, async () => {
       const stage = this.#stages.get(volume);
       if (stage?.id !== request.stageId)
         throw rejection(
@@ -130,7 +130,7 @@ export class NodeRestore {
   }
 
   discard({ volume }: Target, stageId: string): Promise<void> {
-    return this.#alone(volume, async () => {
+    return this.#exclusively(volume, async () => {
       const stage = this.#stages.get(volume);
       if (stage?.id !== stageId) return;
       this.#stages.delete(volume);
@@ -146,9 +146,9 @@ export class NodeRestore {
   ): Promise<Committed> {
     const { files, trash } = this.#options;
     const { path, volume, backupTimeMs: timeMs, runId: group } = request;
-    const about = { reason: "restored", replacement: timeMs === undefined ? undefined : { timeMs } } as const;
+    const trashFields = { reason: "restored", replacement: timeMs === undefined ? undefined : { timeMs } } as const;
     // Under another name and without a claim, so that `wherry undelete` never takes one path for the entire volume.
-    const part = {
+    const pathTrashVolume = {
       ...volume,
       metadata: { ...volume.metadata, name: `${volume.metadata.name}-path` },
       spec: { ...volume.spec, claimRef: { namespace: volume.spec.claimRef?.namespace } },
@@ -160,12 +160,12 @@ export class NodeRestore {
       const source = stage.excludes.length === 0 ? stage.root : incomingDirectory(stage.target.volume, directory);
       if (source !== stage.root) await files.rename(stage.root, source);
       // After an interrupted swap, the workload's own data is in the trash already.
-      const owner = wasSwapped ? { volume: part } : { volume, group };
-      const trashPath = isEmpty ? undefined : (await trash.put({ path: directory, ...about, ...owner }))?.path;
+      const owner = wasSwapped ? { volume: pathTrashVolume } : { volume, group };
+      const trashPath = isEmpty ? undefined : (await trash.put({ path: directory, ...trashFields, ...owner }))?.path;
       await files.rename(source, directory);
       return { trashPath };
     }
-    const keep = async (old: string) => (await trash.put({ path: old, ...about, volume: part }))?.path;
+    const keep = async (old: string) => (await trash.put({ path: old, ...trashFields, volume: pathTrashVolume }))?.path;
     // This is outside the stage, so that cleaning up after a crash cannot delete what was replaced.
     const aside = `${parentOf(directory)}/.replaced-${stage.target.volume}`;
     await keep(aside);
@@ -251,7 +251,7 @@ export class NodeRestore {
     }
   }
 
-  async #alone<T>(volume: string, work: () => Promise<T>): Promise<T> {
+  async #exclusively<T>(volume: string, work: () => Promise<T>): Promise<T> {
     if (this.#busy.has(volume))
       throw rejection(`another restore of volume ${volume} is running: wait until it finishes`);
     this.#busy.add(volume);

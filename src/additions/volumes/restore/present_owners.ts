@@ -57,13 +57,13 @@ export async function whyOtherUsers(
   const ofKind = ({ plural, apiVersion }: { readonly plural: string; readonly apiVersion: string }) =>
     saved.filter((each) => each.plural === plural && each.object.apiVersion === apiVersion);
   // Safe cast: the objects came from the API.
-  const before = ofKind(roleBindingKind).map(({ object }) => object as unknown as Observed<RoleBinding>);
+  const savedBindings = ofKind(roleBindingKind).map(({ object }) => object as unknown as Observed<RoleBinding>);
   // A caller that cannot list RoleBindings cannot restore them either.
   const present = await visibleOrUndefined(client.listAll(roleBindingKind, { namespace }));
   if (present === undefined) return undefined;
-  const added = subjectsOnlyIn(present, before);
+  const added = subjectsOnlyIn(present, savedBindings);
   const ownAccount = `ServiceAccount ${namespace}/`;
-  const returning = subjectsOnlyIn(before, present).filter((subject) => !subject.startsWith(ownAccount));
+  const returning = subjectsOnlyIn(savedBindings, present).filter((subject) => !subject.startsWith(ownAccount));
   const exposed = added.length === 0 && returning.length > 0 ? await newObject(client, namespace, saved) : undefined;
   if (added.length === 0 && exposed === undefined) return undefined;
   const { uid } = (await client.get(namespaceKind, { name: namespace })).metadata;

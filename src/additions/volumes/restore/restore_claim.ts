@@ -165,11 +165,11 @@ async function bindClaim({ client }: VolumeCluster, request: ClaimRestore, claim
   }
   const { metadata, spec } = editable(request.claim);
   const { dataSource: _source, dataSourceRef: _reference, ...kept } = spec;
-  const own = Object.entries(metadata.annotations ?? {}).filter(
+  const keptAnnotations = Object.entries(metadata.annotations ?? {}).filter(
     ([key]) => key !== imageVolumeKey && !bindingAnnotation.test(key),
   );
   const record = volume.metadata.annotations?.[imageVolumeKey];
-  const annotations = { ...Object.fromEntries(own), ...bound, ...(record && { [imageVolumeKey]: record }) };
+  const annotations = { ...Object.fromEntries(keptAnnotations), ...bound, ...(record && { [imageVolumeKey]: record }) };
   const isDetached = imageVolumeOf(request.claim) !== undefined && record === undefined;
   try {
     await client.create(persistentVolumeClaimKind, {

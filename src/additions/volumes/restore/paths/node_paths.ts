@@ -63,7 +63,7 @@ const nameOf = (path: string) => path.slice(path.lastIndexOf("/") + 1);
 const stageIn = (work: string, target: string) => `${work}/stage-${pathDigest(target)}`;
 /** The path and the directories above it, nearest first. The last one is "", the root. */
 const ancestry = (path: string): string[] => (path === "" ? [""] : [path, ...ancestry(parentOf(path))]);
-const unchanged = (message: string, code = 409) => new StatusError(code, unsafePathReason, message);
+const nothingChangedError = (message: string, code = 409) => new StatusError(code, unsafePathReason, message);
 
 export function servePaths(handlers: OperationHandlers, options: NodePathsOptions): void {
   const node = new NodePaths(options);
@@ -97,14 +97,14 @@ export class NodePaths {
   async stage({ source, ...scope }: StagePath, context: OperationContext<RestoreProgress>) {
     const { files, random } = this.#options;
     const target = await this.#resolve(scope.path);
-    return this.#alone(target, async () => {
+    return this.#exclusively(target, async () => {
       for (const [id, earlier] of this.#stages) if (earlier.target === target) this.#stages.delete(id);
       await this.#tryRemoveStage(target);
       const work = await this.#workDirectory(target);
       try {
         const { root, bytes } = await this.#fill(stageIn(work, target), source, context);
         const kind = await files.kindOf(root);
-        if (kind === undefined || kind === "symlink") throw unchanged(`the backup of ${scope.path} has no data`);
+        if (kind === undefined || kind === "symlink") throw nothingChangedError(`the backup of ${scope.path} has no data`);
         await files.sync(work);
         // A backup's destination is never part of the backup.
         const keep = [...(scope.keep ?? []), ...("repository" in source ? [source.repository.to] : [])];
@@ -122,19 +122,19 @@ export class NodePaths {
     const { nodeName, isHeld, findUse } = this.#options;
     const { path, stageId } = request;
     const target = await this.#resolve(path);
-    return this.#alone(target, async () => {
+    return this.#exclusively(target, async () => {
       const stage = this.#stages.get(stageId);
       if (stage?.target !== target)
-        throw unchanged(
+        throw nothingChangedError(
           `node ${nodeName} no longer has the restored data of ${path}, because it was restarted or another restore began. Run the restore again`,
         );
       if (!(await isHeld(path)))
-        throw unchanged(
+        throw nothingChangedError(
           `node ${nodeName} finds no hold on ${path}: another command released it, or a server runs an earlier release. Upgrade all servers, and run the restore again`,
         );
       const { running } = await findUse(path);
       if (running !== undefined)
-        throw unchanged(`pod ${running} on node ${nodeName} may be using ${path}: stop it first`);
+        throw nothingChangedError(`pod ${running} on node ${nodeName} may be using ${path}: stop it first`);
       this.#stages.delete(stageId);
       try {
         return await this.#swap(stage, request);
@@ -147,7 +147,7 @@ export class NodePaths {
   async discard(path: string, stageId: string): Promise<void> {
     const stage = this.#stages.get(stageId);
     if (stage?.scope.path !== path) return;
-    await this.#alone(stage.target, async () => {
+    await this.#exclusively(stage.target, async () => {
       this.#stages.delete(stageId);
       await this.#tryRemoveStage(stage.target);
     });
@@ -219,8 +219,8 @@ export class NodePaths {
       ...(await Promise.all(named.map((path) => files.resolve(path)))),
       ...(await files.mountsBelow(target)),
     ];
-    const works = [target, ...others].flatMap(ancestry).map((directory) => `${directory}/${workName}`);
-    const inside = [...new Set([...others, ...works])].filter((path) => path.startsWith(`${target}/`));
+    const workDirectories = [target, ...others].flatMap(ancestry).map((directory) => `${directory}/${workName}`);
+    const inside = [...new Set([...others, ...workDirectories])].filter((path) => path.startsWith(`${target}/`));
     return findKept(files, target, [...excludes, ...inside.map((path) => exactPattern(path.slice(target.length + 1)))]);
   }
 
@@ -231,7 +231,7 @@ export class NodePaths {
     const rejection = (why: string) => {
       const subject = target === path ? "it" : `it resolves to ${target}, which`;
       const advice = "Mount another directory in the workload, or restore without it";
-      return unchanged(`cannot restore ${path} on node ${nodeName}: ${subject} ${why}. ${advice}`, 403);
+      return nothingChangedError(`cannot restore ${path} on node ${nodeName}: ${subject} ${why}. ${advice}`, 403);
     };
     if (isSystemPath(path) || isSystemPath(target)) throw rejection("is part of the host's system");
     for (const own of await ownDirectories())
@@ -252,7 +252,7 @@ export class NodePaths {
       const existing = kind === "directory" ? await files.kindOf(work) : kind;
       if (existing === undefined || existing === "directory") return work;
       const obstacle = kind === "directory" ? work : directory;
-      throw unchanged(`cannot restore ${target} on node ${nodeName}: ${obstacle} is not a directory. Move it away`);
+      throw nothingChangedError(`cannot restore ${target} on node ${nodeName}: ${obstacle} is not a directory. Move it away`);
     }
     return `/${workName}`;
   }
@@ -274,8 +274,8 @@ export class NodePaths {
     }
   }
 
-  async #alone<T>(target: string, work: () => Promise<T>): Promise<T> {
-    if (this.#busy.has(target)) throw unchanged(`another restore of ${target} is running: wait until it finishes`);
+  async #exclusively<T>(target: string, work: () => Promise<T>): Promise<T> {
+    if (this.#busy.has(target)) throw nothingChangedError(`another restore of ${target} is running: wait until it finishes`);
     this.#busy.add(target);
     try {
       return await work();
