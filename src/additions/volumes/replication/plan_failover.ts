@@ -8,7 +8,7 @@ import { newestRound } from "./rounds.ts";
 
 const wait: Plan = { action: "wait" };
 
-/** Why the group would not fail over now, apart from its states and its guard. */
+/** Why the group could not fail over now. It does not check the records' states, or whether they are armed. */
 function failoverObstacle(holding: Holding): string | undefined {
   const { members, held, holder, hasThirdVote } = holding;
   if (!hasThirdVote) return "the cluster has fewer than three votes; add a server or a witness";
@@ -66,7 +66,10 @@ export function planLostHolder(holding: Holding): Plan {
   return nodeOf(holding, standby)?.isReady ? planFailover(holding, standby, silentForMs, isFencing) : wait;
 }
 
-/** Rounds do not write to the store, so the age of the copy is recorded only when the holder is lost. */
+/**
+ * Records the time of the standby's copy. Rounds do not write to the store, so this happens only once the holder is
+ * lost.
+ */
 function noteCopyAge(holding: Holding, silentForMs: number): Plan | undefined {
   const { held, nowMs } = holding;
   const isUndated = ({ state, copiedAt }: ReplicaRecord) => state === "Protected" && copiedAt === undefined;
@@ -89,7 +92,7 @@ function planFailover(holding: Holding, standby: string, silentForMs: number, is
   if (statuses === undefined) return { action: "query", node: standby };
   if (statuses === "unreachable") return { action: "wait", forMs: retryMs };
   const epochAt = (at: number) => held[at]?.record.epoch ?? 0;
-  // The standby reports a conflict itself.
+  // If the standby's pool contradicts the record, wait, because the standby records the conflict itself.
   if (statuses.some(({ hasData, epoch = 0 }, at) => hasData || epoch > epochAt(at)))
     return { action: "wait", forMs: retryMs };
   const behind = (reason: string, copiedAt?: string) =>
@@ -99,7 +102,7 @@ function planFailover(holding: Holding, standby: string, silentForMs: number, is
   const round = newestRound(statuses);
   if (round === undefined) return behind(`node ${standby} has no copies of ${titlesOf(held)} from one instant`);
 
-  // The age of an idle volume's copy is meaningless if the standby has restarted.
+  // An idle volume has lost no writes, however old its copy looks after a restart of the standby.
   const isIdle = held.every(({ record }, at) => record.idleCopy === round.snapshots[at]);
   const lossMs = isIdle ? 0 : round.ageMs - silentForMs;
   const maxLossMs = Math.min(...held.map(({ parameters }) => parameters.maxLossMs));
@@ -109,7 +112,7 @@ function planFailover(holding: Holding, standby: string, silentForMs: number, is
       formatTime(nowMs - round.ageMs),
     );
   if (!isFenced) return update(held, () => ({ state: "Fencing", reason: `node ${holder} is unreachable` })) ?? wait;
-  // A single volume continues from its newest copy, even if another one arrives meanwhile.
+  // Name no snapshot for a single volume, so that it continues from its newest copy, even one that arrives later.
   const snapshots = held.length > 1 ? round.snapshots : [];
   return { action: "write", changes: promoted(held, standby, { kind: "automatic", nowMs, snapshots }) };
 }
@@ -129,7 +132,7 @@ export function planRequestedPromotion(holding: Holding, requested: NonNullable<
   }
 
   const armed = moving.filter(({ record }) => record.armed);
-  // No pod starts in Fencing, so none can start between the writes of a group's records.
+  // Fence a group even if it is not armed, so that no pod can start between the writes of its records.
   const fence = (armed.length > 0 || moving.length > 1) && update(moving, () => ({ state: "Fencing", requested }));
   if (fence) return fence;
   const leftMs = fencingMs - Math.min(...armed.map(({ unchangedForMs }) => unchangedForMs));

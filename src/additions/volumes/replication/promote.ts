@@ -13,7 +13,7 @@ import { type RecordReader, type WaitOptions, waitForNextEpoch } from "./switcho
 export interface Choice {
   readonly to?: string | undefined;
   readonly snapshot?: string | undefined;
-  /** Goes on although the workload's volumes would be from different instants, or some of them stay behind. */
+  /** Proceed even if the workload's volumes would be from different instants, or some would stay on the old node. */
   readonly allowMixed?: boolean | undefined;
 }
 
@@ -23,7 +23,7 @@ export interface Promotion {
   readonly node: string;
   /** The volumes that change their holder, and what each continues from. The volume that was named is the first. */
   readonly members: readonly (Member & { readonly source: Source })[];
-  /** The risk that `allowMixed` has accepted. */
+  /** Describes the risk that the user accepted with `allowMixed`. Undefined if there is none. */
   readonly mixing: string | undefined;
   readonly holderResponds: boolean;
   readonly highestEpoch: number;
@@ -81,7 +81,7 @@ export async function preparePromotion(
     throw new Error(
       `cannot promote ${titleOf(own)}: ${mixing}. A database whose files are from different instants can be corrupt. Start node ${record.holder} or restore a backup if you can. To go on anyway, add --allow-mixed`,
     );
-  // If the workload is tied to the lost node by its other data, that is the risk that was just accepted.
+  // Skip this check if other data ties the workload to the lost node, because `allowMixed` has accepted that.
   const unfit = whyPinned(group, node) === undefined && node !== record.holder && (await whyNotOn(reader, group, node));
   if (unfit)
     throw new Error(
@@ -122,7 +122,7 @@ export async function alreadyPromotedTo(
 /** Resolves when the node holds the volumes. Rejects if the holder has changed since `preparePromotion`. */
 export async function promote(reader: RecordReader, promotion: Promotion, options: WaitOptions = {}): Promise<void> {
   const { node, members, mixing, highestEpoch: afterEpoch } = promotion;
-  // The first request promotes all of them, unless the leader runs an earlier release.
+  // The first request promotes all members. The later requests matter only if the leader runs an earlier release.
   for (const [at, { name, source, record: before }] of members.entries()) {
     const snapshot = source.kind === "kept" ? source.snapshot : undefined;
     const request = { node, action: "promote", afterEpoch, snapshot, allowMixed: mixing ? true : undefined } as const;

@@ -6,9 +6,9 @@ import { type Copy, copiesOf, keptCopyName } from "./snapshot_names.ts";
 export interface Pruning {
   /** The copies that are still needed. */
   readonly except: readonly (string | undefined)[];
-  /** The instant of the complete data that takes the place of the others. */
+  /** The time of the complete data that replaces the deleted copies. */
   readonly replacedAtMs: number;
-  /** Whether that data is known to have grown from a copy. */
+  /** Whether the replacing data is known to descend from the copy. */
   descendsFrom(copy: Copy): boolean;
 }
 
@@ -23,7 +23,7 @@ export async function pruneCopies(
     const reason = whyKeep({
       target: { timeMs: copy.takenAtMs, isGood: true },
       remaining: [],
-      // Epoch 0 names a duplicate of the copy that a former holder has handed over.
+      // A copy with epoch 0 is always redundant: it duplicates the snapshot that a former holder handed over.
       replacement: { timeMs: replacedAtMs, isGood: true, descends: copy.epoch === 0 || descendsFrom(copy) },
     });
     if (reason === undefined) {

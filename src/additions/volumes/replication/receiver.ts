@@ -13,7 +13,10 @@ export function isAddressedTo(nodeName: string, request: SyncRequest, record: Re
   return record.epoch === request.epoch && record.holder === request.holder && record.standby === nodeName;
 }
 
-/** An earlier release sends no lineage. Its increment descends from the parent, which descends from earlier copies. */
+/**
+ * Whether the new snapshot descends from `copy`. An earlier release sends no lineage; every copy up to the increment's
+ * parent then counts as an ancestor.
+ */
 function isAncestor(copy: Copy, { lineage, parent, snapshot }: SyncRequest, wasPresent: boolean): boolean {
   if (lineage !== undefined) return descendsFrom(lineage, copy);
   const base = parseCopyName(wasPresent ? snapshot.name : (parent ?? ""));
@@ -23,8 +26,8 @@ function isAncestor(copy: Copy, { lineage, parent, snapshot }: SyncRequest, wasP
 export class Receiver {
   readonly #context: NodeContext;
   /**
-   * The monotonic time at which each volume was equal to each copy, by ID. In memory, so that an idle volume writes
-   * nothing.
+   * By volume and copy ID: the last monotonic time at which the volume was equal to the copy. It is kept in memory, so
+   * that an idle volume causes no disk writes.
    */
   readonly #confirmed = new Map<string, ReadonlyMap<string, number>>();
 

@@ -21,11 +21,12 @@ async function keepAsOf({ pool, clock }: NodeContext, { name, record }: Member):
   const epoch = record.group === undefined ? ((await pool.readEpoch(name)) ?? 0) : record.epoch - 1;
   const shared = record.promotion && keptName(epoch, Date.parse(record.promotion.at));
   const isFree = shared !== undefined && !(await pool.snapshots(name)).some((snapshot) => snapshot.name === shared);
-  // An interrupted attempt has used the name, perhaps in this very second.
+  // If an interrupted attempt has used the shared name, use the next second, because the attempt may have run in this
+  // one.
   return isFree ? shared : keptName(epoch, clock.now() + 1000);
 }
 
-/** Deletes the copies that the node's own data has grown from. */
+/** Deletes the copies that the node's own data descends from. */
 async function pruneBelowData(context: NodeContext, name: string, except: string | undefined): Promise<void> {
   const { pool, clock } = context;
   const lineage = await readLineage(pool, name, await copiesOf(pool, name));
@@ -50,10 +51,14 @@ export async function takeOver(context: NodeContext, member: Member): Promise<bo
     await changeWhilePromoting((now) => ({ ...now, reason: now.reason ?? describeError(error) }));
     throw error;
   }
-  // Only a record in Promoting makes the leader promote the rest of the group.
+  // Stay in Promoting until the rest of the group is promoted, because the leader does that only in this state.
   if (unfinished(record, await readFollowers(context, record)).length > 0) return false;
   await endRollback(context, member);
-  await changeWhilePromoting((now) => ({ ...now, state: now.standby === undefined ? "Alone" : "Copying", reason: undefined }));
+  await changeWhilePromoting((now) => ({
+    ...now,
+    state: now.standby === undefined ? "Alone" : "Copying",
+    reason: undefined,
+  }));
   return true;
 }
 
@@ -63,7 +68,7 @@ async function installData(context: NodeContext, member: Member): Promise<boolea
   const { name, volume, record } = member;
   const { kind, snapshot } = record.promotion ?? {};
   const hasData = await pool.hasData(name);
-  // Data that is already here is an earlier attempt's clone, or the data that a person chose.
+  // Keep existing data: it is an earlier attempt's clone, or the data that the user chose.
   if (hasData && !(kind === "chosen" && snapshot?.startsWith(snapshotPrefixes.kept))) return true;
   if (hasData && (await context.isInUse(name))) return false;
   const copies = await copiesOf(pool, name);
@@ -87,8 +92,8 @@ async function readFollowers({ client }: NodeContext, { promotion }: ReplicaReco
 }
 
 /**
- * A rollback cannot continue, because its snapshot is on the former holder. A restore can, so its hold stays: the
- * volume may be empty, or have the damage that the restore was to repair.
+ * Cancels an interrupted rollback, because its snapshot is on the former holder. The hold of a restore stays, because
+ * the restore can continue, and the volume may be empty or damaged until then.
  */
 async function endRollback(context: NodeContext, { name, volume, record }: Member): Promise<void> {
   const { events, log, nodeName } = context;
@@ -113,7 +118,8 @@ export async function stepDown(context: NodeContext, member: Member): Promise<bo
     if (await context.isInUse(name)) return false;
     const copies = await copiesOf(pool, name);
     const source = copies.find((copy) => copy.name === snapshot);
-    // The new holder probably has this one, so it can send an increment. The last copy may not have arrived.
+    // Keep a snapshot that the new holder probably has, so that it can send an increment. Prefer the second newest,
+    // because the newest may not have arrived.
     const common = (source ?? copies.at(-2) ?? copies.at(-1))?.name;
     await pruneBelowData(context, name, common);
     if (kind === "switchover" && from === nodeName && source && !(await pool.hasChangedSince(name, source.name))) {
@@ -126,7 +132,7 @@ export async function stepDown(context: NodeContext, member: Member): Promise<bo
       log.warn("another node has taken over a volume; this node's data is kept", fields);
     }
   } else if (kind === "chosen" && snapshot?.startsWith(snapshotPrefixes.kept)) {
-    // A person chose older data, so this standby's copy may be all that is left of the former holder's.
+    // Keep every copy: the user chose older data, so they may be all that is left of the former holder's data.
     await pruneCopies(context, name, { except: [], replacedAtMs: clock.now(), descendsFrom: () => false });
   }
   await pool.writeEpoch(name, record.epoch);

@@ -29,7 +29,7 @@ interface VolumeState {
   parent?: Copy | undefined;
   /** The copy that the standby must keep until the next round is complete. */
   retain?: string | undefined;
-  /** The time that this process last added to the lineage. */
+  /** The time of the last snapshot that this process added to the lineage. */
   extendedToMs?: number;
   rejectedIncrements: number;
 }
@@ -56,13 +56,13 @@ export class RoundCopier {
     const wasKnown = this.#isStandbyKnown && (this.keepsRounds || parts.length === 1);
     this.#isStandbyKnown = false;
     for (const part of parts) await this.#load(part);
-    // This comes before the snapshots, so that nothing is written while the standby is down.
+    // Query the standby before taking snapshots, so that nothing is written while the standby is down.
     if (!wasKnown || parts.some(({ local, parent }) => local.at(-1)?.id !== parent?.id)) await this.#compare();
 
     const atMs = clock.monotonicMs();
     let copies = await this.#unchangedCopies();
     const isConfirmed = copies?.every(({ id }, at) => id === parts[at]?.parent?.id) === true;
-    // A rollback or a restore replaces one volume after the other, so the group may be mixed until its holds end.
+    // Do not copy a held group. A rollback or a restore replaces its volumes one by one, so they may not match.
     const checkNotHeld = () => {
       if (parts.length > 1 && !isConfirmed && isHeld()) throw new Error("a restore or a rollback is in progress");
     };
@@ -95,7 +95,7 @@ export class RoundCopier {
     const volumes = parts.map(({ volume }) => volume);
     const statuses = await readGroupStatus(this.#context, this.#standby, volumes);
     this.keepsRounds = statuses.every(({ lineage }) => lineage !== undefined);
-    // A volume that has just joined the group has no copy yet.
+    // Ignore volumes without a copy, which have just joined the group.
     const complete = newestRound(statuses.filter(({ copies }) => copies.length > 0))?.snapshots ?? [];
     for (const [at, part] of parts.entries()) {
       const standbyCopies: CopyStatus["copies"] = statuses[at]?.copies ?? [];
@@ -129,7 +129,7 @@ export class RoundCopier {
       lineage.spans.at(-1)?.toMs ?? 0,
     ]);
     const takenAtMs = this.#context.roundTime(Math.max(...times));
-    // The lineage comes first, so that no snapshot of the data is ever missing from it.
+    // Write the lineage before taking the snapshots, so that no snapshot is ever missing from it.
     for (const part of parts) {
       part.lineage = extended(part.lineage, { epoch: part.epoch, takenAtMs }, part.extendedToMs);
       await writeLineage(pool, part.volume, part.lineage);
@@ -156,7 +156,7 @@ export class RoundCopier {
       parent: isIncrement ? parent.name : undefined,
       ageMs: clock.monotonicMs() - atMs,
       lineage,
-      // The last volume completes the round.
+      // The last volume completes the round, so the standby need not retain its earlier copy.
       retain: part === this.#parts.at(-1) ? undefined : part.retain,
     };
     try {

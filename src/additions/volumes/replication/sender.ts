@@ -16,9 +16,9 @@ import { type Change, promoted } from "./promotion.ts";
 import { type ConfirmedRound, OlderDataError, RoundCopier } from "./round_copier.ts";
 import { copiesOf } from "./snapshot_names.ts";
 
-/** Behind is committed this long before `maxLoss` is reached, so that the lease need not lapse. */
+/** The state Behind is written this long before `maxLoss` is reached, so that the lease does not have to expire. */
 const commitMarginMs = 5000;
-/** While a switchover waits for the pods to stop. */
+/** The poll interval while a switchover waits for the pods to stop. */
 const stopPollMs = 100;
 const quickRetryMs = 1000;
 const longestRetryMs = 160_000;
@@ -69,7 +69,7 @@ export class Sender {
     return this.#copier.confirmed !== undefined && this.#untilBehindMs() > 0;
   }
 
-  /** True if the copy is older than `maxLoss` and the record may still promise otherwise. */
+  /** True if the copy is older than `maxLoss`, but the stored record may still be Protected. */
   isOverdue(record: ReplicaRecord): boolean {
     return isProtected(record) && !this.#isBehindCommitted && this.#untilBehindMs() + commitMarginMs <= 0;
   }
@@ -94,7 +94,10 @@ export class Sender {
     return Math.max(1, Math.min(this.#dueAtMs - clock.monotonicMs(), ...deadlines));
   }
 
-  /** After a restart the age of the copy is unknown, so the first round gets only one interval. */
+  /**
+   * The time until the volume must be marked Behind. After a restart the copy's age is unknown, so the first round gets
+   * only one copy interval.
+   */
   #untilBehindMs(): number {
     const { confirmed } = this.#copier;
     const deadlineMs =
@@ -167,7 +170,8 @@ export class Sender {
     const code = error instanceof StatusError ? error.code : undefined;
     if (code === 422 || code === 507) this.#failedTransfers++;
     this.#isStandbyFull = code === 507;
-    // The first failures are often a standby that has not yet seen the record. Failed transfers are expensive.
+    // Retry the first failures quickly, because the standby often has not seen the record yet. Back off after failed
+    // transfers, which are expensive.
     const isEarly = this.#failures < 4 && !this.#isStandbyFull;
     const doublings = Math.max(0, this.#failedTransfers - (this.#isStandbyFull ? 1 : 4));
     const retryMs = isEarly ? quickRetryMs : copyIntervalMs * 2 ** doublings;
@@ -179,7 +183,8 @@ export class Sender {
     const nowMs = this.#context.clock.now();
     const fieldsOf = ({ group }: ReplicaRecord, { volume }: Member, at: number) => {
       const copy = copies[at];
-      // Until then, the time in the copy's name is enough to show that it is within `maxLoss`.
+      // Record an idle copy only when it nears `maxLoss`. Until then, the time in its name shows that it is recent
+      // enough.
       const isIdle = copy !== undefined && nowMs - copy.takenAtMs > this.#maxLossMs - commitMarginMs;
       return {
         copiedAt: this.#untilStalledMs() > 0 ? undefined : this.#confirmedAt(),
@@ -206,8 +211,8 @@ export class Sender {
   /** Swaps the roles, unless anything was written after the last round. */
   async #handOver({ copies }: ConfirmedRound): Promise<void> {
     const { pool, client, clock, log } = this.#context;
-    // The checks count only if the records were Switching throughout, because no pod can start in that state. The
-    // first record is the first to leave it, so an unchanged first record vouches for all.
+    // The checks below are valid only if the records stay Switching, because no pod can start in that state. The first
+    // record always leaves that state first, so it is enough that the first record is unchanged at the commit.
     const before = await this.#change((record) => record);
     if (!before?.every(({ record }) => record.state === "Switching") || !(await this.#isUnused())) return;
     const snapshots = copies.map(({ name }) => name);
@@ -222,7 +227,7 @@ export class Sender {
     for (const change of rest) await write(change, ({ epoch }) => epoch < commit.record.epoch);
   }
 
-  /** The volume stays Protected, but reports get the age of its copy from the record. */
+  /** Records the time of the stalled copy for reports. The volume stays Protected. */
   async #recordStall(): Promise<void> {
     const copiedAt = this.#confirmedAt();
     if (copiedAt === undefined) return;
@@ -239,7 +244,8 @@ export class Sender {
     const isRecorded = ({ record }: Member) =>
       record.state === "Behind" && !record.requested && !isNewlyFull(record) && (record.reason === reason || isRecent);
     if (known?.every(isRecorded)) return;
-    // The oldest snapshot here is deleted only after the standby has confirmed a newer one.
+    // The oldest local snapshot dates the standby's copy, because it is deleted only after the standby has confirmed a
+    // newer one.
     const [oldest] = await copiesOf(pool, this.#members[0]?.name ?? "").catch(() => []);
     const stored = await this.#change((record) => ({
       ...record,

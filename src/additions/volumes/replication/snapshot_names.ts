@@ -5,13 +5,14 @@ import { type Pool, type Snapshot, snapshotPrefixes } from "../pool/pool.ts";
 
 export interface Copy extends Snapshot {
   readonly epoch: number;
-  /** By the clock of the holder that took it. */
+  /** When the snapshot was taken, by the holder's clock. */
   readonly takenAtMs: number;
 }
 
 /**
- * The time identifies the round. It has a leading zero if several volumes were snapshotted together, so that snapshots
- * that were taken separately in one millisecond do not pass for a round. Every release reads the same time from it.
+ * The name of a replication snapshot. The time identifies the round. It gets a leading zero if several volumes were
+ * snapshotted together, so that separate snapshots from the same millisecond are not mistaken for a round. Earlier
+ * releases parse the same time despite the zero.
  */
 export const copyName = (epoch: number, takenAtMs: number, isShared = false) =>
   `${snapshotPrefixes.replication}${epoch}-${isShared ? "0" : ""}${Math.floor(takenAtMs)}`;
@@ -33,7 +34,7 @@ export const keptName = (epoch: number, atMs: number) => `${snapshotPrefixes.kep
 export const keptCopyName = ({ takenAtMs }: Copy) =>
   `${snapshotPrefixes.kept}copy-${timeName(takenAtMs)}.${String(takenAtMs % 1000).padStart(3, "0")}`;
 
-/** Returns `NodeContext.roundTime`. */
+/** Creates the function for `NodeContext.roundTime`. */
 export function roundTimes(clock: Pick<Clock, "now">): (afterMs: number) => number {
   let lastMs = 0;
   return (afterMs) => {

@@ -120,7 +120,7 @@ export async function switchOver(
   if (unfit !== undefined) throw new Error(`cannot move volume ${volumeName}: ${unfit}`);
   const others = moving.filter(({ name }) => name !== volumeName).map(titleOf);
   if (others.length > 0) options.onProgress?.(`Also moving ${others.join(", ")}, which the same workload uses`);
-  // One request moves all volumes of a holder. The later ones only wait, unless the group was split.
+  // The first request moves all volumes of a holder. Later iterations only wait, unless the group was split.
   for (const member of moving) await moveMember(reader, member, toNode, options);
   return true;
 }

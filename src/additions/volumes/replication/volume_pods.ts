@@ -17,13 +17,19 @@ export function claimKeysOf({ metadata, spec, status }: Observed<Pod>): string[]
   return [...new Set(names)].map((name) => `${metadata.namespace}/${name}`);
 }
 
-/** Undefined for a released volume, because a new claim of the same name has another volume. */
+/**
+ * The volume's claim as "NAMESPACE/NAME". Undefined for a released volume, because a new claim of the same name has
+ * another volume.
+ */
 export function claimKeyOf({ spec: { claimRef }, status }: Observed<PersistentVolume>): string | undefined {
   if (claimRef === undefined || status.phase === "Released" || status.phase === "Failed") return undefined;
   return `${claimRef.namespace}/${claimRef.name}`;
 }
 
-/** The provisioner is moving its data to the trash. A volume that is deleted while it is bound stays in use. */
+/**
+ * Whether the provisioner is moving the volume's data to the trash. False for a deleted volume that is still bound,
+ * because it stays in use.
+ */
 export function isBeingDeleted(volume: Observed<PersistentVolume>): boolean {
   return volume.metadata.deletionTimestamp !== undefined && claimKeyOf(volume) === undefined;
 }

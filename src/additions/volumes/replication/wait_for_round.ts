@@ -27,7 +27,7 @@ export async function waitForRound(
     const record = replicaRecordOf(await client.get(persistentVolumeKind, { name: volume }));
     if (record?.standby === undefined) return undefined;
     const { holder, standby, state, reason } = record;
-    // If this fails, as on an earlier release, the next regular round serves as well.
+    // Ignore a failure, as on an earlier release, because the next regular round works too.
     if (attempt === 0) await caller.call(holder, startRound, { volume }).catch(() => undefined);
     const elapsedMs = clock.monotonicMs() - startedMs;
     let problem = reason ?? `the volume is ${state}, and the copy is still in progress`;

@@ -14,7 +14,7 @@ const choose = (files: string[], clusters: Record<string, string>, clusterUid?: 
   );
 const scheduled = (number: number, cluster: string) => day(number, `-${ownerOf(cluster, "", "").cluster}-bbbbbbbb`);
 
-test("a new cluster gets the last backup up to the given time, and never one of several clusters", async () => {
+test("a new cluster gets the last backup up to the given time, unless the backups are of several clusters", async () => {
   const files = [day(3), "notes.txt", day(1), scheduled(2, "a")];
   const clusters = { [day(1)]: "a", [day(3)]: "a" };
   expect((await choose(files, clusters)).name).toBe(day(3));

@@ -26,7 +26,7 @@ export interface BackupQuery {
   readonly clusterUid: string | undefined;
 }
 
-/** Reading an archive's cluster can take a second, so only this many are compared with the chosen one. */
+/** Only this many archives are checked for belonging to the same cluster, because reading one can take a second. */
 const maxCompared = 5;
 
 /**
@@ -75,7 +75,7 @@ export async function chooseBackup(query: BackupQuery, reader: ArchiveReader): P
     throw new BackupError(
       `${source} has backups of several clusters${clusterUid === undefined ? "" : ", and none of this cluster"}. Name the file to restore: wherry backup list ${source} shows them`,
     );
-  // If this one has another key, reading it reports that.
+  // The newest archive may be encrypted with another key. The caller gets that error when it reads the archive.
   return { name: newest.name, foreign: [], locked: [] };
 }
 

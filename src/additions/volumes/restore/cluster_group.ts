@@ -50,7 +50,7 @@ export interface GroupContext extends VolumeCluster {
   readonly plan: Pick<ClusterPlan, "source" | "repository" | "nodeMap">;
   readonly takeover: Takeover;
   readonly signal: AbortSignal;
-  /** The node that stands for `wanted`. Rejects if it is not ready. */
+  /** Resolves to `wanted`, or to the node that replaces it. Rejects if that node is not ready. */
   readyNode(wanted: string): Promise<string>;
   /** Records durably that the item's data is about to be put in place, so data that is found later is the backup's. */
   begin(item: string, node: string): Promise<void>;
@@ -58,7 +58,7 @@ export interface GroupContext extends VolumeCluster {
   hasBegun(item: string): boolean;
 }
 
-/** Only a person can resolve this. The step is repeated to notice that. */
+/** Only a user can resolve this problem. The step is retried, so that it continues once they have. */
 export class NeedsDecision extends Error {}
 
 /** The step needs a node that is not ready, or a pod that has not stopped. */
@@ -83,14 +83,17 @@ interface Member {
 
 const logProgressEveryMs = 10_000;
 
-/** A user's restore that takes a hold over gives it a `runId`, or replaces its data. */
+/**
+ * Whether the hold belongs to the cluster restore. A user's restore that takes it over adds a `runId`, or replaces its
+ * `data`.
+ */
 const isClusterRestoreHold = (hold: VolumeHold | undefined): boolean =>
   hold?.data?.scope === clusterHoldData.scope && hold.data.runId === undefined;
 
 const keyOf = (pending: PendingVolume | PendingPath) =>
   "volume" in pending ? pending.volume.metadata.name : pending.id;
 
-/** The plan of an earlier release has no groups, so each of its volumes is one. */
+/** Groups the plan's volumes and paths. In the plan of an earlier release, each volume is its own group. */
 export function groupsIn({ volumes, paths }: ClusterPlan): PendingGroup[] {
   const idOf = (each: PendingVolume | PendingPath) => each.group ?? keyOf(each);
   const deepestFirst = paths.toSorted((a, b) => b.path.length - a.path.length);
@@ -133,7 +136,8 @@ export async function bringBackGroup(context: GroupContext, group: PendingGroup)
   const isKept = ({ hasData, pending }: Member) => hasData && !context.hasBegun(keyOf(pending));
   const decidedNode = movedTo ?? (await begunNode(context, group));
   const found = await membersOn(decidedNode ?? home);
-  const mayChooseNode = decidedNode === undefined && !found.some(isKept) && found.some(({ pending }) => pending.snapshot);
+  const mayChooseNode =
+    decidedNode === undefined && !found.some(isKept) && found.some(({ pending }) => pending.snapshot);
   const nodeName = decidedNode ?? (mayChooseNode ? await chooseNode(context, group, found, home) : home);
   const members = nodeName === (decidedNode ?? home) ? found : await membersOn(nodeName);
 
@@ -143,7 +147,7 @@ export async function bringBackGroup(context: GroupContext, group: PendingGroup)
   for (const member of kept) await member.adopt();
   rejectIfMixed(kept, restored, nodeName);
   if (nodeName !== home) {
-    // The pods in the backup are assigned to the node that the data has left.
+    // Stop the restored pods, because they are assigned to the node that the data has left.
     const held = volumes.map(({ current }) => ({ volumeName: current.metadata.name, nodeName: undefined }));
     await stopGroupPods(context, held, { force: true, signal: context.signal });
   }
@@ -182,7 +186,7 @@ async function chooseNode(context: GroupContext, group: PendingGroup, members: r
   const { reason, awaited, fitting } = misplacement;
   if (awaited !== undefined) throw new NotYet(`${reason}, and node ${awaited} may be about to become ready`);
   const items = pending.map(titleOf).join(", ");
-  // A path belongs to its node, and so does a volume that may still get its data back from there.
+  // Paths cannot go to another node. Neither can a volume without a backup, whose data may still turn up on its node.
   const isTied = group.paths.length > 0 || pending.some(({ snapshot }) => snapshot === undefined);
   if (fitting === undefined || isTied) {
     const problem = `${reason}. ${fitting === undefined ? fitsNowhere : "The data belongs to that node, so fix that"}`;
@@ -205,7 +209,7 @@ async function checkLaterDirectories(context: GroupContext, members: readonly Me
   const problems: string[] = [];
   for (const { pending, hasData, volume } of members) {
     if (volume === undefined || context.hasBegun(keyOf(pending))) continue;
-    // The data of these cannot be chosen by renaming a directory.
+    // For replicated and image volumes, the user cannot choose the data by renaming a directory.
     const isManaged = isReplicated(volume) || imageVolumeOf(volume) !== undefined;
     if (isManaged && (hasData || pending.snapshot === undefined)) continue;
     const found = await findLaterData(context, volume);
@@ -230,10 +234,12 @@ const isUnsavedSurvivor = ({ snapshot, oldNode }: Member["pending"], { isSameHos
   snapshot === undefined && isSameHost && nodeName === oldNode;
 
 /**
- * A pod that was created after the backup is not in the API, and writes to its data until the kubelet has stopped it.
+ * Rejects while a pod that was created after the backup still runs. Such a pod is not in the API, but writes to its
+ * data until the kubelet has stopped it.
  */
 async function checkNoOrphans({ caller, signal }: GroupContext, nodeName: string): Promise<void> {
-  // Orphans are reported for any path. A node of an earlier release does not have the operation.
+  // The path does not matter, because orphaned pods are reported for any path. A node of an earlier release responds
+  // with 501.
   const use = await caller.call(nodeName, hostPathUse, { path: "/dev/null" }, { signal }).catch((error: unknown) => {
     if (!(error instanceof StatusError && error.code === 501)) throw error;
   });
@@ -267,7 +273,10 @@ export async function explainGroup(context: GroupContext, group: PendingGroup, p
   for (const { volume } of group.volumes) await updateHold(client, volume.metadata.name, explained);
 }
 
-/** Leaves out those that the user has deleted, restored or adopted, and those with nothing to wait for. */
+/**
+ * The group's volumes that still need work. It leaves out those that the user has deleted, restored or adopted, and
+ * those with nothing to wait for.
+ */
 async function pendingVolumes({ client, takeover }: GroupContext, group: PendingGroup, successor: string) {
   const found: { readonly pending: PendingVolume; readonly current: Volume }[] = [];
   for (const pending of group.volumes) {
@@ -285,7 +294,7 @@ async function pendingVolumes({ client, takeover }: GroupContext, group: Pending
   return found;
 }
 
-/** Leaves out those that the user has restored or released. Two projects may share a path, which counts once. */
+/** The group's paths that the user has not yet restored or released. A path that two projects share is listed once. */
 async function pendingPaths({ client, takeover }: GroupContext, { paths }: PendingGroup, nodeName: string) {
   const found = new Map<string, PendingPath>();
   for (const pending of paths) {
@@ -332,7 +341,10 @@ async function claimPaths(
   return true;
 }
 
-/** An empty snapshot is ignored here, because its directory looks missing whether it survived or not. */
+/**
+ * Throws if some members would keep their data while others are restored. Empty snapshots are ignored, because an empty
+ * directory looks the same whether it survived or not.
+ */
 function rejectIfMixed(kept: readonly Member[], restored: readonly Member[], nodeName: string): void {
   const present = kept.filter(({ pending }) => pending.snapshot !== undefined);
   const absent = restored.filter(({ pending }) => pending.bytes !== 0);
@@ -389,7 +401,7 @@ async function pathMember(context: GroupContext, pending: PendingPath, nodeName:
     });
   const release = async () => {
     await releasePathHold(context, target);
-    // The node that was given up has a hold too.
+    // Also release the hold on the deleted node that this node replaces.
     await releasePathHold(context, { nodeName: successorOf(takeover, oldNode), path });
   };
   return {
@@ -436,7 +448,7 @@ async function volumeMember(context: GroupContext, pending: PendingVolume, curre
   const member: Member = {
     pending,
     volume,
-    // An earlier release marked the hold before it wrote to the pool.
+    // An earlier release set `pool` in the hold before it wrote to the pool, so that data may be incomplete.
     hasData: isEmptySurvivor || (contains !== "nothing" && hold?.data?.pool !== nodeName),
     async adopt() {
       const request = { operation: restoreOperation, reason: "its directory is being adopted", finish: "wherry up" };
@@ -448,10 +460,13 @@ async function volumeMember(context: GroupContext, pending: PendingVolume, curre
       const epoch = isReplicated(volume) ? nextEpoch(current, poolEpoch) : undefined;
       const request = { ...source, volume, nodeName, epoch, finish: hold?.finish ?? "wherry up" };
       const staged = await stageVolume(context, request, listener);
-      return { ...staged, hold: () => requireClusterRestoreHold(client.get(persistentVolumeKind, { name }).then(holdOf), pending) };
+      return {
+        ...staged,
+        hold: () => requireClusterRestoreHold(client.get(persistentVolumeKind, { name }).then(holdOf), pending),
+      };
     },
     async leaveWithoutData() {
-      // A hold would keep the user from adopting a directory or promoting a copy.
+      // Release the hold, because it would prevent the user from adopting a directory or promoting a copy.
       if (!isImageVolume) return hold && member.release();
       const { namespace, name: claim } = volume.spec.claimRef ?? {};
       const reason = "the backup has no data for it, and its service would start empty";
@@ -464,13 +479,19 @@ async function volumeMember(context: GroupContext, pending: PendingVolume, curre
   return member;
 }
 
-/** Staging can take hours. If the user has taken over in that time, pods may have written newer data. */
-async function requireClusterRestoreHold(hold: Promise<VolumeHold | undefined>, pending: PendingVolume | PendingPath): Promise<false> {
+/**
+ * Rejects if the user has taken the hold over during staging, which can take hours. Pods may have written newer data
+ * since.
+ */
+async function requireClusterRestoreHold(
+  hold: Promise<VolumeHold | undefined>,
+  pending: PendingVolume | PendingPath,
+): Promise<false> {
   if (isClusterRestoreHold(await hold)) return false;
   throw new NeedsDecision(`${titleOf(pending)} was released or restored by another command`);
 }
 
-/** The pool may be newer or older than the backup, and only a person can know which one to use. */
+/** Marks the volume as Conflict, because only a user can decide between the pool's copy and the backup. */
 async function markConflict({ client, clock }: VolumeCluster, name: string, nodeName: string): Promise<void> {
   const reason = `the cluster was restored from a backup, and the pool of node ${nodeName} has another copy`;
   await changeVolume(client, name, (latest) => {

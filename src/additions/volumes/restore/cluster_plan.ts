@@ -14,7 +14,10 @@ import { Repin } from "./repin.ts";
 const Texts = z.record(z.string(), z.string());
 const Manifests = z.array(z.record(z.string(), z.unknown()));
 
-/** The plan of an earlier release has none of the optional fields but `snapshot`. */
+/**
+ * The fields shared by volumes and paths. In a plan of an earlier release, `snapshot` is the only optional field that
+ * is set.
+ */
 const Pending = z.object({
   oldNode: z.string(),
   /** The inventory's ID of its group. */
@@ -53,7 +56,7 @@ const ExpectedNode = z.object({
 });
 
 export const ClusterPlan = z.object({
-  /** 2 if it has paths, which an earlier release would ignore. */
+  /** The version is 2 if the plan has paths, so that an earlier release does not silently ignore them. */
   version: z.literal([1, 2]),
   /** The path or URL of the archive. */
   source: z.string(),
@@ -64,7 +67,7 @@ export const ClusterPlan = z.object({
   paths: z.array(PendingPath).default([]),
   /** The volumes (by name) and paths (by ID) whose data has begun to be put in place. */
   begun: z.array(z.string()).default([]),
-  /** The node of each of them, so that a repeated step does not split a group. */
+  /** The node of each item in `begun`, so that a repeated step does not split a group. */
   begunOn: Texts.optional(),
   /** The titles of the items that the restore has left without data. */
   unrestored: z.array(z.string()).optional(),
@@ -75,13 +78,16 @@ export const ClusterPlan = z.object({
       /** The server's own name, and whether its host was this node before the restore. */
       nodeName: z.string(),
       isSameHost: z.boolean(),
-      /** Has every node of the backup. */
+      /** Maps every node of the backup to the node that takes its place. */
       nodeMap: Texts,
       /** Labels of replaced nodes, by the node that still has to get them. */
       labels: z.record(z.string(), Texts),
       /** Manifests of the pods of replaced nodes that no controller re-creates. */
       pods: Manifests,
-      /** The labels and such pods of each node that is expected back. This server gets them if the node is deleted. */
+      /**
+       * The labels and controller-less pods of each node that is expected back. This server gets them if the node is
+       * deleted.
+       */
       expected: z.record(z.string(), ExpectedNode).default({}),
       /** The workloads that name a replaced node. */
       repins: z.array(Repin).default([]),
@@ -106,7 +112,7 @@ export async function readClusterPlan(disk: Disk, path: string): Promise<Cluster
   try {
     return ClusterPlan.parse(JSON.parse(text));
   } catch {
-    // Without the cause, which could quote the password.
+    // Omit the cause, because a parse error could quote the password.
     throw new BackupError(
       `the restore cannot be completed, because ${path} is damaged or from a later release. Restore the backup again into an empty data directory`,
     );

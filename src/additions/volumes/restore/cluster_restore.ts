@@ -27,7 +27,7 @@ export interface ClusterRestoreOptions extends VolumeCluster {
 
 const firstRetryMs = 1000;
 const longestRetryMs = 60_000;
-/** A failure may have come after hours of reading, so it is not repeated as often as a check for a node. */
+/** Failed steps back off further than waiting ones, because a step may read for hours before it fails. */
 const longestFailureRetryMs = 900_000;
 
 interface Step {
@@ -87,7 +87,7 @@ export async function completeClusterRestore(
       } catch (error) {
         if (signal.aborted) return undefined;
         const problem = describeError(error);
-        // A node with the name of one in the backup looks ready before it serves requests.
+        // Treat 503 as waiting: a restored Node object looks ready before that node serves requests.
         const isUnavailable = error instanceof StatusError && error.code === 503;
         if (isUnavailable && step.node !== undefined) absent.add(step.node);
         const isWaiting = isUnavailable || error instanceof NotYet || error instanceof NeedsDecision;
@@ -155,7 +155,7 @@ function stepsOf(context: Context): Step[] {
       explain: (problem) => explainGroup(context, group, problem),
     }),
   );
-  // The plan must still exist if such a node is deleted, even if no data waits for the node.
+  // Add a step that waits for each expected node, so that the plan still exists if the node is deleted later.
   const nodes = Object.entries(takeover.expected)
     .filter(([, { labels, pods, isNamed }]) => isNamed || pods.length > 0 || Object.keys(labels).length > 0)
     .map(

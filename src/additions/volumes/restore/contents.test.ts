@@ -83,7 +83,7 @@ test("a claim gets no data of another claim, of an earlier namespace, or from be
   expect(idsOf(contentsOf(2, [volumeSnapshot("data", 1)]), excluded)).toEqual([]);
 });
 
-test("an image that a backup lacks comes from an earlier one only if an object names it, and so does a dump", () => {
+test("a missing image comes from an earlier backup only if it is in use, and a dump only for the same workload", () => {
   const image = (id: string, number: number, name: string) =>
     snapshot(id, { kind: "image", backup: day(number), node: "n1", image: name, imageId: id });
   const dump = snapshot("d", { kind: "dump", backup: day(1), node: "n1", pod: "shop/db-a", item: "dump/shop/db" });

@@ -9,7 +9,7 @@ import type { DataManifest, ManifestItem } from "../backup/manifest.ts";
 import type { Snapshot } from "../backup/restic.ts";
 import { isConsistent, type LabelledSnapshot, labelSnapshots, snapshotsOfBackup } from "../backup/tags.ts";
 
-/** By the archive's file name. An error stands for a manifest that cannot be read. */
+/** The manifests by archive name. A manifest that cannot be read is represented by its error. */
 export type Manifests = ReadonlyMap<string, DataManifest | BackupError>;
 
 /** The backup that a snapshot belongs to. `time` is RFC 3339. */
@@ -103,7 +103,9 @@ export class BackupContents {
       const all = byBackup.get(backup) ?? [];
       const entries = this.#entriesOf(backup);
       if (entries === undefined)
-        return snapshotsOfBackup(all, backup).map((snapshot): SavedSnapshot => ({ ...origin, snapshot, entry: undefined }));
+        return snapshotsOfBackup(all, backup).map(
+          (snapshot): SavedSnapshot => ({ ...origin, snapshot, entry: undefined }),
+        );
       return entries.flatMap((entry): SavedSnapshot[] => {
         const snapshot = all.find(({ id }) => entry.snapshot !== undefined && id.startsWith(entry.snapshot.id));
         return snapshot === undefined ? [] : [{ ...origin, snapshot, entry }];
@@ -118,7 +120,8 @@ export class BackupContents {
   group(items: readonly Item[]): GroupChoice {
     const copies = new Map(items.map((item) => [item, this.#saved.filter((saved) => this.#isUsable(item, saved))]));
     const inBackup = (backup: string) => [...copies.values()].flatMap((all) => all.find(isFromBackup(backup)) ?? []);
-    // A single volume is more useful inconsistent than old. Several inconsistent volumes are not of one instant.
+    // Prefer the backup with the most members. Consistency breaks ties only for several volumes, because a recent
+    // inconsistent copy of a single volume is more useful than an old one.
     const score = (members: readonly SavedSnapshot[]) =>
       members.length * 2 + Number(members.length > 1 && members.every(isGood));
     const backups = [...new Set(this.#saved.map(({ backup }) => backup))];
@@ -196,7 +199,10 @@ export class BackupContents {
     return undefined;
   }
 
-  /** An earlier namespace of this name may have belonged to other users. */
+  /**
+   * Whether the namespace already existed at `time`. An earlier namespace of this name may have belonged to other
+   * users.
+   */
   #existedAt(name: string | undefined, time: string): boolean {
     const namespace = this.#namespaces?.find(({ metadata }) => metadata.name === name);
     return Date.parse(namespace?.metadata.creationTimestamp ?? "") <= Date.parse(time);
@@ -219,7 +225,10 @@ export class BackupContents {
     return this.#existedAt(item.namespace, saved.time) && this.#whyLeftOut(item) === undefined;
   }
 
-  /** Set if this backup was not meant to contain the item. Older data then never stands in for it. */
+  /**
+   * Why this backup was not meant to contain the item, or undefined if it was. Older data never replaces an item that
+   * was left out.
+   */
   #whyLeftOut({ id, coverage }: Item): string | undefined {
     if (coverage.action !== "save" && coverage.action !== "invalid") return coverage.reason;
     const gap = this.#entriesOf(this.#backup)?.find((entry) => entry.id === id)?.gap;
@@ -243,9 +252,10 @@ export class BackupContents {
     const leftOut = this.#whyLeftOut(item);
     if (leftOut !== undefined) return missingBecause(`it was left out: ${leftOut}`, true);
     const { snapshot, gap } = this.#entriesOf(this.#backup)?.find(({ id }) => id === item.id) ?? {};
-    if (snapshot !== undefined) return missingBecause(`its snapshot ${snapshot.id} is no longer in the repository`, false);
+    if (snapshot !== undefined)
+      return missingBecause(`its snapshot ${snapshot.id} is no longer in the repository`, false);
     if (gap !== undefined) return missingBecause(`its backup failed: ${gap.reason}`, false);
-    // Earlier releases saved no paths.
+    // A missing path counts as intended, because earlier releases saved no paths.
     return missingBecause("this backup did not save it", item.volume === undefined);
   }
 
@@ -284,7 +294,10 @@ export class BackupContents {
 const isFromBackup = (name: string) => (each: Origin) => each.backup === name;
 const olderData = (backup: string) => `this backup does not have its data, so the older data of ${backup} is used`;
 
-/** A volume that was bound to another claim at that time has that claim's data. */
+/**
+ * Whether the snapshot is of this volume and this claim. If the volume was bound to another claim then, the snapshot
+ * has that claim's data.
+ */
 function isSameVolume({ volume }: Item, { snapshot: { label } }: SavedSnapshot): boolean {
   if (label.kind !== "volume" || label.volume !== volume?.metadata.name) return false;
   const { namespace, name } = volume.spec.claimRef ?? {};

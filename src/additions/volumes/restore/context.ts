@@ -10,7 +10,7 @@ export interface RestoreContext extends VolumeCluster {
   readonly random: Random;
   print(line: string): Promise<void>;
   warn(line: string): Promise<void>;
-  /** `doing` is put before the error's message. */
+  /** Formats an error for the user. `doing` describes the action that failed, and is put before the message. */
   formatError(error: unknown, doing?: string): string;
   progress(label: string): { show(progress: RestoreProgress): void; clear(): Promise<void> };
 }

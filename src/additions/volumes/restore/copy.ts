@@ -30,7 +30,7 @@ const ownSources = new Set([
   ...["name", "configMap", "secret", "downwardAPI", "projected", "image", "gitRepo"],
   ...["emptyDir", "ephemeral", "persistentVolumeClaim"],
 ]);
-/** Many Compose files mount these without ":ro". */
+/** Host paths that hold no workload data, although many Compose files mount them without ":ro". */
 const statelessPaths = /^\/etc\/(localtime|timezone)$|\.sock$/;
 
 /** The storage that the pod can write to, and that is the same in every namespace. */
@@ -71,7 +71,7 @@ function stopped({
 export interface CopiedObject {
   /** Undefined if the object cannot be created without starting a pod. */
   readonly copy: RestorableObject | undefined;
-  /** Follows the object's name. */
+  /** Completes a sentence that starts with the object's name. */
   readonly warning?: string;
 }
 

@@ -81,8 +81,12 @@ export class NodeChooser {
     const membersWithNode = members.filter((member) => this.fixedNodeOf(member) !== undefined);
     const [anchor] = membersWithNode;
     const fixed = anchor && this.fixedNodeOf(anchor);
-    const memberWithoutNode = members.find((member) => member.data !== undefined && this.fixedNodeOf(member) === undefined);
-    const staysPut = membersWithNode.some((member) => this.fixedNodeOf(member) === (member.live?.node ?? member.saved?.node));
+    const memberWithoutNode = members.find(
+      (member) => member.data !== undefined && this.fixedNodeOf(member) === undefined,
+    );
+    const staysPut = membersWithNode.some(
+      (member) => this.fixedNodeOf(member) === (member.live?.node ?? member.saved?.node),
+    );
     if (memberWithoutNode === undefined && (staysPut || fixed === undefined)) return { node: fixed ?? this.#ready[0] };
     const wanted = mappedNode(this.#nodeMap, memberWithoutNode?.data?.snapshot.label.node ?? "");
     if (memberWithoutNode !== undefined && anchor !== undefined && wanted !== undefined && wanted !== fixed)
@@ -123,7 +127,7 @@ function workloadsOf(members: readonly ChosenMember[], namespace: string): Workl
   const names = new Set([...live].map(({ name }) => name));
   const saved = [...new Set(members.flatMap((member) => member.saved?.workloads ?? []))]
     .filter(({ name }) => !names.has(name))
-    // The pods of a copy run beside the original's.
+    // Keep the saved pod only in its own namespace. In a copy, the original's pods keep running and use capacity.
     .map(({ pod, ...workload }) => ({
       ...workload,
       ...(pod && workload.namespace === namespace && { pod }),

@@ -82,8 +82,8 @@ export function labelOf({ saved, live, claimName }: Member): string {
 }
 
 /**
- * The slot for a new image volume of a service that has others, or undefined if it has none. A service prefers its
- * oldest slot, so the slot from the backup would take over from the live one at the next restart.
+ * The slot for a new image volume of a service that has others, or undefined if it has none. The backup's slot is not
+ * reused, because a service prefers its oldest slot, and would switch to it at the next restart.
  */
 export function slotFor(saved: Item, { namespace, items }: LiveState): string | undefined {
   const replicaOf = (id: string) => id.split("/").slice(0, 4).join("/");

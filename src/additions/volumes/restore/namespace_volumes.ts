@@ -42,7 +42,7 @@ export async function readVolumeState(client: Client, namespace: string, { clust
   return { state, existing: existing.items };
 }
 
-/** An empty volume must not pass for the restored one, so the claim waits unless the user allows it. */
+/** Makes a claim wait instead of getting an empty volume, which could be mistaken for the restored one. */
 function withoutEmptyVolume(claim: Claim, plan: ClaimPlan): ClaimPlan {
   const { volumeName } = claim.spec;
   if (plan.action !== "provision" || !volumeName) return plan;
@@ -97,7 +97,10 @@ export class VolumeRestore {
     return { apiVersion: "v1", kind: "PersistentVolumeClaim", namespace: this.#namespace, name };
   }
 
-  /** The volume is retained until it is bound: while it still counts as Released, its provisioner would delete it. */
+  /**
+   * Reserves the volume for the claim. It also sets the policy Retain, because the provisioner would otherwise delete
+   * the volume while it is still Released.
+   */
   async #reserve({ metadata: { name, uid }, spec }: Volume, claim: string): Promise<void> {
     const { claimRef } = spec;
     await this.#context.client.patch(persistentVolumeKind, { name }, "application/json-patch+json", [
@@ -116,7 +119,7 @@ export class VolumeRestore {
     await this.#context.client.create(persistentVolumeKind, { metadata, spec: { ...spec, claimRef } });
   }
 
-  /** The claim to create, given its restorable form and the original. Undefined: its owner creates it. */
+  /** The claim to create, given its restorable form and the original. Undefined if its controller creates it. */
   claimToCreate(restorable: AnyRecord, original: Claim): AnyRecord | undefined {
     const plan = this.#plans.get(original.metadata.name) ?? { action: "keep" };
     const isOwned =
@@ -138,7 +141,7 @@ export class VolumeRestore {
       ...(volumeName && (!original.spec.volumeName || original.metadata.annotations?.[boundByController])
         ? { [boundByController]: "yes" }
         : {}),
-      // A Lost claim binds to nothing until its volumeName is set.
+      // Mark the claim as bound without a volume, so that it becomes Lost and waits until its volumeName is set.
       ...(plan.action === "hold" && volumeName === undefined ? { [bindCompleted]: "yes" } : {}),
     };
     const spec = { ...(isRecord(restorable.spec) ? restorable.spec : {}), volumeName };
@@ -210,7 +213,7 @@ export class VolumeRestore {
     return isBound;
   }
 
-  /** The request is retried if the server restarts meanwhile. */
+  /** Waits until the volume is bound. Server errors are retried, because the server may restart meanwhile. */
   async #becomesBound(name: string): Promise<boolean> {
     const { client, clock } = this.#context;
     for (const endMs = clock.monotonicMs() + bindTimeoutMs; clock.monotonicMs() < endMs; await sleep(clock, pollMs))

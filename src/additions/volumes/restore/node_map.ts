@@ -6,7 +6,10 @@ export type NodeMap = Readonly<Record<string, string>>;
 const nodeName = "[a-z0-9](?:[-a-z0-9.]*[a-z0-9])?";
 const entryPattern = new RegExp(`^(${nodeName})=(${nodeName})$`);
 
-/** `known` are the nodes in the backup. A mistyped name is an error, because its volumes would go to another node. */
+/**
+ * Parses `--map-node`. `known` are the nodes in the backup. An unknown name is an error, because a typo would send
+ * volumes to the wrong node.
+ */
 export function parseNodeMap(entries: readonly string[], known: readonly string[]): NodeMap {
   const map = new Map<string, string>();
   for (const entry of entries) {

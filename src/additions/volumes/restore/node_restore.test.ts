@@ -62,7 +62,7 @@ function host(changes: Partial<NodeRestoreOptions> = {}) {
   const claims: (string | undefined)[] = [];
   const options: NodeRestoreOptions = {
     ...{ nodeName: "n1", clock: realClock, random: realRandom, log: silentLog, restic: copying },
-    // Syncing the file system of a busy test machine takes seconds.
+    // Skip syncing, because it takes seconds on a busy test host.
     files: { ...realRestoreFiles, sync: async () => {} },
     directories: { limit: async () => false },
     pool: {} as Pool,

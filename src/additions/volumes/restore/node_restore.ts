@@ -55,7 +55,7 @@ export class NodeRestore {
   async inspect(target: Target): Promise<{ contains: "nothing" | "copies" | "data"; epoch?: number | undefined }> {
     const { volume, directory } = target;
     if (directory !== undefined) {
-      // A disk that was just formatted is not the volume's data.
+      // Ignore lost+found, so that a freshly formatted disk counts as empty.
       const entries = await this.#options.files.list(directory);
       return { contains: entries.some((name) => name !== "lost+found") ? "data" : "nothing" };
     }
@@ -89,7 +89,7 @@ export class NodeRestore {
         if ((await files.kindOf(root)) !== "directory") throw rejection(`snapshot ${snapshot.id} is not a directory`);
         if (path !== undefined && (await findInnerPath(files, root, path)) !== path)
           throw rejection(`the backup does not contain ${path}`);
-        // A conflict is found now, before another member of the group is committed.
+        // Check the excluded files now, so that a conflict is found before another member of the group is committed.
         if (excludes.length > 0)
           await planExcluded(files, { live: this.#dataOf(target), staged: root, excludes, path });
         await files.sync(directory);
@@ -147,16 +147,18 @@ export class NodeRestore {
     const { files, trash } = this.#options;
     const { path, volume, backupTimeMs: timeMs, runId: group } = request;
     const trashFields = { reason: "restored", replacement: timeMs === undefined ? undefined : { timeMs } } as const;
-    // Under another name and without a claim, so that `wherry undelete` never takes one path for the entire volume.
+    // A replaced path is trashed under another name and without a claim, so that `wherry undelete` never mistakes it
+    // for the entire volume.
     const pathTrashVolume = {
       ...volume,
       metadata: { ...volume.metadata, name: `${volume.metadata.name}-path` },
       spec: { ...volume.spec, claimRef: { namespace: volume.spec.claimRef?.namespace } },
     };
     if (path === undefined) {
-      // The rename replaces an empty directory. In the trash, it could be undeleted in place of the data.
+      // An empty directory is overwritten, not trashed, so that it cannot later be undeleted in place of the data.
       const isEmpty = (await files.list(directory)).length === 0;
-      // Data with excluded files must survive a crash between the two renames, and a stage does not.
+      // If the stage contains excluded files, move it out first. Stages are deleted after a crash, and these files must
+      // survive one between the two renames.
       const source = stage.excludes.length === 0 ? stage.root : incomingDirectory(stage.target.volume, directory);
       if (source !== stage.root) await files.rename(stage.root, source);
       // After an interrupted swap, the workload's own data is in the trash already.
@@ -173,7 +175,10 @@ export class NodeRestore {
     return { trashPath: await keep(aside) };
   }
 
-  /** After a crash between the two renames, this brings the excluded files back to where they are looked for. */
+  /**
+   * Completes a swap that crashed between its two renames, so that the excluded files are in the volume again. Resolves
+   * to true if it did.
+   */
   async #finishSwap(volume: string, directory: string): Promise<boolean> {
     const { files } = this.#options;
     const incoming = incomingDirectory(volume, directory);
@@ -213,7 +218,7 @@ export class NodeRestore {
     return hadData ? { keptSnapshot: keepAs } : {};
   }
 
-  /** An administrator may have replaced a volume's directory with a link to another disk. */
+  /** Resolves symbolic links, because an administrator may have replaced the directory with a link to another disk. */
   async #resolve(target: Target): Promise<Target> {
     const { directory } = target;
     return directory === undefined ? target : { ...target, directory: await this.#options.files.resolve(directory) };
@@ -280,6 +285,6 @@ async function sizeOf(repository: ResticRepository, { snapshot, path }: StageReq
     }
     if (directories.length > maxListedDirectories) return repository.sizeBytes(snapshot);
   }
-  // The sizes in a listing include the holes of sparse files.
+  // Cap the result at the snapshot's size, because the sizes in a listing include the holes of sparse files.
   return Math.min(bytes, await repository.sizeBytes(snapshot));
 }

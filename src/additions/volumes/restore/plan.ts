@@ -20,7 +20,7 @@ export interface DataOptions {
   readonly path?: string | undefined;
 }
 
-/** A member of the backup has `data` or `missing`. A member that only the cluster has has neither. */
+/** A member of the backup has `data` or `missing`. A member that exists only in the cluster has neither. */
 export interface ChosenMember extends Member {
   readonly data?: ChosenSnapshot | undefined;
   readonly missing?: MissingData | undefined;
@@ -64,7 +64,7 @@ export function planGroup<T extends ChosenMember & { readonly presence: Presence
   };
   const planned = members.map((member) => ({ ...member, action: actionOf(member), warnings: [] as string[] }));
   const written = planned.filter(isWritten);
-  // A claim without data waits, but nothing keeps a pod from starting on an empty directory.
+  // Reject a path without data, because its pod would start on an empty directory. A claim without data waits instead.
   const empty = planned.find(
     ({ claimName, missing, presence, live }) =>
       claimName === undefined &&
@@ -92,7 +92,7 @@ export function planGroup<T extends ChosenMember & { readonly presence: Presence
   return planned;
 }
 
-/** Backups do not contain it, and the user knows that. Nothing could ever be restored together with it. */
+/** Whether the user has chosen to leave the member out of backups. Such a member does not block a restore. */
 function isLeftOutOnPurpose({ saved, live, missing }: ChosenMember): boolean {
   if (saved !== undefined) return missing?.isIntended === true;
   return live === undefined || live.coverage.action === "excluded" || live.coverage.action === "on-request";

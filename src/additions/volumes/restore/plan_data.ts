@@ -226,7 +226,10 @@ async function prepareGroup(
   return ready.sort((a, b) => depthOf(b) - depthOf(a));
 }
 
-/** A path's snapshot of zero bytes may still contain directories, symbolic links and empty files. */
+/**
+ * Checks that a path's snapshot of zero bytes is really empty. It may contain directories, symbolic links and empty
+ * files.
+ */
 async function withEmptinessChecked(planning: Planning, member: ChosenMember, nodeName: string): Promise<ChosenMember> {
   const { claimName, data } = member;
   if (claimName !== undefined || !data?.isEmpty || planning.request.inPlace) return member;
@@ -240,7 +243,10 @@ async function withEmptinessChecked(planning: Planning, member: ChosenMember, no
   return { ...member, data: { ...data, isEmpty } };
 }
 
-/** Returns a warning if the member's workload will not see the restored data. Throws if that was the purpose. */
+/**
+ * Returns a warning if the member's workload no longer mounts it. Throws instead if an in-place restore of the
+ * namespace would miss the workload.
+ */
 function checkUsed({ request, live }: Planning, member: PlannedMember): string[] {
   const user = formerUserOf(member, workloadsOf(live.input));
   if (user === undefined) return [];
@@ -252,7 +258,10 @@ function checkUsed({ request, live }: Planning, member: PlannedMember): string[]
   return [`${user.name} no longer mounts it, and keeps the data that it has. ${advice}`];
 }
 
-/** A project that is down, both in the backup and now, has its bind mounts in neither inventory. */
+/**
+ * Warns or throws if the volume was last used with bind mounts that this backup lacks. That happens if its Compose
+ * project was down during the backup.
+ */
 function checkFormerPaths({ request, saved, live }: Planning, member: PlannedMember): string[] {
   const isCopy = live.namespace !== request.namespace || member.claimName === request.newName;
   if (isCopy || request.path !== undefined || (member.live?.workloads.length ?? 0) > 0) return [];
@@ -331,7 +340,10 @@ const prepareVolume: Prepare = async ({ context, data: { repository }, request, 
   return { ...prepared, stage: (settings, listener) => prepared.stage({ ...common, ...settings }, listener) };
 };
 
-/** A running container keeps what it has mounted, and would switch to the restored volume at its next restart. */
+/**
+ * Throws if the service is running. Its container would keep the old volume, and switch to the restored one at its next
+ * restart.
+ */
 function checkServiceStopped(saved: Item, { namespace, input }: Planning["live"]): void {
   const record = saved.volume && imageVolumeOf(saved.volume);
   if (record === undefined || idIn(saved, namespace).includes(`/${record.service}#`)) return;
@@ -344,7 +356,7 @@ function checkServiceStopped(saved: Item, { namespace, input }: Planning["live"]
     );
 }
 
-/** Other workloads' paths inside this one are not replaced with it. */
+/** The restore target for a path. Other workloads' paths inside it are listed in `keep`, so they are not replaced. */
 function pathTarget({ live, paths, saved }: Planning, member: ChosenMember, nodeName: string): PathTarget {
   const path = member.saved?.path ?? "";
   const others = [

@@ -11,7 +11,7 @@ export const hostNameLabel = "kubernetes.io/hostname";
 function mapSpecs(value: unknown, change: (spec: PodSpec) => PodSpec): unknown {
   if (Array.isArray(value)) return value.map((each) => mapSpecs(each, change));
   if (!isRecord(value) || Object.getPrototypeOf(value) !== Object.prototype) return value;
-  // The cast is safe for built-in kinds. A custom resource embeds the same schema.
+  // Safe cast: built-in kinds have a PodSpec here, and a custom resource embeds the same schema.
   if (Array.isArray(value.containers)) return change(value as unknown as PodSpec);
   return Object.fromEntries(Object.entries(value).map(([key, each]) => [key, mapSpecs(each, change)]));
 }
@@ -29,7 +29,7 @@ export function podSpecsOf(object: AnyRecord): PodSpec[] {
   return specs;
 }
 
-/** A workload that selects a node by its name follows its data to another node. */
+/** Rewrites the node names in the object's pod specs according to `moves`, so that its pods follow their data. */
 export function followingData({ plural, object }: RestorableObject, moves: NodeMap): RestorableObject {
   return { plural, object: withPodSpecs(object, (spec) => ({ ...spec, ...repinnedFields(spec, moves) }) as PodSpec) };
 }

@@ -18,7 +18,10 @@ import { metadataOf } from "../trash/undeleted_objects.ts";
 
 type Listing<T> = Promise<{ readonly items: readonly T[] }>;
 
-/** A namespace's own users can restore its objects, but may be unable to list these kinds. */
+/**
+ * Resolves to undefined on 403, because a namespace's users can restore its objects but may be unable to list these
+ * kinds.
+ */
 async function visibleOrUndefined<T>(listing: Listing<T>): Promise<readonly T[] | undefined> {
   try {
     return (await listing).items;
@@ -75,13 +78,13 @@ export async function whyOtherUsers(
   return `the namespace ${namespace} ${isCopy ? "already exists" : "was created again"}, and ${problem}. If that is intended, add --allow-new-users`;
 }
 
-/** An object that shows that the namespace is in use, and is not just a reinstall of the saved one. */
+/** Finds an object that the saved namespace lacked, which shows that the present one is not just a reinstall. */
 async function newObject(client: Client, namespace: string, saved: readonly RestorableObject[]) {
   const known = new Set(saved.map(({ plural, object }) => `${plural}/${metadataOf(object).name}`));
   const claims = await visible(client.listAll(persistentVolumeClaimKind, { namespace }));
   const present = {
     secrets: await visible(client.listAll(secretKind, { namespace })),
-    // The claim of an image volume gets a new name at every install.
+    // Ignore the claims of image volumes, because they get a new name at every install.
     persistentvolumeclaims: claims.filter((claim) => imageVolumeOf(claim) === undefined),
     deployments: await visible(client.listAll(deploymentKind, { namespace })),
   };

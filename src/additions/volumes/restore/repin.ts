@@ -77,7 +77,10 @@ export async function applyRepin(client: Client, { resource, namespace, name, fi
   });
 }
 
-/** A StatefulSet can create pods from its earlier revision, and does not replace a pod that has never been ready. */
+/**
+ * Patches the StatefulSet, resets its current revision and deletes its unscheduled pods. Otherwise it could create pods
+ * from the earlier revision, and would not replace a pod that was never ready.
+ */
 async function repinStatefulSet(client: Client, name: ObjectName, patch: unknown): Promise<void> {
   const type = "application/merge-patch+json";
   const { metadata, spec, status } = await client.get(statefulSetKind, name);

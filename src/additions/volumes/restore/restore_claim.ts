@@ -95,7 +95,10 @@ export async function prepareClaim(cluster: VolumeCluster, request: ClaimRestore
   };
 }
 
-/** A volume that an administrator has reserved for the claim has other data, so only a restore's own volume counts. */
+/**
+ * Finds the volume that an interrupted restore created for the claim. A volume that an administrator reserved has other
+ * data, and does not count.
+ */
 async function findUnclaimed(client: Client, into: ClaimRestore["into"]): Promise<Volume | undefined> {
   const { items } = await client.listAll(persistentVolumeKind);
   return items.find((volume) => isReservedFor(volume, into) && restoreHoldOf(volume)?.isNew);
@@ -153,7 +156,7 @@ async function findVolumeName(cluster: VolumeCluster, { snapshot, into }: ClaimR
   }
 }
 
-/** The claim comes after the volume, so that no provisioner gives it an empty one. */
+/** Creates or binds the claim. Call it after the volume exists, so that no provisioner gives the claim an empty one. */
 async function bindClaim({ client }: VolumeCluster, request: ClaimRestore, claim: Claim | undefined, volume: Volume) {
   const { into } = request;
   const volumeName = volume.metadata.name;

@@ -33,7 +33,7 @@ export class DataRestore {
   readonly source: RestoreSource;
   readonly repository: Repository;
   readonly nodeMap: NodeMap;
-  /** It cannot choose volumes, because those depend on a namespace's objects. Use `saved` for them. */
+  /** The backup's contents, without namespaces. To choose volumes, use `saved`, which has a namespace's objects. */
   readonly contents: BackupContents;
   readonly #context: RestoreContext;
   readonly #opened: Opened;
@@ -47,7 +47,7 @@ export class DataRestore {
     this.#opened = opened;
   }
 
-  /** The nodes read the repository, so the command needs no restic. Undefined if there is no volume data. */
+  /** Opens the backup through a ready node, so that the CLI needs no restic. Undefined if there is no volume data. */
   static async open(
     context: RestoreContext,
     source: RestoreSource,

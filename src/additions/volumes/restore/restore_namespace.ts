@@ -250,7 +250,10 @@ class ObjectCreator {
     }
   }
 
-  /** Operators refuse to update a Secret or ConfigMap that is not their own. */
+  /**
+   * Sets the owner references of the restored Secrets and ConfigMaps, because operators do not update objects that they
+   * do not own.
+   */
   async restoreOwners({ namespace, originals }: NamespacePlan): Promise<void> {
     const { client, warn, formatError } = this.#context;
     const byUid = new Map(originals.map((each) => [metadataOf(each.object).uid, each]));
@@ -277,7 +280,10 @@ const isClaim = ({ plural }: RestorableObject) => plural === "persistentvolumecl
 const nameOf = ({ object }: RestorableObject) => metadataOf(object).name;
 export const labelOf = (each: RestorableObject): string => `${each.plural}/${nameOf(each)}`;
 
-/** A claim that is being deleted would count as existing, and its app would be restored without a volume. */
+/**
+ * Rejects if the namespace or one of the claims is being deleted. Such a claim would count as existing, and its app
+ * would be restored without a volume.
+ */
 async function checkNotTerminating(client: Client, namespace: string, claims: ReadonlySet<string>): Promise<void> {
   const present = await find(client, namespaceKind, { name: namespace });
   if (present?.metadata?.deletionTimestamp !== undefined)

@@ -158,7 +158,10 @@ export function restoreHoldOf(volume: Volume): { readonly isNew: boolean; readon
   return operation === restoreOperation ? { isNew: isNew !== undefined, ...(runId && { runId }) } : undefined;
 }
 
-/** A restore of the entire volume finishes any interrupted restore. A path finishes only a restore of that path. */
+/**
+ * Throws unless this restore may take over the hold. A restore of the entire volume takes over any interrupted restore,
+ * and a restore of one path only a restore of that path.
+ */
 function checkHold(name: string, held: VolumeHold | undefined, path: string | undefined): void {
   if (held === undefined) return;
   if (held.operation !== restoreOperation || (path !== undefined && held.data?.path !== path))
@@ -195,7 +198,7 @@ async function hold(
   return isNew;
 }
 
-/** Staging can take hours, during which the volume is not held. */
+/** Rejects if the volume was moved during staging, which can take hours and runs without a hold. */
 async function checkUnmoved(client: Client, before: Volume): Promise<void> {
   const { name, uid } = before.metadata;
   const now = await client.get(persistentVolumeKind, { name });
@@ -268,6 +271,9 @@ export async function changeVolume(client: Client, name: string, patchOf: (volum
   }
 }
 
-/** The epoch that a person's choice of a backup starts. Every other copy is then older, and is kept as a snapshot. */
+/**
+ * The epoch for a volume restored from a backup. It is above all known epochs, so every other copy is kept as a
+ * snapshot.
+ */
 export const nextEpoch = (volume: Volume, poolEpoch = 0): number =>
   Math.max(replicaRecordOf(volume)?.epoch ?? 0, poolEpoch) + 1;

@@ -1,4 +1,7 @@
-/** Notes the restored backup in the cluster. Its archive was written before its results, so the store lacks them. */
+/**
+ * Records the restored backup as the last good one. The restored store lacks that result, because the archive was
+ * written before it.
+ */
 
 import type { Client } from "../../../client/client.ts";
 import { configMapKind } from "../../../kinds/core/config_map.ts";
@@ -39,7 +42,10 @@ export async function recordRestoredBackup(client: Client, plan: ClusterPlan): P
   await recordInSchedule(client, plan);
 }
 
-/** Undefined if the status stays as it is. Data with a warning is inconsistent, or is from a backup that is noted. */
+/**
+ * The item's new status, or undefined if it stays as it is. It stays if the data has a warning, because such data is
+ * inconsistent, or from an older backup that is already recorded.
+ */
 function statusOf(
   { repository }: ClusterPlan,
   { backup, time, bytes = 0, warnings }: PendingVolume | PendingPath,

@@ -56,7 +56,7 @@ interface Stage {
 
 /** Contains the stage and the trash. Backups exclude this name. */
 const workName = ".wherry-restore";
-/** A new file system or a new clone of a project has these. They are not a workload's data. */
+/** Entries that a new file system or a fresh Git clone has. They do not count as a workload's data. */
 export const placeholders = ["lost+found", ".gitkeep", ".keep", ".gitignore"];
 
 const nameOf = (path: string) => path.slice(path.lastIndexOf("/") + 1);
@@ -104,7 +104,8 @@ export class NodePaths {
       try {
         const { root, bytes } = await this.#fill(stageIn(work, target), source, context);
         const kind = await files.kindOf(root);
-        if (kind === undefined || kind === "symlink") throw nothingChangedError(`the backup of ${scope.path} has no data`);
+        if (kind === undefined || kind === "symlink")
+          throw nothingChangedError(`the backup of ${scope.path} has no data`);
         await files.sync(work);
         // A backup's destination is never part of the backup.
         const keep = [...(scope.keep ?? []), ...("repository" in source ? [source.repository.to] : [])];
@@ -206,7 +207,7 @@ export class NodePaths {
     await (isEmpty ? files.remove(target) : putInTrash(target));
     await files.makeDirectory(parentOf(target) || "/", 0o755);
     await files.rename(root, target);
-    // The parents may be new.
+    // Sync the file system, because the parent directories may be new.
     await files.sync(target);
     return trashPaths;
   }
@@ -252,12 +253,17 @@ export class NodePaths {
       const existing = kind === "directory" ? await files.kindOf(work) : kind;
       if (existing === undefined || existing === "directory") return work;
       const obstacle = kind === "directory" ? work : directory;
-      throw nothingChangedError(`cannot restore ${target} on node ${nodeName}: ${obstacle} is not a directory. Move it away`);
+      throw nothingChangedError(
+        `cannot restore ${target} on node ${nodeName}: ${obstacle} is not a directory. Move it away`,
+      );
     }
     return `/${workName}`;
   }
 
-  /** An earlier attempt may have used another work directory. If this fails, the next restore removes the stage. */
+  /**
+   * Removes the target's stage from every possible work directory, because an earlier attempt may have used another
+   * one. If this fails, the next restore removes the stage.
+   */
   async #tryRemoveStage(target: string): Promise<void> {
     const { files, log } = this.#options;
     try {
@@ -266,7 +272,7 @@ export class NodePaths {
         if ((await files.kindOf(directory || "/")) !== "directory" || (await files.kindOf(work)) !== "directory")
           continue;
         await files.remove(stageIn(work, target));
-        // The restore of a neighbour may be about to use the directory.
+        // Remove an empty work directory only if no other restore is running, because that one may be about to use it.
         if ((await files.list(work)).length === 0 && this.#busy.size === 1) await files.remove(work);
       }
     } catch (error) {
@@ -275,7 +281,8 @@ export class NodePaths {
   }
 
   async #exclusively<T>(target: string, work: () => Promise<T>): Promise<T> {
-    if (this.#busy.has(target)) throw nothingChangedError(`another restore of ${target} is running: wait until it finishes`);
+    if (this.#busy.has(target))
+      throw nothingChangedError(`another restore of ${target} is running: wait until it finishes`);
     this.#busy.add(target);
     try {
       return await work();

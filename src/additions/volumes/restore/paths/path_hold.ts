@@ -20,7 +20,7 @@ export interface NodePath {
 
 const maxAttempts = 20;
 
-/** Short, and valid as a ConfigMap's key and as a file name. */
+/** A short digest of the path, which is valid as a ConfigMap key and as a file name. */
 export const pathDigest = (path: string): string => createHash("sha256").update(path).digest("hex").slice(0, 12);
 
 const subjectOf = ({ nodeName, path }: NodePath) => `${path} on node "${nodeName}"`;

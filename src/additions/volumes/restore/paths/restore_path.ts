@@ -71,12 +71,13 @@ export async function stagePath(
       const reason = `its data is being restored from ${isUndelete ? "the trash" : "a backup"}`;
       const data = { ...(request.isNew && { isNew: "true" }), ...(group && !isUndelete && { runId: group }) };
       const own = { version: 1, operation: restoreOperation, path, reason, finish, data } as const;
-      // Every restore replaces the entire path, so it finishes any earlier one.
+      // Take over any earlier restore's hold, because every restore replaces the entire path.
       await updatePathHold(client, request, (held) => {
         isNew = held === undefined;
         return { ...own, since: held?.since ?? rfc3339(clock.now()), pods: held?.pods };
       });
-      // Without this list, each member of a group would stop the replacements of the pods that the last one stopped.
+      // Record the current pods, so that this member does not stop the replacements of pods that an earlier member
+      // stopped.
       podUids = (await caller.call(nodeName, hostPathUse, { path }).catch(() => undefined))?.podUids;
       return isNew;
     },

@@ -64,7 +64,7 @@ export const realRestoreFiles: RestoreFiles = {
 
   async moveContents(from, to) {
     const { uid, gid, mode, atime, mtime } = await lstat(from);
-    // find, because file names need not be valid UTF-8.
+    // Use find(1), because file names need not be valid UTF-8.
     const entries = [from, "-mindepth", "1", "-maxdepth", "1"];
     await runCommand("find", [...entries, "-exec", "mv", `--target-directory=${to}`, "--", "{}", "+"]);
     await rmdir(from);
