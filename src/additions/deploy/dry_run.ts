@@ -163,7 +163,7 @@ class DryRun {
       }
       if (step.type === "release")
         for (const owner of [step.target, ...ownersOf(this.#subject.observed, step.ownerUids)])
-          if (owner === step.target || owner.kind.kind === "StatefulSet") this.#need("patch", owner);
+          if (owner === step.target || owner.kind.kind === "StatefulSet") this.#requireRight("patch", owner);
       return {};
     } catch (failure) {
       const error = causeOf(failure);
@@ -173,7 +173,7 @@ class DryRun {
     }
   }
 
-  #need(verb: string, { kind, namespace }: Omit<Target, "name">): void {
+  #requireRight(verb: string, { kind, namespace }: Omit<Target, "name">): void {
     this.#rights.push([verb, kind, namespace]);
   }
 
@@ -191,8 +191,8 @@ class DryRun {
       if (!isNotFound(error)) throw error;
     });
     if (podTemplateOf(object) !== undefined) {
-      this.#need("watch", target);
-      if (this.#options.graceSeconds !== undefined) this.#need("delete", { kind: podKind, namespace });
+      this.#requireRight("watch", target);
+      if (this.#options.graceSeconds !== undefined) this.#requireRight("delete", { kind: podKind, namespace });
     }
     return isHidden(object) ? {} : { change: { object: refOf(target), action: "delete", fields: [] } };
   }
@@ -259,10 +259,10 @@ class DryRun {
       fields = await withChangedVariables(this.#context.api, manifest, bundle?.manifests ?? [], fields);
     if (resumption !== undefined) fields = [...fields, resumption.field];
     const mustRestart = how.mustRestart && manifest.kind.kind !== "Job";
-    if (mustRestart || resumption !== undefined) this.#need("patch", manifest);
-    const joins = missingMembership(plan.record?.id, manifest, before) !== undefined;
+    if (mustRestart || resumption !== undefined) this.#requireRight("patch", manifest);
+    const needsMembership = missingMembership(plan.record?.id, manifest, before) !== undefined;
     const mustWrite =
-      how.mustWrite || joins || fields.length > 0 || !equalJson(lastApplied(before), lastApplied(after));
+      how.mustWrite || needsMembership || fields.length > 0 || !equalJson(lastApplied(before), lastApplied(after));
     return {
       ...resultOf(manifest, fields.length === 0 ? "unchanged" : "change", fields),
       decision: { action: mustWrite || mustRestart ? "change" : "unchanged", mustRestart },

@@ -22,17 +22,17 @@ export function failureTexts(target: Target | Manifest, failure: unknown): strin
   const error = causeOf(failure);
   const right = missingRight(error);
   if (right !== undefined) return [right];
-  const at = (field: string | undefined, text: string) =>
+  const withLocation = (field: string | undefined, text: string) =>
     `${"lines" in target && target.lines !== undefined ? `${locationOf(target, field)}: ` : ""}${target.kind.kind} ${target.name}: ${text}`;
-  if (!(error instanceof StatusError)) return [at("", describeError(error))];
+  if (!(error instanceof StatusError)) return [withLocation("", describeError(error))];
   const causes = error.reason === "Invalid" ? (error.details?.causes ?? []) : [];
   const unknown = Array.from(error.message.matchAll(/unknown field "([^"]+)"/g), ([, field]) => field);
   if (unknown.length > 0)
-    return unknown.map((field) => at(field, `unknown field ${field}. Check its spelling and indentation`));
+    return unknown.map((field) => withLocation(field, `unknown field ${field}. Check its spelling and indentation`));
   // The server quotes a patch that it cannot decode, and a Secret's patch contains all of its values.
   if (target.kind.kind === "Secret" && causes.some(({ field }) => field === "patch"))
-    return [at("", "a value has the wrong type. Quote numbers and booleans, and use base64 under data")];
+    return [withLocation("", "a value has the wrong type. Quote numbers and booleans, and use base64 under data")];
   if (causes.length > 0)
-    return causes.map(({ field, message = "" }) => at(field, field ? `${field}: ${message}` : message));
-  return [at(/struct field \w*\.(\S+)/.exec(error.message)?.[1], error.message)];
+    return causes.map(({ field, message = "" }) => withLocation(field, field ? `${field}: ${message}` : message));
+  return [withLocation(/struct field \w*\.(\S+)/.exec(error.message)?.[1], error.message)];
 }

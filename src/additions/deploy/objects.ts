@@ -83,7 +83,7 @@ export async function applyObject(
     if (body === undefined) return { object: before, before, operation: "unchanged" };
     if (dryRun === "client") return { object: before, before, operation: "configured" };
     try {
-      const patched = await api.json({ method: "PATCH", path, contentType: patchType(kind), body, ...write(options) });
+      const patched = await api.json({ method: "PATCH", path, contentType: patchType(kind), body, ...writeOptions(options) });
       return { object: anyObject(patched), before, operation: "configured" };
     } catch (error) {
       if (!isConflict(error) || attempt >= attempts || object.metadata?.resourceVersion !== undefined) throw error;
@@ -98,7 +98,7 @@ export async function createObject(
   options: ApplyOptions = {},
 ): Promise<AnyObject> {
   const path = resourcePath(kind, namespace);
-  return anyObject(await api.json({ method: "POST", path, body: toWrite(object, options), ...write(options) }));
+  return anyObject(await api.json({ method: "POST", path, body: toWrite(object, options), ...writeOptions(options) }));
 }
 
 function toWrite(object: AnyObject, { annotations }: ApplyOptions): AnyObject {
@@ -107,7 +107,7 @@ function toWrite(object: AnyObject, { annotations }: ApplyOptions): AnyObject {
   return { ...applied, metadata: { ...metadata, annotations: { ...metadata?.annotations, ...annotations } } };
 }
 
-function write({ dryRun, manager = "kubectl-client-side-apply", fieldValidation = "Strict", warn }: ApplyOptions) {
+function writeOptions({ dryRun, manager = "kubectl-client-side-apply", fieldValidation = "Strict", warn }: ApplyOptions) {
   return {
     query: query({ fieldManager: manager, fieldValidation, dryRun: dryRun === "server" ? "All" : undefined }),
     ...(warn === undefined ? {} : { warn }),

@@ -55,38 +55,38 @@ async function waitForCondition(
   const { clock } = context;
   const { name } = needed;
   const untilMs = clock.monotonicMs() + timeoutOf(condition);
-  const late = (state: string) => ({
+  const timedOut = (state: string) => ({
     failed: name,
     problem: `is still not ${state} after ${timeoutOf(condition) / 60_000} minutes`,
   });
   const start = await awaitOutcome(context, () => workloadOutcome(context, needed), untilMs);
-  if (start === "pending") return late("started");
+  if (start === "pending") return timedOut("started");
   if (start !== "ok") {
     await context.report({ type: "error", text: `${name}: ${start.problem}` });
     return { failed: name };
   }
   if (condition === "service_started") return "met";
-  const isEnd = condition === "service_completed_successfully";
+  const needsCompletion = condition === "service_completed_successfully";
   let [isFailed, isAnnounced] = [false, false];
   const isKnown = await waitForObject(context, needed, Math.max(1000, untilMs - clock.monotonicMs()), async (live) => {
     // A dependency that shares a pod with a later service does not exist yet. One that was deleted meanwhile has
     // failed.
     isFailed = live === undefined ? isAnnounced : hasFailed(live);
-    if (live === undefined || isFailed || isMet(live, isEnd)) return true;
+    if (live === undefined || isFailed || isMet(live, needsCompletion)) return true;
     if (!isAnnounced)
       await context.report({ type: "progress", text: `waiting for ${name}, which ${dependent} depends on` });
     isAnnounced = true;
     return false;
   });
-  if (!isKnown) return late(isEnd ? "complete" : "healthy");
+  if (!isKnown) return timedOut(needsCompletion ? "complete" : "healthy");
   return isFailed ? { failed: name } : "met";
 }
 
-function isMet(workload: AnyObject, isEnd: boolean): boolean {
+function isMet(workload: AnyObject, needsCompletion: boolean): boolean {
   const count = (key: string) => Number(fieldOf(workload, "status", key) ?? 0);
   if (workload.kind === "Job")
     return (
-      count("succeeded") >= Number(fieldOf(workload, "spec", "completions") ?? 1) || (!isEnd && count("ready") > 0)
+      count("succeeded") >= Number(fieldOf(workload, "spec", "completions") ?? 1) || (!needsCompletion && count("ready") > 0)
     );
   const [all, updated, available] =
     workload.kind === "DaemonSet"

@@ -34,9 +34,9 @@ async function hostsOutcome(api: RestClient, { namespace = "", name }: ObjectRef
   ]);
   const roles = own && recordedHosts(own);
   const hosts = listAt(ingress, "spec", "rules").map((rule) => String(fieldOf(rule, "host") ?? "").toLowerCase());
-  const open = hosts.filter((host) => host !== "" && (roles?.get(host) ?? "fallback") === "fallback");
+  const ungrantedHosts = hosts.filter((host) => host !== "" && (roles?.get(host) ?? "fallback") === "fallback");
   // Rules without a host are owned by their paths. An Ingress that has an address serves at least one rule.
-  const subjects = hosts.includes("") ? [...open, "the path"] : open;
+  const subjects = hosts.includes("") ? [...ungrantedHosts, "the path"] : ungrantedHosts;
   if (subjects.length === 0) return "ok";
   const fieldSelector = `involvedObject.uid=${ingress?.metadata?.uid}`;
   const [last] = (await readList(api, eventKind, namespace, { fieldSelector }))
@@ -47,7 +47,7 @@ async function hostsOutcome(api: RestClient, { namespace = "", name }: ObjectRef
     )
     .sort((a, b) => Date.parse(b.lastTimestamp ?? "") - Date.parse(a.lastTimestamp ?? ""));
   if (last?.reason === hostTakenReason) return { problem: last.message ?? "", mayPass: true };
-  return open.length === 0 && listAt(ingress, "status", "loadBalancer", "ingress").length > 0 ? "ok" : "pending";
+  return ungrantedHosts.length === 0 && listAt(ingress, "status", "loadBalancer", "ingress").length > 0 ? "ok" : "pending";
 }
 
 async function addressOutcome(api: RestClient, { namespace, name }: ObjectRef): Promise<Outcome> {

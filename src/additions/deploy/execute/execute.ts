@@ -103,7 +103,7 @@ class Execution {
     const { observed } = this.#checked;
     try {
       context.signal?.throwIfAborted();
-      if (step.type === "delete" && !(await this.#isDue(step))) return false;
+      if (step.type === "delete" && !(await this.#havePrerequisitesSucceeded(step))) return false;
       if (step.type === "delete") await this.#delete(step);
       else if (step.type === "apply") await this.#apply(step);
       else if (step.type === "close") await this.#close(step);
@@ -127,7 +127,7 @@ class Execution {
     }
   }
 
-  async #isDue({ after = [] }: StepOf<"delete">): Promise<boolean> {
+  async #havePrerequisitesSucceeded({ after = [] }: StepOf<"delete">): Promise<boolean> {
     const keys = after.map(keyOf);
     const results = [...this.#results].flatMap(([step, result]) => (keys.includes(keyOfStep(step)) ? [result] : []));
     return (await Promise.all(results)).every(Boolean);

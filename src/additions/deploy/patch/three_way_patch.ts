@@ -43,7 +43,7 @@ function mapPatch(
 ): void {
   const strategy = field?.options.patchStrategy ?? "";
   if (strategy === "replace") {
-    if (!same(wanted, now)) patch[key] = wanted;
+    if (!isSameJson(wanted, now)) patch[key] = wanted;
     return;
   }
   const inner = threeWayPatch(isRecord(original) ? original : undefined, wanted, now, typeOf(field));
@@ -62,7 +62,7 @@ function listPatch(
   const { patchStrategy = "", patchMergeKey = "" } = field?.options ?? {};
   const before: readonly unknown[] = Array.isArray(original) ? original : [];
   if (!patchStrategy.includes("merge")) {
-    if (!same(wanted, now)) patch[key] = wanted;
+    if (!isSameJson(wanted, now)) patch[key] = wanted;
     return;
   }
   if (patchMergeKey === "") {
@@ -92,12 +92,12 @@ function listPatch(
   const changes: unknown[] = [];
   for (const item of items(wanted)) {
     const name = item[patchMergeKey];
-    const there = named(now, name);
-    if (there === undefined) {
+    const currentItem = named(now, name);
+    if (currentItem === undefined) {
       changes.push(item);
       continue;
     }
-    const inner = threeWayPatch(named(before, name), item, there, itemType);
+    const inner = threeWayPatch(named(before, name), item, currentItem, itemType);
     if (inner === undefined) continue;
     const retained = patchStrategy.includes("retainKeys") ? { $retainKeys: Object.keys(item).sort() } : {};
     changes.push({ ...inner, ...retained, [patchMergeKey]: name });
@@ -123,12 +123,12 @@ function typeOf(field: Field | undefined): Type {
 }
 
 /** Equal as JSON, whatever the order of keys. */
-function same(a: unknown, b: unknown): boolean {
+function isSameJson(a: unknown, b: unknown): boolean {
   if (a === b) return true;
-  if (Array.isArray(a) && Array.isArray(b)) return a.length === b.length && a.every((item, at) => same(item, b[at]));
+  if (Array.isArray(a) && Array.isArray(b)) return a.length === b.length && a.every((item, at) => isSameJson(item, b[at]));
   if (!isRecord(a) || !isRecord(b)) return false;
   const keys = Object.keys(a);
-  return keys.length === Object.keys(b).length && keys.every((key) => Object.hasOwn(b, key) && same(a[key], b[key]));
+  return keys.length === Object.keys(b).length && keys.every((key) => Object.hasOwn(b, key) && isSameJson(a[key], b[key]));
 }
 
 /**

@@ -68,13 +68,13 @@ export function planTakeover(
   const pods: Takeover["pods"] = [];
   for (const { metadata } of nodes.filter((node) => node.metadata.name !== nodeName)) {
     const { name } = metadata;
-    const own = Object.fromEntries(Object.entries(metadata.labels ?? {}).filter(([key]) => !hostLabel.test(key)));
+    const userLabels = Object.fromEntries(Object.entries(metadata.labels ?? {}).filter(([key]) => !hostLabel.test(key)));
     const bare = barePodsOf(objects, name, paths);
     const isNamed = planRepins(objects, () => ({ [name]: nodeName })).length > 0;
-    if (!replaced.includes(name)) expected[name] = { labels: own, pods: bare, isNamed };
+    if (!replaced.includes(name)) expected[name] = { labels: userLabels, pods: bare, isNamed };
     else {
       const successor = nodeMap[name] ?? nodeName;
-      if (Object.keys(own).length > 0) labels[successor] = { ...own, ...labels[successor] };
+      if (Object.keys(userLabels).length > 0) labels[successor] = { ...userLabels, ...labels[successor] };
       pods.push(...bare.map((manifest) => repinnedPod(manifest, mapFor)));
     }
   }
@@ -179,9 +179,9 @@ export async function applyTakeover(options: TakeoverOptions, plan: ClusterPlan,
   for (const node of (await client.list(nodeKind)).items) {
     const { name } = node.metadata;
     if (name === takeover.nodeName) continue;
-    const own = pods.filter(({ spec }) => spec.nodeName === name);
+    const podsOnNode = pods.filter(({ spec }) => spec.nodeName === name);
     if (replaced.includes(name)) {
-      for (const pod of own.filter((each) => !hasFinished(each))) await deletePod(client, pod, 0);
+      for (const pod of podsOnNode.filter((each) => !hasFinished(each))) await deletePod(client, pod, 0);
       await client.delete(nodeKind, { name });
       log.info("removed a node of the backup; another node takes its place", {
         node: name,
@@ -189,7 +189,7 @@ export async function applyTakeover(options: TakeoverOptions, plan: ClusterPlan,
       });
     } else {
       await options.markUnreachable(node);
-      for (const pod of own.filter(isStateless)) await deletePod(client, pod);
+      for (const pod of podsOnNode.filter(isStateless)) await deletePod(client, pod);
       log.warn("a node of the backup is expected to join again; if it is lost, delete it", { node: name });
     }
   }
@@ -254,8 +254,8 @@ const isStateless = ({ metadata, spec }: Observed<Pod>) =>
   !spec.volumes?.some(({ persistentVolumeClaim, hostPath }) => (persistentVolumeClaim ?? hostPath) !== undefined);
 
 async function deletePod(client: Client, { metadata }: Observed<Pod>, gracePeriodSeconds?: number): Promise<void> {
-  const how = { gracePeriodSeconds, preconditions: { uid: metadata.uid } };
-  await client.delete(podKind, metadata, how).catch((error: unknown) => {
+  const deleteOptions = { gracePeriodSeconds, preconditions: { uid: metadata.uid } };
+  await client.delete(podKind, metadata, deleteOptions).catch((error: unknown) => {
     if (!isNotFound(error) && !isConflict(error)) throw error;
   });
 }

@@ -111,8 +111,8 @@ export function hasDataOf(volume: Volume, { key, claim, oldVolume }: Wanted): bo
   return (wasRetained && !volume.spec.claimRef?.uid) || recoveryOf(volume) !== undefined;
 }
 
-const because = (why: string): DataPlan => ({ action: "missing", why });
-const unreachable = (nodeName: string) => because(`its data is on node ${nodeName}, which is unreachable`);
+const missingBecause = (why: string): DataPlan => ({ action: "missing", why });
+const unreachable = (nodeName: string) => missingBecause(`its data is on node ${nodeName}, which is unreachable`);
 
 export function planData(state: ClaimState, context: PlanContext): DataPlan {
   const { trash, volumes } = context;
@@ -129,7 +129,7 @@ export function planData(state: ClaimState, context: PlanContext): DataPlan {
   if (currentVolume !== undefined && (isImageVolume || currentVolume.spec.local?.path === entry.originalPath))
     return swap(currentVolume, entry, trash);
   if (isImageVolume) return recover(state, entry, parts, context);
-  return because(`this data cannot be bound again; copy it from ${entry.path} on node ${entry.nodeName}`);
+  return missingBecause(`this data cannot be bound again; copy it from ${entry.path} on node ${entry.nodeName}`);
 }
 
 /** The holder was lost while it deleted the volume, so the object stays until the holder returns. */
@@ -150,7 +150,7 @@ function planPresent(state: ClaimState, present: Volume, entry: NodeEntry | unde
     .filter(({ reason, trashedAtMs }) => reason === "restored" && trashedAtMs > deletion.deletedAtMs)
     .find(({ volume }) => volume.metadata.uid === uid && volume.spec.claimRef?.name && hasDataOf(volume, state));
   if (restored !== undefined)
-    return because(`a restore has replaced the data in its volume ${name}; undelete that with --id ${restored.id}`);
+    return missingBecause(`a restore has replaced the data in its volume ${name}; undelete that with --id ${restored.id}`);
   const isSwapping = holdOf(present)?.data?.swap !== undefined;
   if (uid === currentVolume?.metadata.uid && (isSwapping || current?.metadata.name !== claim.metadata.name))
     return trash.unreachable.has(nodeName) ? unreachable(nodeName) : { action: "swap", volume: present, entry };
@@ -158,7 +158,7 @@ function planPresent(state: ClaimState, present: Volume, entry: NodeEntry | unde
     claimRef !== undefined &&
     (claimRef.namespace !== claim.metadata.namespace || claimRef.name !== claim.metadata.name)
   )
-    return because(`its volume ${name} now belongs to ${claimRef.namespace}/${claimRef.name}`);
+    return missingBecause(`its volume ${name} now belongs to ${claimRef.namespace}/${claimRef.name}`);
   const isReleased = claimRef?.uid !== undefined && claimRef.uid !== "" && claimRef.uid !== current?.metadata.uid;
   // A lost holder has not begun to delete the volume, and checks again before it does. Its standby can be promoted.
   const hasLostHolder = replicaRecordOf(present) !== undefined && !trash.retentionMs.has(nodeName);
@@ -175,14 +175,14 @@ function missing({ claim, oldVolume }: ClaimState, trash: TrashContents): DataPl
   const volume = `its volume ${claim.spec.volumeName}`;
   const nodeName = oldVolume && nodeOf(oldVolume);
   if (oldVolume?.spec.persistentVolumeReclaimPolicy === "Retain")
-    return because(`${volume} was retained, but the PersistentVolume was deleted; create it again`);
+    return missingBecause(`${volume} was retained, but the PersistentVolume was deleted; create it again`);
   if (nodeName === undefined) {
     const down = [...trash.unreachable.keys()].join(", ");
-    return because(`${volume} is not in the trash${down === "" ? "" : ` of a reachable node (unreachable: ${down})`}`);
+    return missingBecause(`${volume} is not in the trash${down === "" ? "" : ` of a reachable node (unreachable: ${down})`}`);
   }
   if (trash.unreachable.has(nodeName)) return unreachable(nodeName);
-  if (!trash.retentionMs.has(nodeName)) return because(`its data was on node ${nodeName}, which was removed`);
-  return because(
+  if (!trash.retentionMs.has(nodeName)) return missingBecause(`its data was on node ${nodeName}, which was removed`);
+  return missingBecause(
     `${volume} is not in the trash of node ${nodeName}: it expired, was purged or was removed under disk pressure`,
   );
 }
@@ -191,10 +191,10 @@ function swap(volume: Volume, entry: NodeEntry, { outdated }: TrashContents): Da
   const { nodeName } = entry;
   const [node, claim] = [nodeOfVolume(volume), volume.spec.claimRef];
   if (node !== nodeName)
-    return because(
+    return missingBecause(
       `its data is on node ${nodeName}, but the volume that replaced it is on node ${node}. First run "wherry volume move ${claim?.name} -n ${claim?.namespace} --to ${nodeName}"`,
     );
-  if (outdated.has(nodeName)) return because(`node ${nodeName} must be upgraded before it can replace this volume`);
+  if (outdated.has(nodeName)) return missingBecause(`node ${nodeName} must be upgraded before it can replace this volume`);
   return { action: "swap", volume, entry };
 }
 
@@ -245,7 +245,7 @@ function planSpare(state: ClaimState, parts: readonly NodeEntry[], context: Plan
     const problem = trash.unreachable.has(holder)
       ? `its data is on node ${holder}, which is unreachable. Start that node, or`
       : `node ${holder} no longer has its data;`;
-    return because(`${problem} add --partial to continue from ${describeSpare(spare)}, which may lack later writes`);
+    return missingBecause(`${problem} add --partial to continue from ${describeSpare(spare)}, which may lack later writes`);
   }
   const { snapshot, copy, nodeName, entry } = spare;
   // If the holder returns, the new epoch makes it keep its data as a snapshot.

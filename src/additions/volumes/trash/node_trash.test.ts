@@ -12,12 +12,12 @@ const dayMs = 24 * hourMs;
 const base = "/mnt/ssd";
 
 async function setUp({ clock, random, log, signal }: Simulation, retentionMs = 7 * dayMs) {
-  const now = <T>(work: Promise<T>) => clock.complete(work, 60_000);
+  const complete = <T>(work: Promise<T>) => clock.complete(work, 60_000);
   const files = new SimPodFiles();
   const directories = new SimStorageDirectories(files);
   const disk = new SimulatedDisk({ random: random.fork(), clock });
   const diskStats = new SimDiskStats();
-  await now(disk.makeDirectory("/data"));
+  await complete(disk.makeDirectory("/data"));
   const thresholds = [{ signal: "nodefs.available", minAvailable: { percent: 10 }, graceMs: 0 }] as const;
   const paths = { dataDir: "/data", baseDirectory: "/data/storage" };
   let stop = new AbortController();
@@ -44,10 +44,10 @@ async function setUp({ clock, random, log, signal }: Simulation, retentionMs = 7
     await files.writeFile(`${base}/${name}/file`, new TextEncoder().encode(name), 0o644);
     const volume = { metadata: { name }, spec: {} } as TrashItem["volume"];
     await clock.advance(1000);
-    return now(trash.put({ path: `${base}/${name}`, reason: "deleted", volume, ...(storage ? { storage } : {}) }));
+    return complete(trash.put({ path: `${base}/${name}`, reason: "deleted", volume, ...(storage ? { storage } : {}) }));
   };
-  const names = async (trash: NodeTrash) => (await now(trash.list())).map(({ volume }) => volume.metadata.name);
-  return { clock, now, files, directories, disk, diskStats, start, put, names };
+  const names = async (trash: NodeTrash) => (await complete(trash.list())).map(({ volume }) => volume.metadata.name);
+  return { clock, now: complete, files, directories, disk, diskStats, start, put, names };
 }
 
 test("data expires after the retention, and a jump of the clock does not shorten that", () =>

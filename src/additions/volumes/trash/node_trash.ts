@@ -124,7 +124,7 @@ export class NodeTrash implements Trash {
     }
     try {
       await this.#mutex.run(id, async () => {
-        await this.#remember(baseDirectory);
+        await this.#addToIndex(baseDirectory);
         await disk.makeDirectory(root);
         await disk.syncDirectory(baseDirectory);
         await disk.writeFileAtomic(recordOf(entry), encode(entry));
@@ -357,7 +357,7 @@ export class NodeTrash implements Trash {
     }
   }
 
-  #remember(base: string): Promise<void> {
+  #addToIndex(base: string): Promise<void> {
     const { disk, dataDir } = this.#options;
     return this.#mutex.run("index", async () => {
       const known = await this.#indexed();

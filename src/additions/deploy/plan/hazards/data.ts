@@ -24,7 +24,7 @@ export function dataHazards(comparison: Comparison): Hazard[] {
   ]);
 }
 
-const at = ({ bundle }: Comparison, { next }: ServiceChange, path: string, message: string, remedy: string) =>
+const dataHazard = ({ bundle }: Comparison, { next }: ServiceChange, path: string, message: string, remedy: string) =>
   hazard("data", [titleOfService(bundle, next), path], message, remedy);
 
 const claimIn = ({ observed }: Comparison, { next }: ServiceChange, name: string) =>
@@ -101,12 +101,12 @@ function lostMount(comparison: Comparison, change: ServiceChange, old: RecordedM
   const name = titleOfService(bundle, next);
   if (isMoved) {
     const message = `${name} would move from the namespace ${before.namespace} to ${next.namespace}, and ${describeBacking(old.backing)} at ${old.path} would stay behind`;
-    return at(comparison, change, old.path, message, "To keep the data, keep the namespace, or copy the data first");
+    return dataHazard(comparison, change, old.path, message, "To keep the data, keep the namespace, or copy the data first");
   }
   const subject = isRenamed ? `${name} seems to replace ${titleOfService(bundle, before)}, which` : name;
   const now = `${describeBacking(old.backing)}${old.subPath ? ` (${old.subPath})` : ""}`;
   const message = `${subject} uses ${now} at ${old.path}, and ${isRenamed ? `${name} ` : ""}would ${outcome(comparison, change, old, mount)}`;
-  return at(comparison, change, old.path, message, remedy(comparison, change, old, mount));
+  return dataHazard(comparison, change, old.path, message, remedy(comparison, change, old, mount));
 }
 
 function isMissing(comparison: Comparison, change: ServiceChange, claim: string): boolean {
@@ -168,7 +168,7 @@ function hiddenData(comparison: Comparison, change: ServiceChange, mount: Record
     if (isMask || isSameBacking({ ...old.backing, path: old.backing.path + inner }, backing)) return undefined;
   }
   const message = `${change.next.name} has ${describeBacking(old.backing)} at ${old.path}, and the new mount at ${path} would hide any files that it has there`;
-  return at(comparison, change, path, message, `If ${path} has files, copy them out with wherry compose cp first`);
+  return dataHazard(comparison, change, path, message, `If ${path} has files, copy them out with wherry compose cp first`);
 }
 
 /** The pod would not start. Docker refuses a missing external volume, too. */
@@ -182,7 +182,7 @@ function missingClaim(
   const old = before?.mounts.find((one) => one.path === path)?.backing;
   const missing = `the claim ${backing.name} does not exist`;
   if (old?.type === "claim" && old.name !== backing.name)
-    return at(
+    return dataHazard(
       comparison,
       change,
       path,
@@ -190,7 +190,7 @@ function missingClaim(
       `To keep that data, set the volume's name to ${old.name}`,
     );
   const message = `${missing} in the namespace ${next.namespace}, so ${next.name} could not start with its external volume at ${path}`;
-  return at(comparison, change, path, message, "Create the claim, or deploy the project in the namespace that has it");
+  return dataHazard(comparison, change, path, message, "Create the claim, or deploy the project in the namespace that has it");
 }
 
 /** In Docker, a volume's name is the same for all projects. A claim cannot be mounted from another namespace. */
@@ -222,7 +222,7 @@ function sharedVolume(
   if (namespace === undefined) return undefined;
   const other = recorded ? titleOfRecord(recorded) : `the project ${unrecorded && projectOf(unrecorded)}`;
   const message = `${other} has the volume ${identity.name} in the namespace ${namespace}, and ${change.next.name} would get a separate volume at ${path}`;
-  return at(
+  return dataHazard(
     comparison,
     change,
     path,
@@ -251,7 +251,7 @@ function leftClaim(
   if (unused.length === 0) return undefined;
   const names = unused.map(({ name }) => name).join(", ");
   const message = `${change.next.name} would start with an empty volume at ${path}, while no service uses the project's data in ${names}`;
-  return at(comparison, change, path, message, "To keep that data, set the volume's name to the name of its claim");
+  return dataHazard(comparison, change, path, message, "To keep that data, set the volume's name to the name of its claim");
 }
 
 /** Compose gives a service new anonymous volumes after `down`. */
