@@ -69,8 +69,8 @@ export async function applyBundle(
       ? await run(context, first, [])
       : await withNamespaces(context, bundle, first.preview, (created, keep) =>
           withLock(context, first.plan.record?.id, async (locked) => {
-            // Another deploy may have had the lock, and admission policies cannot judge an object in a missing
-            // namespace.
+            // Check again, because another deploy may have held the lock meanwhile, and because admission policies
+            // cannot evaluate an object until its namespace exists.
             const isFinal = first.plan.record === undefined && created.length === 0 && !options.onPreviewed;
             const last = isFinal ? first : approved(await checkBundle(locked, bundle, options), options.digest);
             keep();
@@ -82,7 +82,8 @@ export async function applyBundle(
     const changed = [...checked.decisions].flatMap(([step, { action }]) =>
       step.type === "apply" && action !== "unchanged" ? keyOf(refOf(step.manifest)) : [],
     );
-    // A plan can apply an object twice. A project's published ports are checked with its services.
+    // Use each object's last manifest, because a plan can apply it twice. A project's published ports are checked with
+    // its services instead.
     const last = new Map(manifestsOf(checked).map((one) => [keyOf(refOf(one)), one]));
     const entrances = [...last.values()].filter((one) => !(isProject && isPublished(one)));
     await Promise.all([
@@ -166,7 +167,7 @@ async function withNamespaces<T>(
   }
 }
 
-/** Another deploy may have started in the namespace. It creates its Lease first, and its record second. */
+/** Deletes the namespace, unless it has the Lease or the record of another deploy that has started in it. */
 async function deleteIfEmpty({ api }: DeployContext, namespace: Manifest, uid: string | undefined): Promise<void> {
   const has = (kind: AnyKind, labelSelector?: string) =>
     readAnyList(api, kind, namespace.name, { labelSelector }).then(

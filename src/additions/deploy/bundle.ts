@@ -34,7 +34,7 @@ export interface Bundle {
   readonly owner?: Owner | undefined;
   /** The project's exact name (default: `project`). */
   readonly projectName?: string | undefined;
-  /** This and the next two fields are as in `Composed`. They are empty for manifests. */
+  /** `services`, `declared` and `generalNotes` are as in `Composed`. They are empty for manifests. */
   readonly services: readonly ServiceInfo[];
   readonly declared: readonly string[];
   readonly generalNotes?: readonly string[] | undefined;

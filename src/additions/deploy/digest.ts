@@ -12,11 +12,11 @@ import type { Change } from "./preview_types.ts";
 export function digestOf({ objects }: Observed, { steps, hazards }: Plan, changes: readonly Change[]): string {
   const live = new Map(objects.map((one) => [keyOf(refOf(one)), one.object.metadata]));
   const written = changes
-    // An apply creates its namespaces before it checks for the last time.
+    // Ignore Namespaces, because an apply creates them before its last check.
     .filter(({ action, object }) => !/^(unchanged|orphan)$/.test(action) && object.kind !== "Namespace")
     .map(({ object, action, fields }) => {
       const { uid, resourceVersion } = live.get(keyOf(object)) ?? {};
-      // The fields do not show a Secret's values, or all of a long text.
+      // Use the resourceVersion of these kinds, because `fields` hides a Secret's values and shortens long texts.
       const version = /^(Secret|ConfigMap)$/.test(object.kind) ? resourceVersion : undefined;
       return [keyOf(object), action, uid, version, fields.map(({ path, before }) => [path, before])];
     });

@@ -177,7 +177,10 @@ class DryRun {
     this.#rights.push([verb, kind, namespace]);
   }
 
-  /** A user may have rights in a namespace without the right to read it. */
+  /**
+   * Whether the namespace is missing. 403 counts as existing, because a user may have rights in it without being able
+   * to read it.
+   */
   #isMissing({ kind, name }: Target): Promise<boolean> {
     return findObject(this.#context.api, resourcePath(kind, undefined, name)).then(
       (found) => found === undefined,
@@ -225,7 +228,7 @@ class DryRun {
       if (live?.kind === "Job" && cause instanceof StatusError && cause.message.includes("field is immutable"))
         return this.#checkReplacement(manifest, live);
       if (!this.#needsPending(manifest, cause)) {
-        // The objects that need it would only repeat the problem.
+        // Mark a failed prerequisite as pending, so that the objects that need it do not repeat its problem.
         if (isPrerequisite) this.#pending.push(manifest);
         throw error;
       }
@@ -235,7 +238,7 @@ class DryRun {
   }
 
   #mustReplace({ kind, object }: Manifest, live: AnyObject, mustRecreate: boolean): boolean {
-    // An interrupted deploy or removal leaves a workload that is waiting for its pods.
+    // Replace a workload that is still terminating, as after an interrupted deploy or removal.
     if (live.metadata?.deletionTimestamp !== undefined) return podTemplateOf(live) !== undefined;
     if (this.#subject.project === undefined) return false;
     // Applying again retries a failed Job, because the cause may have been external.

@@ -29,7 +29,7 @@ export function failureTexts(target: Target | Manifest, failure: unknown): strin
   const unknown = Array.from(error.message.matchAll(/unknown field "([^"]+)"/g), ([, field]) => field);
   if (unknown.length > 0)
     return unknown.map((field) => withLocation(field, `unknown field ${field}. Check its spelling and indentation`));
-  // The server quotes a patch that it cannot decode, and a Secret's patch contains all of its values.
+  // Hide the message for a Secret, because the server quotes a patch that it cannot decode, including the values.
   if (target.kind.kind === "Secret" && causes.some(({ field }) => field === "patch"))
     return [withLocation("", "a value has the wrong type. Quote numbers and booleans, and use base64 under data")];
   if (causes.length > 0)

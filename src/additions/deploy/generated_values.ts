@@ -96,7 +96,10 @@ export async function readWithGenerated(
 
 const placeholders: Random = { bytes: (length) => new Uint8Array(length), fraction: () => 0 };
 
-/** A project's name is known only after its files were read, and they cannot be read without their secrets. */
+/**
+ * Reads the files with placeholders for generated values. The real values depend on the project's name, which is known
+ * only after the files are read.
+ */
 export async function readWithPlaceholders(
   read: (variables: Values) => Promise<ReadResult>,
   given: Values,

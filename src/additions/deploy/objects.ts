@@ -24,7 +24,7 @@ export interface ApplyOptions {
   readonly resetsVariables?: boolean;
   /** Removes a key that has left a Secret's `stringData`, where kubectl keeps it. */
   readonly prunesStringData?: boolean;
-  /** They are set, but not added to the last applied configuration, so other applies leave them alone. */
+  /** Extra annotations. They are left out of the last applied configuration, so other applies do not remove them. */
   readonly annotations?: Readonly<Record<string, string>> | undefined;
   /** The object as it was just read, which saves a request. */
   readonly live?: AnyObject | undefined;
@@ -83,7 +83,13 @@ export async function applyObject(
     if (body === undefined) return { object: before, before, operation: "unchanged" };
     if (dryRun === "client") return { object: before, before, operation: "configured" };
     try {
-      const patched = await api.json({ method: "PATCH", path, contentType: patchType(kind), body, ...writeOptions(options) });
+      const patched = await api.json({
+        method: "PATCH",
+        path,
+        contentType: patchType(kind),
+        body,
+        ...writeOptions(options),
+      });
       return { object: anyObject(patched), before, operation: "configured" };
     } catch (error) {
       if (!isConflict(error) || attempt >= attempts || object.metadata?.resourceVersion !== undefined) throw error;
@@ -107,7 +113,12 @@ function toWrite(object: AnyObject, { annotations }: ApplyOptions): AnyObject {
   return { ...applied, metadata: { ...metadata, annotations: { ...metadata?.annotations, ...annotations } } };
 }
 
-function writeOptions({ dryRun, manager = "kubectl-client-side-apply", fieldValidation = "Strict", warn }: ApplyOptions) {
+function writeOptions({
+  dryRun,
+  manager = "kubectl-client-side-apply",
+  fieldValidation = "Strict",
+  warn,
+}: ApplyOptions) {
   return {
     query: query({ fieldManager: manager, fieldValidation, dryRun: dryRun === "server" ? "All" : undefined }),
     ...(warn === undefined ? {} : { warn }),

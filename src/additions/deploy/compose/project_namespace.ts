@@ -33,7 +33,10 @@ export async function projectNameIn(api: RestClient, namespace: string, name: st
   return exactName(api, namespace, name, await labelledObjects(api, namespace, name));
 }
 
-/** If a project keeps its data in host directories, only its record remains after `down`. */
+/**
+ * Finds the project's namespace by its record. After `down`, only the record remains of a project that keeps its data
+ * in host directories.
+ */
 export async function recordedNamespace(
   api: RestClient,
   name: string,
@@ -55,7 +58,7 @@ export async function findProjectNamespace(api: RestClient, project: string): Pr
   const labelled = await labelledObjects(api, undefined, project);
   const used = new Set<string>();
   for (const [namespace, objects] of Map.groupBy(labelled, ({ metadata }) => metadata?.namespace ?? "")) {
-    // my_app and my-app have the same label.
+    // Compare the exact names, because my_app and my-app have the same label.
     const name = await exactName(api, namespace, project, objects);
     if (name === undefined || !isOtherProject(name, project)) used.add(namespace);
   }
@@ -64,7 +67,8 @@ export async function findProjectNamespace(api: RestClient, project: string): Pr
   if (another !== undefined)
     throw new DeployError(`the project ${project} runs in several namespaces (${[...used].join(", ")}): choose one`);
   if (other === "default") return other;
-  // Anyone who can edit a namespace can put the project's label there, and would then receive its Secrets.
+  // Do not follow the label to another namespace: its editors could have set the label to receive the project's
+  // Secrets.
   if (other !== undefined)
     throw new DeployError(
       `the project ${project} already has objects in the namespace ${other}. To continue there, choose that namespace (-n ${other}). For a separate copy, choose ${own}`,

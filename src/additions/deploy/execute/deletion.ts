@@ -45,7 +45,10 @@ export async function deleteAndWait(context: DeployContext, target: LiveObject, 
   );
 }
 
-/** A pod that is deleted before its controller has stopped would be replaced, so this follows the garbage collector. */
+/**
+ * Shortens the grace period of the workload's terminating pods. It waits for the garbage collector to delete them,
+ * because a pod that is deleted before its controller would be replaced.
+ */
 export async function shortenGrace(
   context: DeployContext,
   workload: LiveObject,
@@ -86,7 +89,7 @@ export async function releaseClaim(
   };
   const spec = { persistentVolumeClaimRetentionPolicy: { whenDeleted: "Retain" } };
   const uids: unknown[] = owners.map(({ object }) => object.metadata?.uid);
-  // Otherwise its controller would add the references again.
+  // First set StatefulSets to retain their claims, because their controller would add the references again.
   for (const owner of owners.filter(({ kind }) => kind.kind === "StatefulSet")) {
     const { metadata } = anyObject(await patch(owner, { metadata: { uid: owner.object.metadata?.uid }, spec }));
     const isSeen = (set: AnyObject | undefined) =>

@@ -9,11 +9,14 @@ import { awaitOutcome, type Workload, workloadOutcome } from "./outcome.ts";
 
 export interface UnmetDependency {
   readonly failed: string;
-  /** Follows the service's name (default: "failed"). */
+  /** Completes a sentence that starts with the service's name (default: "failed"). */
   readonly problem?: string;
 }
 
-/** A migration may take long. The route ends an apply after 30 minutes. */
+/**
+ * Completion gets longer, because a migration may be slow. It stays below the 30 minutes that the API route allows an
+ * apply.
+ */
 const [startTimeoutMs, completionTimeoutMs] = [5 * 60_000, 25 * 60_000];
 /** When to suggest `wherry why`. */
 const hintDelayMs = 20_000;
@@ -86,7 +89,8 @@ function isMet(workload: AnyObject, needsCompletion: boolean): boolean {
   const count = (key: string) => Number(fieldOf(workload, "status", key) ?? 0);
   if (workload.kind === "Job")
     return (
-      count("succeeded") >= Number(fieldOf(workload, "spec", "completions") ?? 1) || (!needsCompletion && count("ready") > 0)
+      count("succeeded") >= Number(fieldOf(workload, "spec", "completions") ?? 1) ||
+      (!needsCompletion && count("ready") > 0)
     );
   const [all, updated, available] =
     workload.kind === "DaemonSet"

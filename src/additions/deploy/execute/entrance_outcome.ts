@@ -26,7 +26,10 @@ export async function entranceOutcome(api: RestClient, ref: ObjectRef): Promise<
   return (await check?.(api, ref).catch(undefinedIfHidden)) ?? "ok";
 }
 
-/** The Namespace's record shows immediately that a host is granted. If it is not, only an event names its owner. */
+/**
+ * Whether the Ingress's hosts are served. The Namespace records granted hosts immediately. For a rejected host, only an
+ * event names the owner.
+ */
 async function hostsOutcome(api: RestClient, { namespace = "", name }: ObjectRef): Promise<Outcome> {
   const [ingress, own] = await Promise.all([
     findObject(api, resourcePath(ingressKind, namespace, name)),
@@ -47,7 +50,9 @@ async function hostsOutcome(api: RestClient, { namespace = "", name }: ObjectRef
     )
     .sort((a, b) => Date.parse(b.lastTimestamp ?? "") - Date.parse(a.lastTimestamp ?? ""));
   if (last?.reason === hostTakenReason) return { problem: last.message ?? "", mayPass: true };
-  return ungrantedHosts.length === 0 && listAt(ingress, "status", "loadBalancer", "ingress").length > 0 ? "ok" : "pending";
+  return ungrantedHosts.length === 0 && listAt(ingress, "status", "loadBalancer", "ingress").length > 0
+    ? "ok"
+    : "pending";
 }
 
 async function addressOutcome(api: RestClient, { namespace, name }: ObjectRef): Promise<Outcome> {

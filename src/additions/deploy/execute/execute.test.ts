@@ -96,7 +96,7 @@ async function startCluster(sim: Simulation) {
 const project = (services: Record<string, object>) =>
   JSON.stringify({ name: "shop", services, volumes: { data: {} } }).replace(/^\{|\}$/g, (brace) => `${brace}\n`);
 const web = { image: "nginx:1", restart: "always" };
-/** It ignores SIGTERM, so it writes until its grace period is over. */
+/** A service that ignores SIGTERM, so it writes until its grace period is over. */
 const db = { ...web, command: ["sim", "ignore-sigterm"], volumes: ["data:/data"], stop_grace_period: "3s" };
 const job = (...script: string[]) => ({ image: "nginx:1", restart: "no", command: ["sim", ...script] });
 const afterJob = { ...web, depends_on: { migrate: { condition: "service_completed_successfully" } } };
@@ -115,7 +115,7 @@ test("a deploy without changes writes nothing", async () => {
   });
 });
 
-test("a deploy that is killed after any write is completed by the next, with one writer", async () => {
+test("a deploy that is killed after any write is completed by the next, and data never has two writers", async () => {
   await simulate(2, async (sim) => {
     const cluster = await startCluster(sim);
     const versions = [

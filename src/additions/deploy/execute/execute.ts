@@ -85,7 +85,7 @@ class Execution {
     return this.#saveRecord();
   }
 
-  /** No step is still running when this settles. */
+  /** Runs the steps concurrently, and waits for all of them, even if one rejects. Resolves to whether all succeeded. */
   async #startAll(steps: readonly Step[]): Promise<boolean> {
     const results = steps.map((step) => this.#start(step));
     await Promise.allSettled(results);
@@ -189,7 +189,7 @@ class Execution {
     );
     // The preview has reported the server's warnings.
     const options = { manager, annotations, resetsVariables: true, prunesStringData: true, warn: () => undefined };
-    // The lock does not keep another project in the namespace from creating an object of this name.
+    // Create a new object instead of applying it, because the lock does not stop another project from taking this name.
     if (isNew && this.#checked.isProject) {
       const created =
         this.#options.write === undefined &&
@@ -220,7 +220,7 @@ class Execution {
     const { name, namespace } = manifest;
     const needs = await waitForDependencies(this.#context, manifest, this.#manifests, this.#failedServices);
     if (needs === "met") return;
-    // The other dependents need not wait for it again.
+    // Mark the dependency as failed too, so that its other dependents do not wait for it again.
     for (const service of [name, needs.failed]) this.#failedServices.set(service, needs);
     throw new Error(
       `${name} was not applied because ${needs.failed} ${needs.problem ?? "failed"}. For details, run: wherry why ${needs.failed} -n ${namespace}`,
@@ -256,13 +256,15 @@ class Execution {
   }
 }
 
-/** A patch can be empty after the server has normalised it, for example for `stringData` or `cpu: 0.5`. */
+/**
+ * Reports "unchanged" if the patch changed nothing after the server normalised it, as for `stringData` or `cpu: 0.5`.
+ */
 function operationOf({ operation, before, object }: Applied): Applied["operation"] {
   const isSame = before !== undefined && before.metadata?.resourceVersion === object.metadata?.resourceVersion;
   return isSame ? "unchanged" : operation;
 }
 
-/** The credentials for a new image may be new too. */
+/** Whether the object holds registry credentials, which must be applied before the new images are pulled. */
 function isNeededToPull({ kind, object }: Manifest, pulls: readonly StepOf<"pull">[]): boolean {
   if (kind.kind === "ServiceAccount") return pulls.some(({ manifest }) => uses(manifest.object, object));
   return pulls.length > 0 && kind.kind === "Secret" && String(object.type).startsWith("kubernetes.io/docker");

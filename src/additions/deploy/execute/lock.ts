@@ -32,7 +32,9 @@ const holderOf = (lease: AnyObject | undefined) => String(fieldOf(lease, "spec",
 
 /** The holder writes only within `validMs` of a renewal. Each side measures time on its own clock. */
 const [renewMs, validMs, expiryMs] = [2000, 5000, 8000];
-/** A deploy that waits for a dependency must not block the deploy that repairs it, so it loses the lock after this. */
+/**
+ * A holder loses the lock after blocking another deploy for this long, so that a stuck deploy cannot block its own fix.
+ */
 const takeoverMs = 30_000;
 const [pollMs, timeoutMs] = [250, 120_000];
 
@@ -71,7 +73,7 @@ class Lock {
   #lease: AnyObject | undefined;
   #renewedAtMs = 0;
   #renewal: Promise<void> | undefined;
-  /** Until then, the previous holder may still write. */
+  /** The monotonic time until which the previous holder may still write. */
   #sharedUntilMs = 0;
 
   constructor(context: DeployContext, name: LockName) {
@@ -156,7 +158,7 @@ class Lock {
     };
   }
 
-  /** A Lease that cannot be deleted expires. */
+  /** Deletes the Lease. A failure is ignored, because the Lease then expires. */
   async release(): Promise<void> {
     if (this.#lost.signal.aborted) return;
     const { uid, resourceVersion } = this.#lease?.metadata ?? {};

@@ -59,8 +59,8 @@ const statusesOf = ({ status }: Observed<Pod>) => [
 ];
 
 /**
- * A node sets both conditions alike. If it stops responding, only Ready is cleared, and the rest of the status is
- * stale.
+ * Whether the pod's node has stopped responding. The kubelet sets Ready and ContainersReady alike, but for a lost node
+ * only Ready is cleared.
  */
 export function isOnLostNode({ spec, status }: Observed<Pod>): boolean {
   const holds = (type: string) => status.conditions?.some((one) => one.type === type && one.status === "True");
@@ -122,7 +122,9 @@ async function hostPortOutcome(
   return { problem: `${conflict.message}. After you free the port, delete the pod ${conflict.involvedObject.name}` };
 }
 
-/** Polls until the outcome is known. A problem that may pass is reported only after it has lasted. */
+/**
+ * Polls until the outcome is known. A problem with `mayPass` is reported only after it has lasted for `transientMs`.
+ */
 export async function awaitOutcome(
   context: DeployContext,
   check: () => Promise<Outcome>,

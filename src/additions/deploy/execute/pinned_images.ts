@@ -22,7 +22,10 @@ export type InspectImage = (node: string, reference: string) => Promise<NodeImag
 
 const inspectTimeoutMs = 10_000;
 
-/** It needs the right to get nodes/proxy. A node of an earlier release reports no IDs. */
+/**
+ * Inspects images through the API, which needs the right to get nodes/proxy. A node of an earlier release reports no
+ * IDs.
+ */
 export const inspectThroughApi =
   ({ api, clock }: DeployContext): InspectImage =>
   async (node, name) => {
@@ -47,7 +50,7 @@ export function notedImages(workload: AnyObject): LastImages | undefined {
   }
 }
 
-/** Any change after the stop invalidates the recorded images. */
+/** The images that `stop` recorded. Empty if the workload has changed since the stop. */
 function imagesBeforeStop({ object }: LiveObject): LastImages["containers"] {
   const noted = notedImages(object);
   return noted !== undefined && Number(object.metadata?.generation ?? 0) <= noted.generation + 1
@@ -79,7 +82,7 @@ export async function pinnedImages(
       if (ran === "unknown" || (ran !== undefined && ran.id === tagged?.id)) continue;
       // A service's status has Docker's ID, but an injected sidecar's can have the registry's digest.
       const digest = id.includes("@") ? id : ran?.pulledAs;
-      // Other nodes can pull a digest, but not an ID.
+      // Prefer a digest, because other nodes can pull a digest, but not an ID.
       const pinned = ran?.digests[0] ?? (isPulled ? digest : (ran?.id ?? digest));
       if (pinned === undefined && isPulled) continue;
       if (pinned === undefined)

@@ -24,9 +24,9 @@ type Spec = PodTemplate["spec"];
 const [pollMs, startTimeoutMs, pullTimeoutMs] = [250, 30_000, 15 * 60_000];
 const maxNodes = 10;
 const failedPull = /^(ErrImagePull|ImagePullBackOff|ErrImageNeverPull|InvalidImageName)$/;
-/** A node of an earlier release tries to start the container. */
+/** The waiting reasons that show a finished pull. A node of an earlier release goes on to start the container. */
 const afterPull = new RegExp(`^(${imagePulledReason}|CreateContainer|RunContainer)`);
-/** A quota may require resources, and a LimitRange may reject these as too small. */
+/** Tried in order, because a quota may require resources, and a LimitRange may reject these as too small. */
 const resourceChoices = [{ requests: { cpu: "1m", memory: "8Mi" }, limits: { cpu: "250m", memory: "32Mi" } }, {}];
 
 const containersOf = (spec: Spec | undefined) => [...(spec?.initContainers ?? []), ...(spec?.containers ?? [])];
@@ -98,7 +98,7 @@ async function pullOn(
   return obstacle;
 }
 
-/** It meets the restricted level of Pod Security. */
+/** The pod that pulls the images. It meets the restricted level of Pod Security. */
 function pullPod(workload: string, spec: Spec, nodeName: string | undefined, resources: object): AnyObject {
   const { serviceAccountName, imagePullSecrets, tolerations, nodeSelector, affinity } = spec;
   return {

@@ -9,7 +9,10 @@ import { awaitOutcome, workloadOutcome } from "./outcome.ts";
 
 const [quietMs, timeoutMs] = [5000, 5 * 60_000];
 
-/** Terminating pods are not counted, and get no new connections. A changed Job has been replaced. */
+/**
+ * Whether all pods have the current version. Terminating pods do not count, because they get no new connections. A Job
+ * always passes, because a changed Job is replaced.
+ */
 function hasOnlyCurrentPods(workload: AnyObject | undefined): boolean {
   if (workload === undefined || workload.kind === "Job") return true;
   const count = (key: string) => Number(fieldOf(workload, "status", key) ?? 0);
@@ -20,7 +23,7 @@ function hasOnlyCurrentPods(workload: AnyObject | undefined): boolean {
   return count("observedGeneration") === workload.metadata?.generation && all === updated;
 }
 
-/** A service's routing labels are also annotations of its pods, but they do not change what the pods do. */
+/** Fields whose change does not alter what the pods do: the replica count, and the annotations for routing labels. */
 const inertField = /^spec\.(replicas$|template\.metadata\.annotations\W+(traefik\.|caddy))/;
 
 /** Whether the workload's pods are already of the version that the plan applies. */

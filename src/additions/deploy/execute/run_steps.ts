@@ -18,7 +18,10 @@ type StepOf<Type extends RunStep["type"]> = Extract<RunStep, { readonly type: Ty
 
 const pollMs = 250;
 
-/** A patch of a pod template that replaces the pods. The time has fractions, for two restarts within a second. */
+/**
+ * A patch of a pod template that replaces the pods. The time has milliseconds, so that two restarts in one second
+ * differ.
+ */
 export const restartedTemplate = (clock: Clock) => ({
   metadata: { annotations: { "kubectl.kubernetes.io/restartedAt": new Date(clock.now()).toISOString() } },
 });
@@ -63,14 +66,17 @@ async function waitUntilStopped({ api, clock, signal }: DeployContext, workload:
   );
 }
 
-/** It does not wait for the new pods. `images` replaces the images of containers, by name, until the next deploy. */
+/**
+ * Starts the workload without waiting for its pods. `images` replaces the images of containers, by name, until the next
+ * deploy.
+ */
 export async function startWorkload(
   context: DeployContext,
   { target, replacesPods }: StepOf<"start">,
   images: ReadonlyMap<string, string>,
 ): Promise<void> {
   const { kind, namespace, name } = target;
-  // An earlier step may have stopped it.
+  // Read the workload again, because an earlier step may have stopped it.
   const found = await findObject(context.api, resourcePath(kind, namespace, name));
   if (found === undefined) throw new Error(`${name} was not started, because it has been deleted`);
   const live = { ...target, object: { ...found, kind: kind.kind } };
@@ -94,7 +100,7 @@ function withImages(workload: AnyObject, images: ReadonlyMap<string, string>) {
   return Object.fromEntries(lists);
 }
 
-/** A Job cannot run twice, and the stored one has fields that belong to its UID. */
+/** Re-creates the Job from its last applied configuration, because the stored Job has fields that depend on its UID. */
 async function runAgain(context: DeployContext, job: LiveObject, images: ReadonlyMap<string, string>): Promise<void> {
   const original = lastApplied(job.object);
   if (original === undefined) throw new Error(`${job.name} cannot run again without its file. Use: wherry compose up`);

@@ -26,7 +26,10 @@ const phaseOf = (pod: AnyObject) => String(fieldOf(pod, "status", "phase"));
 export const stopTimeoutMs = (object: AnyObject): number =>
   Number(podTemplateOf(object)?.spec.terminationGracePeriodSeconds ?? 30) * 1000 + marginMs;
 
-/** Rejects if such a pod outlasts its grace period. `live` is the workload as it was observed. */
+/**
+ * Waits for old pods that write to the workload's data. Rejects if one outlasts its grace period. `live` is the
+ * workload as it was observed.
+ */
 export async function waitForOldWriters(
   context: DeployContext,
   manifest: Workload,
@@ -73,7 +76,7 @@ async function findOldWriter(
   return undefined;
 }
 
-/** Controllers and the garbage collector act on a change some time after its request has returned. */
+/** Whether the pod's controller was deleted, stopped or changed, so that the pod will be deleted shortly. */
 async function isAboutToStop({ api }: DeployContext, pod: AnyObject, data: readonly string[]): Promise<boolean> {
   let object = pod;
   for (const _ of ["ReplicaSet", "Deployment"]) {

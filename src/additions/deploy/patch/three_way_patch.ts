@@ -81,7 +81,7 @@ function listPatch(
   const own = items(now).filter(isOwn);
   const hasDuplicates = (list: readonly Values[]) =>
     new Set(list.map((item) => item[patchMergeKey])).size < list.length;
-  // Ports can share their merge key, and differ in their protocol or host port. A merge would keep only one of them.
+  // Replace a list with duplicate merge keys, such as ports that differ only in protocol. A merge would keep only one.
   if ([items(wanted), items(before), own].some(hasDuplicates)) {
     const isCurrent = (item: Values, at: number) =>
       threeWayPatch(items(before)[at], item, own[at] ?? {}, itemType) === undefined;
@@ -125,10 +125,13 @@ function typeOf(field: Field | undefined): Type {
 /** Equal as JSON, whatever the order of keys. */
 function isSameJson(a: unknown, b: unknown): boolean {
   if (a === b) return true;
-  if (Array.isArray(a) && Array.isArray(b)) return a.length === b.length && a.every((item, at) => isSameJson(item, b[at]));
+  if (Array.isArray(a) && Array.isArray(b))
+    return a.length === b.length && a.every((item, at) => isSameJson(item, b[at]));
   if (!isRecord(a) || !isRecord(b)) return false;
   const keys = Object.keys(a);
-  return keys.length === Object.keys(b).length && keys.every((key) => Object.hasOwn(b, key) && isSameJson(a[key], b[key]));
+  return (
+    keys.length === Object.keys(b).length && keys.every((key) => Object.hasOwn(b, key) && isSameJson(a[key], b[key]))
+  );
 }
 
 /**

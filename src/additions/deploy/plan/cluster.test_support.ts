@@ -25,10 +25,10 @@ export interface Version extends PlanOptions {
   readonly manifests?: readonly string[];
   readonly name?: string;
   readonly namespace?: string;
-  /** Default: the command runs on a laptop. */
+  /** The node on which the command runs (default: none, as on a laptop). */
   readonly node?: string;
   readonly directory?: string;
-  /** By their paths in the project. "large" stands for more than can be copied. */
+  /** File contents by path in the project. The content "large" stands for a file that is too large to copy. */
   readonly files?: Readonly<Record<string, string>>;
   readonly environment?: Readonly<Record<string, string>>;
   readonly source?: string | undefined;
@@ -79,10 +79,10 @@ export class Cluster {
 
   down = () =>
     this.remove(/(?<!kube-system)\/(deployments|daemonsets|jobs|services|ingresses|networkpolicies|secrets)\//);
-  /** As if an earlier release had deployed everything. */
+  /** Removes the records, as if an earlier release had deployed everything. */
   dropRecords = () => this.remove(/\/configmaps\/wherry-/);
 
-  /** As a restore from a backup does. */
+  /** Gives every object a new UID, as a restore from a backup does. */
   renewUids(): void {
     for (const [path, object] of this.objects)
       this.objects.set(path, { ...object, metadata: { ...object.metadata, uid: `uid-${++this.#uids}` } });

@@ -18,7 +18,7 @@ export interface ServiceChange {
 
 export interface Comparison {
   readonly observed: Observed;
-  /** Its manifests mount the claims and directories that hold the data. */
+  /** The new bundle, with its manifests rewritten to mount the claims and directories that already hold the data. */
   readonly bundle: Bundle;
   readonly options: PlanOptions;
   /** The manifests to apply. */
@@ -97,7 +97,7 @@ export function serviceChanges(observed: Observed, bundle: Bundle): ServiceChang
 /** Whether the files have the service, even if its profile is not active. */
 export const isDeclared = ({ declared }: Bundle, name: string): boolean => declared.includes(name);
 
-/** An image that Compose builds is named after its service. */
+/** The image's repository, without the service's name, which Compose appends to the images that it builds. */
 export function repositoryOf({ image, name }: RecordedService): string {
   const repository = image.replace(/(:[^/]*)?(@.*)?$/, "").replaceAll("_", "-");
   return repository.endsWith(`-${name}`) ? repository.slice(0, -name.length) : repository;

@@ -83,7 +83,7 @@ function compare(observed: Observed, bundle: Bundle, given: Bundle, { only, ...o
   return { observed, bundle, options, selected, services, changes, liveOf: (one) => live.get(targetKey(one)) };
 }
 
-/** DNS names are shared by all projects in a namespace. */
+/** Warns about DNS names that also resolve to another project's Service in the same namespace. */
 function sharedNameNotes({ observed, bundle, selected }: Comparison): string[] {
   if (bundle.project === undefined) return [];
   const namesOf = ({ name, object }: LiveObject) => [name, ...dnsAliasesOf({ metadata: object.metadata ?? {} })];

@@ -47,7 +47,7 @@ export function planRestoredClaim(claim: Claim, state: VolumeState): ClaimPlan {
   const wasBound = has(claim, volumeAnnotations.bindCompleted) || boundLater !== undefined;
   const old = backedUp.find(({ metadata }) => metadata.name === volumeName);
   const volume = present.find(({ metadata }) => metadata.name === volumeName);
-  // Any user can write a claim's volumeName and annotations. Only the volume says whose it was.
+  // Trust only the volume's claimRef, because any user can write a claim's volumeName and annotations.
   const isForeign = old?.spec.claimRef !== undefined && !isOwner(claim, old) && !isReservedFor(old, claim.metadata);
   if (isForeign && boundLater === undefined) return { action: "keep" };
   if (!wasBound && (volume === undefined || !namesClaim(volume, claim))) return { action: "keep" };
@@ -86,7 +86,7 @@ function planWithoutVolume(
   const node = localPathLocation(old)?.nodeName ?? imageVolumeOf(old)?.node;
   const isReachable = node === undefined || nodes.includes(node);
   const isRetained = old.spec.persistentVolumeReclaimPolicy === "Retain";
-  // In another cluster the storage may still be in use by the original one.
+  // Re-create the volume only in the same cluster. Elsewhere, the original cluster may still use the storage.
   if (isRetained && isSameCluster && isReachable) return { action: "recreate", volume: old };
   const why = `${isSameCluster ? gone : `its volume ${volumeName} is not in this cluster`} (it was ${locationOf(old)})`;
   return planNewVolume(claim, old, why, present) ?? { action: "hold", volumeName, why };

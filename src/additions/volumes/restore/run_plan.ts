@@ -76,7 +76,7 @@ export function describePlan(plan: DataPlan): string[] {
 
 const quoted = (text: string) => (/^[\w./:=@-]+$/.test(text) ? text : `'${text.replaceAll("'", "'\\''")}'`);
 
-/** The command that finishes this group. If possible, it leaves the groups alone that are finished already. */
+/** The command that finishes this group. If possible, it does not restore the finished groups again. */
 function finishCommand({ source, nodeMap }: DataRestore, plan: DataPlan, written: readonly ReadyMember[]): string {
   const { namespace, newName, path, revision, inPlace, allowMixed, fromOtherCluster } = plan.request;
   const isNarrowed = inPlace && !allowMixed && plan.namespace === namespace;
@@ -107,13 +107,16 @@ function finishCommand({ source, nodeMap }: DataRestore, plan: DataPlan, written
     .join(" ");
 }
 
-/** It becomes part of the names of the snapshots that keep replaced data. */
+/** A new ID for this run. It becomes part of the names of the snapshots that keep replaced data. */
 function newRunId({ clock, random }: RestoreContext): string {
   const time = new Date(clock.now()).toISOString().replace(/\D/g, "").slice(0, 14);
   return `${time}-${Buffer.from(random.bytes(2)).toString("hex")}`;
 }
 
-/** A run that finishes another one takes its ID, so that the trash keeps the data that both replaced together. */
+/**
+ * The ID of an interrupted run. The run that finishes it reuses the ID, so that the trash groups the data that both
+ * replaced.
+ */
 async function interruptedRunId({ client }: RestoreContext, group: readonly ReadyMember[]) {
   for (const { live, saved, claimName, write } of group) {
     const path = claimName === undefined ? saved?.path : undefined;
@@ -143,7 +146,10 @@ async function prepareRun(context: RestoreContext, data: DataRestore, plan: Data
 
 type GroupRun = Awaited<ReturnType<typeof prepareRun>>;
 
-/** A path has one stage at a time, and that stage may be inside a parent path. */
+/**
+ * Whether the groups have overlapping paths. They cannot be staged at once: a path has one stage at a time, and that
+ * stage may be inside a parent path.
+ */
 const sharePath = (one: GroupRun, other: GroupRun) =>
   one.paths.some((a) => other.paths.some((b) => isWithin(a, b) || isWithin(b, a)));
 
@@ -194,7 +200,10 @@ export async function runPlan(context: RestoreContext, data: DataRestore, plan: 
   for (const warning of await waitForReplacements(context, restoreOperation, replaced)) await context.warn(warning);
 }
 
-/** An undelete takes only the trash's entries along, and a rollback only snapshots. True if nothing was replaced. */
+/**
+ * Whether one command can undo the group's restore. An undelete restores only trash entries, and a rollback only
+ * snapshots. True if nothing was replaced.
+ */
 function isUndoneTogether(group: readonly ReadyMember[], restored: readonly RestoredMember[]): boolean {
   const inTrash = restored.filter(({ trashPath }) => trashPath !== undefined).length;
   const inPool = restored.filter(({ keptSnapshot }) => keptSnapshot !== undefined).length;

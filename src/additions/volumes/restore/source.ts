@@ -71,7 +71,10 @@ export async function readSource(options: SourceOptions): Promise<RestoreSource>
   return { path, backup, repository: { to, s3, password }, manifests, lacksKeyFile, isKeyRecovered: recoverKey };
 }
 
-/** The error matters only if the backup is needed. The manifests of other clusters cannot be read either. */
+/**
+ * Returns a BackupError instead of throwing it, because it matters only if that backup is needed. The manifests of
+ * other clusters are always unreadable.
+ */
 export function tryReadManifest(
   destination: Destination,
   backup: string,

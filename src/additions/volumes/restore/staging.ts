@@ -22,7 +22,10 @@ export async function checkFreeSpace(files: RestoreFiles, nodeName: string, pare
   );
 }
 
-/** restic reports progress only from 0.16 on. Until it does, the space that the disk has lost is the estimate. */
+/**
+ * Runs `work` and reports its progress. restic reports none before 0.16, so the drop in free space serves as an
+ * estimate.
+ */
 export async function withProgress(
   { clock, files }: { readonly clock: Clock; readonly files: RestoreFiles },
   directory: string,

@@ -68,7 +68,9 @@ export function planTakeover(
   const pods: Takeover["pods"] = [];
   for (const { metadata } of nodes.filter((node) => node.metadata.name !== nodeName)) {
     const { name } = metadata;
-    const userLabels = Object.fromEntries(Object.entries(metadata.labels ?? {}).filter(([key]) => !hostLabel.test(key)));
+    const userLabels = Object.fromEntries(
+      Object.entries(metadata.labels ?? {}).filter(([key]) => !hostLabel.test(key)),
+    );
     const bare = barePodsOf(objects, name, paths);
     const isNamed = planRepins(objects, () => ({ [name]: nodeName })).length > 0;
     if (!replaced.includes(name)) expected[name] = { labels: userLabels, pods: bare, isNamed };
@@ -85,7 +87,9 @@ export function planTakeover(
 type MapFor = (spec: DeepReadonly<PodSpec>) => NodeMap;
 type Manifest = Takeover["pods"][number];
 
-/** A workload that mounts one of `taken` would run on another workload's data, so it stays tied to its old node. */
+/**
+ * Applies `nodeMap` except to workloads that mount one of `taken`, because they would run on another workload's data.
+ */
 const exceptPaths =
   (nodeMap: NodeMap, taken: readonly PendingPath[]): MapFor =>
   (spec) =>
@@ -104,7 +108,7 @@ function barePodsOf({ pods = [] }: WorkloadObjects, node: string, paths: readonl
 }
 
 function repinnedPod(manifest: Manifest, mapFor: MapFor): Manifest {
-  // `barePodsOf` wrote the manifest.
+  // Safe cast: `barePodsOf` wrote the manifest.
   const spec = manifest.spec as PodSpec;
   return { ...manifest, spec: { ...spec, ...repinnedFields(spec, mapFor(spec)) } };
 }
@@ -123,8 +127,9 @@ function replacedNodes({ nodeName, nodeMap }: Pick<Takeover, "nodeName" | "nodeM
 export const clusterHoldData = { scope: "cluster" };
 
 /**
- * On a new host, a missing directory keeps a pod from starting by itself, but Docker would create a missing volume
- * empty. On the original host, a volume may have moved, or be in use by a pod that the store lacks.
+ * Whether the volume must be held. A local volume without a backup needs no hold on a new host, because its missing
+ * directory stops the pod. An image volume does, because Docker would create it empty. On the original host, any volume
+ * may have moved, or be in use by a pod that the store lacks.
  */
 export const needsHold = ({ snapshot, volume }: PendingVolume, { isSameHost }: Takeover): boolean =>
   snapshot !== undefined || isSameHost || imageVolumeOf(volume) !== undefined;
@@ -133,7 +138,7 @@ export const needsHold = ({ snapshot, volume }: PendingVolume, { isSameHost }: T
 export const pathCommand = (source: string, { namespace, path }: PendingPath): string =>
   `wherry restore ${source} --namespace ${namespace} --volume ${path} --in-place`;
 
-/** The same for a volume. */
+/** The command that restores the volume and the rest of its group in a running cluster. */
 export function volumeCommand(source: string, volume: PendingVolume["volume"] | undefined): string {
   const { namespace, name: claim } = volume?.spec.claimRef ?? {};
   return claim ? `wherry restore ${source} --namespace ${namespace} --volume ${claim} --in-place` : "wherry up";
@@ -220,7 +225,7 @@ export async function replaceDeletedNode(
   );
 }
 
-/** The node's own value of a label takes precedence. */
+/** Adds labels to the node, without overwriting existing values. */
 export async function addLabels(client: Client, name: string, wanted: Readonly<Record<string, string>>): Promise<void> {
   const { labels: present } = (await client.get(nodeKind, { name })).metadata;
   const body = { metadata: { labels: { ...wanted, ...present } } };
@@ -240,7 +245,7 @@ async function applyRepins({ client, log }: Pick<TakeoverOptions, "client" | "lo
 }
 
 async function createPods({ client, log }: Pick<TakeoverOptions, "client" | "log">, manifests: readonly Manifest[]) {
-  // The API server validates the manifest.
+  // Safe cast: the API server validates the manifest.
   for (const manifest of manifests)
     await client.create(podKind, structuredClone(manifest) as Pod, { restored: true }).catch((error: unknown) => {
       if (!isAlreadyExists(error))
@@ -248,7 +253,7 @@ async function createPods({ client, log }: Pick<TakeoverOptions, "client" | "log
     });
 }
 
-/** Its replacement may run while the pod itself still does. */
+/** Whether the pod's replacement can safely start while the pod may still be running. */
 const isStateless = ({ metadata, spec }: Observed<Pod>) =>
   metadata.ownerReferences?.some(({ controller, kind }) => controller && kind === "ReplicaSet") === true &&
   !spec.volumes?.some(({ persistentVolumeClaim, hostPath }) => (persistentVolumeClaim ?? hostPath) !== undefined);

@@ -144,13 +144,15 @@ function planPresent(state: ClaimState, present: Volume, entry: NodeEntry | unde
   const { claimRef, persistentVolumeReclaimPolicy: policy } = present.spec;
   const recovery = recoveryOf(present);
   const nodeName = recovery?.nodeName ?? nodeOf(present) ?? nodeOfVolume(present) ?? "";
-  // The entry has the volume as it was before the restore, so this tells whether the wanted data went with it.
+  // Check whether a later restore has moved the wanted data to the trash. Its entry has the volume as it was before.
   const restored = trash.deletions
     .flatMap((each) => each.entries)
     .filter(({ reason, trashedAtMs }) => reason === "restored" && trashedAtMs > deletion.deletedAtMs)
     .find(({ volume }) => volume.metadata.uid === uid && volume.spec.claimRef?.name && hasDataOf(volume, state));
   if (restored !== undefined)
-    return missingBecause(`a restore has replaced the data in its volume ${name}; undelete that with --id ${restored.id}`);
+    return missingBecause(
+      `a restore has replaced the data in its volume ${name}; undelete that with --id ${restored.id}`,
+    );
   const isSwapping = holdOf(present)?.data?.swap !== undefined;
   if (uid === currentVolume?.metadata.uid && (isSwapping || current?.metadata.name !== claim.metadata.name))
     return trash.unreachable.has(nodeName) ? unreachable(nodeName) : { action: "swap", volume: present, entry };
@@ -160,7 +162,8 @@ function planPresent(state: ClaimState, present: Volume, entry: NodeEntry | unde
   )
     return missingBecause(`its volume ${name} now belongs to ${claimRef.namespace}/${claimRef.name}`);
   const isReleased = claimRef?.uid !== undefined && claimRef.uid !== "" && claimRef.uid !== current?.metadata.uid;
-  // A lost holder has not begun to delete the volume, and checks again before it does. Its standby can be promoted.
+  // A volume with a lost holder is not being deleted: the holder checks again before it deletes. Its standby can be
+  // promoted.
   const hasLostHolder = replicaRecordOf(present) !== undefined && !trash.retentionMs.has(nodeName);
   const isDeleted = isReleased && policy === "Delete" && present.status.phase !== "Failed" && !hasLostHolder;
   if ((isDeleted || recovery !== undefined) && trash.unreachable.has(nodeName)) return unreachable(nodeName);
@@ -178,7 +181,9 @@ function missing({ claim, oldVolume }: ClaimState, trash: TrashContents): DataPl
     return missingBecause(`${volume} was retained, but the PersistentVolume was deleted; create it again`);
   if (nodeName === undefined) {
     const down = [...trash.unreachable.keys()].join(", ");
-    return missingBecause(`${volume} is not in the trash${down === "" ? "" : ` of a reachable node (unreachable: ${down})`}`);
+    return missingBecause(
+      `${volume} is not in the trash${down === "" ? "" : ` of a reachable node (unreachable: ${down})`}`,
+    );
   }
   if (trash.unreachable.has(nodeName)) return unreachable(nodeName);
   if (!trash.retentionMs.has(nodeName)) return missingBecause(`its data was on node ${nodeName}, which was removed`);
@@ -194,7 +199,8 @@ function swap(volume: Volume, entry: NodeEntry, { outdated }: TrashContents): Da
     return missingBecause(
       `its data is on node ${nodeName}, but the volume that replaced it is on node ${node}. First run "wherry volume move ${claim?.name} -n ${claim?.namespace} --to ${nodeName}"`,
     );
-  if (outdated.has(nodeName)) return missingBecause(`node ${nodeName} must be upgraded before it can replace this volume`);
+  if (outdated.has(nodeName))
+    return missingBecause(`node ${nodeName} must be upgraded before it can replace this volume`);
   return { action: "swap", volume, entry };
 }
 
@@ -205,7 +211,7 @@ function recover(state: ClaimState, entry: NodeEntry, parts: readonly NodeEntry[
   const { spec } = editable(entry.volume);
   const record = replicaRecordOf(entry.volume);
   if (record !== undefined) {
-    // The standby's copy counts again only when the holder has confirmed it.
+    // Reset the state, because the standby's copy is valid only after the holder has confirmed it again.
     const isSettled = record.state !== "Conflict" && record.state !== "Promoting";
     const next = isSettled ? ({ state: record.standby ? "Copying" : "Alone", reason: undefined } as const) : {};
     const volume = volumeFor(state, entry.volume, volumeName, { ...record, ...next }, context.nowMs);
@@ -245,7 +251,9 @@ function planSpare(state: ClaimState, parts: readonly NodeEntry[], context: Plan
     const problem = trash.unreachable.has(holder)
       ? `its data is on node ${holder}, which is unreachable. Start that node, or`
       : `node ${holder} no longer has its data;`;
-    return missingBecause(`${problem} add --partial to continue from ${describeSpare(spare)}, which may lack later writes`);
+    return missingBecause(
+      `${problem} add --partial to continue from ${describeSpare(spare)}, which may lack later writes`,
+    );
   }
   const { snapshot, copy, nodeName, entry } = spare;
   // If the holder returns, the new epoch makes it keep its data as a snapshot.
@@ -264,7 +272,10 @@ function planSpare(state: ClaimState, parts: readonly NodeEntry[], context: Plan
   return { ...withRecovery(volumeFor(state, old, name, promoted, nowMs), entry, others), spare };
 }
 
-/** The part's newest copy of a round that the other deleted members of its group also have, or else its newest. */
+/**
+ * The newest copy from a round that all deleted members of the group have on this node. Falls back to the part's newest
+ * copy.
+ */
 function newestOfGroup({ nodeName, volume, pool }: NodeEntry, { deletions }: TrashContents): string | undefined {
   const group = replicaRecordOf(volume)?.group ?? [];
   const members = deletions
@@ -281,7 +292,7 @@ export const describeSpare = ({ nodeName, timeMs, snapshot }: Spare): string =>
 
 type RecoverPlan = Extract<DataPlan, { action: "recover" }>;
 
-/** A pool names a volume's directory after the volume. */
+/** Adds the paths to recover the entries to. They use the new volume's name, as a pool's directories do. */
 function withRecovery(
   volume: RecoverPlan["volume"],
   entry: NodeEntry | undefined,
@@ -318,7 +329,8 @@ function volumeFor(
   );
   annotations[originAnnotation] = JSON.stringify(originFor({ ...wanted, oldVolume: old }));
   if (record !== undefined && spec.csi !== undefined) {
-    // The rest described a group and a standby that may no longer exist. The leader and the holder write it again.
+    // Drop the other fields, which describe a group and a standby that may be gone. The leader and the holder write
+    // them again.
     const { version, sequence, epoch, holder, standby, state, reason } = record;
     const promotion = record.promotion && { ...record.promotion, followers: undefined };
     const lasting = { version, sequence, epoch, holder, standby, state, reason, promotion };

@@ -17,19 +17,19 @@ import { type KeptContents, type KeptSummary, listKept, packContents, removeKept
 import { claimsIn, type KeptObject, metadataOf, worthKeeping } from "./undeleted_objects.ts";
 
 export interface DeletionRecorderOptions {
-  /** Its writes count only in the leader's term. */
+  /** The client's writes succeed only during this leader's term. */
   readonly client: Client;
   readonly clock: Clock;
   readonly log: Log;
   readonly retentionMs: number;
 }
 
-/** The JSON of one deletion, before compression. */
+/** The limit on the JSON of one deletion, before compression. */
 const maxDeletionBytes = 8 * 2 ** 20;
-/** All deletions, after compression. The store keeps them in memory. */
+/** The limit on all deletions, after compression, because the store keeps them in memory. */
 const maxTotalBytes = 24 * 2 ** 20;
 const maxDeletions = 200;
-/** After failing for this long, the next try lets the deletion go on. */
+/** If saving the objects keeps failing for this long, the deletion proceeds without them. */
 const retryForMs = 30_000;
 const expireEveryMs = 3_600_000;
 const neverKept = new Set(["events", "endpointslices", "leases", "controllerrevisions", "podcertificaterequests"]);
@@ -122,7 +122,7 @@ export class DeletionRecorder {
         const about = { id, ...subject, deletedAtMs, retentionMs, objectCount: objects.length, claims };
         await this.#mutex.run("save", async () => {
           const { summaries } = await listKept(client);
-          // An earlier leader kept this deletion, when nothing had been removed yet.
+          // Keep an earlier leader's record, because it was made before any object was removed.
           if (summaries.some((each) => each.id === id)) return;
           for (const dropped of overflow(summaries, packed.length)) {
             log.warn("dropping deleted objects early because too many are kept", { namespace: dropped.namespace });
@@ -134,7 +134,7 @@ export class DeletionRecorder {
       }
     } catch (error) {
       this.#failingSince.set(uid, since);
-      // A quota or an admission policy that denies the Secret would deny it again.
+      // Do not retry 400, 403 and 422, because a quota or an admission policy would deny the Secret again.
       if (!isLastTry && !hasCode(error, 400, 403, 422)) throw error;
       log.warn("deleting without keeping the objects for wherry undelete", { ...subject, error: describeError(error) });
     }

@@ -41,9 +41,9 @@ export interface TrashContents {
   readonly deletions: readonly Deletion[];
   /** The retention of each node that responded. */
   readonly retentionMs: ReadonlyMap<string, number>;
-  /** Those of them whose release lets all data expire. */
+  /** The nodes that run an earlier release, which lets all data expire. */
   readonly outdated: ReadonlySet<string>;
-  /** The error of each node that did not. */
+  /** The error of each node that did not respond. */
   readonly unreachable: ReadonlyMap<string, string>;
 }
 

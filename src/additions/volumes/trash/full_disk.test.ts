@@ -57,7 +57,7 @@ describe.skipIf(!canRun)("the trash on a full ext4 disk (needs root)", () => {
     return { path, reason, volume: { metadata: { name }, spec: {} } as TrashItem["volume"] };
   }
 
-  /** ext4 releases its reservations at a sync, so one pass leaves some blocks free. */
+  /** Fills the disk in several passes, because ext4 frees its reserved blocks at each sync. */
   function fillDisk(): void {
     for (const name of ["a", "b", "c"]) {
       spawnSync("dd", ["if=/dev/zero", `of=${join(dataDir, name)}`, "bs=1k"]);

@@ -24,7 +24,7 @@ export const presentOf = (input: InventoryInput): Present => ({
 /** Claims that are deleted together lose their finalizers, and reach the trash, within this time. */
 const sameMomentMs = 60_000;
 
-/** A claim's annotation does not count, because any user can write it. */
+/** Reads the image volume's record from the PersistentVolume, because any user can write the claim's annotation. */
 const imageOf = (volume: Volume | undefined) => volume && imageVolumeOf(volume);
 const isSamePath = (a: ImageVolume | undefined, b: ImageVolume) => isSameService(a, b) && a?.path === b.path;
 
@@ -66,7 +66,8 @@ function successorsOf({ oldVolume, deletion }: Wanted, { items, workloads }: Pre
     (originOf(volume)?.createdAtMs ?? createdAtMsOf(volume)) < deletion.deletedAtMs - 1000 &&
     (originOf(volume)?.deletedAtMs ?? Number.POSITIVE_INFINITY) > createdAtMsOf(oldVolume);
   const rank = (item: Item) => (imageOf(item.volume)?.slot === image.slot ? 0 : isPeer(item) ? 2 : 1);
-  // Running pods use every existing volume, so an additional one would stay unused until a restart.
+  // Include a peer only if running pods use every existing volume, because an additional volume would then stay unused
+  // until a restart.
   return same.filter((item) => (pods > 0 && same.length >= pods) || !isPeer(item)).sort((a, b) => rank(a) - rank(b));
 }
 
@@ -77,11 +78,11 @@ export interface Companion {
 }
 
 export interface GroupPlan {
-  /** Was deleted together with the wanted data, and must come back with it. */
+  /** The claims that were deleted together with the wanted data, and must come back with it. */
   readonly along: readonly Companion[];
-  /** Is in the trash, and a pod waits for it. */
+  /** The claims in the trash that a pod will wait for. */
   readonly awaited: readonly Companion[];
-  /** Would stay, although its data is of another instant. */
+  /** The live items that would stay, although their data is from another instant. */
   readonly mixed: readonly Item[];
   /** The claims that a deleted workload used with the wanted data, and that have no data of that instant any more. */
   readonly lost: readonly string[];
@@ -177,11 +178,11 @@ export function planGroup(
       if (other === undefined) {
         const isUsed = users.some(({ claims }) => claims.includes(each.name));
         if (!isUsed || [...along, ...awaited].some(({ name }) => name === each.name)) continue;
-        // No pod waits for the claim of a template: the StatefulSet would create an empty one.
+        // Bring a template's claim along, because the StatefulSet would otherwise create an empty one.
         (isFromTemplate(each.name, input) ? along : awaited).add(each);
         continue;
       }
-      // No pod waits for an image volume: the node would create an empty one.
+      // Bring an image volume along, because the node would otherwise create an empty one.
       const isTaken = [...items, ...along, ...states.map((one) => ({ volume: one.oldVolume }))].some(({ volume }) =>
         isSamePath(imageOf(volume), other),
       );

@@ -8,7 +8,7 @@ import { poolStorage, type TrashEntry } from "./trash.ts";
 
 export interface Evidence {
   readonly isEmpty?: boolean | undefined;
-  /** Only for parts. */
+  /** The state of the volume's holder. Set only for entries for which `isPart` is true. */
   readonly holder?: HolderState | undefined;
 }
 
@@ -27,7 +27,10 @@ export function holderStateOf(part: TrashEntry, onHolder: readonly TrashEntry[] 
   return onHolder.some((each) => !isPart(each) && dataKeyOf(each) === dataKeyOf(part)) ? "has the data" : "responds";
 }
 
-/** An undelete replaces a volume by deleting its claim, so that entry has this information in an annotation. */
+/**
+ * The replacement and group of displaced data. An undelete displaces a volume by deleting its claim, so such an entry
+ * has them in the volume's annotation.
+ */
 export function displacementOf(entry: TrashEntry): Pick<TrashEntry, "replacement" | "group"> {
   return (entry.reason === "deleted" || isPart(entry) ? replacedOf(entry.volume) : undefined) ?? entry;
 }

@@ -28,7 +28,10 @@ const Summary = z.object({
   claims: z.array(z.object({ name: z.string(), uid: z.string(), volumeName: z.string() })),
   /** The objects that could not be kept, and why. */
   omitted: z.array(z.string()),
-  /** These two are the trash entry's, if an undelete wrote this record so that it can be repeated. */
+  /**
+   * `group` and `nodeName` come from the trash entry. They are set if an undelete wrote this record so that it can be
+   * repeated.
+   */
   group: z.string().optional(),
   nodeName: z.string().optional(),
   parts: z.number(),
@@ -122,7 +125,7 @@ export async function readKept(client: Client, { id, parts }: KeptSummary): Prom
   }
 }
 
-/** The summary sorts first, so it is deleted first. */
+/** Deletes a record. The Secret with the summary sorts first, so a partly deleted record counts as incomplete. */
 export function removeKept(client: Client, id: string): Promise<void> {
   return client.deleteCollection(secretKind, { namespace, labelSelector: `${idLabel}=${id}` });
 }

@@ -18,7 +18,7 @@ export type Recovery = z.infer<typeof Recovery>;
 /** On a volume whose data came out of the trash. Names are reused, so this is how that data is recognized. */
 export const originAnnotation = "wherry.io/undeleted";
 const Origin = z.object({
-  /** The `dataKeyOf` of the data. Those of earlier undeletes follow, for nodes that have been down since. */
+  /** The `dataKeyOf` of the data, followed by its keys from earlier undeletes, for nodes that have been down since. */
   keys: z.array(z.string()),
   /** The time in which the data was in use. */
   createdAtMs: z.number(),

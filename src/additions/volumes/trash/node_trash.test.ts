@@ -74,7 +74,7 @@ test("a wrong clock at startup purges nothing if it is corrected within 12 hours
     expect(await names(trash)).toEqual(["a"]);
   }));
 
-test("a short disk loses its oldest entries, and only as many as needed", () =>
+test("a nearly full disk purges its oldest entries, and only as many as needed", () =>
   simulate(1, async (sim) => {
     const { clock, diskStats, start, put, names } = await setUp(sim);
     const trash = start();
@@ -128,7 +128,7 @@ test("a retention of 0 deletes data at once", () =>
     expect(await files.list(base)).toEqual([]);
   }));
 
-test("displaced data neither expires nor yields to disk pressure, and data with another copy yields first", () =>
+test("displaced data is never purged, and under disk pressure data with another copy is purged first", () =>
   simulate(1, async (sim) => {
     const { clock, now, files, directories, diskStats, start, names } = await setUp(sim, hourMs);
     const trash = start();

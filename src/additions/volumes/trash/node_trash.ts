@@ -45,7 +45,7 @@ export const trashIndexName = "trash.json";
 export const TrashIndex = z.object({ version: z.literal(1), baseDirectories: z.array(z.string()) });
 
 const checkEveryMs = 60_000;
-/** Applies even if eviction is turned off. */
+/** The threshold for purging that applies even if eviction is turned off. */
 const lastResort: Threshold = { signal: "nodefs.available", minAvailable: { percent: 1 }, graceMs: 0 };
 
 const nameOf = (path: string) => path.slice(path.lastIndexOf("/") + 1);
@@ -91,8 +91,9 @@ export class NodeTrash implements Trash {
     const dockerVolume = volume && imageVolumeOf(volume)?.dockerVolume;
     if (baseDirectory !== undefined || dockerVolume !== nameOf(directory))
       return this.#put(item, baseDirectory ?? directory);
-    // The path is DOCKER-ROOT/volumes/NAME/_data. Docker removes NAME with the volume, and takes every directory in
-    // `volumes` for a volume, so the trash is in `volumes` only if that is a separate mount.
+    // The path is DOCKER-ROOT/volumes/NAME/_data. The trash goes in DOCKER-ROOT, because Docker removes NAME with the
+    // volume, and treats every directory in `volumes` as a volume. It goes in `volumes` only if that is a separate
+    // mount.
     const volumes = parentOf(directory);
     const inDocker = nameOf(path) === "_data" ? { ...item, storage: dockerStorage } : item;
     return this.#put(inDocker, parentOf(volumes)).catch((error: unknown) => {
@@ -270,7 +271,7 @@ export class NodeTrash implements Trash {
         if (isShort && wasShort) for (const threshold of thresholds) await this.relieve(threshold);
         wasShort = isShort;
       });
-      // The long pause finds a trash on a disk that was mounted late.
+      // Poll an empty trash rarely, but do poll, so that a trash on a disk that was mounted late is found.
       if (isEmpty) await sleep(clock, 60 * checkEveryMs, this.#added.signal);
       await sleep(clock, checkEveryMs, signal);
     }
@@ -284,7 +285,8 @@ export class NodeTrash implements Trash {
       const hasData = await this.#exists(entry.path);
       if (hasData) {
         if (cause === "leftover") return true;
-        // Half-deleted data must never be undeleted, so it loses its name first. A full disk may refuse the rename.
+        // Rename the data first, so that half-deleted data is never undeleted. If a full disk rejects the rename,
+        // remove the record first instead.
         await directories.move(entry.path, purgingPathOf(entry)).catch(async (error: unknown) => {
           if (codeOf(error) !== "ENOSPC") throw error;
           await disk.remove(recordOf(entry));

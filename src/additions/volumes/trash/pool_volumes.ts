@@ -13,7 +13,7 @@ export async function trashPoolVolume(
 ): Promise<void> {
   const { name } = volume.metadata;
   const { user, kept } = snapshotPrefixes;
-  // This rejects if the pool is missing, which the trash would take for a volume that is already gone.
+  // `volumes` rejects if the pool is missing. The trash alone would treat that as a volume that is already gone.
   if (!(await pool.volumes()).includes(name)) return;
   const isHolder = replicaRecordOf(volume)?.holder === nodeName;
   const snapshots = await pool.snapshots(name);

@@ -15,11 +15,11 @@ export const poolStorage = "pool";
 /** The name of the TrashStorage of image volumes. */
 export const dockerStorage = "docker-volume";
 
-/** The data that took an entry's place, and that did not grow from it. */
+/** Describes the unrelated data that took an entry's place. */
 export const Replacement = z.object({
-  /** The instant whose data it has, such as the time of a backup. */
+  /** The point in time of that data, such as the time of a backup. */
   timeMs: z.number(),
-  /** The claim that an undelete was given, if this entry belongs to another member of its group. */
+  /** The claim that the user undeleted, if this entry belongs to another member of its group. */
   along: z.string().optional(),
 });
 export type Replacement = z.infer<typeof Replacement>;
@@ -50,7 +50,7 @@ export interface TrashItem {
   readonly reason: TrashReason;
   /** The volume that the data belonged to. `wherry undelete` re-creates it with this spec and these annotations. */
   readonly volume?: Observed<PersistentVolume> | undefined;
-  /** In place of `volume`. `wherry undelete` swaps the data back to `path`. */
+  /** Set instead of `volume` for a host path. `wherry undelete` swaps the data back to `path`. */
   readonly hostPath?: z.infer<typeof HostPath> | undefined;
   readonly replacement?: Replacement | undefined;
   /** The same text for all data that one operation displaced from one group. An undelete brings all of it back. */

@@ -89,7 +89,7 @@ async function checkOnlyWriter({ client }: UndeleteContext, { deletion, objects 
   const problem = await whySecondWriter(client, {
     namespace: deletion.namespace,
     saved: inventoryInputOf(objects),
-    // The trash does not know the other namespaces of that time, so the age of the other workload decides.
+    // The trash has no record of other namespaces, so assume sharing if the other workload predates the deletion.
     wasSharing({ workload: { namespace, name, pod } }, live) {
       const { deployments = [], statefulSets = [], daemonSets = [], cronJobs = [] } = live;
       const owners = [...deployments, ...statefulSets, ...daemonSets, ...cronJobs].filter(
@@ -141,7 +141,7 @@ async function bringBack(context: UndeleteContext, plan: UndeletePlan, request: 
   });
   const report = (line: string) => void context.warn(line);
   const paths = await stagePaths(context, sources, finish, replacedFor);
-  // A pod waits for a claim that is missing, but would start on a member that has not been replaced yet.
+  // Hold the group if members are replaced, because a pod could otherwise start on one that is not replaced yet.
   const mustHold = available.length + paths.length > 1 && swaps.length + conflicts.length + paths.length > 0;
   if (mustHold) await useFormat(context.client, "volume-holds");
 
@@ -160,7 +160,7 @@ async function bringBack(context: UndeleteContext, plan: UndeletePlan, request: 
   for (const each of swaps) await swapData(context, each, replacedFor(each));
   for (const { staged, nodeName, id, path } of paths) {
     await staged?.commit();
-    // The entry's files are hard links to those that are in use again.
+    // Purge the entry, because its files are only hard links to those that are in use again.
     await context.caller.call(nodeName, purgeFromTrash, { id });
     await context.print(`${path} on node ${nodeName} has its old data`);
   }
@@ -178,7 +178,10 @@ async function bringBack(context: UndeleteContext, plan: UndeletePlan, request: 
   return isCreated;
 }
 
-/** Deepest first. `staged` is absent if an interrupted undelete has already put the data in place. */
+/**
+ * Stages the host paths, deepest first. `staged` is absent if an interrupted undelete has already put the data in
+ * place.
+ */
 async function stagePaths(
   context: UndeleteContext,
   sources: readonly Source[],
@@ -219,7 +222,10 @@ async function awaitDeletion(context: UndeleteContext, { kind, namespace, name }
   });
 }
 
-/** Data leaves the list when it leaves the trash. This record keeps it listed until the undelete has finished. */
+/**
+ * Saves a record that keeps the deletion listed until the undelete has finished, even after its data has left the
+ * trash.
+ */
 function keepForRepetition({ client }: UndeleteContext, { deletion, objects, wanted }: Source): Promise<void> {
   const { id, kind, namespace, name, deletedAtMs, expiresAtMs, group, entries } = deletion;
   const claims = wanted.map(({ claim, key }) => ({ name, uid: key, volumeName: claim.spec.volumeName ?? "" }));

@@ -37,8 +37,8 @@ export function checkPlan(plan: UndeletePlan, request: UndeleteRequest): string[
         `nothing was undeleted: ${deletion.name} has other data now. To restart its pods on the old data and move its data to the trash, add --replace`,
       );
 
-  // A mount that backups skip, such as a media library, could never come back with the rest, so it is only named.
-  // So is an excluded claim if a restore is undone, because the restore has left that claim alone.
+  // Only warn about a mount that backups skip, such as a media library, because it could never come back with the rest.
+  // When a restore is undone, the same applies to an excluded claim, which that restore did not change.
   const isUndo = plan.sources[0].deletion.reason === "restored";
   const skipped = plan.mixed.filter(({ volume, coverage }) => (!volume || isUndo) && coverage.action === "excluded");
   const members = plan.mixed.filter((item) => !skipped.includes(item));
@@ -77,7 +77,9 @@ function describeUnrelated(names: readonly string[]): string[] {
   ];
 }
 
-/** The claims that a workload uses beside one that continues from an older copy, unless they do so too. */
+/**
+ * The claims that share a workload with a claim that continues from an older copy, and whose data is from another time.
+ */
 function mixedWithSpares({ claims, present, sources }: UndeletePlan): string[] {
   const objects = sources.flatMap((source) => source.objects);
   // Safe cast: the objects came from the API.

@@ -55,7 +55,7 @@ export async function planUndelete(context: UndeleteContext, request: UndeleteRe
     await readSource(context, deletion, request.kind === "pvc" ? request.name : undefined),
   ];
   for (const other of displacedWith(deletion, deletions)) sources.push(await readSource(context, other, undefined));
-  // The data of these members has already left the trash.
+  // Add the members that an interrupted undelete holds, because their data has already left the trash.
   for (const { deletion: id, claim } of heldFor(deletion, first.volumes)) {
     const other = deletions.find((each) => each.id === id);
     const isKnown = sources.some(({ wanted }) =>
@@ -138,7 +138,7 @@ function choose(trash: TrashContents, volumes: readonly Volume[], request: Undel
     );
     throw new Error(`${subject} is in the trash ${matches.length} times. Choose one:\n  ${lines.join("\n  ")}`);
   }
-  // A user who undeletes the members of a group one after the other would otherwise undo the first command.
+  // Reject a member that was already undeleted with its group, because a second undelete would undo the first.
   const along = first.entries.map((entry) => displacementOf(entry).replacement?.along).find(Boolean);
   if (id === undefined && along !== undefined && along !== name && first.kind === kind)
     throw new NotInTrashError(
@@ -156,7 +156,7 @@ function displacedWith(deletion: Deletion, deletions: readonly Deletion[]): Dele
 
 const hasClaim = ({ volume }: { readonly volume: Volume }) => Boolean(volume.spec.claimRef?.name);
 
-/** With `claimName`, only that claim of a namespace. */
+/** Reads a deletion. With `claimName`, it reads only that claim of a deleted namespace. */
 async function readSource(
   { client }: UndeleteContext,
   deletion: Deletion,

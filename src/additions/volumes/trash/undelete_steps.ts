@@ -29,7 +29,7 @@ export async function restoreVolume(context: UndeleteContext, planned: PlannedCl
   if (plan.action !== "recover" && plan.action !== "rebind") return;
   const { name } = plan.volume.metadata;
   if (plan.action === "recover") {
-    // This comes first, because the standby would otherwise create the directory for a new copy.
+    // Recover the other nodes' copies first, because the standby would otherwise create their directory for a new copy.
     for (const { nodeName, id, path } of plan.parts)
       await caller.call(nodeName, recoverFromTrash, { id, path }).catch((error: unknown) => {
         const what = `the snapshots of claim ${claim.metadata.name} on node ${nodeName}`;
@@ -87,7 +87,8 @@ export async function removeCurrentClaims(
   replacedFor: (conflict: PlannedClaim) => Replaced,
 ): Promise<void> {
   const { client } = context;
-  // Once the binder has seen the reservation, it gives this volume to a claim that a StatefulSet creates first.
+  // Wait until the binder has seen each reservation, so that it gives this volume to a claim that a StatefulSet
+  // re-creates.
   for (const conflict of conflicts)
     await mustEnd(context, async () => {
       const { metadata, status } = await client.get(persistentVolumeKind, { name: volumeNameOf(conflict) });
@@ -135,7 +136,7 @@ export async function awaitBinding(context: UndeleteContext, planned: PlannedCla
   await context.print(`persistentvolumeclaims/${metadata.name} is bound to its data in ${volumeName}`);
 }
 
-/** A replicated volume is usable only when its holder has turned a copy into the data. */
+/** Waits until the holder of a replicated volume has finished taking it over. */
 export async function awaitHolder(
   context: UndeleteContext,
   planned: PlannedClaim,

@@ -63,7 +63,7 @@ function blankVariables(
     (name) => before.interpolated?.includes(name) ?? (before.variables.includes(name) && !values.has(name)),
   );
   const mayBeCut = before.interpolated === undefined && unset.length > 0;
-  // An emptied key of a Secret is reported for that Secret.
+  // Skip a variable that reads the same Secret as before, because `blankKeys` reports its emptied key.
   const isSameSecret = (name: string) => {
     const [a, b] = [old, container].map((one) => JSON.stringify(entryOf(one, name) ?? one?.envFrom));
     return a === b && /"secret(Key)?Ref"/.test(a ?? "") && !a?.includes('"configMapRef"');

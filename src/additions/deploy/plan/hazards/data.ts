@@ -34,7 +34,7 @@ const claimIn = ({ observed }: Comparison, { next }: ServiceChange, name: string
 const isImageVolumeClaim = ({ backing }: RecordedMount, workload: string) =>
   backing.type === "claim" && backing.name.startsWith(`${workload}.`);
 
-/** Claims of one name in two namespaces hold different data. */
+/** Whether the mount is a claim and the service changes its namespace, where a claim of that name has other data. */
 const isOutOfReach = ({ backing }: RecordedMount, from: RecordedService | undefined, to: RecordedService) =>
   backing.type === "claim" && (from?.namespace ?? to.namespace) !== to.namespace;
 
@@ -62,7 +62,7 @@ function isLost(
     return old.subPath !== mount.subPath || dropsFiles;
   }
 
-  // The node mounts it again if the image declares the path, as it did before the file listed it.
+  // An image volume is not lost: the node still mounts it if the image declares the path.
   if (mount === undefined && !isRenamed && isImageVolumeClaim(old, next.workload)) return false;
   if (!old.isWritable) {
     const isVolume = old.backing.type !== "hostPath" && old.identity?.type !== "path";
@@ -86,9 +86,9 @@ function lostMount(comparison: Comparison, change: ServiceChange, old: RecordedM
     isMissing(comparison, isMoved ? { ...change, next: before } : change, old.backing.name)
   )
     return undefined;
-  // The resemblance between a new service and a removed one may be a coincidence. An existing service that also mounts
-  // the data, such as a backup job, does not prove that if it only reads the data, or if the new service has the
-  // removed one's image.
+  // A rename is only a guess, so report no loss if the data is still in use. An existing service that also mounts the
+  // data, such as a backup job, does not count if it only reads the data, or if the new service has the removed one's
+  // image.
   const isOnOld = ({ backing }: RecordedMount) => isSameBacking(backing, old.backing);
   const isStillMounted = services.some((one) => {
     const own = isOutOfReach(old, before, one.next) ? undefined : one.next.mounts.find(isOnOld);
@@ -101,7 +101,13 @@ function lostMount(comparison: Comparison, change: ServiceChange, old: RecordedM
   const name = titleOfService(bundle, next);
   if (isMoved) {
     const message = `${name} would move from the namespace ${before.namespace} to ${next.namespace}, and ${describeBacking(old.backing)} at ${old.path} would stay behind`;
-    return dataHazard(comparison, change, old.path, message, "To keep the data, keep the namespace, or copy the data first");
+    return dataHazard(
+      comparison,
+      change,
+      old.path,
+      message,
+      "To keep the data, keep the namespace, or copy the data first",
+    );
   }
   const subject = isRenamed ? `${name} seems to replace ${titleOfService(bundle, before)}, which` : name;
   const now = `${describeBacking(old.backing)}${old.subPath ? ` (${old.subPath})` : ""}`;
@@ -168,10 +174,16 @@ function hiddenData(comparison: Comparison, change: ServiceChange, mount: Record
     if (isMask || isSameBacking({ ...old.backing, path: old.backing.path + inner }, backing)) return undefined;
   }
   const message = `${change.next.name} has ${describeBacking(old.backing)} at ${old.path}, and the new mount at ${path} would hide any files that it has there`;
-  return dataHazard(comparison, change, path, message, `If ${path} has files, copy them out with wherry compose cp first`);
+  return dataHazard(
+    comparison,
+    change,
+    path,
+    message,
+    `If ${path} has files, copy them out with wherry compose cp first`,
+  );
 }
 
-/** The pod would not start. Docker refuses a missing external volume, too. */
+/** Reports a missing external volume, with which the pod could not start. Docker rejects that too. */
 function missingClaim(
   comparison: Comparison,
   change: ServiceChange,
@@ -190,10 +202,19 @@ function missingClaim(
       `To keep that data, set the volume's name to ${old.name}`,
     );
   const message = `${missing} in the namespace ${next.namespace}, so ${next.name} could not start with its external volume at ${path}`;
-  return dataHazard(comparison, change, path, message, "Create the claim, or deploy the project in the namespace that has it");
+  return dataHazard(
+    comparison,
+    change,
+    path,
+    message,
+    "Create the claim, or deploy the project in the namespace that has it",
+  );
 }
 
-/** In Docker, a volume's name is the same for all projects. A claim cannot be mounted from another namespace. */
+/**
+ * Reports a volume that Docker would share with a project in another namespace, because claims cannot be shared that
+ * way.
+ */
 function sharedVolume(
   comparison: Comparison,
   change: ServiceChange,
@@ -231,7 +252,10 @@ function sharedVolume(
   );
 }
 
-/** After `down` by an earlier release, only the claims are left, and nothing shows where they were mounted. */
+/**
+ * Reports a new empty volume while the project has unused claims. After `down` by an earlier release, nothing shows
+ * where those claims were mounted.
+ */
 function leftClaim(
   comparison: Comparison,
   change: ServiceChange,
@@ -251,10 +275,16 @@ function leftClaim(
   if (unused.length === 0) return undefined;
   const names = unused.map(({ name }) => name).join(", ");
   const message = `${change.next.name} would start with an empty volume at ${path}, while no service uses the project's data in ${names}`;
-  return dataHazard(comparison, change, path, message, "To keep that data, set the volume's name to the name of its claim");
+  return dataHazard(
+    comparison,
+    change,
+    path,
+    message,
+    "To keep that data, set the volume's name to the name of its claim",
+  );
 }
 
-/** Compose gives a service new anonymous volumes after `down`. */
+/** Notes the anonymous volumes that are reused after `down`, because Compose would create new ones. */
 export function reusedVolumeNotes({ changes, observed, bundle }: Comparison): string[] {
   return changes.flatMap(({ next, before, isRenamed }) => {
     const exists = observed.objects.some(

@@ -13,7 +13,8 @@ const requiredNode = (workload: LiveObject | undefined) =>
   workload && podTemplateOf(workload.object)?.spec.nodeSelector?.[hostnameLabel];
 
 /**
- * Undefined unless the claim is local to a node. Few users may read PersistentVolumes, so a pod or the claim shows it.
+ * The node that the claim is local to, if any. It comes from a pod or the claim, because few users may read
+ * PersistentVolumes.
  */
 function nodeOf({ object: claim }: LiveObject, objects: readonly LiveObject[]): unknown {
   if (claim.metadata?.annotations?.[volumeAnnotations.provisioner] !== localPathProvisioner)
