@@ -38,7 +38,7 @@ export function keepData(observed: Observed, bundle: Bundle): { bundle: Bundle; 
       if (isSameBacking(backing, mount.backing)) continue;
       backings.set(`${next.name} ${mount.path}`, backing);
       const moved = withBacking(rewritten.get(manifest) ?? manifest, next.name, mount.path, backing);
-      rewritten.set(manifest, withRecreateStrategy(placed(observed, moved, mount.backing, backing)));
+      rewritten.set(manifest, withRecreateStrategy(withNodeSelectorFor(observed, moved, mount.backing, backing)));
       if (mount.identity?.type === "path" && backing.type !== mount.backing.type)
         notes.push(
           `${mount.path} of ${next.name} stays in ${describeBacking(backing)}, where its data is. ${mount.identity.source} of this host is not used`,
@@ -91,7 +91,7 @@ const renamed = (claim: Manifest, name: string): Manifest =>
     : { ...claim, name, object: { ...claim.object, metadata: { ...claim.object.metadata, name } } };
 
 /** A directory ties the pod to its node. A claim brings its own node, which need not be this host. */
-function placed({ objects }: Observed, manifest: Manifest, from: Backing, to: Backing): Manifest {
+function withNodeSelectorFor({ objects }: Observed, manifest: Manifest, from: Backing, to: Backing): Manifest {
   if (to.type === "hostPath") return withNode(manifest, to.node);
   if (from.type !== "hostPath") return manifest;
   const live = findIn(objects, manifest.kind.kind, manifest.namespace, manifest.name);
@@ -142,7 +142,7 @@ class DataLocator {
     const mounts = services.flatMap((service) => service.mounts);
     const inferred = changes.flatMap((change) =>
       change.next.mounts.flatMap((mount) => {
-        const old = this.#inferred(change, mount);
+        const old = this.#inferFromLegacyName(change, mount);
         return old === undefined ? [] : [{ ...old, identity: mount.identity }];
       }),
     );
@@ -191,7 +191,7 @@ class DataLocator {
   }
 
   /** The data of a project without a record, if an earlier release would have named it so for this identity. */
-  #inferred(
+  #inferFromLegacyName(
     { before, next }: ServiceChange,
     { identity, path, backing, isWritable }: RecordedMount,
   ): RecordedMount | undefined {

@@ -66,7 +66,7 @@ const deletesItsClaims = (owner: AnyObject) =>
   fieldOf(owner, "spec", "persistentVolumeClaimRetentionPolicy", "whenDeleted") === "Delete";
 
 /** A StatefulSet's controller may not have added its owner references yet. */
-const takesAlong = (owner: AnyObject, claim: AnyObject) =>
+const deletesClaim = (owner: AnyObject, claim: AnyObject) =>
   isOwnedBy(claim, owner) || (deletesItsClaims(owner) && uses(owner, claim));
 
 function whyItOwnsData(observed: Observed, { object }: LiveObject): string | undefined {
@@ -79,7 +79,7 @@ function releases(observed: Observed, deleted: readonly LiveObject[]): Step[] {
   return claimsIn(observed)
     .filter((claim) => !keys.has(keyOfTarget(claim)))
     .flatMap((target): Step[] => {
-      const owners = deleted.filter(({ object }) => takesAlong(object, target.object));
+      const owners = deleted.filter(({ object }) => deletesClaim(object, target.object));
       const ownerUids = owners.flatMap(({ object }) => object.metadata?.uid ?? []);
       return ownerUids.length === 0 ? [] : [{ type: "release", target, ownerUids }];
     });

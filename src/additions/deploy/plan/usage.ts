@@ -44,12 +44,12 @@ const nameOf = (object: AnyObject) => object.metadata?.name ?? "";
 const listAt = (value: unknown, ...path: readonly string[]): unknown[] => [fieldOf(value, ...path) ?? []].flat();
 
 /** A converted Compose object has no namespace yet. */
-const isNear = ({ metadata: a }: AnyObject, { metadata: b }: AnyObject) =>
+const isInSameNamespace = ({ metadata: a }: AnyObject, { metadata: b }: AnyObject) =>
   a?.namespace === undefined || b?.namespace === undefined || a.namespace === b.namespace;
 
 /** Whether `user` needs the Secret, ConfigMap, claim or ServiceAccount `object`. */
 export function uses(user: AnyObject, object: AnyObject): boolean {
-  if (!isNear(user, object)) return false;
+  if (!isInSameNamespace(user, object)) return false;
   const name = nameOf(object);
   const template = podTemplateOf(user);
   if (template === undefined) return object.kind === "Secret" && secretsOf(user).includes(name);
@@ -112,7 +112,7 @@ type Selector = Parameters<typeof matchesSelector>[0];
 
 /** Whether the Service, NetworkPolicy, PodDisruptionBudget or autoscaler `object` applies to the workload's pods. */
 export function selects(object: AnyObject, workload: AnyObject): boolean {
-  const labels = isNear(object, workload) ? podTemplateOf(workload)?.labels : undefined;
+  const labels = isInSameNamespace(object, workload) ? podTemplateOf(workload)?.labels : undefined;
   if (labels === undefined) return false;
   const field = (...path: readonly string[]) => fieldOf(object, "spec", ...path);
   // Safe cast: see `podTemplateOf`.
@@ -155,7 +155,7 @@ export function isOwnedBy(object: AnyObject, owner: AnyObject): boolean {
   const set = `${nameOf(owner)}-${object.metadata?.labels?.["pod-template-hash"]}`;
   return listAt(object, "metadata", "ownerReferences").some((reference) =>
     fieldOf(reference, "kind") === "ReplicaSet" && owner.kind === "Deployment"
-      ? fieldOf(reference, "name") === set && isNear(object, owner)
+      ? fieldOf(reference, "name") === set && isInSameNamespace(object, owner)
       : fieldOf(reference, "uid") === owner.metadata?.uid,
   );
 }
