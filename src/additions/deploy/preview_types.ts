@@ -20,7 +20,7 @@ export interface Preview {
   readonly notes: readonly string[];
   /** Missing rights, invalid objects and unconfirmed hazards. The bundle is applied only if there are none. */
   readonly problems: readonly string[];
-  /** Including the confirmed ones. */
+  /** All hazards, including the confirmed ones. */
   readonly hazards: readonly Hazard[];
   readonly kept: readonly KeptObject[];
   /** Changes with the files and with the live objects that would be written, but not with their status. */

@@ -37,7 +37,8 @@ export async function applyRemoval(
 }
 
 /**
- * A database needs its password even after the project is gone: a host's directory stays, and a claim is in the trash.
+ * Whether data may outlive the project, in a host directory or in the trash. The generated values are then kept,
+ * because a database still needs its password.
  */
 function mayHaveData({ observed: { record } }: CheckedPlan): boolean {
   // An earlier removal has deleted the record, and has kept the values on purpose.

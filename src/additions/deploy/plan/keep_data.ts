@@ -90,7 +90,10 @@ const renamed = (claim: Manifest, name: string): Manifest =>
     ? claim
     : { ...claim, name, object: { ...claim.object, metadata: { ...claim.object.metadata, name } } };
 
-/** A directory ties the pod to its node. A claim brings its own node, which need not be this host. */
+/**
+ * Sets the node selector for the new backing. A pod with a host directory must run on that directory's node. A pod with
+ * a PVC runs on the volume's node, which may be another host.
+ */
 function withNodeSelectorFor({ objects }: Observed, manifest: Manifest, from: Backing, to: Backing): Manifest {
   if (to.type === "hostPath") return withNode(manifest, to.node);
   if (from.type !== "hostPath") return manifest;
@@ -109,8 +112,8 @@ function withTemplateKept({ objects }: Observed, manifest: Manifest, changes: re
 }
 
 /**
- * In a rolling update, the new pod would get empty image volumes. Applying leaves the strategy that the node has set,
- * unless the file set it before, for a volume that it no longer has.
+ * Keeps the Recreate strategy of a service with image volumes, because a rolling update would give the new pod empty
+ * ones. The node sets that strategy, but an apply would remove it if the previous manifest had set it too.
  */
 function withStrategyKept({ objects }: Observed, manifest: Manifest, changes: readonly ServiceChange[]): Manifest {
   const live = findIn(objects, "Deployment", manifest.namespace, manifest.name);
@@ -168,7 +171,7 @@ class DataLocator {
     return this.#listedImageVolume(change, mount) ?? this.#unusedClaim(identity, backing);
   }
 
-  /** A claim that a node or another project has created is mounted, but never written. */
+  /** Whether the deploy applies this claim. It only mounts a claim that a node or another project has created. */
   isApplied(claim: string): boolean {
     const { namespace, project } = this.#bundle;
     const live = this.#claim(claim);
@@ -190,7 +193,7 @@ class DataLocator {
     return this.#changes.some(({ next }) => next.mounts.some((mount) => isSameIdentity(mount.identity, identity)));
   }
 
-  /** The data of a project without a record, if an earlier release would have named it so for this identity. */
+  /** For a project without a record, finds the mount's data by the name that earlier releases generated. */
   #inferFromLegacyName(
     { before, next }: ServiceChange,
     { identity, path, backing, isWritable }: RecordedMount,
@@ -219,12 +222,14 @@ class DataLocator {
     return isGenerated ? old : before === undefined ? onClaim(generated) : undefined;
   }
 
-  /** An image's VOLUME that the file now lists keeps its data, if there is one replica. */
+  /**
+   * If the file now lists a VOLUME path of the image, reuses that image volume's claim. This needs a single replica.
+   */
   #listedImageVolume(
     { manifest, next }: ServiceChange,
     { identity, path, backing }: RecordedMount,
   ): Backing | undefined {
-    // A project without a record may have listed it long ago.
+    // Keep an existing claim, because a project without a record may have listed the path long ago.
     const hasClaim = backing.type === "claim" && this.#claim(backing.name) !== undefined;
     if (identity?.type !== "anonymous" || hasClaim || replicasOf(manifest.object) > 1) return undefined;
     const { namespace, project } = this.#bundle;
@@ -235,8 +240,8 @@ class DataLocator {
   }
 
   /**
-   * A generated name may belong to other data. If the files no longer have that data, the claim passes to the new
-   * identity, as when a volume becomes external. Two source paths never share one.
+   * Picks another claim name if the generated one belongs to other data. If the files no longer mount that data, the
+   * claim is reused, as when a volume becomes external. Two bind mount sources never share a claim.
    */
   #unusedClaim(identity: DataIdentity, backing: Backing & { type: "claim" }): Backing {
     const holder = (name: string) =>

@@ -1,4 +1,4 @@
-/** Sorts the objects that exist but are not in the files, and decides which of them this deployment may delete. */
+/** Classifies the objects that exist but are not in the files, and decides which of them this deployment may delete. */
 
 import { fieldOf } from "../../../lib/record.ts";
 import { environmentLabel } from "../../wherry_api/deploy/compose_label.ts";
@@ -107,7 +107,7 @@ export function whyNotPruned({ observed, bundle, options }: Comparison, orphan: 
   );
   if (stranger !== undefined) return `${stranger} has applied it since`;
   const entry = (isSource ? options.previous : observed.record?.objects)?.find((one) => keyOf(one) === key);
-  // A project never adopts objects without its label.
+  // A project's recorded objects are always its own, because it never adopts objects without its label.
   if (bundle.project !== undefined && entry !== undefined) return undefined;
   const isCreated = entry !== undefined && !entry.isAdopted && entry.uid !== undefined && entry.uid === uid;
   return isCreated && (isSource || appliers.length > 0) ? undefined : "this deployment did not create it";

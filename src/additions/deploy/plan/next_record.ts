@@ -72,13 +72,16 @@ function servicesAfter({ observed, bundle, changes }: Comparison, deleted: reado
   ];
 }
 
-/** An identity has one claim, and a claim has one identity. The applied services come first, and win. */
+/**
+ * Maps identities to claims one to one. If there is a conflict, the applied services take precedence over the old
+ * record.
+ */
 function dataAfter({ observed }: Comparison, services: readonly RecordedService[]): RecordedData[] {
   const mounts = services.flatMap((service) => service.mounts);
   const data: RecordedData[] = [];
   for (const { identity, backing } of [...mounts, ...(observed.record?.data ?? [])]) {
     const isListed = data.some((one) => isSameIdentity(one.identity, identity) || isSameBacking(one.backing, backing));
-    // A directory that was confirmed in place of a claim must not return to the claim.
+    // Forget the claim of an identity that now uses a host directory, so that later deploys do not switch back.
     const hasMoved = mounts.find((one) => isSameIdentity(one.identity, identity))?.backing.type === "hostPath";
     if (identity !== undefined && backing.type === "claim" && !isListed && !hasMoved) data.push({ identity, backing });
   }

@@ -23,7 +23,9 @@ export interface Observed {
   readonly objects: readonly LiveObject[];
   /** The workloads and claims of other namespaces. They are read only if the files add data that could be shared. */
   readonly elsewhere?: readonly LiveObject[] | undefined;
-  /** The lists that were forbidden. An object is not deleted if one of them could hold a user of it. */
+  /**
+   * The lists that the caller may not read. An object is not deleted if a workload in one of them could be using it.
+   */
   readonly unreadable: readonly Pick<Target, "kind" | "namespace">[];
 }
 
@@ -59,9 +61,9 @@ export interface KeptObject {
 export interface Plan {
   /** In order. */
   readonly steps: readonly Step[];
-  /** Including the confirmed ones. */
+  /** All hazards, including the confirmed ones. */
   readonly hazards: readonly Hazard[];
-  /** No confirmation overrides these. */
+  /** Problems that block the deploy, and that no confirmation overrides. */
   readonly problems: readonly string[];
   readonly notes: readonly string[];
   /** Objects that left the files, or that were to be removed, and that stay. */

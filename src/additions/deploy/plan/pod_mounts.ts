@@ -17,7 +17,10 @@ function edited(manifest: Manifest, edit: (podSpec: Fields) => void): Manifest {
   return { ...manifest, object };
 }
 
-/** `backing` is a claim or a directory. The volume keeps its name if it can, so that unchanged pods stay. */
+/**
+ * Mounts `backing`, a claim or a directory, at the path. The volume keeps its name if possible, so that unchanged pods
+ * are not replaced.
+ */
 export function withBacking(manifest: Manifest, service: string, path: string, backing: Backing): Manifest {
   const source =
     backing.type === "hostPath"
@@ -49,7 +52,7 @@ export function withBacking(manifest: Manifest, service: string, path: string, b
   });
 }
 
-/** Ties the pod to a node, or with undefined to none. */
+/** Pins the pod to `node`, or unpins it if `node` is undefined. */
 export function withNode(manifest: Manifest, node: string | undefined): Manifest {
   return edited(manifest, (podSpec) => {
     const { [hostnameLabel]: _, ...rest } = isRecord(podSpec.nodeSelector) ? podSpec.nodeSelector : {};

@@ -177,7 +177,7 @@ describe("removing a project", () => {
     expect(down([db], {}, { record }).record !== undefined).toBe(isWritable);
   });
 
-  test("one service takes only what no other service needs", () => {
+  test("removing one service deletes only what no other service needs", () => {
     const plan = down(project, { workloads: [ref(db)] });
     expect(deletedBy(plan)).toEqual(["Deployment db", "Service db", "NetworkPolicy db-networks"]);
     expect(keptBy(plan)).toEqual({ "Secret password": "the Deployment web uses it" });
@@ -280,7 +280,7 @@ describe("pruning beside an update", () => {
   });
 });
 
-test("deleting an app keeps a Service and an Ingress that another app is behind", () => {
+test("deleting an app keeps a Service and an Ingress that also route to another app", () => {
   const [a, b] = [workload("a", { labels: {} }), workload("b", { labels: {} })];
   const canary = live("Deployment", "canary", { labels: {}, spec: b.object.spec });
   const routes = [ingress("both", ["a", "b"], {}), ingress("only-a", ["a"], {}), ingress("only-b", ["b"], {})];
@@ -290,7 +290,7 @@ test("deleting an app keeps a Service and an Ingress that another app is behind"
   expect(Object.keys(keptBy(plan))).toEqual(["Ingress both", "Service b"]);
 });
 
-test("the saved files of named manifests go with their last workload", () => {
+test("the saved files of named manifests are deleted with their last workload", () => {
   const apps = ["api", "worker"].map((name) => workload(name, { labels: {} }));
   const saved = live("Secret", "wherry-deploy-tools", { labels: { "wherry.io/deployed-files": "tools" } });
   const others = [recordOf(apps, { id: { type: "manifests", name: "tools", namespace: "shop" } })];

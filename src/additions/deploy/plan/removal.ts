@@ -76,7 +76,7 @@ function attachedObjects({ request, objects, project, workloads, isEntireProject
   const isAttached = (one: LiveObject, workload: LiveObject) => {
     const { object } = one;
     if (labelOf(object, valuesLabel) === labelValueOf(workload.name)) return true;
-    // Other apps' Secrets and policies may be the user's own, and may be the only copy.
+    // Outside a project, delete only Services. Secrets and policies may be the user's own, and the only copy.
     if (projectOf(workload) === undefined) return object.kind === "Service" && selects(object, workload.object);
     const isEnvironment = labelOf(object, environmentLabel) === workload.name;
     return projectOf(one) === projectOf(workload) && (isEnvironment || belongsTo(object, workload.object));
@@ -146,7 +146,9 @@ function declarationsOf({ request, record }: Scope, claim: LiveObject): Mount[] 
   );
 }
 
-/** A volume outlives its workload, so the record and the files are also used to find its owner. */
+/**
+ * Whether the removal covers the claim. A claim can outlive its workload, so the record and the files are checked too.
+ */
 function isRequested(scope: Scope, claim: LiveObject): boolean {
   const { request, record, project, workloads } = scope;
   if (workloads.some(({ object }) => uses(object, claim.object))) return true;
@@ -174,7 +176,9 @@ function whyClaimStays(scope: Scope, claim: LiveObject): string | undefined {
   return request.onlyToTrash && !goesToTrash(claim.object) ? "its data would not go to the trash" : undefined;
 }
 
-/** Other provisioners delete the data permanently. A pending claim has none. */
+/**
+ * Whether deleting the claim loses no data at once. Other provisioners have no trash, and a pending claim has no data.
+ */
 function goesToTrash(claim: AnyObject): boolean {
   const provisioner = claim.metadata?.annotations?.["volume.kubernetes.io/storage-provisioner"];
   return (
@@ -185,7 +189,9 @@ function goesToTrash(claim: AnyObject): boolean {
   );
 }
 
-/** A checkout on a laptop often has the name of the project that a source runs in production. */
+/**
+ * Reports objects that a Git source deploys, because a checkout on a laptop often has the production project's name.
+ */
 function sourceHazards({ record, others }: Observed, deleted: readonly LiveObject[]): Hazard[] {
   const keys = new Set(deleted.map((one) => keyOf(refOf(one))));
   return [...(record === undefined ? [] : [record]), ...others].flatMap(({ owner, objects }): Hazard[] => {
@@ -202,7 +208,7 @@ function sourceHazards({ record, others }: Observed, deleted: readonly LiveObjec
   });
 }
 
-/** my_app and my-app have the same label. */
+/** Rejects the removal if the objects belong to another project with the same label, such as my_app and my-app. */
 function otherProjectProblems({ record, others }: Observed, { project, namespace }: RemovalRequest): string[] {
   if (project === undefined) return [];
   return [...(record === undefined ? [] : [record]), ...others]
@@ -220,7 +226,7 @@ function nextRecord({ request, record, objects }: Scope, deleted: readonly LiveO
   const stillExists = (workload: string, mount: Mount) => {
     const { type } = mount.backing;
     if (type === "imageVolume") return claims.some(({ object }) => imageVolumeOf(object)?.service === workload);
-    // Nothing here deletes a host's directory. Its record goes when the user gives up the data at that path.
+    // A host directory is never deleted, so it stays in the record until the user removes the volumes at that path.
     if (type === "hostPath" || type === "nfs")
       return (
         mount.isWritable &&

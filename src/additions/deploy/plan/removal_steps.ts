@@ -29,7 +29,7 @@ export function removalSteps(
 ): RemovalSteps {
   const kept: KeptObject[] = [];
   let deleted = [...new Map(candidates.map((one) => [keyOfTarget(one), one])).values()];
-  // An object that is kept can need further ones.
+  // Repeat until nothing changes, because a kept object may need other candidates.
   for (let count = -1; count !== kept.length; ) {
     count = kept.length;
     const remaining = withoutDependents(observed.objects, deleted);
@@ -65,7 +65,10 @@ const claimsIn = ({ objects }: Observed) => objects.filter(({ kind }) => kind.ki
 const deletesItsClaims = (owner: AnyObject) =>
   fieldOf(owner, "spec", "persistentVolumeClaimRetentionPolicy", "whenDeleted") === "Delete";
 
-/** A StatefulSet's controller may not have added its owner references yet. */
+/**
+ * Whether deleting `owner` deletes the claim. It also checks a StatefulSet's policy, because the owner references may
+ * not be set yet.
+ */
 const deletesClaim = (owner: AnyObject, claim: AnyObject) =>
   isOwnedBy(claim, owner) || (deletesItsClaims(owner) && uses(owner, claim));
 
@@ -111,7 +114,10 @@ function whyNeeded(
   return user && `${titleOf(user)} uses it`;
 }
 
-/** Finished pods and earlier revisions need nothing, except that a rollback needs a Compose service's old variables. */
+/**
+ * Whether the object is a finished pod or an old revision, which needs nothing. The exception is a Compose service's
+ * old environment Secret, which a rollback needs.
+ */
 function isHistory({ object }: LiveObject, needed: AnyObject): boolean {
   if (needed.metadata?.labels?.[environmentLabel] !== undefined) return false;
   if (object.kind === "Pod") return ["Succeeded", "Failed"].includes(String(fieldOf(object, "status", "phase")));

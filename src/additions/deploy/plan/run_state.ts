@@ -94,7 +94,7 @@ export function planRunState(observed: Observed, request: RunRequest): RunPlan {
   };
 }
 
-/** A pod's grace period can be shortened after it was deleted, but not extended. */
+/** Rejects a timeout above a workload's grace period, because a deleted pod's grace period cannot be extended. */
 export function graceProblems(workloads: readonly LiveObject[], graceSeconds: number | undefined): string[] {
   return workloads.flatMap(({ kind, name, object }) => {
     const own = podTemplateOf({ ...object, kind: kind.kind })?.spec.terminationGracePeriodSeconds ?? 30;

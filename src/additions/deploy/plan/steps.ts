@@ -21,7 +21,8 @@ export function orderedSteps(
 ): Step[] {
   const { bundle, selected } = comparison;
   const pruned = removals.map(({ target }) => target).filter((one) => orphans.includes(one));
-  // Compose removes orphans first. Other orphans survive a failed deploy, unless they block it.
+  // Like Compose, remove a project's orphans first. Other orphans are removed last, unless they block the deploy, so
+  // that they survive a failed one.
   const isLikeCompose = bundle.project !== undefined && bundle.owner?.type !== "source";
   const early = [
     ...new Set([
@@ -63,7 +64,10 @@ function publishedBy({ bundle, selected, liveOf }: Comparison, manifest: Manifes
     .filter((workload) => [manifest, ...backends].some((service) => selects(service.object, workload.object)));
 }
 
-/** A new port or route of a project follows the update of its service, because the old version may lack a login. */
+/**
+ * Opens a project's new ports and routes only after their services are updated, because an old version may lack a
+ * login.
+ */
 function publishingLast(comparison: Comparison, manifests: readonly Manifest[]): Step[] {
   const steps = manifests.map((manifest) => ({ manifest, publishes: publishedBy(comparison, manifest) }));
   const position = ({ manifest, publishes }: (typeof steps)[number]) =>

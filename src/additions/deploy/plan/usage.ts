@@ -43,7 +43,7 @@ export function dataOf(object: AnyObject): string[] {
 const nameOf = (object: AnyObject) => object.metadata?.name ?? "";
 const listAt = (value: unknown, ...path: readonly string[]): unknown[] => [fieldOf(value, ...path) ?? []].flat();
 
-/** A converted Compose object has no namespace yet. */
+/** Whether both are in the same namespace. A converted Compose object has no namespace yet, and matches any. */
 const isInSameNamespace = ({ metadata: a }: AnyObject, { metadata: b }: AnyObject) =>
   a?.namespace === undefined || b?.namespace === undefined || a.namespace === b.namespace;
 
@@ -70,7 +70,7 @@ export function uses(user: AnyObject, object: AnyObject): boolean {
 
 const listFields = /^(containers|initContainers|ephemeralContainers|env|envFrom|imagePullSecrets|volumes|sources)$/;
 
-/** A manifest has not been validated yet, and `env:` without entries is null. */
+/** Normalises the list fields, because a manifest is not validated yet. For example, `env:` without entries is null. */
 function withLists<T>(value: T): T {
   if (!isRecord(value)) return value;
   const fields = Object.entries(value).map(([key, inner]) => [
@@ -80,7 +80,7 @@ function withLists<T>(value: T): T {
   return Object.fromEntries(fields);
 }
 
-/** The dry run reports an invalid selector. */
+/** An invalid selector matches nothing here. The dry run reports it. */
 function matches(selector: Selector, labels: PodTemplate["labels"]): boolean {
   try {
     return matchesSelector(selector, labels);

@@ -11,7 +11,10 @@ export interface GenerateOptions {
   readonly given?: Values | undefined;
   /** The result of the previous deploy. */
   readonly stored?: Readonly<Record<string, string>> | undefined;
-  /** The variables that have a value in the deployment's record. A new password would lock the app out of its data. */
+  /**
+   * The variables that have a value in the deployment's record. They are not generated, because a new password would
+   * lock the app out of its data.
+   */
   readonly inUse?: readonly string[] | undefined;
   /** An IPv4 address of the cluster's ingress proxy. Without it, no domain is generated. */
   readonly address?: string | undefined;
@@ -30,7 +33,7 @@ export function generatedValues(
     ...Object.keys(given).flatMap((name) => (given[name] ? domainId(name) : [])),
     ...variables.flatMap(({ name, isInEnvFile }) => (isInEnvFile ? domainId(name) : [])),
   ]);
-  // A generated value would override .env, and a generated domain would outrank another form that the user has set.
+  // Drop a stored value that would override the user's: one in .env, or another form of the same domain.
   const isOverridden = (name: string) => chosen.has(domainId(name)) && (domainId(name) !== name || !given[name]);
   const values = Object.fromEntries(Object.entries(stored).filter(([name]) => !isOverridden(name)));
   const storedDomains = Object.keys(values).map(domainId);
@@ -69,7 +72,8 @@ const alphabets = { lowercase, alphanumeric, symbols: `${alphanumeric}-_.+`, hex
 function randomValue({ type, encoding, length }: Generator, random: Random): string {
   if (encoding === "base64") return Buffer.from(random.bytes(length)).toString("base64");
   const alphabet = alphabets[encoding];
-  // A value that starts with a digit or a hyphen is not a valid identifier, or is read as an option.
+  // Start with a letter, because a leading digit is not valid in an identifier, and a leading hyphen looks like an
+  // option.
   const start = encoding === "symbols" ? "a-A1" : type === "user" ? "u" : "";
   let value = start;
   while (value.length < length)

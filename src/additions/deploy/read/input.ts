@@ -56,11 +56,14 @@ export interface ReadResult {
   readonly project?: string | undefined;
   /** Undefined if no files could be selected. */
   readonly type?: InputType | undefined;
-  /** This and the next two fields are as in `Composed`. They are undefined for manifests. */
+  /** `services`, `declared` and `generalNotes` are as in `Composed`. They are undefined for manifests. */
   readonly services?: readonly ServiceInfo[] | undefined;
   readonly declared?: readonly string[] | undefined;
   readonly generalNotes?: readonly string[] | undefined;
-  /** If there are any, the objects depend on `DeployInput.running`. */
+  /**
+   * Inactive services that would run in another service's pod. If there are any, the objects depend on
+   * `DeployInput.running`.
+   */
   readonly inactiveGuests?: readonly string[] | undefined;
   readonly notes: readonly string[];
   readonly variables: readonly Variable[];

@@ -13,7 +13,8 @@ export function textOf(path: string, bytes: Uint8Array): string {
 }
 
 /**
- * Decides by the text, because a Compose file may have more aliases than a manifest, and an override has no services.
+ * Whether this looks like a Compose file. It is not parsed, because a Compose file may have more aliases than a
+ * manifest may. Other top-level keys count too, because an override file may have no services.
  */
 export function looksComposed(text: string): boolean {
   return (

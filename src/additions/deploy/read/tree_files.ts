@@ -8,10 +8,13 @@ import { textOf } from "./text.ts";
 const parent = "/.deploy";
 const root = `${parent}/files`;
 
-/** As for the CLI: the last applied configuration is also stored in an annotation, which is limited to 256 KiB. */
+/**
+ * The same limits as in the CLI. Copied files are also stored in the last-applied annotation, which is limited to 256
+ * KiB.
+ */
 const [maxCopiedBytes, maxCopiedFiles] = [150_000, 500];
 
-/** Git keeps an empty data directory only if it has such a file. */
+/** Files that exist only so that Git keeps an empty data directory. */
 const placeholder = /(^|\/)\.(gitkeep|keep|gitignore)$/;
 
 export const absolute = (path: string) => `${root}/${path}`;
@@ -78,7 +81,10 @@ function relative(path: string): string {
   );
 }
 
-/** Uploads and Git keep no read permissions. The converter copies a file that only its owner may read into a Secret. */
+/**
+ * Guesses the file's mode, because uploads and Git keep no read permissions. A file that looks private becomes readable
+ * only by its owner, so the converter copies it into a Secret.
+ */
 function localFile(path: string, name: string, { bytes, isExecutable }: TreeFile): LocalFile {
   const isPrivate =
     /(^|\/)\.env(\.|$)|\.(env|key|p12|pfx)$|htpasswd/.test(name) ||

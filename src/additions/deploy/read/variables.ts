@@ -48,7 +48,7 @@ export function variablesIn(texts: readonly string[], envFile: string): Variable
       const id = domainId(name);
       if (domains.has(name))
         return [{ ...variable, isNeeded: false, isInEnvFile: idsInEnvFile.has(id), generate: "domain" }];
-      // The other forms of a domain follow from the declared one.
+      // Omit the other forms of a domain variable, because they are derived from the declared one.
       if (ids.has(id)) return [];
       const generate = bare.has(name) ? generatorOf(name)?.type : undefined;
       return [generate === undefined ? variable : { ...variable, isNeeded: false, generate }];

@@ -59,7 +59,8 @@ export function currentRecord(sources: RecordSources): DeploymentRecord | undefi
   const services = [...running, ...stopped]
     .map((service) => withImageVolumes(service, claims))
     .filter((service) => isRunning(service) || service.mounts.length > 0);
-  // If everything is gone, another exact name may use the label.
+  // If nothing of the deployment is left, a project with another exact name but the same label may take the record
+  // over.
   const name = recorded.length + services.length === 0 ? id.name : stored?.id.name;
   if (stored !== undefined)
     return { ...stored, id: { ...id, name: name ?? id.name }, objects: recorded, services, data };
@@ -110,7 +111,10 @@ function currentObjects({ id, stored, objects, previous = [] }: RecordSources, p
   });
 }
 
-/** A claim that was deleted, and then created by someone else, holds other data. A restored one has the label. */
+/**
+ * Returns a check of whether a backing still has its data. A claim with a new UID has other data, unless it has the
+ * project's label, as after a restore.
+ */
 function dataExists({ objects, stored }: RecordSources, project: string | undefined) {
   return (backing: RecordedMount["backing"], namespace: string): boolean => {
     if (backing.type !== "claim") return backing.type !== "imageVolume" && project !== undefined;
@@ -121,7 +125,7 @@ function dataExists({ objects, stored }: RecordSources, project: string | undefi
   };
 }
 
-/** A directory of a service that is not tied to a node is on the node of its only pod. */
+/** Fills in the node of the host directories of an unpinned service, from the node of its only pod. */
 function onItsNode(service: RecordedService, workload: LiveObject, objects: readonly LiveObject[]): RecordedService {
   if (projectOf(workload) === undefined || !service.mounts.some(({ backing }) => backing.type === "hostPath"))
     return service;

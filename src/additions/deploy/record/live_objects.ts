@@ -8,7 +8,7 @@ import type { LiveObject } from "../plan/plan.ts";
 import { undefinedIfHidden } from "./store.ts";
 import { targetKey } from "./workloads.ts";
 
-/** Stays below what flow control queues for one user. */
+/** Fewer than the number of requests that API Priority and Fairness queues for one user. */
 const parallelRequests = 16;
 
 export interface Listing {

@@ -12,7 +12,10 @@ import { projectOf, targetKey } from "./workloads.ts";
 /** The sets of manifests that have applied the object, separated by commas. A project has its label instead. */
 export const appliedByAnnotation = "wherry.io/applied-by";
 
-/** NAME in the deployment's own namespace, which can be restored under another name, and NAMESPACE/NAME elsewhere. */
+/**
+ * The deployment's mark on an object: NAME in the deployment's own namespace, and NAMESPACE/NAME elsewhere. The short
+ * form survives a restore of the namespace under another name.
+ */
 const markOf = (id: DeploymentId, { namespace }: Target) =>
   namespace === id.namespace ? id.name : `${id.namespace}/${id.name}`;
 

@@ -63,9 +63,11 @@ export const RecordedService = z.object({
   restrictions: z.array(z.string()),
   /** The names of the variables that have a value. The values are never recorded. */
   variables: z.array(z.string()),
-  /** The same for the variables that its definition interpolates. Undefined if the record was derived. */
+  /**
+   * The names of the interpolated variables that have a value. Undefined if the record was derived from live objects.
+   */
   interpolated: z.optional(z.array(z.string())),
-  /** The same for the variables that come from an `env_file`. */
+  /** The names of the variables that get a value from an `env_file`. */
   fromEnvFiles: z.optional(z.array(z.string())),
   /** It has several replicas, or had them before it was stopped. */
   isScaled: z.optional(z.boolean()),

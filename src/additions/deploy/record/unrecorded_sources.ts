@@ -1,4 +1,7 @@
-/** A source has no record if a leader of an earlier release runs it, or if its user may not write one. */
+/**
+ * Derives records for the Git sources that have none, because the leader runs an earlier release, or because their user
+ * may not write one.
+ */
 import * as z from "zod/mini";
 import type { RestClient } from "../../../client/rest/api_connection.ts";
 import { type AnyObject, readAnyList } from "../../../client/rest/object.ts";
@@ -45,7 +48,8 @@ export async function unrecordedSources(
   const list = await readAnyList(api, secretKind, namespace, { fieldSelector }).catch(undefinedIfHidden);
   const sources = (list?.items ?? []).flatMap(recordOf).filter((record) => !isSameOwner(owner, record.owner));
   return sources.map((source) =>
-    // Any record can name the source as its owner, so it does not hide the objects that it omits.
+    // If the source has a record, still add the objects that it omits, because any record can name the source as its
+    // owner.
     records.some((record) => isSameOwner(record.owner, source.owner))
       ? { ...source, objects: source.objects.filter((one) => !listed.has(keyOf(one))) }
       : source,

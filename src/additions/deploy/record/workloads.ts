@@ -36,7 +36,7 @@ export const isServiceOf = (project: string | undefined, one: LiveObject): boole
 
 export function containersOf(object: AnyObject) {
   const { initContainers, containers } = podTemplateOf(object)?.spec ?? {};
-  // A manifest has not been validated yet.
+  // Skip malformed containers, because a manifest has not been validated yet.
   return [initContainers ?? [], containers ?? []].flat().filter((one) => typeof one?.name === "string");
 }
 export type Container = ReturnType<typeof containersOf>[number];

@@ -7,7 +7,7 @@ import type { DeployEvent } from "../context.ts";
 import { type PastDeployment, savedFilesLabel, savedFilesSecret, savedHistoryKey } from "./protocol.ts";
 import type { SavedName } from "./saved_files.ts";
 
-/** Together they must fit into the Secret beside the largest request. */
+/** These limits let the history fit into the Secret together with the largest request. */
 const [maxEntries, maxLogLength] = [10, 4000];
 
 /** The end of the log, because errors come last. */

@@ -54,7 +54,7 @@ function takenDeployment(comparison: Comparison): Hazard | undefined {
     );
   if (owner.type === "user" || record.owner.type === "source" || record.isReleased || record.objects.length === 0)
     return undefined;
-  // The source would deploy exactly what runs.
+  // It is no hazard if the source would deploy exactly what already runs.
   const compared = selected.filter((one) => type !== "compose" || isTopWorkload(one));
   if (compared.some(liveOf) && compared.every((one) => !liveOf(one) || isUnchanged(one, liveOf(one)))) return undefined;
   const message = `a user has deployed ${title} from other files, and the source would replace it`;
@@ -70,7 +70,9 @@ export function rivalsFor({ others }: Observed, live: LiveObject): { record: Dep
   });
 }
 
-/** The deployment that would lose the object. Deployments that have shared it so far may go on. */
+/**
+ * The other deployment that would lose the object, if any. Deployments that already share the object may continue to.
+ */
 export function rivalFor(comparison: Comparison, manifest: Manifest, live: LiveObject) {
   const { observed } = comparison;
   const own = observed.record?.objects.find((one) => keyOf(one) === targetKey(live) && !one.isOrphan);
@@ -92,7 +94,10 @@ function recordedElsewhere(comparison: Comparison, manifest: Manifest, live: Liv
   return hazard("owner", ["deployment", record.id.name], `${what} belongs to ${titleOfRecord(record)}`, remedy);
 }
 
-/** Compose gives each project its own network, but here projects can share a namespace. */
+/**
+ * Reports an object that has another project's label, or none. Names can collide because projects can share a
+ * namespace.
+ */
 function labelledOtherwise({ bundle }: Comparison, manifest: Manifest, live: LiveObject): Hazard | undefined {
   const [ours, theirs] = [projectOf(manifest), projectOf(live)];
   if (ours === theirs || isKind(live, "Namespace") || (bundle.project === undefined && theirs === undefined))

@@ -28,7 +28,7 @@ function ownObjects({ observed, bundle }: Comparison, kind: string): LiveObject[
   return observed.objects.filter((one) => isKind(one, kind) && keys.has(targetKey(one)));
 }
 
-/** Applying keeps the annotations that were added by hand. */
+/** The annotations after the apply, including those that were added by hand, which an apply keeps. */
 function annotationsAfter(manifest: Manifest, live: LiveObject | undefined): Record<string, string> {
   const applied = fieldOf(live && lastApplied(live.object), "metadata", "annotations");
   const added = Object.entries(live?.object.metadata?.annotations ?? {}).filter(
@@ -99,7 +99,7 @@ function openedWorkloads(comparison: Comparison, deleted: readonly LiveObject[])
       return old === undefined ? [] : [[old, manifest] as const];
     }),
   ];
-  // A service that joins a network or a pod gets that one's access, as the file asks.
+  // A service that joins another network or pod is meant to get its access, so that is no hazard.
   const joins = (old: LiveObject, next: LiveObject) =>
     bundle.project !== undefined &&
     Object.keys(podTemplateOf(next.object)?.labels ?? {}).some(

@@ -74,7 +74,7 @@ export function dataHandover(comparison: Comparison, leftovers: Leftovers, prune
 
 interface Conflict {
   readonly manifest: Manifest;
-  /** It runs now, and its next version, if the files have one, is `successor`. */
+  /** The workload that runs now. `successor` is its next version, if the files have one. */
   readonly other: LiveObject;
   readonly successor: Manifest | undefined;
   /** Undefined if both run the same service. */
@@ -86,7 +86,8 @@ interface Conflict {
  */
 function conflicts(comparison: Comparison, { superseded, orphans }: Leftovers): Conflict[] {
   const { observed, bundle, selected, liveOf } = comparison;
-  // The console's Start resumes all stopped apps of manifests. For a project, see `withoutReplaced`.
+  // Count a stopped orphan of manifests as running, because the console's Start would resume it. For a project,
+  // `replacedOrphans` in ../run_state.ts prevents that.
   const willResume = (one: LiveObject) =>
     bundle.project === undefined &&
     orphans.includes(one) &&
@@ -116,7 +117,9 @@ function conflicts(comparison: Comparison, { superseded, orphans }: Leftovers): 
   });
 }
 
-/** A service that leaves another service's pod runs there until that pod has stopped. */
+/**
+ * Whether both workloads run the same service, as when a service leaves another service's pod that has not stopped yet.
+ */
 function sharesService(manifest: Manifest, other: LiveObject): boolean {
   const names = containersOf(other.object).map(({ name }) => name);
   return containersOf(manifest.object).some(({ name }) => names.includes(name));
@@ -130,7 +133,7 @@ function isShareable({ observed, changes }: Comparison, manifest: Manifest, { ba
   return listAt(claim?.object, "spec", "accessModes").includes("ReadWriteMany");
 }
 
-/** Two different apps that shared a directory before `down` may do so again. */
+/** Whether the workload already shared this data with a different app before `down`, which it may then do again. */
 function wasShared({ changes }: Comparison, manifest: Manifest, other: LiveObject, mount: RecordedMount | undefined) {
   const key = mount && dataKey(mount.backing, manifest.namespace);
   return changes.some(
@@ -141,7 +144,7 @@ function wasShared({ changes }: Comparison, manifest: Manifest, other: LiveObjec
   );
 }
 
-/** In Docker, each replica has its own anonymous volume. */
+/** Reports replicas that would share an anonymous volume, although Docker gives each replica its own. */
 function scaledVolumes({ changes }: Comparison): Hazard[] {
   return changes.flatMap(({ next, before }) => {
     if (!next.isScaled) return [];

@@ -1,4 +1,6 @@
-/** A container of `compose run` that has the service's own command is a copy of the service. Other commands are not. */
+/**
+ * Detects a service that would start beside a copy of itself: a `compose run` container with the service's own command.
+ */
 
 import type { AnyObject } from "../../../../client/rest/object.ts";
 import { sharesData } from "../../../../kinds/core/pod/writable_data.ts";
@@ -13,7 +15,10 @@ import type { Hazard } from "../hazard.ts";
 import type { LiveObject } from "../plan.ts";
 import { dataOf } from "../usage.ts";
 
-/** The label identifies a copy after the command has been edited, and the image a service that has been renamed. */
+/**
+ * Whether the pod is a copy of the service. The label still matches after the command was edited, and the image after
+ * the service was renamed.
+ */
 function isCopyOf(pod: AnyObject, workload: AnyObject): boolean {
   const [own] = containersOf(pod);
   const isMarked = pod.metadata?.labels?.[oneOffCopyLabel] !== undefined;

@@ -1,4 +1,4 @@
-/** Docker does not start a service while its predecessor has its port, which also keeps the two apart. */
+/** Detects a published port that another workload still holds. Docker would not start a service in that case either. */
 import { fieldOf } from "../../../../lib/record.ts";
 import type { Manifest } from "../../manifest.ts";
 import { isSamePort, portsOf } from "../../record/exposure.ts";

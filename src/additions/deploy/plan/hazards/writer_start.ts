@@ -1,4 +1,4 @@
-/** While a service was stopped, a copy of it may have taken its data: a renamed service, or another project. */
+/** Detects a stopped service whose data is now used by a copy of it, such as a renamed service or another project. */
 import type { RecordedService } from "../../record/record.ts";
 import { overlapsData, servicesOf } from "../../record/services.ts";
 import { isActive, isKind, isTopWorkload, projectOf, targetKey } from "../../record/workloads.ts";

@@ -8,7 +8,7 @@ import type { InputHeader } from "./isolated_reader.ts";
 export async function readFromStandardInput(): Promise<number> {
   const data = await buffer(process.stdin);
   let offset = data.indexOf("\n") + 1;
-  // The parent process has written this line from a DeployInput.
+  // Safe cast: the parent process wrote this line from a DeployInput.
   const header = JSON.parse(data.toString("utf8", 0, offset)) as InputHeader;
   const files = new Map<string, TreeFile>();
   for (const { path, size, isExecutable } of header.files) {

@@ -22,7 +22,7 @@ export interface IsolatedReaderOptions {
 }
 
 const memoryCheckMs = 20;
-/** The objects, and the line numbers of their fields. */
+/** The output contains the objects and the line numbers of their fields, so it may be larger than the objects. */
 const maxOutputBytes = 3 * limits.objectBytes;
 const advice = "Look for a cycle in extends or include, and for aliases or variables that repeat each other";
 
@@ -80,7 +80,7 @@ async function readInChild(options: IsolatedReaderOptions, input: DeployInput): 
     ...input,
     files: entries.map(([path, file]) => ({ path, size: file.bytes.length, isExecutable: file.isExecutable === true })),
   };
-  // The exit status reports a child that did not read its input.
+  // Ignore a broken pipe, because the exit status shows why the child did not read its input.
   child.stdin.on("error", () => undefined);
   child.stdin.end(
     Buffer.concat([Buffer.from(`${JSON.stringify(header)}\n`), ...entries.map(([, file]) => file.bytes)]),
@@ -94,6 +94,6 @@ async function readInChild(options: IsolatedReaderOptions, input: DeployInput): 
   if (exceeded !== undefined) return unreadable(`reading the files takes ${exceeded}. ${advice}`);
   if (code !== 0)
     throw new Error(`cannot read the files: ${errors.trim() || `the process was stopped by ${child.signalCode}`}`);
-  // The child has printed a ReadResult.
+  // Safe cast: the child has printed a ReadResult.
   return parseJson(Buffer.concat(output).toString()) as ReadResult;
 }
