@@ -26,11 +26,11 @@ export interface RunOptions {
 /** It only reads. Rejects with DeployError if the plan has a problem or an unconfirmed hazard. */
 export async function checkRunState(api: RestClient, request: RunRequest): Promise<RunPlan> {
   const plan = planRunState(await observeRunState(api, request), request);
-  const open = plan.hazards.filter(({ id }) => !request.allow?.includes(id));
-  const problems = [...plan.problems, ...open.map(hazardText)];
+  const unconfirmed = plan.hazards.filter(({ id }) => !request.allow?.includes(id));
+  const problems = [...plan.problems, ...unconfirmed.map(hazardText)];
   if (problems.length === 0) return plan;
   const message = `nothing was changed:\n  ${problems.join("\n  ")}`;
-  throw open.length > 0 ? new HazardError(message, open) : new DeployError(message);
+  throw unconfirmed.length > 0 ? new HazardError(message, unconfirmed) : new DeployError(message);
 }
 
 /** Resolves to the workloads that it has started. If steps fail, it runs the unrelated ones and then rejects. */

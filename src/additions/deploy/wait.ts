@@ -16,14 +16,14 @@ export async function waitForObject(
   context: Waiter,
   target: Target,
   timeoutMs: number,
-  seen: (object: AnyObject | undefined) => boolean | Promise<boolean>,
+  isDone: (object: AnyObject | undefined) => boolean | Promise<boolean>,
 ): Promise<boolean> {
   const controller = new AbortController();
   const signal =
     context.signal === undefined ? controller.signal : AbortSignal.any([controller.signal, context.signal]);
   const timer = Number.isFinite(timeoutMs) ? context.clock.schedule(timeoutMs, () => controller.abort()) : undefined;
   try {
-    for await (const object of statesOf(context, target, signal)) if (await seen(object)) return true;
+    for await (const object of statesOf(context, target, signal)) if (await isDone(object)) return true;
     context.signal?.throwIfAborted();
     return false;
   } finally {
@@ -42,11 +42,11 @@ async function* statesOf(
   signal: AbortSignal,
 ): AsyncGenerator<AnyObject | undefined> {
   const { api } = context;
-  let reached = false;
+  let hasReachedServer = false;
   do {
     try {
       const object = await findObject(api, resourcePath(kind, namespace, name), signal);
-      reached = true;
+      hasReachedServer = true;
       yield object;
       if (signal.aborted) return;
       // If the object does not exist yet, a watch without a resourceVersion still reports one that was just created.
@@ -62,7 +62,7 @@ async function* statesOf(
     } catch (error) {
       const isRejected = error instanceof StatusError;
       if (signal.aborted && !isRejected) return;
-      if (isRejected ? error.code < 500 && error.code !== 410 : !reached) throw error;
+      if (isRejected ? error.code < 500 && error.code !== 410 : !hasReachedServer) throw error;
       if (!isRejected || error.code !== 410) await sleep(context.clock, 1000, signal);
     }
   } while (!signal.aborted);

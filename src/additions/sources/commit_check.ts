@@ -31,10 +31,10 @@ export function requireNoProblems({ problems, hazards }: Preview, switches: read
 
 /** `nextStep` explains how to confirm the hazards. */
 export function requireConfirmed(hazards: readonly Hazard[], allow: readonly string[], nextStep: string): void {
-  const open = hazards.filter(({ id }) => !allow.includes(id));
-  if (open.length === 0) return;
-  const more = open.length > 5 ? [`There are ${open.length - 5} more hazards`] : [];
-  throw new NeedsApproval([...open.slice(0, 5).map(hazardText), ...more, nextStep].join("\n"), hazards);
+  const unconfirmed = hazards.filter(({ id }) => !allow.includes(id));
+  if (unconfirmed.length === 0) return;
+  const more = unconfirmed.length > 5 ? [`There are ${unconfirmed.length - 5} more hazards`] : [];
+  throw new NeedsApproval([...unconfirmed.slice(0, 5).map(hazardText), ...more, nextStep].join("\n"), hazards);
 }
 
 /** The planner compares a deployment with its own record, so it cannot see that a source switches to another one. */

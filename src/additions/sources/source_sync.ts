@@ -63,7 +63,7 @@ export class SourceSync {
   #hasPollFailed = false;
   #hasRecord = false;
   /** The objects that an earlier release applied are adopted only once. */
-  #isTakenUp = false;
+  #hasAdoptedEarlierObjects = false;
   /** The Compose project that was found running then. */
   #earlierProject: string | undefined;
 
@@ -84,11 +84,11 @@ export class SourceSync {
     this.#failure = undefined;
     this.#hasPollFailed = true;
     await this.#run(source, signal, async () => {
-      await this.#takeUp(source, attempt);
+      await this.#adoptEarlierObjects(source, attempt);
       this.#failure = await this.#deploy(source, attempt);
       const workloads = await this.#checkWorkloads(attempt);
       await restoreMembership(attempt, this.#status.deployment, appliedObjects(this.#status));
-      await this.#measure(source, attempt, workloads);
+      await this.#measureDrift(source, attempt, workloads);
       this.#hasPollFailed = false;
     });
     this.checkedAt = rfc3339(this.#context.clock.now());
@@ -101,7 +101,7 @@ export class SourceSync {
     await this.#run(source, signal, async () => {
       const wasProgressing = this.isProgressing;
       const workloads = await this.#checkWorkloads(attempt);
-      if (wasProgressing && !this.isProgressing) await this.#measure(source, attempt, workloads);
+      if (wasProgressing && !this.isProgressing) await this.#measureDrift(source, attempt, workloads);
     });
   }
 
@@ -109,19 +109,19 @@ export class SourceSync {
   async takeUpPaused(source: StoredSource, signal: AbortSignal): Promise<void> {
     if (!this.#isFromEarlierRelease) return;
     await authorizeSource(this.#context, source);
-    await this.#takeUp(source, attemptOf(this.#context, source.definition, signal));
+    await this.#adoptEarlierObjects(source, attemptOf(this.#context, source.definition, signal));
   }
 
   get #isFromEarlierRelease(): boolean {
-    return !this.#isTakenUp && this.#status.deployment === undefined && this.#status.objects.length > 0;
+    return !this.#hasAdoptedEarlierObjects && this.#status.deployment === undefined && this.#status.objects.length > 0;
   }
 
-  async #takeUp(source: StoredSource, attempt: Attempt): Promise<void> {
+  async #adoptEarlierObjects(source: StoredSource, attempt: Attempt): Promise<void> {
     if (!this.#isFromEarlierRelease) return;
     this.#update({ objects: await withCreatedUids(attempt, this.#status.objects) });
     const { previous = [] } = this.#options(source);
     this.#earlierProject = await recordWithoutCommit(attempt, source, appliedObjects(this.#status), previous);
-    this.#isTakenUp = true;
+    this.#hasAdoptedEarlierObjects = true;
   }
 
   async #run(source: StoredSource, signal: AbortSignal, work: () => Promise<void>): Promise<void> {
@@ -301,7 +301,7 @@ export class SourceSync {
   }
 
   /** Measures drift, and prunes what had to stay for as long as the old pods used it. */
-  async #measure(source: StoredSource, attempt: Attempt, workloads: readonly LiveWorkload[]): Promise<void> {
+  async #measureDrift(source: StoredSource, attempt: Attempt, workloads: readonly LiveWorkload[]): Promise<void> {
     if (this.#current === undefined) return this.#update({ drift: [] });
     const { bundle } = this.#current;
     const options = this.#options(source);

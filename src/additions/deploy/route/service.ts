@@ -146,7 +146,7 @@ export class DeployService {
       events.push(event);
       return context.report(event);
     };
-    const remember = async (isOk: boolean) => {
+    const recordInHistory = async (isOk: boolean) => {
       const entry = {
         at: new Date(this.#options.clock.now()).toISOString(),
         user: caller.name,
@@ -168,11 +168,11 @@ export class DeployService {
     const { isOk } = await applyBundle({ ...context, report }, bundle, { ...options, digest, onChecked }).catch(
       async (error: unknown) => {
         events.push({ type: "error", text: describeError(error) });
-        await remember(false);
+        await recordInHistory(false);
         throw error;
       },
     );
-    await remember(isOk);
+    await recordInHistory(isOk);
     const fields = { area: "deploy", user: caller.name, namespace: bundle.namespace, name: saved?.name, isOk };
     this.#options.log.info("applied a user's files", fields);
     return isOk;

@@ -35,7 +35,7 @@ const fetchTimeoutMs = 120_000;
 const maxMemoryBytes = 512 * 1024 * 1024;
 const maxListingBytes = 16 * 1024 * 1024;
 /** ssh requires a user that is in /etc/passwd, and every distribution has this one. */
-const nobody = 65534;
+const nobodyId = 65534;
 const directoryPrefix = "wherry-git-";
 
 export function hostGit(options: HostGitOptions): Git {
@@ -111,10 +111,10 @@ async function withSandbox<T>(
     const { files, environment, url } = gitSettings(connection, home);
     for (const [name, text] of Object.entries(files)) {
       await writeFile(join(home, name), text, { mode: 0o400, flag: "wx" });
-      if (isRoot) await chown(join(home, name), nobody, nobody);
+      if (isRoot) await chown(join(home, name), nobodyId, nobodyId);
     }
     const limits = [`--fsize=${options.maxDownloadBytes ?? maxDownloadBytes}`, `--data=${maxMemoryBytes}`, "--core=0"];
-    const user = isRoot ? [`--reuid=${nobody}`, `--regid=${nobody}`, "--clear-groups"] : [];
+    const user = isRoot ? [`--reuid=${nobodyId}`, `--regid=${nobodyId}`, "--clear-groups"] : [];
     // This timeout applies if the server is killed, and its own timer with it.
     const timeout = ["timeout", "--signal=KILL", `${timeoutMs / 1000 + 10}`];
     const wrapper = [...limits, "--", "setpriv", ...user, "--no-new-privs", "--", ...timeout, "git"];
@@ -127,7 +127,7 @@ async function withSandbox<T>(
         await Promise.all(["/dev/shm", "/var/tmp"].map(removeAbandoned));
         const directory = join(await temporaryDirectory("/var/tmp"), "repository");
         await mkdir(directory, { mode: 0o700 });
-        if (isRoot) await chown(directory, nobody, nobody);
+        if (isRoot) await chown(directory, nobodyId, nobodyId);
         return directory;
       },
     });
