@@ -15,7 +15,7 @@ import { observeRunState } from "./record/observe.ts";
 import type { ProjectRequest, StartRequest } from "./route/protocol.ts";
 
 export interface RunOptions {
-  /** It is a part of `up`. Otherwise, only a stop interrupts the deploy that has the lock. */
+  /** True if this runs as part of `up`, which may take the lock from another deploy. Otherwise, only a stop may. */
   readonly isDeploy?: boolean | undefined;
   /** Called before the first change. Resolves to the images that containers get in place of their own, by name. */
   readonly imagesFor?: ((starting: readonly LiveObject[]) => Promise<ReadonlyMap<string, string>>) | undefined;
@@ -23,7 +23,10 @@ export interface RunOptions {
   readonly around?: ((step: RunStep, perform: () => Promise<void>, signal?: AbortSignal) => Promise<void>) | undefined;
 }
 
-/** It only reads. Rejects with DeployError if the plan has a problem or an unconfirmed hazard. */
+/**
+ * Plans the request without changing anything. Rejects with DeployError if the plan has a problem or an unconfirmed
+ * hazard.
+ */
 export async function checkRunState(api: RestClient, request: RunRequest): Promise<RunPlan> {
   const plan = planRunState(await observeRunState(api, request), request);
   const unconfirmed = plan.hazards.filter(({ id }) => !request.allow?.includes(id));

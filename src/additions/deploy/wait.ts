@@ -9,8 +9,8 @@ import type { Target } from "./manifest.ts";
 type Waiter = Omit<DeployContext, "report">;
 
 /**
- * Calls `seen` with the current object (undefined if it does not exist) and after each change, until `seen` returns
- * true. Resolves to false if `timeoutMs` passes first; Infinity disables the timeout. Rejects if `seen` throws.
+ * Calls `isDone` with the current object (undefined if it does not exist) and after each change, until it returns true.
+ * Resolves to false if `timeoutMs` passes first; Infinity disables the timeout. Rejects if `isDone` throws.
  */
 export async function waitForObject(
   context: Waiter,
@@ -33,8 +33,8 @@ export async function waitForObject(
 }
 
 /**
- * Ends with `signal`. If a server that has responded once becomes unreachable, for example during a restart or a
- * failover, the request is retried every second.
+ * Yields each state of the object until `signal` is aborted. If a server that has responded once becomes unreachable,
+ * for example during a restart or a failover, the request is retried every second.
  */
 async function* statesOf(
   context: Waiter,

@@ -11,7 +11,7 @@ import { objectText } from "./source_text.ts";
 import type { StoredSource } from "./stored_source.ts";
 
 export class NeedsApproval extends SourceError {
-  /** Including the confirmed ones, because an approval replaces the one before it. */
+  /** All of the commit's hazards, including the confirmed ones, because an approval replaces the previous one. */
   readonly hazards: readonly Hazard[];
 
   constructor(message: string, hazards: readonly Hazard[]) {
@@ -20,7 +20,10 @@ export class NeedsApproval extends SourceError {
   }
 }
 
-/** Ignores hazards. `switches` are named first, because a renamed project makes its workloads' selectors invalid. */
+/**
+ * Throws if the preview has problems other than hazards. The message starts with `switches`, because a renamed project
+ * is the cause of its workloads' invalid selectors.
+ */
 export function requireNoProblems({ problems, hazards }: Preview, switches: readonly Hazard[] = []): void {
   const texts = hazards.map(hazardText);
   const real = problems.filter((problem) => !texts.some((text) => problem.includes(text)));
@@ -37,7 +40,10 @@ export function requireConfirmed(hazards: readonly Hazard[], allow: readonly str
   throw new NeedsApproval([...unconfirmed.slice(0, 5).map(hazardText), ...more, nextStep].join("\n"), hazards);
 }
 
-/** The planner compares a deployment with its own record, so it cannot see that a source switches to another one. */
+/**
+ * The hazard of a source switching to another deployment. The planner cannot detect it, because it compares a
+ * deployment only with its own record.
+ */
 export function switchHazards(before: DeploymentId | undefined, bundle: Bundle): Hazard[] {
   const after = deploymentIdOf(bundle);
   if (!before || !after || (before.type === after.type && before.name === after.name)) return [];
@@ -52,7 +58,9 @@ export function switchHazards(before: DeploymentId | undefined, bundle: Bundle):
   ];
 }
 
-/** A source has no record before its first poll, for example if it was paused before an upgrade. */
+/**
+ * Hazards for objects of another source that has no record yet, for example because it was paused before an upgrade.
+ */
 export function unrecordedOwnerHazards(bundle: Bundle, others: readonly StoredSource[]): Hazard[] {
   const keys = new Set(bundle.manifests.map((manifest) => keyOf(refOf(manifest))));
   return others.flatMap(({ name, status }): Hazard[] => {

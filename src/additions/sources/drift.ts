@@ -36,7 +36,7 @@ export function driftOf(
     const found = manifest && workload && overrideOf(sourceName, manifest, manifests, workload);
     const override = found && { message: found.message, command: found.command };
     if (paths.length === 0 && found !== undefined) paths.push(found.field);
-    // A failed Job is to be replaced too, although none of its fields differ.
+    // A change without differing fields is not drift. A failed Job, for example, is planned for replacement too.
     return paths.length === 0 ? [] : [{ object: plainObject(object), isMissing: false, fields: paths, override }];
   });
   const left = changes.filter(
@@ -45,7 +45,10 @@ export function driftOf(
   return { drift: drift.slice(0, 100), removed: left.map(({ object }) => plainObject(object)) };
 }
 
-/** A setting that overrides the version in Git. A patch misses it, because it compares only fields that Git sets. */
+/**
+ * Finds a setting in the cluster that overrides the version in Git. The preview misses it, because a patch compares
+ * only the fields that Git sets.
+ */
 function overrideOf(
   sourceName: string,
   manifest: Manifest,

@@ -35,14 +35,16 @@ export async function recordWithoutCommit(
   applied: readonly SourceObject[],
   previous: readonly RecordedObject[],
 ): Promise<string | undefined> {
-  // The type was chosen at each commit, so only the objects show which one runs.
+  // An earlier release chose Compose or manifests at each commit, so only the objects show which one runs.
   const exactName = runningProject(await observeObjects(attempt.api, applied), project);
   const id = { type: exactName === undefined ? "manifests" : "compose", name: exactName ?? name, namespace } as const;
   await recordRunning(attempt, id, { type: "source", name }, previous);
   return exactName;
 }
 
-/** The deployment that `bundle` would replace. The objects' label does not show whether a name has underscores. */
+/**
+ * The deployment that `bundle` would replace. `project` may be the exact name or the label, which has no underscores.
+ */
 export function earlierDeployment(project: string | undefined, bundle: Bundle): DeploymentId | undefined {
   if (project === undefined || [bundle.project, bundle.projectName].includes(project)) return undefined;
   return { type: "compose", name: project, namespace: bundle.namespace };

@@ -1,4 +1,7 @@
-/** A Job with a short `ttlSecondsAfterFinished` can fail and be deleted between two checks. Its events outlast it. */
+/**
+ * Finds the results of Jobs with a short `ttlSecondsAfterFinished`. Such a Job can fail and be deleted between two
+ * checks, so its events are used.
+ */
 import type { RestClient } from "../../client/rest/api_connection.ts";
 import { readList } from "../../client/rest/object.ts";
 import { eventKind } from "../../kinds/core/event.ts";
@@ -13,7 +16,7 @@ import { plainObject } from "./inventory.ts";
 import type { AwaitedJob, Rollout } from "./source.ts";
 import type { LiveWorkload } from "./workloads.ts";
 
-/** The controller writes an event shortly after the Job's status. */
+/** How long to wait for a deleted Job's event, which the controller writes shortly after the Job's status. */
 const eventDelayMs = 15_000;
 
 /** The Jobs of an apply that delete themselves, and whose result is not known yet. */
@@ -50,7 +53,7 @@ export async function checkExpiringJobs(
     if (live !== undefined) {
       // A failure is reported from the Job for as long as that exists.
       if (!isFinished(live) || fieldOf(live, "status", "completionTime") === undefined) awaited.push(job);
-      // Its pods are read after it, and may have exited or been deleted by then.
+      // The pods are read after the Job, so they may have exited or been deleted although the Job looks unfinished.
       const hasNoPod = workload?.health?.pods.every(({ status }) => /^(Succeeded|Failed)$/.test(status.phase ?? ""));
       if (hasNoPod && !isFinished(live) && !isStopped(live))
         rollouts.push({ object, isFailing: false, message: "its result is not known yet" });

@@ -94,7 +94,10 @@ function otherNamespaceNotes({ namespace, manifests }: Bundle): string[] {
     : [`some objects are not deployed to ${namespace}, because they name their own namespace: ${others.join(", ")}`];
 }
 
-/** An error may quote an invalid value, and that value may come from a variable. Short values are too ambiguous. */
+/**
+ * Replaces the values of variables with their names, because an error may quote one. Short values are left, because
+ * they could match unrelated text.
+ */
 export function withoutSecrets(text: string, { variables }: Pick<Draft, "variables">): string {
   return Object.entries(variables)
     .filter(([, value]) => value.length >= 6)
@@ -107,6 +110,6 @@ export function failureOf(error: unknown, draft: Draft, commit?: Commit): Failur
   const reason = error instanceof SourceError ? error.reason : other;
   const failure = { reason, message: withoutSecrets(describeError(error), draft).slice(0, 4000), commit };
   if (!(error instanceof NeedsApproval)) return failure;
-  // These messages contain names and commands, but no values.
+  // Do not mask this message: it contains names and commands, but no values.
   return { ...failure, message: error.message.slice(0, 4000), hazards: error.hazards.slice(0, 500) };
 }

@@ -69,7 +69,9 @@ export class Poller {
     await Promise.all([...this.#loops.values()].map(({ stopped }) => stopped));
   }
 
-  /** The request that removed the source has done this too, but an apply in progress may have undone it. */
+  /**
+   * Releases a removed source's records again, because an apply in progress may have rewritten them after the removal.
+   */
   async #release(name: string): Promise<void> {
     if (this.#signal.aborted || [...this.#loops.values()].some(({ source }) => source.name === name)) return;
     const { log, releaseRecords } = this.#context;
@@ -121,7 +123,7 @@ export class Poller {
       const waitMs = rounds === 0 ? followMs : Math.min(rounds * 200, 5000);
       const untilPollMs = nextPollMs - clock.monotonicMs();
       await sleep(clock, Math.max(0, Math.min(waitMs, untilPollMs)), signal);
-      // A timer may fire slightly early.
+      // Make the poll due now, because a timer may fire slightly early.
       if (untilPollMs <= waitMs) nextPollMs = clock.monotonicMs();
     }
   }

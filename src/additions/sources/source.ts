@@ -128,7 +128,10 @@ const Drift = z.object({
   object: SourceObject,
   isMissing: z.boolean(),
   fields: z.array(z.string()),
-  /** Set if the app is stopped, or if a setting outranks Git. `command` reverts that, and a sync may not. */
+  /**
+   * Set if the app is stopped, or if a setting in the cluster overrides Git. `command` reverts that, which a sync may
+   * not do.
+   */
   override: z.object({ message: z.string(), command: z.string() }).optional(),
 });
 export type Drift = z.infer<typeof Drift>;

@@ -78,7 +78,7 @@ export class SourceService {
   async add(request: NewSource, signal: AbortSignal): Promise<StoredSource> {
     const { client, signingKey } = this.#context;
     const { url, name = nameFromUrl(url), namespace, defaultNamespace = "default" } = request;
-    // The files may decide the namespace, but no connection is made for a user who cannot add a source.
+    // Authorize before connecting to the repository, although the files may still decide the namespace.
     if (namespace !== undefined) this.#authorize("create", namespace);
     else if (name === "" || !this.#may("create", name)) this.#authorize("create", defaultNamespace);
     parseRepositoryUrl(url);
@@ -174,13 +174,17 @@ export class SourceService {
 
   pause(name: string): Promise<StoredSource> {
     return this.#modify(name, "patch", ({ revision, pausedBy, definition: { user } }) => {
-      // Otherwise, pausing again would allow anyone to resume.
+      // Only the source's user or an administrator replaces `pausedBy`. Otherwise anyone could pause again and then
+      // resume.
       const mayReplace = this.#isAdmin() || this.#caller.name === user.name;
       return { control: { revision, pausedBy: (mayReplace ? undefined : pausedBy) ?? this.#caller.name } };
     });
   }
 
-  /** The source's user may have paused it because the repository can no longer be trusted with their rights. */
+  /**
+   * Only the source's user, the user who paused it or an administrator may resume it, because it may have been paused
+   * to protect the user's rights from the repository.
+   */
   resume(name: string): Promise<StoredSource> {
     return this.#modify(name, "patch", ({ pausedBy, revision, definition: { user } }) => {
       if (pausedBy === undefined) return { control: { revision } };
@@ -209,7 +213,7 @@ export class SourceService {
       const ref = await newestCommit(this.#context, draft, signal);
       const load = (one: Draft) => loadCommit(this.#context, attempt, name, one, ref, defaultNamespace);
       let loaded = await load(draft);
-      // Another path may have the other type, which is then a hazard.
+      // Try the new path without the stored type, because it may have the other type. That switch is then a hazard.
       if ("error" in loaded && source !== undefined && source.definition.spec.path !== draft.spec.path)
         loaded = await load({ ...draft, type: undefined });
       if ("error" in loaded) throw loaded.error;
@@ -233,7 +237,8 @@ export class SourceService {
       const own =
         source === undefined ? unrecordedOwnerHazards(bundle, others) : switchHazards(source.status.deployment, bundle);
       requireNoProblems(checked, own);
-      // Such a change does not cause the commit's hazards. They stay unconfirmed, so the commit goes on waiting.
+      // A change that deploys the same objects does not cause the commit's hazards, so it neither needs nor confirms
+      // them.
       const isUnrelated = source !== undefined && allow.length === 0 && deploysAlike(source.definition, draft);
       const found = isUnrelated ? [] : [...own, ...checked.hazards];
       const hazards = [...new Map(found.map((hazard) => [hazard.id, hazard])).values()];

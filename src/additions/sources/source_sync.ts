@@ -64,7 +64,7 @@ export class SourceSync {
   #hasRecord = false;
   /** The objects that an earlier release applied are adopted only once. */
   #hasAdoptedEarlierObjects = false;
-  /** The Compose project that was found running then. */
+  /** The Compose project that was running when an earlier release's objects were adopted. */
   #earlierProject: string | undefined;
 
   constructor(context: SyncContext, { status }: StoredSource) {
@@ -105,7 +105,10 @@ export class SourceSync {
     });
   }
 
-  /** For a paused source. It changes nothing that runs. Rejects if it is to be tried again. */
+  /**
+   * Adopts an earlier release's objects for a paused source, without changing anything that runs. Rejects if it must be
+   * retried.
+   */
   async takeUpPaused(source: StoredSource, signal: AbortSignal): Promise<void> {
     if (!this.#isFromEarlierRelease) return;
     await authorizeSource(this.#context, source);
@@ -168,7 +171,7 @@ export class SourceSync {
     if (this.#newest?.revision === revision && this.#newest.loaded.commit.id === ref.commitId)
       return this.#newest.loaded;
     const isApplied = this.#isApplied(source, ref.commitId);
-    // An earlier release chose the type at each commit, so only the applied commit shows which one runs.
+    // An earlier release chose Compose or manifests at each commit, so only the applied commit shows which one runs.
     const isUnknown = isApplied && (definition.type ?? this.#status.deployment) === undefined;
     const type = isUnknown ? undefined : typeOf({ definition, status: this.#status });
     const loaded = await loadCommit(this.#context, attempt, name, { ...definition, type }, ref);
@@ -215,11 +218,12 @@ export class SourceSync {
     const nextStep = `Nothing was changed. To accept that, run: wherry source approve ${name} ${shortCommit(commit)}`;
     requireConfirmed([...switches, ...checked.hazards], allow, nextStep);
     const onChecked = async () => {
-      // A stop may have had the lock since the first check.
+      // Check again, because a stop may have held the lock since the first check.
       if (isRetry) await requireNoNewStop(attempt.api, bundle, unfinished.stops);
       else this.#update({ unfinished: { commitId: commit.id, revision, stops: await stopsOf(attempt.api, bundle) } });
       if (switches.length > 0) await this.#context.releaseRecords(name);
-      // If this apply is interrupted, the earlier commit is no longer complete either.
+      // Clear the earlier commit's revision, because that commit is no longer fully applied if this apply is
+      // interrupted.
       const applied = before && { ...before, revision: "" };
       this.#update({ applying: commit, applied, error: undefined, deployment: deploymentIdOf(bundle) });
       await this.#store(source);
@@ -227,10 +231,10 @@ export class SourceSync {
     const holder = sourceHolder(name, shortCommit(commit));
     const result = await applyBundle({ ...attempt, holder }, bundle, { ...options, onChecked }).catch((cause) => {
       if (cause instanceof HazardError) requireConfirmed(cause.hazards, [], nextStep);
-      // Admission rejected it in a new namespace. Each retry would create and delete that namespace.
+      // Admission rejected the commit in a new namespace. Do not retry, because each retry would create and delete it.
       if (cause instanceof DeployError && createsNamespace(checked))
         this.#newest = { revision, loaded: { commit, error: new SourceError("Invalid", cause.message) } };
-      // Another deploy may have stored other generated values.
+      // Load the commit again, because another deploy may have stored other generated values.
       else if (cause instanceof DeployError) this.#newest = undefined;
       throw cause;
     });

@@ -82,12 +82,12 @@ export function rolloutsOf(workloads: readonly LiveWorkload[], appliedAt: string
   });
 }
 
-/** A failed Job may delete itself, but the commit's work is still not done. */
+/** The earlier final failures whose workloads are gone. A failed Job may delete itself, but must still be reported. */
 export function vanishedFailures(earlier: readonly Rollout[] = [], workloads: readonly LiveWorkload[]): Rollout[] {
   return earlier.filter(({ object, isFinal }) => isFinal && !workloads.some(({ ref }) => keyOf(ref) === keyOf(object)));
 }
 
-/** An app is also degraded for a while after it has recovered, but it then runs the commit. */
+/** Whether the app is failing now. An app that has recovered stays degraded for a while, but does not count. */
 function isBroken({ state, ready, wanted, failingPods }: Health, nowMs: number): boolean {
   if (!hasProblem(state)) return false;
   const isUnstable = (pod: Health["pods"][number]) =>

@@ -5,11 +5,11 @@
 import type { Clock, Timer } from "../../../env/clock.ts";
 import type { ApplyEvent } from "./protocol.ts";
 
-/** Proxies close connections that are idle for long, and a dependency can take minutes. */
+/** The interval of keep-alive lines. Proxies close idle connections, and waiting for a dependency can take minutes. */
 const keepAliveMs = 15_000;
 const maxFinishedRuns = 50;
 
-/** A run never waits for a client. Its last event is "done". */
+/** The work of a run. It never waits for a client, and its last event is "done". */
 export type Work = (send: (event: ApplyEvent) => void) => Promise<void>;
 
 export class Run {

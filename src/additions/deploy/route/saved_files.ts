@@ -37,14 +37,14 @@ export function objectsIn(secret: AnyObject | undefined, ownNamespace: string): 
   try {
     const value: unknown = JSON.parse(Buffer.from(String(secret.data[savedObjectsKey]), "base64").toString());
     const objects = Array.isArray(value) ? Objects.parse(value.slice(0, 2 * limits.objects)) : [];
-    // The editors of this namespace can write the list.
+    // Ignore objects in other namespaces, because any editor of this namespace can write the list.
     return objects.filter(({ namespace }) => namespace === ownNamespace);
   } catch {
     return [];
   }
 }
 
-/** Never replaces a Secret that was created in another way. */
+/** Saves the request's files. Rejects rather than replace a Secret that was created in another way. */
 export async function saveFiles(
   api: RestClient,
   saved: SavedName,

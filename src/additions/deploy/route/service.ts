@@ -48,7 +48,7 @@ export interface Caller {
 type Variables = Readonly<Record<string, string>>;
 
 const [maxRequests, maxRequestsOfUser] = [8, 3];
-/** The API server responds with 504 after a minute. */
+/** Shorter than the minute after which the API server responds with 504. */
 const previewTimeoutMs = 55_000;
 const applyTimeoutMs = 30 * 60_000;
 const howToPrune = "go back and select the option to delete what is no longer in the files";
@@ -65,7 +65,8 @@ export class DeployService {
   inspect(caller: Caller, request: DeployRequest): Promise<Inspection> {
     const run = this.#admit(caller, previewTimeoutMs);
     return run(async () => {
-      // The user may not have entered a name yet, and the needed files are known only after a complete conversion.
+      // Use a placeholder name, because the user may not have entered one yet, and the needed files are known only
+      // after a complete conversion.
       const read = await readWithPlaceholders(this.#reader(request, "unnamed"), request.variables ?? {});
       return { ...inspectionOf(read), project: read.project === "unnamed" ? undefined : read.project };
     });
@@ -103,7 +104,7 @@ export class DeployService {
       previewTimeoutMs,
     )((context) =>
       previewRemoval(context, request).catch((error: unknown) => {
-        // The preview lists its problems. Only a missing right prevents it.
+        // A preview returns its problems instead of throwing, so a DeployError here means a missing right.
         throw error instanceof DeployError ? new StatusError(403, "Forbidden", error.message) : error;
       }),
     );
@@ -225,7 +226,10 @@ export class DeployService {
   }
 }
 
-/** Requests inside the server need no I/O, so hundreds in a row would not let the event loop run Raft. */
+/**
+ * Wraps the client so that each request first yields to the event loop. Requests inside the server need no I/O, so
+ * hundreds in a row would otherwise block Raft.
+ */
 export function paced(api: RestClient, clock: Clock, stop: AbortSignal): RestClient {
   const within = (signal: AbortSignal | undefined) => (signal === undefined ? stop : AbortSignal.any([stop, signal]));
   return {

@@ -46,7 +46,7 @@ test("submodules, loops, dangling symlinks and escapes in other directories are 
   expect(notes).toContain("app/theme is a submodule, so it is left out");
 });
 
-test("of a large repository, only the source's directory is read, as the root", async () => {
+test("only the source's directory of a large repository is read, as the root", async () => {
   const tree = { "video.mp4": "x".repeat(2000), "deploy/compose.yaml": "C", "deploy/conf/a": "A" };
   expect(await read(tree, "deploy/compose.yaml")).toMatchObject({
     files: { "compose.yaml": "C", "conf/a": "A" },

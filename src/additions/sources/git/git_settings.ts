@@ -28,7 +28,7 @@ export function gitSettings(connection: Connection, home: string): GitSettings {
     protocol: { allow: "never" },
     [`protocol "${url.transport}"`]: { allow: "always" },
     core: { hooksPath: "/dev/null", bigFileThreshold: "8m", packedGitLimit: "32m", deltaBaseCacheLimit: "16m" },
-    // The download stays one file, to which the file size limit applies.
+    // Keep the download as one pack file, so that the file size limit applies to all of it.
     fetch: { unpackLimit: "1" },
     pack: { threads: "1" },
     gc: { auto: "0" },

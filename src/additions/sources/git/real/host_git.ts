@@ -106,7 +106,7 @@ async function withSandbox<T>(
     return directory;
   };
   try {
-    // In memory, so that a poll writes nothing to the disk, and credentials never reach it.
+    // The home directory is in memory, so that a poll writes nothing to the disk, and credentials never reach it.
     const home = await temporaryDirectory("/dev/shm");
     const { files, environment, url } = gitSettings(connection, home);
     for (const [name, text] of Object.entries(files)) {
@@ -115,7 +115,7 @@ async function withSandbox<T>(
     }
     const limits = [`--fsize=${options.maxDownloadBytes ?? maxDownloadBytes}`, `--data=${maxMemoryBytes}`, "--core=0"];
     const user = isRoot ? [`--reuid=${nobodyId}`, `--regid=${nobodyId}`, "--clear-groups"] : [];
-    // This timeout applies if the server is killed, and its own timer with it.
+    // A second timeout, in case the server is killed and its own timer never fires.
     const timeout = ["timeout", "--signal=KILL", `${timeoutMs / 1000 + 10}`];
     const wrapper = [...limits, "--", "setpriv", ...user, "--no-new-privs", "--", ...timeout, "git"];
     const env = { ...environment, PATH: path, GIT_CEILING_DIRECTORIES: join(home, "..") };
@@ -170,7 +170,7 @@ async function addressesOf(host: string): Promise<string[]> {
   return found.toSorted((a, b) => a.family - b.family).map(({ address }) => address);
 }
 
-/** Removes the directories of a server that was killed. No fetch takes an hour. */
+/** Removes the directories that a killed server left behind. They are older than an hour, which no fetch takes. */
 async function removeAbandoned(parent: string): Promise<void> {
   for (const name of await readdir(parent).catch(() => [])) {
     if (!name.startsWith(directoryPrefix) || name.length !== directoryPrefix.length + 6) continue;
