@@ -6,10 +6,10 @@
 import { rbacGroup } from "../../kinds/rbac/subject.ts";
 import { eventsRule, on, onNamed, type RuleSpec, read } from "./rule_builders.ts";
 
-const storage = "storage.k8s.io";
-const signers = "certificates.k8s.io";
-const resource = "resource.k8s.io";
-const both = "apps extensions";
+const storageGroup = "storage.k8s.io";
+const certificatesGroup = "certificates.k8s.io";
+const resourceGroup = "resource.k8s.io";
+const appsAndExtensions = "apps extensions";
 const changePods = "list watch create delete patch";
 const kubernetesSigners = [
   "legacy-unknown",
@@ -25,17 +25,17 @@ const rules: Readonly<Record<string, readonly RuleSpec[]>> = {
     on("patch update", "", "nodes/status"),
     on("list watch", "", "pods"),
     eventsRule,
-    on(`${read} create delete`, storage, "volumeattachments"),
-    on(read, storage, "csidrivers"),
-    on(read, storage, "csinodes"),
+    on(`${read} create delete`, storageGroup, "volumeattachments"),
+    on(read, storageGroup, "csidrivers"),
+    on(read, storageGroup, "csinodes"),
   ],
   "certificate-controller": [
-    on(`${read} delete`, signers, "certificatesigningrequests"),
-    on("update", signers, "certificatesigningrequests/status certificatesigningrequests/approval"),
-    onNamed("approve", signers, "signers", "kubernetes.io/kube-apiserver-client-kubelet"),
+    on(`${read} delete`, certificatesGroup, "certificatesigningrequests"),
+    on("update", certificatesGroup, "certificatesigningrequests/status certificatesigningrequests/approval"),
+    onNamed("approve", certificatesGroup, "signers", "kubernetes.io/kube-apiserver-client-kubelet"),
     () => ({
       verbs: ["sign"],
-      apiGroups: [signers],
+      apiGroups: [certificatesGroup],
       resources: ["signers"],
       resourceNames: kubernetesSigners.map((name) => `kubernetes.io/${name}`),
     }),
@@ -52,9 +52,9 @@ const rules: Readonly<Record<string, readonly RuleSpec[]>> = {
     eventsRule,
   ],
   "daemon-set-controller": [
-    on(read, both, "daemonsets"),
-    on("update", both, "daemonsets/status"),
-    on("update", both, "daemonsets/finalizers"),
+    on(read, appsAndExtensions, "daemonsets"),
+    on("update", appsAndExtensions, "daemonsets/status"),
+    on("update", appsAndExtensions, "daemonsets/finalizers"),
     on("list watch", "", "nodes"),
     on(changePods, "", "pods"),
     on("create", "", "pods/binding"),
@@ -62,16 +62,16 @@ const rules: Readonly<Record<string, readonly RuleSpec[]>> = {
     eventsRule,
   ],
   "deployment-controller": [
-    on(`${read} update`, both, "deployments"),
-    on("update", both, "deployments/status"),
-    on("update", both, "deployments/finalizers"),
-    on(`${read} create update patch delete`, both, "replicasets"),
+    on(`${read} update`, appsAndExtensions, "deployments"),
+    on("update", appsAndExtensions, "deployments/status"),
+    on("update", appsAndExtensions, "deployments/finalizers"),
+    on(`${read} create update patch delete`, appsAndExtensions, "replicasets"),
     on(`${read} update`, "", "pods"),
     eventsRule,
   ],
   "disruption-controller": [
-    on(read, both, "deployments"),
-    on(read, both, "replicasets"),
+    on(read, appsAndExtensions, "deployments"),
+    on(read, appsAndExtensions, "replicasets"),
     on(read, "", "replicationcontrollers"),
     on(read, "policy", "poddisruptionbudgets"),
     on(read, "apps", "statefulsets"),
@@ -152,7 +152,7 @@ const rules: Readonly<Record<string, readonly RuleSpec[]>> = {
     on(`${read} update`, "", "persistentvolumeclaims"),
     on("update", "", "persistentvolumeclaims/status"),
     on(`${read} create delete`, "", "pods"),
-    on(read, storage, "storageclasses"),
+    on(read, storageGroup, "storageclasses"),
     on("list watch", "", "nodes"),
     eventsRule,
     on("watch", "", "events"),
@@ -162,9 +162,9 @@ const rules: Readonly<Record<string, readonly RuleSpec[]>> = {
   "pv-protection-controller": [on(`${read} update`, "", "persistentvolumes"), eventsRule],
   "pvc-protection-controller": [on(`${read} update`, "", "persistentvolumeclaims"), on(read, "", "pods"), eventsRule],
   "replicaset-controller": [
-    on(`${read} update`, both, "replicasets"),
-    on("update", both, "replicasets/status"),
-    on("update", both, "replicasets/finalizers"),
+    on(`${read} update`, appsAndExtensions, "replicasets"),
+    on("update", appsAndExtensions, "replicasets/status"),
+    on("update", appsAndExtensions, "replicasets/finalizers"),
     on(changePods, "", "pods"),
     eventsRule,
   ],
@@ -178,8 +178,8 @@ const rules: Readonly<Record<string, readonly RuleSpec[]>> = {
   "resource-claim-controller": [
     on(read, "", "pods"),
     on("update", "", "pods/finalizers"),
-    on(`${read} create delete`, resource, "resourceclaims"),
-    on("update patch", resource, "resourceclaims resourceclaims/status"),
+    on(`${read} create delete`, resourceGroup, "resourceclaims"),
+    on("update patch", resourceGroup, "resourceclaims resourceclaims/status"),
     on("update patch", "", "pods/status"),
     eventsRule,
   ],
@@ -191,7 +191,7 @@ const rules: Readonly<Record<string, readonly RuleSpec[]>> = {
     on(read, "", "persistentvolumes"),
     on(read, "", "persistentvolumeclaims"),
     on(read, "", "pods"),
-    on(read, storage, "csidrivers"),
+    on(read, storageGroup, "csidrivers"),
   ],
   "service-account-controller": [on("create", "", "serviceaccounts"), eventsRule],
   "service-cidrs-controller": [
@@ -235,7 +235,7 @@ const rules: Readonly<Record<string, readonly RuleSpec[]>> = {
   "volumeattributesclass-protection-controller": [
     on(read, "", "persistentvolumeclaims"),
     on(read, "", "persistentvolumes"),
-    on(`${read} update`, storage, "volumeattributesclasses"),
+    on(`${read} update`, storageGroup, "volumeattributesclasses"),
     eventsRule,
   ],
 };

@@ -9,7 +9,7 @@ import { controllerRules } from "./default_controller_roles.ts";
 import { nodeRules } from "./node_rules.ts";
 import { allVerbs, eventsRule, on, onNamed, paths, type RuleSpec, read, readWrite, write } from "./rule_builders.ts";
 
-const signers = "certificates.k8s.io";
+const certificatesGroup = "certificates.k8s.io";
 const kubeletSigner = "kubernetes.io/kube-apiserver-client-kubelet";
 
 const viewRules: readonly RuleSpec[] = [
@@ -98,7 +98,7 @@ const clusterRules: Readonly<Record<string, readonly RuleSpec[]>> = {
   "system:heapster": [on(read, "", "events pods nodes namespaces"), on(read, "extensions", "deployments")],
   "system:node": nodeRules,
   "system:node-problem-detector": [on("get", "", "nodes"), on("patch", "", "nodes/status"), eventsRule],
-  "system:node-bootstrapper": [on(`create ${read}`, signers, "certificatesigningrequests")],
+  "system:node-bootstrapper": [on(`create ${read}`, certificatesGroup, "certificatesigningrequests")],
   "system:auth-delegator": [
     on("create", "authentication.k8s.io", "tokenreviews"),
     on("create", "authorization.k8s.io", "subjectaccessreviews"),
@@ -126,10 +126,10 @@ const clusterRules: Readonly<Record<string, readonly RuleSpec[]>> = {
     eventsRule,
   ],
   "system:certificates.k8s.io:certificatesigningrequests:nodeclient": [
-    on("create", signers, "certificatesigningrequests/nodeclient"),
+    on("create", certificatesGroup, "certificatesigningrequests/nodeclient"),
   ],
   "system:certificates.k8s.io:certificatesigningrequests:selfnodeclient": [
-    on("create", signers, "certificatesigningrequests/selfnodeclient"),
+    on("create", certificatesGroup, "certificatesigningrequests/selfnodeclient"),
   ],
   "system:volume-scheduler": [
     on(`${read} update patch`, "", "persistentvolumes"),
@@ -137,16 +137,16 @@ const clusterRules: Readonly<Record<string, readonly RuleSpec[]>> = {
     on(`${read} update patch`, "", "persistentvolumeclaims"),
   ],
   "system:certificates.k8s.io:legacy-unknown-approver": [
-    onNamed("approve", signers, "signers", "kubernetes.io/legacy-unknown"),
+    onNamed("approve", certificatesGroup, "signers", "kubernetes.io/legacy-unknown"),
   ],
   "system:certificates.k8s.io:kubelet-serving-approver": [
-    onNamed("approve", signers, "signers", "kubernetes.io/kubelet-serving"),
+    onNamed("approve", certificatesGroup, "signers", "kubernetes.io/kubelet-serving"),
   ],
   "system:certificates.k8s.io:kube-apiserver-client-approver": [
-    onNamed("approve", signers, "signers", "kubernetes.io/kube-apiserver-client"),
+    onNamed("approve", certificatesGroup, "signers", "kubernetes.io/kube-apiserver-client"),
   ],
   "system:certificates.k8s.io:kube-apiserver-client-kubelet-approver": [
-    onNamed("approve", signers, "signers", kubeletSigner),
+    onNamed("approve", certificatesGroup, "signers", kubeletSigner),
   ],
   "system:service-account-issuer-discovery": [paths("get", issuerPaths)],
   "system:cluster-trust-bundle-discovery": [on(read, "certificates.k8s.io", "clustertrustbundles")],
@@ -183,13 +183,17 @@ const clusterRules: Readonly<Record<string, readonly RuleSpec[]>> = {
   "wherry:controllers": [
     on(readWrite, "*", "*"),
     on("escalate", rbacGroup, "clusterroles"),
-    on("approve sign", signers, "signers"),
-    onNamed("attest", signers, "signers", "kubernetes.io/kube-apiserver-serving"),
+    on("approve sign", certificatesGroup, "signers"),
+    onNamed("attest", certificatesGroup, "signers", "kubernetes.io/kube-apiserver-serving"),
   ],
 };
 
 /** Aggregated roles, which collect the rules of labelled roles. Extensions add their rules that way. */
-const aggregated: readonly { readonly name: string; readonly into?: string; readonly rules: readonly RuleSpec[] }[] = [
+const aggregatedRoles: readonly {
+  readonly name: string;
+  readonly into?: string;
+  readonly rules: readonly RuleSpec[];
+}[] = [
   {
     name: "admin",
     rules: [
@@ -230,7 +234,7 @@ export function defaultClusterRoles(): ClusterRole[] {
       metadata: metadataOf(`wherry:gateway-api:aggregate-to-${role}`, { [label(role)]: "true" }),
       rules: [rule()],
     })),
-    ...aggregated.flatMap(({ name, into, rules }): ClusterRole[] => [
+    ...aggregatedRoles.flatMap(({ name, into, rules }): ClusterRole[] => [
       {
         metadata: metadataOf(name, into === undefined ? {} : { [label(into)]: "true" }),
         aggregationRule: { clusterRoleSelectors: [{ matchLabels: { [label(name)]: "true" } }] },
@@ -284,7 +288,7 @@ export function defaultClusterRoleBindings(): ClusterRoleBinding[] {
 }
 
 /** The Roles in the system namespaces, with their subjects. */
-const namespaced: readonly {
+const namespacedRoles: readonly {
   readonly namespace: string;
   readonly name: string;
   readonly rules: readonly RuleSpec[];
@@ -342,14 +346,14 @@ const namespaced: readonly {
 ];
 
 export function defaultRoles(): Role[] {
-  return namespaced.map(({ namespace, name, rules }) => ({
+  return namespacedRoles.map(({ namespace, name, rules }) => ({
     metadata: metadataOf(name, {}, namespace),
     rules: rules.map((rule) => rule()),
   }));
 }
 
 export function defaultRoleBindings(): RoleBinding[] {
-  return namespaced.map(({ namespace, name, subjects, binding = name }) => ({
+  return namespacedRoles.map(({ namespace, name, subjects, binding = name }) => ({
     metadata: metadataOf(binding, {}, namespace),
     roleRef: roleRef("Role", name),
     subjects: [...subjects],

@@ -40,7 +40,7 @@ async function ensureAll(api: ApiCore, plural: string, wanted: readonly RbacObje
   const { object: list } = await api.call({ identity, verb: "list", resource, query: {} });
   const present = new Map<string, RbacObject>();
   for (const item of isRecord(list) && Array.isArray(list.items) ? list.items : []) {
-    const object = read(item);
+    const object = parseRbacObject(item);
     present.set(keyOf(object), object);
   }
   // Write concurrently, so that the store can batch the writes.
@@ -50,7 +50,7 @@ async function ensureAll(api: ApiCore, plural: string, wanted: readonly RbacObje
 const keyOf = ({ metadata }: KubeObject) => `${metadata?.namespace ?? ""}/${metadata?.name}`;
 
 /** The result shares data with the stored object and must not be modified. */
-function read(item: unknown): RbacObject {
+function parseRbacObject(item: unknown): RbacObject {
   const schema = isRecord(item) && item.roleRef !== undefined ? ClusterRoleBinding : ClusterRole;
   return checkMessage(schema, item).object;
 }
@@ -68,7 +68,7 @@ async function ensure(
     if (present === undefined) await call("create", wanted);
     else if (present.metadata?.annotations?.[autoupdate] === "false") return;
     else if (wanted.roleRef !== undefined && !equalJson(wanted.roleRef, present.roleRef)) {
-      // The role of a binding cannot be changed.
+      // Delete and re-create the binding, because its roleRef cannot be changed.
       await call("delete");
       await call("create", { ...wanted, subjects: union(present.subjects, wanted.subjects) });
     } else {
@@ -76,7 +76,7 @@ async function ensure(
       if (!equalJson(merged, present)) await call("update", copyJson(merged));
     }
   } catch (error) {
-    // Another server is reconciling the same object.
+    // Ignore these errors, which mean that another server is reconciling the same object.
     if (!isAlreadyExists(error) && !isConflict(error) && !isNotFound(error)) throw error;
   }
 }
@@ -104,7 +104,7 @@ export function withMissing(present: RbacObject, wanted: RbacObject): RbacObject
     };
     return merged;
   }
-  // The common case.
+  // Skip the rule comparison in the common case that the rules are unchanged.
   if (equalJson(present.rules, wanted.rules)) return merged;
   const missing = rulesOfGrants(missingGrants(present.rules ?? [], wanted.rules ?? []));
   if (missing.length > 0) merged.rules = [...(present.rules ?? []), ...copyJson(missing as PolicyRule[])];

@@ -10,7 +10,7 @@ import { equalJson } from "../registry/object.ts";
 import type { RoleIndex } from "./role_index.ts";
 import { goList, ruleText } from "./rules.ts";
 
-const everything: readonly Rule[] = [
+const clusterAdminRules: readonly Rule[] = [
   { verbs: ["*"], apiGroups: ["*"], resources: ["*"] },
   { verbs: ["*"], nonResourceURLs: ["*"] },
 ];
@@ -41,7 +41,7 @@ export class RoleEscalation implements AdmissionPlugin {
     if (kind.group !== rbacGroup || operation === "DELETE" || object === undefined) return;
     // The garbage collector's changes to owner references and finalizers grant no permissions.
     if (old !== undefined && equalJson(withoutOwners(object), withoutOwners(old))) return;
-    // Safe: the object is one of this group's four kinds, and its types were checked.
+    // Safe cast: the object is one of this group's four kinds, and its types were checked.
     const { rules = [], roleRef, aggregationRule } = object as RbacObject;
     if (roleRef !== undefined) this.#checkBinding(request, roleRef);
     else
@@ -56,9 +56,9 @@ export class RoleEscalation implements AdmissionPlugin {
     const { kind, identity, namespace, name } = request;
     const resource = { group: kind.group, resource: kind.plural };
     if (this.#authorizer.decide({ identity, verb: "escalate", ...resource, namespace, name }).allowed) return;
-    this.#confirmHeld(request, rules);
+    this.#requireRulesHeld(request, rules);
     // An aggregationRule can collect the rules of any role.
-    if (aggregates && missingGrants(this.#held(request), everything).length > 0)
+    if (aggregates && missingGrants(this.#rulesHeldByUser(request), clusterAdminRules).length > 0)
       throw forbiddenObject(resource, name, "must have cluster-admin privileges to use the aggregationRule");
   }
 
@@ -69,19 +69,19 @@ export class RoleEscalation implements AdmissionPlugin {
     if (this.#authorizer.decide({ identity, verb: "bind", ...role }).allowed) return;
     const rules = this.#index.rulesOfRole(roleRef, namespace ?? "");
     if (rules === undefined) throw notFound({ group: rbacGroup, plural }, roleRef.name);
-    this.#confirmHeld(request, rules);
+    this.#requireRulesHeld(request, rules);
   }
 
-  #held({ identity, namespace = "" }: AdmissionRequest): readonly Rule[] {
+  #rulesHeldByUser({ identity, namespace = "" }: AdmissionRequest): readonly Rule[] {
     return this.#authorizer.rulesOf(identity, namespace).rules;
   }
 
-  #confirmHeld(request: AdmissionRequest, rules: readonly Rule[]): void {
+  #requireRulesHeld(request: AdmissionRequest, rules: readonly Rule[]): void {
     const { kind, name, identity } = request;
     const forbidden = (why: string) => forbiddenObject({ group: kind.group, resource: kind.plural }, name, why);
     let missing: readonly Rule[];
     try {
-      missing = rulesOfGrants(missingGrants(this.#held(request), rules));
+      missing = rulesOfGrants(missingGrants(this.#rulesHeldByUser(request), rules));
     } catch (error) {
       if (error instanceof TooManyGrants) throw forbidden(`its rules cannot be compared with yours: ${error.message}`);
       throw error;
@@ -95,6 +95,6 @@ export class RoleEscalation implements AdmissionPlugin {
 }
 
 function withoutOwners(object: { readonly metadata: object }): object {
-  const untouched = { ownerReferences: undefined, finalizers: undefined, managedFields: undefined };
-  return { ...object, metadata: { ...object.metadata, ...untouched } };
+  const ignoredFields = { ownerReferences: undefined, finalizers: undefined, managedFields: undefined };
+  return { ...object, metadata: { ...object.metadata, ...ignoredFields } };
 }

@@ -4,7 +4,7 @@ import { rejectionOf, TestCluster, valueAt } from "../registry/cluster.test_supp
 
 const boat: Identity = { name: "system:node:boat", groups: ["system:nodes", "system:authenticated"] };
 const clusterScope = { namespace: undefined };
-const as = { identity: boat };
+const asNode = { identity: boat };
 
 describe("a node", () => {
   let cluster: TestCluster;
@@ -32,35 +32,35 @@ describe("a node", () => {
   });
 
   test("can read the Secrets and ConfigMaps of its own pods, but only by name", async () => {
-    await cluster.get("secrets", "mine", as);
-    await cluster.get("configmaps", "mine", as);
-    expect(await cluster.list("secrets", { fieldSelector: "metadata.name=mine" }, as)).toHaveLength(1);
+    await cluster.get("secrets", "mine", asNode);
+    await cluster.get("configmaps", "mine", asNode);
+    expect(await cluster.list("secrets", { fieldSelector: "metadata.name=mine" }, asNode)).toHaveLength(1);
     for (const name of ["theirs", "unused", "absent"]) {
-      expect(await code(cluster.get("secrets", name, as))).toBe(403);
-      expect(await code(cluster.get("configmaps", name, as))).toBe(403);
+      expect(await code(cluster.get("secrets", name, asNode))).toBe(403);
+      expect(await code(cluster.get("configmaps", name, asNode))).toBe(403);
     }
-    expect(await code(cluster.list("secrets", {}, as))).toBe(403);
-    expect((await rejectionOf(cluster.get("secrets", "theirs", as))).message).toEndWith(
+    expect(await code(cluster.list("secrets", {}, asNode))).toBe(403);
+    expect((await rejectionOf(cluster.get("secrets", "theirs", asNode))).message).toEndWith(
       ": no relationship found between node 'boat' and this object",
     );
   });
 
   test("can read only its own pods and its own Node", async () => {
-    await cluster.get("pods", "mine", as);
+    await cluster.get("pods", "mine", asNode);
     expect(
-      await cluster.list("pods", { fieldSelector: "spec.nodeName=boat" }, { ...as, ...clusterScope }),
+      await cluster.list("pods", { fieldSelector: "spec.nodeName=boat" }, { ...asNode, ...clusterScope }),
     ).toHaveLength(1);
-    expect(await code(cluster.list("pods", {}, as))).toBe(403);
-    expect(await code(cluster.list("pods", { fieldSelector: "spec.nodeName!=ship" }, as))).toBe(403);
-    expect(await code(cluster.get("pods", "theirs", as))).toBe(403);
-    expect(await code(cluster.get("nodes", "ship", { ...as, ...clusterScope }))).toBe(403);
+    expect(await code(cluster.list("pods", {}, asNode))).toBe(403);
+    expect(await code(cluster.list("pods", { fieldSelector: "spec.nodeName!=ship" }, asNode))).toBe(403);
+    expect(await code(cluster.get("pods", "theirs", asNode))).toBe(403);
+    expect(await code(cluster.get("nodes", "ship", { ...asNode, ...clusterScope }))).toBe(403);
   });
 
   test("can request only tokens that are bound to its own pods", async () => {
     const token = async (name: string, pod?: string, audiences: string[] = []) => {
       const uid = pod && valueAt(await cluster.get("pods", pod), "metadata.uid");
       const spec = pod ? { boundObjectRef: { apiVersion: "v1", kind: "Pod", name: pod, uid } } : {};
-      const where = { name, subresource: "token", ...as };
+      const where = { name, subresource: "token", ...asNode };
       return cluster.send("create", "serviceaccounts", where, { spec: { ...spec, audiences } });
     };
     await token("mine", "mine");
@@ -75,7 +75,7 @@ describe("a node", () => {
   });
 
   test("can write its own Node and Lease, but not taints, owners or restricted labels", async () => {
-    const where = { ...as, ...clusterScope };
+    const where = { ...asNode, ...clusterScope };
     const labels = { "kubernetes.io/hostname": "boat", tier: "a" };
     expect(await code(cluster.create("nodes", { metadata: { name: "ship" } }, where))).toBe(403);
     const restricted = { ...labels, "node-restriction.kubernetes.io/vault": "1" };
@@ -85,8 +85,8 @@ describe("a node", () => {
     expect((await rejectionOf(cluster.update("nodes", "boat", tainted, where))).message).toContain(
       "not allowed to modify taints",
     );
-    const gone = [{ apiVersion: "v1", kind: "Namespace", name: "gone", uid: "1" }];
-    const owned = { metadata: { ownerReferences: gone } };
+    const missingOwners = [{ apiVersion: "v1", kind: "Namespace", name: "gone", uid: "1" }];
+    const owned = { metadata: { ownerReferences: missingOwners } };
     expect(
       (await rejectionOf(cluster.patch("nodes", "boat", "application/merge-patch+json", owned, where))).message,
     ).toContain("not allowed to modify ownerReferences");
@@ -94,7 +94,7 @@ describe("a node", () => {
     expect(await code(cluster.patch("nodes", "boat", "application/merge-patch+json", relabelled, where))).toBe(403);
 
     const lease = (name: string, namespace: string) =>
-      cluster.create("leases", { metadata: { name }, spec: { holderIdentity: "boat" } }, { ...as, namespace });
+      cluster.create("leases", { metadata: { name }, spec: { holderIdentity: "boat" } }, { ...asNode, namespace });
     await lease("boat", "kube-node-lease");
     expect(await code(lease("ship", "kube-node-lease"))).toBe(403);
     expect(await code(lease("boat", "default"))).toBe(403);
@@ -103,25 +103,25 @@ describe("a node", () => {
   test("can update and delete its own pods, and can create only mirror pods", async () => {
     const status = { status: { phase: "Running" } };
     const report = (name: string) =>
-      cluster.patch("pods", name, "application/merge-patch+json", status, { ...as, subresource: "status" });
+      cluster.patch("pods", name, "application/merge-patch+json", status, { ...asNode, subresource: "status" });
     await report("mine");
     expect(await code(report("theirs"))).toBe(403);
-    expect(await code(cluster.delete("pods", "theirs", undefined, as))).toBe(403);
+    expect(await code(cluster.delete("pods", "theirs", undefined, asNode))).toBe(403);
     const pod = { metadata: { name: "new" }, spec: { nodeName: "boat", containers: [{ name: "a", image: "x" }] } };
-    expect((await rejectionOf(cluster.create("pods", pod, as))).message).toContain("can only create mirror pods");
+    expect((await rejectionOf(cluster.create("pods", pod, asNode))).message).toContain("can only create mirror pods");
     // A mirror pod gets no token volume, which would let the node read more.
-    const boat = await cluster.get("nodes", "boat", { ...as, ...clusterScope });
+    const boat = await cluster.get("nodes", "boat", { ...asNode, ...clusterScope });
     const ownerReferences = [{ apiVersion: "v1", kind: "Node", name: "boat", uid: valueAt(boat, "metadata.uid") }];
     const annotations = { "kubernetes.io/config.mirror": "1" };
     const copy = { ...pod, metadata: { name: "copy", annotations, ownerReferences } };
-    expect(valueAt(await cluster.create("pods", copy, as), "spec.volumes")).toBeUndefined();
-    const greedy = { ...pod.spec, volumes: [{ name: "a", secret: { secretName: "theirs" } }] };
-    expect((await rejectionOf(cluster.create("pods", { ...copy, spec: greedy }, as))).message).toContain(
-      "can not create pods that reference secrets",
-    );
-    await cluster.delete("pods", "mine", { gracePeriodSeconds: 0 }, as);
+    expect(valueAt(await cluster.create("pods", copy, asNode), "spec.volumes")).toBeUndefined();
+    const specWithForeignSecret = { ...pod.spec, volumes: [{ name: "a", secret: { secretName: "theirs" } }] };
+    expect(
+      (await rejectionOf(cluster.create("pods", { ...copy, spec: specWithForeignSecret }, asNode))).message,
+    ).toContain("can not create pods that reference secrets");
+    await cluster.delete("pods", "mine", { gracePeriodSeconds: 0 }, asNode);
     // Deleting the pod revokes access to its Secret.
-    expect(await code(cluster.get("secrets", "mine", as))).toBe(403);
+    expect(await code(cluster.get("secrets", "mine", asNode))).toBe(403);
   });
 
   test("can request certificates only for its own name", async () => {
@@ -129,7 +129,7 @@ describe("a node", () => {
       const usages = ["digital signature", "client auth"];
       const pem = btoa(`-----BEGIN CERTIFICATE REQUEST-----\n${request}\n-----END CERTIFICATE REQUEST-----\n`);
       const spec = { signerName: "kubernetes.io/kube-apiserver-client-kubelet", request: pem, usages };
-      return cluster.create("certificatesigningrequests", { metadata: { name }, spec }, { ...as, ...clusterScope });
+      return cluster.create("certificatesigningrequests", { metadata: { name }, spec }, { ...asNode, ...clusterScope });
     };
     await createRequest("own", requests.boat);
     expect((await rejectionOf(createRequest("theirs", requests.ship))).message).toEndWith(
@@ -161,12 +161,12 @@ test("a node gets the Secrets and tokens that CSI drivers need for its own pods'
     uids.set(name, valueAt(await cluster.create("pods", { metadata: { name }, spec: pod }), "metadata.uid"));
   }
   const code = async (work: Promise<unknown>) => (await rejectionOf(work)).code;
-  await cluster.get("secrets", "mine", as);
-  for (const name of ["theirs", "mine-controller"]) expect(await code(cluster.get("secrets", name, as))).toBe(403);
+  await cluster.get("secrets", "mine", asNode);
+  for (const name of ["theirs", "mine-controller"]) expect(await code(cluster.get("secrets", name, asNode))).toBe(403);
 
   const token = (pod: string, audience: string) => {
     const boundObjectRef = { apiVersion: "v1", kind: "Pod", name: pod, uid: uids.get(pod) };
-    const where = { name: "default", subresource: "token", ...as };
+    const where = { name: "default", subresource: "token", ...asNode };
     return cluster.send("create", "serviceaccounts", where, { spec: { boundObjectRef, audiences: [audience] } });
   };
   await token("mine", "harbour");

@@ -41,34 +41,36 @@ export class NodeAuthorizer implements Authorizer {
   decide(attributes: Attributes): Decision {
     const node = nodeNameOf(attributes.identity);
     if (node === undefined || !this.#rules.some((rule) => ruleAllows(rule, attributes))) return denied;
-    return "path" in attributes ? allowed : this.#narrowed(node, attributes);
+    return "path" in attributes ? allowed : this.#restrictToOwnObjects(node, attributes);
   }
 
   /** Narrows a request that the node rules allow to the objects that are related to this node. */
-  #narrowed(node: string, attributes: ResourceAttributes): Decision {
+  #restrictToOwnObjects(node: string, attributes: ResourceAttributes): Decision {
     const { group, resource, verb, name = "", subresource = "" } = attributes;
-    const reads = verb === "get" || verb === "list" || verb === "watch";
+    const isRead = verb === "get" || verb === "list" || verb === "watch";
     switch (`${group}/${resource}`) {
       case "/secrets":
-        return this.#named(node, attributes, (namespace) => this.#index.needsSecret(node, namespace, name));
+        return this.#allowNamedIfNeeded(node, attributes, (namespace) =>
+          this.#index.needsSecret(node, namespace, name),
+        );
       case "/configmaps":
-        if (reads && attributes.namespace === "kube-system" && name === pathHoldsObject(node).name) return allowed;
-        return this.#needed(node, attributes, ({ configMaps }) => configMaps.has(name));
+        if (isRead && attributes.namespace === "kube-system" && name === pathHoldsObject(node).name) return allowed;
+        return this.#allowIfPodUses(node, attributes, ({ configMaps }) => configMaps.has(name));
       case "/persistentvolumeclaims":
-        return this.#needed(node, attributes, ({ claims }) => claims.has(name));
+        return this.#allowIfPodUses(node, attributes, ({ claims }) => claims.has(name));
       case "/persistentvolumes":
         return this.#index.needsVolume(node, name) ? allowed : unrelated(node);
       case "/serviceaccounts":
-        return this.#needed(node, attributes, ({ serviceAccount }) => serviceAccount === name);
+        return this.#allowIfPodUses(node, attributes, ({ serviceAccount }) => serviceAccount === name);
       case "/nodes":
-        if (!reads || subresource !== "" || name === node) return allowed;
+        if (!isRead || subresource !== "" || name === node) return allowed;
         return deny(
           name === ""
             ? `node '${node}' cannot read all nodes, only its own Node object`
             : `node '${node}' cannot read '${name}', only its own Node object`,
         );
       case "/pods":
-        return reads && subresource === "" ? this.#pods(node, attributes) : allowed;
+        return isRead && subresource === "" ? this.#decidePodRead(node, attributes) : allowed;
       case "coordination.k8s.io/leases":
         if (attributes.namespace !== "kube-node-lease")
           return deny('can only access leases in the "kube-node-lease" system namespace');
@@ -80,7 +82,7 @@ export class NodeAuthorizer implements Authorizer {
           ? allowed
           : deny("can only access CSINode with the same name as the requesting node");
       case "storage.k8s.io/volumeattachments":
-        // The kubelet polls for an attachment that does not exist yet, and expects 404.
+        // Also allow an attachment that does not exist yet, because the kubelet polls for it and expects 404.
         return (this.#index.nodeOfAttachment(name) ?? node) === node ? allowed : unrelated(node);
       case "certificates.k8s.io/podcertificaterequests":
         // PodCertificateRestriction checks a new request.
@@ -104,11 +106,15 @@ export class NodeAuthorizer implements Authorizer {
     }
   }
 
-  #needed(node: string, attributes: ResourceAttributes, uses: (references: PodReferences) => boolean): Decision {
-    return this.#named(node, attributes, (namespace) => this.#index.needs(node, namespace, uses));
+  #allowIfPodUses(
+    node: string,
+    attributes: ResourceAttributes,
+    uses: (references: PodReferences) => boolean,
+  ): Decision {
+    return this.#allowNamedIfNeeded(node, attributes, (namespace) => this.#index.needs(node, namespace, uses));
   }
 
-  #named(
+  #allowNamedIfNeeded(
     node: string,
     { namespace = "", name = "" }: ResourceAttributes,
     isNeeded: (namespace: string) => boolean,
@@ -118,7 +124,7 @@ export class NodeAuthorizer implements Authorizer {
     return isNeeded(namespace) ? allowed : unrelated(node);
   }
 
-  #pods(node: string, { verb, namespace = "", name = "", fieldSelector = "" }: ResourceAttributes): Decision {
+  #decidePodRead(node: string, { verb, namespace = "", name = "", fieldSelector = "" }: ResourceAttributes): Decision {
     if (verb !== "get" && selectsNode(fieldSelector, node)) return allowed;
     if (name === "") return deny("can only list/watch pods with spec.nodeName field selector");
     return this.#index.nodeOf(namespace, name) === node ? allowed : unrelated(node);

@@ -108,8 +108,8 @@ export class NodeIndex implements Follower {
       composeService: isMirror ? undefined : composeServiceOf({ metadata })?.service,
     };
     this.#pods.set(key, entry);
-    const own = this.#byNode.get(node) ?? new Set();
-    this.#byNode.set(node, own.add(entry));
+    const nodePods = this.#byNode.get(node) ?? new Set();
+    this.#byNode.set(node, nodePods.add(entry));
   }
 
   remove({ kind, metadata }: StoredObject): void {
@@ -125,9 +125,9 @@ export class NodeIndex implements Follower {
     const known = this.#pods.get(key);
     if (known === undefined) return;
     this.#pods.delete(key);
-    const own = this.#byNode.get(known.node);
-    own?.delete(known);
-    if (own?.size === 0) this.#byNode.delete(known.node);
+    const podsOfNode = this.#byNode.get(known.node);
+    podsOfNode?.delete(known);
+    if (podsOfNode?.size === 0) this.#byNode.delete(known.node);
   }
 
   nodeOf(namespace: string, pod: string): string | undefined {

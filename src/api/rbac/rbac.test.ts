@@ -56,7 +56,7 @@ describe("a permission", () => {
     expect((await rejection(list({ namespace: "shop" }))).code).toBe(403);
   });
 
-  test("to patch does not allow apply to create an object", async () => {
+  test("does not let apply create an object if it only covers patch", async () => {
     const cluster = await started();
     const where = { namespace: "shop" };
     const grant = (...verbs: string[]) =>
@@ -110,7 +110,7 @@ describe("a permission", () => {
     expect((await rejection(cluster.list("configmaps", {}, { identity: stranger, namespace: "shop" }))).code).toBe(403);
   });
 
-  test("for one name covers a list that selects only that name", async () => {
+  test("covers a list that selects one name if it is limited to that name", async () => {
     const cluster = await started();
     const rule = { verbs: ["get", "list", "watch"], apiGroups: [""], resources: ["configmaps"], resourceNames: ["a"] };
     await cluster.create("roles", role("one", rule));
@@ -122,7 +122,7 @@ describe("a permission", () => {
     expect((await rejection(list({}))).code).toBe(403);
   });
 
-  test("whose role is missing yields an error that names the role", async () => {
+  test("is denied with an error that names the role if that role is missing", async () => {
     const cluster = await started();
     await cluster.create("clusterrolebindings", binding("lost", "ClusterRole", "lost", user("jane")), everywhere);
     expect((await rejection(cluster.get("pods", "web", { identity: jane }))).message).toBe(
@@ -142,7 +142,7 @@ describe("a permission", () => {
 describe("a user who grants permissions", () => {
   let cluster: TestCluster;
   const clerk: Identity = { name: "clerk", groups: ["system:authenticated"] };
-  const as = { identity: clerk, namespace: "shop" };
+  const asClerk = { identity: clerk, namespace: "shop" };
   beforeAll(async () => {
     cluster = await started();
     const manage = { verbs: ["*"], apiGroups: ["rbac.authorization.k8s.io"], resources: ["roles", "rolebindings"] };
@@ -153,12 +153,12 @@ describe("a user who grants permissions", () => {
   });
 
   test("may write a role with rules that they hold", async () => {
-    await cluster.create("roles", role("ok", { ...readPods, verbs: ["get"] }), as);
+    await cluster.create("roles", role("ok", { ...readPods, verbs: ["get"] }), asClerk);
   });
 
   test("gets an error that lists the rules that they do not hold", async () => {
     const wanted = { verbs: ["get", "delete"], apiGroups: [""], resources: ["pods", "secrets"] };
-    expect((await rejection(cluster.create("roles", role("more", wanted), as))).message).toBe(
+    expect((await rejection(cluster.create("roles", role("more", wanted), asClerk))).message).toBe(
       'roles.rbac.authorization.k8s.io "more" is forbidden: user "clerk" (groups=["system:authenticated"]) is attempting to grant RBAC permissions not currently held:\n' +
         '{APIGroups:[""], Resources:["pods"], Verbs:["delete"]}\n' +
         '{APIGroups:[""], Resources:["secrets"], Verbs:["get" "delete"]}',
@@ -166,21 +166,21 @@ describe("a user who grants permissions", () => {
   });
 
   test("may bind a role whose rules they hold, or that they may bind", async () => {
-    await cluster.create("rolebindings", binding("b1", "Role", "chief", user("bob")), as);
+    await cluster.create("rolebindings", binding("b1", "Role", "chief", user("bob")), asClerk);
     const admin = binding("b2", "ClusterRole", "cluster-admin", user("clerk"));
-    expect((await rejection(cluster.create("rolebindings", admin, as))).message).toContain("not currently held");
+    expect((await rejection(cluster.create("rolebindings", admin, asClerk))).message).toContain("not currently held");
     const missing = binding("b3", "ClusterRole", "nothing", user("clerk"));
-    expect((await rejection(cluster.create("rolebindings", missing, as))).code).toBe(404);
+    expect((await rejection(cluster.create("rolebindings", missing, asClerk))).code).toBe(404);
     const bind = { verbs: ["bind"], apiGroups: ["rbac.authorization.k8s.io"], resources: ["clusterroles"] };
     await cluster.create("roles", role("binder", { ...bind, resourceNames: ["view"] }), { namespace: "shop" });
     await cluster.create("rolebindings", binding("binder", "Role", "binder", user("clerk")), { namespace: "shop" });
-    await cluster.create("rolebindings", binding("b4", "ClusterRole", "view", user("bob")), as);
+    await cluster.create("rolebindings", binding("b4", "ClusterRole", "view", user("bob")), asClerk);
   });
 
   test("cannot cause an unbounded rule comparison", async () => {
     const many = Array.from({ length: 300 }, (_, at) => `r${at}`);
     const error = await rejection(
-      cluster.create("roles", role("huge", { verbs: many, apiGroups: many, resources: many }), as),
+      cluster.create("roles", role("huge", { verbs: many, apiGroups: many, resources: many }), asClerk),
     );
     expect([error.code, error.message]).toEqual([403, expect.stringContaining("cannot be compared")]);
   });

@@ -63,18 +63,18 @@ export class RoleIndex implements Authorizer {
   /** `namespace` is empty for a ClusterRoleBinding. */
   removeBinding(namespace: string, name: string): void {
     const key = `${namespace}/${name}`;
-    const own = new Set(this.#bindings.get(key));
+    const bindingGrants = new Set(this.#bindings.get(key));
     for (const index of [this.#users, this.#groups]) {
       // Deduplicate first, because a binding may list the same subject thousands of times.
       const subjects = new Set<string>();
-      for (const grant of own) {
-        const [of, subject] = this.#slotOf(grant);
-        if (of === index) subjects.add(subject);
+      for (const grant of bindingGrants) {
+        const [grantIndex, subject] = this.#slotOf(grant);
+        if (grantIndex === index) subjects.add(subject);
       }
       for (const subject of subjects) {
         const byNamespace = index.get(subject);
-        const left = byNamespace?.get(namespace)?.filter((grant) => !own.has(grant)) ?? [];
-        if (left.length > 0) byNamespace?.set(namespace, left);
+        const remainingGrants = byNamespace?.get(namespace)?.filter((grant) => !bindingGrants.has(grant)) ?? [];
+        if (remainingGrants.length > 0) byNamespace?.set(namespace, remainingGrants);
         else byNamespace?.delete(namespace);
         if (byNamespace?.size === 0) index.delete(subject);
       }
@@ -124,8 +124,8 @@ const noGrants: readonly Grant[] = [];
 function grantsIn(byNamespace: Map<string, Grant[]> | undefined, namespace: string): readonly Grant[] {
   if (byNamespace === undefined) return noGrants;
   const everywhere = byNamespace.get("") ?? noGrants;
-  const here = namespace === "" ? undefined : byNamespace.get(namespace);
-  return here === undefined ? everywhere : [...everywhere, ...here];
+  const inNamespace = namespace === "" ? undefined : byNamespace.get(namespace);
+  return inNamespace === undefined ? everywhere : [...everywhere, ...inNamespace];
 }
 
 export function missingRole({ kind, name }: DeepReadonly<RoleRef>): string {

@@ -196,13 +196,13 @@ class Core implements RunningApiCore {
       const kind = kindOf(registry, request);
       const { namespace, identity, auditAnnotations } = request;
       const response = await dispatch(registry, { kind, namespace, identity, auditAnnotations }, request);
-      return response.rest ? { ...response, rest: this.#guarded(response.rest, request) } : response;
+      return response.rest ? { ...response, rest: this.#withStatusErrors(response.rest, request) } : response;
     } catch (error) {
       throw this.#statusOf(error, request);
     }
   }
 
-  async *#guarded<T>(pages: AsyncIterable<T>, request: CoreRequest): AsyncGenerator<T> {
+  async *#withStatusErrors<T>(pages: AsyncIterable<T>, request: CoreRequest): AsyncGenerator<T> {
     try {
       yield* pages;
     } catch (error) {
@@ -220,9 +220,9 @@ class Core implements RunningApiCore {
         const kind = kindOf(registry, request);
         if (kind.verbs && !kind.verbs.includes("watch")) throw methodNotAllowed();
         const subject = { kind, namespace: request.namespace, identity: request.identity };
-        const named: Readonly<Record<string, string>> =
+        const nameSelector: Readonly<Record<string, string>> =
           request.name === undefined ? {} : { fieldSelector: `metadata.name=${request.name}` };
-        const plan = watchPlan(subject, { ...request.query, ...named });
+        const plan = watchPlan(subject, { ...request.query, ...nameSelector });
         return new ObjectWatch(registry, subject, plan, signal, request.dropped);
       };
       const watch = authorizer.loading ? authorizer.loading.then(start) : start();
@@ -328,7 +328,7 @@ class GuardedWatch implements AsyncIterableIterator<CoreEvent> {
   constructor(watch: ObjectWatch | Promise<ObjectWatch>, statusOf: (error: unknown) => StatusError) {
     this.#watch = watch;
     this.#statusOf = statusOf;
-    // `next` reports the error.
+    // Suppress an unhandled rejection here, because `next` reports the error.
     if (watch instanceof Promise) watch.catch(() => undefined);
   }
 
@@ -336,7 +336,10 @@ class GuardedWatch implements AsyncIterableIterator<CoreEvent> {
     return this;
   }
 
-  /** A live watch rejects only with StatusError. Its promise is passed on, to save one for each event and client. */
+  /**
+   * A running watch rejects only with StatusError, so its promise is returned as is. Wrapping it would allocate another
+   * promise for each event and client.
+   */
   next(): Promise<IteratorResult<CoreEvent, undefined>> {
     const watch = this.#watch;
     if (watch instanceof Promise || !watch.isLive) return this.#nextWhileStarting();

@@ -26,7 +26,7 @@ export type StoredObject = Observed<KubeObject> & { readonly [field: string]: un
 /** Returns a mutable copy of a stored object. metadata.managedFields stays shared: replace it, but do not modify it. */
 export function draftOf(object: StoredObject): ApiObject {
   const { managedFields, ...metadata } = object.metadata;
-  // A stored object has all required fields of an ApiObject, and the copy is not shared.
+  // Safe cast: a stored object has all required fields of an ApiObject, and the copy is not shared.
   const draft = copyJson({ ...object, metadata }) as ApiObject;
   if (managedFields !== undefined)
     draft.metadata.managedFields = managedFields as ApiObject["metadata"]["managedFields"];

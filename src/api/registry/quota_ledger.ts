@@ -22,9 +22,9 @@ export interface Charge extends ObjectChange {
 type Quotas = readonly StoredObject[];
 
 /** Events expire automatically, and quotas do not count them. */
-const uncounted = ["events"];
+const uncountedResources = ["events"];
 /** Resources whose quota usage can change on update. Other resources are charged only on creation and deletion. */
-const varying = ["pods", "services", "persistentvolumeclaims"];
+const resourcesChargedOnUpdate = ["pods", "services", "persistentvolumeclaims"];
 const maxAttempts = 50;
 
 /**
@@ -82,15 +82,15 @@ export class QuotaLedger {
       const puts = this.#plan(kind, quotas, charge);
       const outcome = await commit({
         ...charge,
-        compare: [...(charge.compare ?? []), noneNewer(namespace, quotas)],
+        compare: [...(charge.compare ?? []), quotasUnchangedComparison(namespace, quotas)],
         also: [...(charge.also ?? []), ...puts],
       });
       if (outcome.done || (outcome.present?.modRevision ?? 0) !== charge.basis || attempt === maxAttempts)
         return outcome;
-      const now = await this.#read(namespace);
+      const currentQuotas = await this.#read(namespace);
       // The quotas are unchanged, so a different comparison failed.
-      if (newest(now) === newest(quotas)) return outcome;
-      quotas = now;
+      if (newestRevision(currentQuotas) === newestRevision(quotas)) return outcome;
+      quotas = currentQuotas;
     }
   }
 
@@ -101,8 +101,8 @@ export class QuotaLedger {
 
   /** Returns the operations that update the quotas for this write. Throws Forbidden. */
   #plan(kind: AnyKind, quotas: Quotas, { key, put, old }: Pick<Charge, "key" | "put" | "old">): Operation[] {
-    // An overdue pod no longer counts. The quota controller decides when to exclude it, and recounts when it is
-    // deleted.
+    // Do not charge for a pod that is past its deletion time. The quota controller decides when to stop counting it,
+    // and recounts when it is deleted.
     if (old && isOverdue(kind, old, this.#clock.now())) return [];
     const operations: Operation[] = [];
     for (const stored of quotas) {
@@ -135,9 +135,9 @@ export class QuotaLedger {
     if (unknown.length > 0) throw forbidden(`status unknown for quota: ${name}, resources: ${unknown.join(",")}`);
     const limits = quantitiesOf(hard);
     const exceeded = limited.filter((each) => {
-      const more = delta.get(each) ?? zero;
-      const total = addQuantities(quantitiesOf(used).get(each) ?? zero, more);
-      return more.nanos > 0n && compareQuantities(total, limits.get(each) ?? zero) > 0;
+      const increase = delta.get(each) ?? zero;
+      const total = addQuantities(quantitiesOf(used).get(each) ?? zero, increase);
+      return increase.nanos > 0n && compareQuantities(total, limits.get(each) ?? zero) > 0;
     });
     if (exceeded.length === 0) return;
     const list = (of: (name: string) => string) => exceeded.map((each) => `${each}=${of(each)}`).join(",");
@@ -176,8 +176,8 @@ function checkRequiredResources(kind: AnyKind, { metadata, spec = {}, status }: 
 }
 
 function isCounted({ group, plural }: AnyKind, { put, old }: Pick<Charge, "put" | "old">): boolean {
-  if (uncounted.includes(plural)) return false;
-  return put === undefined || old === undefined || (group === "" && varying.includes(plural));
+  if (uncountedResources.includes(plural)) return false;
+  return put === undefined || old === undefined || (group === "" && resourcesChargedOnUpdate.includes(plural));
 }
 
 /** The change in usage that the write causes. Negative values release quota, and zero values are omitted. */
@@ -187,9 +187,9 @@ function difference(
   put: ApiObject | undefined,
   old: StoredObject | undefined,
 ): Quantities {
-  const of = (object: ApiObject | StoredObject | undefined): Quantities =>
+  const usageInScope = (object: ApiObject | StoredObject | undefined): Quantities =>
     object !== undefined && isInScope(spec, kind, object) ? usageOf(kind, object) : new Map();
-  return new Map([...subtractAll(of(put), of(old))].filter(([, { nanos }]) => nanos !== 0n));
+  return new Map([...subtractAll(usageInScope(put), usageInScope(old))].filter(([, { nanos }]) => nanos !== 0n));
 }
 
 function isOverdue(kind: AnyKind, { metadata }: StoredObject, nowMs: number): boolean {
@@ -203,7 +203,7 @@ function sum(text: string, more: Quantity | undefined): string {
   return formatQuantity(total.nanos < 0n ? zero : total);
 }
 
-function newest(quotas: Quotas): number {
+function newestRevision(quotas: Quotas): number {
   return Math.max(0, ...quotas.map(({ metadata }) => Number(metadata.resourceVersion)));
 }
 
@@ -211,13 +211,13 @@ function newest(quotas: Quotas): number {
  * A comparison that fails if a quota in the namespace was created or changed after `quotas` were read. A deleted quota
  * does not matter.
  */
-function noneNewer(namespace: string, quotas: Quotas): Compare {
+function quotasUnchangedComparison(namespace: string, quotas: Quotas): Compare {
   const prefix = collectionPrefix(resourceQuotaKind, namespace);
   return {
     key: keyBytes(prefix),
     end: prefixEnd(prefix),
     target: "mod",
     result: "<",
-    operand: newest(quotas) + 1,
+    operand: newestRevision(quotas) + 1,
   };
 }

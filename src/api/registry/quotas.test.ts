@@ -6,11 +6,11 @@ import type { Fields } from "./object.ts";
 async function withQuota(hard: Record<string, string>, spec: object = {}): Promise<TestCluster> {
   const cluster = await TestCluster.started();
   await cluster.create("resourcequotas", { metadata: { name: "q" }, spec: { hard, ...spec } });
-  await count(cluster, hard);
+  await initializeUsage(cluster, hard);
   return cluster;
 }
 
-async function count(cluster: TestCluster, hard: Record<string, string>): Promise<void> {
+async function initializeUsage(cluster: TestCluster, hard: Record<string, string>): Promise<void> {
   const quota = await cluster.get("resourcequotas", "q");
   const used = Object.fromEntries(Object.keys(hard).map((name) => [name, "0"]));
   await cluster.update("resourcequotas", "q", { ...quota, status: { hard, used } }, { subresource: "status" });
@@ -47,7 +47,7 @@ describe("a quota", () => {
     expect(await used(cluster)).toEqual({ pods: "0", "requests.cpu": "0" });
   });
 
-  test("on requests or limits rejects pods that omit them, and ignores objects outside its scope", async () => {
+  test("rejects pods that omit a request or limit that it constrains, and ignores objects outside its scope", async () => {
     for (const limited of ["cpu", "memory", "requests.cpu", "requests.memory", "limits.cpu", "limits.memory"]) {
       const cluster = await withQuota({ [limited]: "1" });
       expect((await rejectionOf(cluster.create("pods", pod("p")))).message).toBe(
@@ -134,7 +134,7 @@ describe("a quota", () => {
     expect(await used(cluster)).toEqual({ "requests.memory": "500Mi" });
   });
 
-  test("that is not counted yet is written with each object, so that a count in progress restarts", async () => {
+  test("is written with each object before its first count, so that a count in progress restarts", async () => {
     const cluster = await TestCluster.started();
     const quota = await cluster.create("resourcequotas", { metadata: { name: "q" }, spec: { hard: { pods: "1" } } });
     await cluster.create("pods", pod("a"));
@@ -143,13 +143,13 @@ describe("a quota", () => {
     expect((await rejectionOf(stale)).reason).toBe("Conflict");
   });
 
-  test("that another server has just created is enforced", async () => {
+  test("is enforced even if another server has only just created it", async () => {
     const cluster = await TestCluster.started();
     await cluster.create("configmaps", { metadata: { name: "first" } });
     const other = new TestCluster({ store: cluster.store });
     cluster.store.beforeTxn = async () => {
       await other.create("resourcequotas", { metadata: { name: "q" }, spec: { hard: { pods: "1" } } });
-      await count(other, { pods: "0" });
+      await initializeUsage(other, { pods: "0" });
     };
     expect((await rejectionOf(cluster.create("pods", pod("a")))).message).toContain("exceeded quota: q");
   });

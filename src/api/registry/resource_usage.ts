@@ -33,7 +33,7 @@ export async function readResourceUsage(registry: Registry, subject: Subject, re
     name === undefined
       ? (await listObjects(registry, target, { labelSelector, fieldSelector })).items
       : [await getObject(registry, target, name, {})];
-  // Safe: the store holds objects of the requested kind.
+  // Safe cast: the store holds objects of the requested kind.
   const found = isPods
     ? await podUsage(registry, objects as readonly Observed<Pod>[])
     : await nodeUsage(registry, objects as readonly Observed<Node>[]);
@@ -48,11 +48,11 @@ export async function readResourceUsage(registry: Registry, subject: Subject, re
 async function podUsage(registry: Registry, pods: readonly Observed<Pod>[]): Promise<object[]> {
   const running = pods.filter(({ status }) => status.phase === "Running");
   const reports = await reportsOf(registry, new Set(running.flatMap(({ spec }) => spec.nodeName ?? [])));
-  const used = new Map(
+  const usageByPod = new Map(
     [...reports.values()].flatMap((report) => report.pods.map((pod) => [`${pod.namespace}/${pod.name}`, pod] as const)),
   );
   return running.flatMap(({ metadata }) => {
-    const pod = used.get(`${metadata.namespace}/${metadata.name}`);
+    const pod = usageByPod.get(`${metadata.namespace}/${metadata.name}`);
     if (pod === undefined) return [];
     const containers = pod.containers.map((container) => ({ name: container.name, usage: usageOf(container) }));
     return [{ metadata: metadataOf(registry, metadata), ...sampleWindow(pod), containers }];
@@ -72,10 +72,10 @@ async function nodeUsage(registry: Registry, nodes: readonly Observed<Node>[]): 
 /** Fetches the nodes' usage reports, keyed by node name. */
 async function reportsOf(registry: Registry, nodeNames: ReadonlySet<string>): Promise<Map<string, UsageReport>> {
   const { clock, kubelets, log } = registry;
-  const limit = abortAfter(clock, requestTimeoutMs);
+  const timeout = abortAfter(clock, requestTimeoutMs);
   const fetchReport = async (nodeName: string) => {
     try {
-      const response = await kubelets(nodeName)?.serve("GET", usageReportPath, limit.signal);
+      const response = await kubelets(nodeName)?.serve("GET", usageReportPath, timeout.signal);
       if (response?.ok) return [[nodeName, UsageReport.parse(await response.json())] as const];
     } catch (error) {
       log.debug("cannot get pod metrics from a node", { node: nodeName, error: describeError(error) });
@@ -85,7 +85,7 @@ async function reportsOf(registry: Registry, nodeNames: ReadonlySet<string>): Pr
   try {
     return new Map((await Promise.all([...nodeNames].map(fetchReport))).flat());
   } finally {
-    limit.cancel();
+    timeout.cancel();
   }
 }
 

@@ -8,7 +8,7 @@ import type { HttpOptions } from "../options.ts";
 import { pathNotFound } from "../respond.ts";
 import { pullStream } from "../streams/pull_stream.ts";
 
-/** The same as for an API object. */
+/** The same size limit as for an API object. */
 const maxBodyBytes = 3 * 1024 * 1024;
 
 /** Operations read and replace the data of every namespace as root, so only administrators and servers may run them. */

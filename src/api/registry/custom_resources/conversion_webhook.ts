@@ -39,7 +39,7 @@ export function conversionWebhook(
     const converted = convertedObjects(body, version === "v1" ? { apiVersion, uid } : undefined);
     if (converted.length !== objects.length)
       throw new InvalidConversion(`returned ${converted.length} objects, expected ${objects.length}`);
-    return objects.map((object, index) => checked(object, converted[index], desiredAPIVersion, index));
+    return objects.map((object, index) => validateConverted(object, converted[index], desiredAPIVersion, index));
   };
   return async (objects, apiVersion) => {
     const results: Shared[] = [];
@@ -98,7 +98,7 @@ function convertedObjects(body: unknown, expected: { readonly apiVersion: string
   return Array.isArray(response.convertedObjects) ? (response.convertedObjects satisfies unknown[]) : [];
 }
 
-function checked(before: Shared, after: unknown, apiVersion: string, index: number): Shared {
+function validateConverted(before: Shared, after: unknown, apiVersion: string, index: number): Shared {
   const invalidObject = (why: string) =>
     new InvalidConversion(`returned invalid converted object at index ${index}: ${why}`);
   if (!isRecord(after) || !isRecord(after.metadata)) throw invalidObject("it has no metadata");
@@ -118,9 +118,9 @@ function checked(before: Shared, after: unknown, apiVersion: string, index: numb
     if (values === undefined || values === null) continue;
     if (!isRecord(values) || Object.values(values).some((value) => typeof value !== "string"))
       throw new InvalidConversion(`returned invalid metadata in object at index ${index}: ${field} must be strings`);
-    // The type was checked above.
+    // Safe cast: the type was checked above.
     labelsAndAnnotations[field] = values as Record<string, string>;
   }
-  const { labels: _labels, annotations: _annotations, ...kept } = before.metadata ?? {};
-  return { ...after, apiVersion, kind: before.kind, metadata: { ...kept, ...labelsAndAnnotations } };
+  const { labels: _labels, annotations: _annotations, ...originalMetadata } = before.metadata ?? {};
+  return { ...after, apiVersion, kind: before.kind, metadata: { ...originalMetadata, ...labelsAndAnnotations } };
 }

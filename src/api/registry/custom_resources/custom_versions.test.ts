@@ -113,10 +113,10 @@ describe("a conversion webhook", () => {
 
   /** A webhook that joins and splits addresses. `corrupt` modifies its response. */
   function webhook(corrupt: (response: Fields) => Fields = (response) => response) {
-    const seen: Fields[] = [];
+    const reviews: Fields[] = [];
     const fetch: HttpClient["fetch"] = async (_, init) => {
       const review = JSON.parse(String(init?.body));
-      seen.push(review);
+      reviews.push(review);
       const { uid, desiredAPIVersion: apiVersion, objects } = review.request;
       const convertedObjects = objects.map((object: { spec: Record<string, string> }) => {
         const { host, port, address = "" } = object.spec;
@@ -127,7 +127,7 @@ describe("a conversion webhook", () => {
       const response = corrupt({ uid, result: { status: "Success" }, convertedObjects });
       return Response.json({ apiVersion: "apiextensions.k8s.io/v1", kind: "ConversionReview", response });
     };
-    return { seen, httpClient: { fetch } };
+    return { seen: reviews, httpClient: { fetch } };
   }
 
   test("converts in both directions, once per revision", async () => {
@@ -145,7 +145,7 @@ describe("a conversion webhook", () => {
     expect(seen.length).toBe(calls);
   });
 
-  const wrong: [string, (response: Fields) => Fields, string][] = [
+  const invalidResponses: [string, (response: Fields) => Fields, string][] = [
     ["another uid", (response) => ({ ...response, uid: "x" }), "failed: expected response.uid="],
     [
       "a failure",
@@ -162,7 +162,7 @@ describe("a conversion webhook", () => {
       "must have the same name: ark != x",
     ],
   ];
-  for (const [what, corrupt, message] of wrong)
+  for (const [what, corrupt, message] of invalidResponses)
     test(`fails the request if it responds with ${what}`, async () => {
       const cluster = await clusterWith(definition(versions, conversion), webhook(corrupt).httpClient);
       const created = callVersion(cluster, "v2", "create", { metadata: { name: "ark" }, spec: { address: "a:1" } });

@@ -19,7 +19,7 @@ import { conversionWebhook } from "./conversion_webhook.ts";
 const prefix = collectionPrefix(customResourceDefinitionKind);
 const retryMs = 1_000;
 
-interface Known {
+interface TrackedDefinition {
   readonly revision: number;
   readonly definition: Observed<CustomResourceDefinition>;
   /** Created when the definition is first published. */
@@ -44,7 +44,7 @@ export interface DefinitionsOptions {
  */
 export class Definitions {
   readonly #options: DefinitionsOptions;
-  #known = new Map<string, Known>();
+  #known = new Map<string, TrackedDefinition>();
   /** The revision up to which `#known` is current. */
   #revision = 0;
   #published: readonly AnyKind[] = [];
@@ -54,7 +54,7 @@ export class Definitions {
   #subscription: Subscription | undefined;
   #closed = false;
   #reading: Promise<void> | undefined;
-  #next: Promise<void> | undefined;
+  #nextRead: Promise<void> | undefined;
 
   constructor(options: DefinitionsOptions) {
     this.#options = options;
@@ -66,13 +66,13 @@ export class Definitions {
    */
   refresh(): Promise<void> {
     if (this.#reading === undefined) return this.#read();
-    this.#next ??= this.#reading
+    this.#nextRead ??= this.#reading
       .catch(() => undefined)
       .then(() => {
-        this.#next = undefined;
+        this.#nextRead = undefined;
         return this.#read();
       });
-    return this.#next;
+    return this.#nextRead;
   }
 
   close(): void {
@@ -111,7 +111,7 @@ export class Definitions {
         if (event.type === "delete") this.#known.delete(event.key);
         else this.#known.set(event.key, knownOf(event.object, event.revision, this.#known.get(event.key)));
         this.#revision = event.revision;
-        this.#publish().catch((error: unknown) => this.#failed(error));
+        this.#publish().catch((error: unknown) => this.#logAndRetry(error));
       },
       ended: () => {
         this.#subscription = undefined;
@@ -120,7 +120,7 @@ export class Definitions {
     });
   }
 
-  #failed(error: unknown): void {
+  #logAndRetry(error: unknown): void {
     this.#options.log.warn("cannot read the CustomResourceDefinitions", { error: describeError(error) });
     this.#scheduleRetry();
   }
@@ -128,13 +128,13 @@ export class Definitions {
   #scheduleRetry(): void {
     if (this.#closed) return;
     this.#options.clock.schedule(retryMs, () => {
-      if (!this.#closed) this.refresh().catch((error: unknown) => this.#failed(error));
+      if (!this.#closed) this.refresh().catch((error: unknown) => this.#logAndRetry(error));
     });
   }
 
   /** Publishes the kinds of all known definitions to the kind registry, if they have changed. */
   async #publish(): Promise<void> {
-    const isNew = ({ kinds }: Known) => kinds === undefined;
+    const isNew = ({ kinds }: TrackedDefinition) => kinds === undefined;
     if (
       this.#compiler === undefined &&
       [...this.#known.values()].some((one) => isNew(one) && needsCompiler(one.definition.spec))
@@ -180,8 +180,9 @@ export class Definitions {
   }
 }
 
-function knownOf(object: StoredObject, revision: number, before: Known | undefined): Known {
-  // Objects under this prefix were checked against the CustomResourceDefinition schema when they were written.
+function knownOf(object: StoredObject, revision: number, before: TrackedDefinition | undefined): TrackedDefinition {
+  // Safe cast: objects under this prefix were checked against the CustomResourceDefinition schema when they were
+  // written.
   const definition = object as unknown as Observed<CustomResourceDefinition>;
   // Publishing new kinds ends their watches, so reuse the kinds if the change does not affect what is served.
   const kinds = before && servesSame(before.definition, definition) ? before.kinds : undefined;

@@ -87,21 +87,23 @@ export class ServiceAllocator implements Claims {
   }
 
   async plan(object: ApiObject | undefined, old: StoredObject | undefined): Promise<ClaimPlan> {
-    const held = old === undefined ? new Set<string>() : claimsOf(specOf(old));
+    const oldClaims = old === undefined ? new Set<string>() : claimsOf(specOf(old));
     const compare: Compare[] = [];
-    const wanted = object === undefined ? new Set<string>() : await this.#allocate(object, held, old, compare);
+    const neededClaims =
+      object === undefined ? new Set<string>() : await this.#allocate(object, oldClaims, old, compare);
     const also: Operation[] = [];
     const { namespace = "", name = "" } = object?.metadata ?? {};
     const portValue = new Uint8Array([claimVersion, ...keyBytes(`${namespace}/${name}`)]);
-    for (const claim of wanted) {
-      if (held.has(claim)) continue;
+    for (const claim of neededClaims) {
+      if (oldClaims.has(claim)) continue;
       const key = keyBytes(claim);
       compare.push({ key, target: "create", result: "=", operand: 0 });
       const address = claim.startsWith(addressPrefix) ? claim.slice(addressPrefix.length) : undefined;
       const value = address === undefined ? portValue : encodeStored(this.#addressObject(address, namespace, name));
       also.push({ type: "put", key, value });
     }
-    for (const claim of held) if (!wanted.has(claim)) also.push({ type: "deleteRange", key: keyBytes(claim) });
+    for (const claim of oldClaims)
+      if (!neededClaims.has(claim)) also.push({ type: "deleteRange", key: keyBytes(claim) });
     return { compare, also };
   }
 
@@ -164,9 +166,9 @@ export class ServiceAllocator implements Claims {
 
   /** Allocates from --service-cidr. Additional ServiceCIDRs are read only if that range is full. */
   async #pickAddress(compare: Compare[]): Promise<string> {
-    const text = (number: number) => addressPrefix + formatIpv4(number);
+    const claimKeyOf = (number: number) => addressPrefix + formatIpv4(number);
     const pickFrom = async (range: NumberRange) =>
-      (await this.#pickFree(addressPrefix, range, dynamicBand(range, 16, 256), new Set(), text))?.slice(
+      (await this.#pickFree(addressPrefix, range, dynamicBand(range, 16, 256), new Set(), claimKeyOf))?.slice(
         addressPrefix.length,
       );
     const preferred = await pickFrom(this.#addresses);
@@ -212,8 +214,8 @@ export class ServiceAllocator implements Claims {
 
   async #pickPort(reserved: ReadonlySet<string>): Promise<number> {
     const band = dynamicBand(this.#ports, 32, 128);
-    const text = (number: number) => portPrefix + String(number);
-    const claim = await this.#pickFree(portPrefix, this.#ports, band, reserved, text);
+    const portClaimKeyOf = (number: number) => portPrefix + String(number);
+    const claim = await this.#pickFree(portPrefix, this.#ports, band, reserved, portClaimKeyOf);
     if (claim === undefined) throw rangeIsFull("a nodePort");
     return Number(claim.slice(portPrefix.length));
   }

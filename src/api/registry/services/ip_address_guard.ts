@@ -6,7 +6,7 @@ import type { ClaimPlan, Claims } from "../registry.ts";
 import { collectionPrefix } from "../storage/keys.ts";
 import type { ObjectStorage } from "../storage/object_storage.ts";
 
-const nothing: ClaimPlan = { compare: [], also: [] };
+const emptyPlan: ClaimPlan = { compare: [], also: [] };
 
 /**
  * Prevents the deletion of an IPAddress while a Service uses the address, because the IPAddress is the claim (see
@@ -20,13 +20,13 @@ export class IpAddressGuard implements Claims {
   }
 
   async plan(object: unknown, old: StoredObject | undefined): Promise<ClaimPlan> {
-    if (object !== undefined || old === undefined) return nothing;
+    if (object !== undefined || old === undefined) return emptyPlan;
     const address = old.metadata.name;
     const service = serviceOf(old);
-    if (service === undefined) return nothing;
+    if (service === undefined) return emptyPlan;
     const holder = await this.#storage.get(collectionPrefix({ group: "", plural: "services" }) + service);
     const spec = holder?.object.spec;
-    if (!isRecord(spec) || !Array.isArray(spec.clusterIPs) || !spec.clusterIPs.includes(address)) return nothing;
+    if (!isRecord(spec) || !Array.isArray(spec.clusterIPs) || !spec.clusterIPs.includes(address)) return emptyPlan;
     throw new StatusError(
       403,
       "Forbidden",

@@ -24,7 +24,7 @@ describe("a ClusterIP", () => {
     expect(valueAt(replaced, "spec.clusterIP")).toBe(ip);
   });
 
-  test("that is in use is rejected with Kubernetes' message, and is freed when its Service is deleted", async () => {
+  test("is rejected with Kubernetes' message if it is in use, and is freed when its Service is deleted", async () => {
     const cluster = await TestCluster.started();
     await cluster.create("services", service("web", { clusterIP: "10.43.0.10" }));
     const error = await rejectionOf(cluster.create("services", service("shop", { clusterIP: "10.43.0.10" })));
@@ -36,7 +36,7 @@ describe("a ClusterIP", () => {
     await cluster.create("services", service("shop", { clusterIP: "10.43.0.10" }));
   });
 
-  test("of an unsupported IP family is rejected, except for a headless Service without a selector", async () => {
+  test("is rejected if its IP family is unsupported, except for a headless Service without a selector", async () => {
     const cluster = await TestCluster.started();
     const errorFor = async (spec: object) =>
       (await rejectionOf(cluster.create("services", service("six", spec)))).message;
@@ -72,7 +72,7 @@ describe("a ClusterIP", () => {
     expect(await watch.names(1)).toEqual(["DELETED 10.43.0.10"]);
   });
 
-  test("that is reserved by another IPAddress object is not allocated to a Service", async () => {
+  test("is not allocated to a Service if another IPAddress object reserves it", async () => {
     const cluster = await TestCluster.started();
     const parentRef = { group: "gateway.networking.k8s.io", resource: "gateways", namespace: "default", name: "door" };
     await cluster.create("ipaddresses", { metadata: { name: "10.43.0.10" }, spec: { parentRef } });
@@ -81,7 +81,7 @@ describe("a ClusterIP", () => {
     await cluster.create("services", service("web", { clusterIP: "10.43.0.10" }));
   });
 
-  test("outside the range is rejected", async () => {
+  test("is rejected if it is outside the range", async () => {
     const cluster = await TestCluster.started();
     const error = await rejectionOf(cluster.create("services", service("web", { clusterIP: "192.168.1.1" })));
     expect(error.message).toContain(
@@ -136,10 +136,10 @@ describe("a ClusterIP", () => {
 
   test("fails to allocate with a clear error, only after the last address is used", async () => {
     const cluster = await TestCluster.started({ serviceCidr: "10.43.0.0/29" });
-    const given = new Set<unknown>();
+    const allocated = new Set<unknown>();
     for (let at = 0; at < 6; at++)
-      given.add(valueAt(await cluster.create("services", service(`web-${at}`)), "spec.clusterIP"));
-    expect([...given].sort()).toEqual([1, 2, 3, 4, 5, 6].map((last) => `10.43.0.${last}`));
+      allocated.add(valueAt(await cluster.create("services", service(`web-${at}`)), "spec.clusterIP"));
+    expect([...allocated].sort()).toEqual([1, 2, 3, 4, 5, 6].map((last) => `10.43.0.${last}`));
     const error = await rejectionOf(cluster.create("services", service("more")));
     expect(error.message).toBe("Internal error occurred: failed to allocate a serviceIP: range is full");
   });

@@ -15,7 +15,7 @@ const nonceBytes = 12;
 const tagBytes = 16;
 const nameBytes = 4;
 const wrappedBytes = nonceBytes + keyBytes + tagBytes;
-const header = 1 + nameBytes;
+const headerBytes = 1 + nameBytes;
 /**
  * Random 96-bit nonces are safe for about 2^32 values per key (NIST SP 800-38D, 8.3). The data key is replaced much
  * earlier.
@@ -24,7 +24,7 @@ const valuesPerKey = 2 ** 28;
 /** The maximum number of cached unwrapped data keys. Each server start that writes a value adds one. */
 const maxCachedKeys = 1000;
 
-const wrapping = new TextEncoder().encode("wherry data key");
+const keyWrapContext = new TextEncoder().encode("wherry data key");
 
 /** Derives the initial cluster key from the CA's private key, which all servers have. */
 export function derivedKey(caKeyPem: string): Uint8Array {
@@ -46,7 +46,7 @@ export class ValueCipher {
   readonly prefixes: readonly string[];
   #keys: readonly ClusterKey[] = [];
   #dataKey: { readonly key: Uint8Array; readonly wrapped: Uint8Array } | undefined;
-  #encrypted = 0;
+  #valuesUnderDataKey = 0;
   readonly #unwrapped = new Map<string, Uint8Array>();
 
   /** The first key in `keys` encrypts. All keys can decrypt. */
@@ -73,24 +73,24 @@ export class ValueCipher {
 
   /** Whether the value is encrypted with the newest cluster key. */
   isCurrent(value: Uint8Array): boolean {
-    return value[0] === encryptedValueVersion && hex(value.subarray(1, header)) === this.#keys[0]?.name;
+    return value[0] === encryptedValueVersion && hex(value.subarray(1, headerBytes)) === this.#keys[0]?.name;
   }
 
   encrypt(storeKey: string, plain: Uint8Array): Uint8Array {
     const [current] = this.#keys;
     if (!current) throw new EncryptionError("Cannot encrypt: there is no key");
-    if (!this.#dataKey || ++this.#encrypted > valuesPerKey) {
+    if (!this.#dataKey || ++this.#valuesUnderDataKey > valuesPerKey) {
       const key = this.#random.bytes(keyBytes);
-      this.#dataKey = { key, wrapped: this.#encrypt(current.key, key, wrapping) };
-      this.#encrypted = 0;
+      this.#dataKey = { key, wrapped: this.#encrypt(current.key, key, keyWrapContext) };
+      this.#valuesUnderDataKey = 0;
     }
     const { key, wrapped } = this.#dataKey;
     const encrypted = this.#encrypt(key, plain, new TextEncoder().encode(storeKey));
-    const value = new Uint8Array(header + wrappedBytes + encrypted.length);
+    const value = new Uint8Array(headerBytes + wrappedBytes + encrypted.length);
     value[0] = encryptedValueVersion;
     value.set(Buffer.from(current.name, "hex"), 1);
-    value.set(wrapped, header);
-    value.set(encrypted, header + wrappedBytes);
+    value.set(wrapped, headerBytes);
+    value.set(encrypted, headerBytes + wrappedBytes);
     return value;
   }
 
@@ -98,21 +98,21 @@ export class ValueCipher {
    * Throws EncryptionError if the cluster key is missing, or if the value is corrupt or belongs to another store key.
    */
   decrypt(storeKey: string, value: Uint8Array): Uint8Array {
-    const name = hex(value.subarray(1, header));
+    const name = hex(value.subarray(1, headerBytes));
     const clusterKey = this.#keys.find((each) => each.name === name);
     if (!clusterKey)
       throw new EncryptionError(
         `it is encrypted with the key ${name}, which is not in DATA-DIR/pki/encryption.keys: restore that file from a backup, or copy it from another server`,
       );
-    const wrapped = value.subarray(header, header + wrappedBytes);
+    const wrapped = value.subarray(headerBytes, headerBytes + wrappedBytes);
     const id = hex(wrapped);
     let key = this.#unwrapped.get(id);
     if (!key) {
-      key = decrypt(clusterKey.key, wrapped, wrapping);
+      key = decrypt(clusterKey.key, wrapped, keyWrapContext);
       if (this.#unwrapped.size >= maxCachedKeys) this.#unwrapped.clear();
       this.#unwrapped.set(id, key);
     }
-    return decrypt(key, value.subarray(header + wrappedBytes), new TextEncoder().encode(storeKey));
+    return decrypt(key, value.subarray(headerBytes + wrappedBytes), new TextEncoder().encode(storeKey));
   }
 
   #encrypt(key: Uint8Array, plain: Uint8Array, context: Uint8Array): Uint8Array {

@@ -15,14 +15,14 @@ test("a large scan creates an index, which serves later lists and reflects every
   await cluster.create("events", event("e0", "u0"));
   const [first] = (await cluster.store.range({ key: keyBytes("/registry/core/events/default/e0") })).kvs;
   if (!first) throw new Error("the event is not there");
-  const like = (at: number) => {
+  const putOfEvent = (at: number) => {
     const draft = draftOf(decodeStored("", first.value, 1));
     draft.metadata.name = `e${at}`;
     draft.involvedObject = event("", `u${at}`).involvedObject;
     const key = keyBytes(`/registry/core/events/default/e${at}`);
     return { type: "put", key, value: encodeStored(draft) } as const;
   };
-  const others = Array.from({ length: 1000 }, (_, at) => like(at + 1));
+  const others = Array.from({ length: 1000 }, (_, at) => putOfEvent(at + 1));
   await cluster.store.txn({ compare: [], success: others, failure: [] });
   const names = async (uid: string) => {
     const list = await cluster.list("events", { fieldSelector: `involvedObject.uid=${uid},reason=Started` });
@@ -31,18 +31,18 @@ test("a large scan creates an index, which serves later lists and reflects every
   expect(await names("u7")).toEqual(["e7"]);
 
   const { range } = cluster.store;
-  let read = 0;
+  let keysRead = 0;
   cluster.store.range = async (request) => {
     const found = await range.call(cluster.store, request);
-    read += found.kvs.length;
+    keysRead += found.kvs.length;
     return found;
   };
   await cluster.create("events", event("another", "u7"));
   await cluster.update("events", "e7", event("e7", "u8"));
   await cluster.delete("events", "e8");
-  read = 0;
+  keysRead = 0;
   expect([await names("u7"), await names("u8"), await names("none")]).toEqual([["another"], ["e7"], []]);
-  expect(read).toBe(0);
+  expect(keysRead).toBe(0);
   expect(
     await cluster.list("events", { fieldSelector: "involvedObject.uid=u7" }, { namespace: "kube-system" }),
   ).toEqual([]);

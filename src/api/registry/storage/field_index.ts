@@ -8,7 +8,7 @@ import type { Entry, ObjectStorage, Page } from "./object_storage.ts";
  * The fields that node agents and `kubectl describe` query frequently, by "PLURAL.GROUP". The first field that a
  * selector requires is used.
  */
-const indexed: Readonly<Record<string, readonly string[]>> = {
+const indexedFields: Readonly<Record<string, readonly string[]>> = {
   "pods.": ["spec.nodeName"],
   "events.": ["involvedObject.uid", "involvedObject.name"],
 };
@@ -22,7 +22,7 @@ export function indexedTermOf(
   kind: AnyKind,
   requiredValue: (field: string) => string | undefined,
 ): IndexedTerm | undefined {
-  for (const field of indexed[`${kind.plural}.${kind.group}`] ?? []) {
+  for (const field of indexedFields[`${kind.plural}.${kind.group}`] ?? []) {
     const value = requiredValue(field);
     if (value !== undefined) return { field, value };
   }

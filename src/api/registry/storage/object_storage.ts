@@ -68,7 +68,10 @@ export type Outcome =
 
 /** The size of the decoded-object cache. It holds all objects of a small cluster and bounds memory in a large one. */
 const maxCachedObjects = 20_000;
-/** To find its first key, a Map steps over all previously deleted keys. Evicting in batches amortizes that cost. */
+/**
+ * How many objects are evicted at once. To find its first key, a Map steps over all previously deleted keys, and
+ * evicting in batches amortizes that cost.
+ */
 const evictionBatchSize = 200;
 /** Objects per page. Decoding an uncached object takes 20 to 30 µs. */
 const pageObjects = 250;
@@ -158,7 +161,10 @@ export class ObjectStorage {
     return revision === 0 ? found : { ...found, revision };
   }
 
-  /** `kvs` reference the store's immutable values, so holding them is cheap. */
+  /**
+   * Decodes `kvs` one page at a time. Holding them meanwhile is cheap, because they reference the store's immutable
+   * values.
+   */
   async *#decoded(
     kvs: readonly KeyValue[],
     unreadable?: (key: string, error: StoredValueError) => void,
@@ -192,7 +198,7 @@ export class ObjectStorage {
   /** Commits the change if the object's modRevision is still `basis` and all comparisons succeed. */
   async commit(change: ObjectChange): Promise<Outcome> {
     const key = keyBytes(change.key);
-    const own: Operation =
+    const objectOperation: Operation =
       change.put === undefined
         ? { type: "deleteRange", key }
         : {
@@ -203,7 +209,7 @@ export class ObjectStorage {
           };
     const response = await this.store.txn({
       compare: [{ key, target: "mod", result: "=", operand: change.basis }, ...(change.compare ?? [])],
-      success: [own, ...(change.also ?? [])],
+      success: [objectOperation, ...(change.also ?? [])],
       failure: [{ type: "range", request: { key } }],
       ...(this.#term === undefined ? {} : { term: this.#term }),
     });
@@ -222,11 +228,11 @@ export class ObjectStorage {
     if (cached && cached.modRevision >= response.revision) {
       if (cached.modRevision === response.revision) return { done: true, revision: response.revision, entry: cached };
     }
-    const size = own.type === "put" ? own.value.length : 0;
+    const size = objectOperation.type === "put" ? objectOperation.value.length : 0;
     return {
       done: true,
       revision: response.revision,
-      entry: this.#adopt(change.key, change.put, response.revision, size),
+      entry: this.#cacheWritten(change.key, change.put, response.revision, size),
     };
   }
 
@@ -265,7 +271,10 @@ export class ObjectStorage {
     return changed;
   }
 
-  /** If the comparison fails, a concurrent write has already encrypted the value with the newest key. */
+  /**
+   * Re-encrypts one value, and resolves to whether it was rewritten. If the comparison fails, a concurrent write has
+   * already encrypted it with the newest key.
+   */
   async #reencryptValue({ key, value, modRevision, lease }: KeyValue): Promise<boolean> {
     const name = keyText(key);
     if (!this.#cipher || this.#cipher.isCurrent(value)) return false;
@@ -293,9 +302,9 @@ export class ObjectStorage {
   }
 
   /** Caches an object that was just written, so that it does not have to be decoded. */
-  #adopt(key: string, written: ApiObject, modRevision: number, size: number): Entry {
+  #cacheWritten(key: string, written: ApiObject, modRevision: number, size: number): Entry {
     written.metadata.resourceVersion = String(modRevision);
-    // Safe: the identity fields, which a StoredObject adds to an ApiObject, were set before the write.
+    // Safe cast: the identity fields, which a StoredObject adds to an ApiObject, were set before the write.
     const entry: Entry = { key, object: deepFreeze(written as StoredObject), modRevision, size };
     this.#addToCache(entry);
     return entry;

@@ -31,7 +31,8 @@ export function decodeStored(key: string, value: Uint8Array, modRevision: number
     );
   let object: unknown;
   try {
-    // Not `subarray`, which would allocate an ArrayBuffer that lives as long as the stored value.
+    // Strip the version byte after decoding. `subarray` would allocate an ArrayBuffer that lives as long as the stored
+    // value.
     object = parseJson(decoder.decode(value).slice(1));
   } catch (error) {
     throw new StoredValueError(`Cannot read ${key}: the stored value is not JSON`, { cause: error });
@@ -40,6 +41,6 @@ export function decodeStored(key: string, value: Uint8Array, modRevision: number
     throw new StoredValueError(`Cannot read ${key}: the stored value is not an object with metadata`);
   object.metadata.resourceVersion = String(modRevision);
   addNewerDefaults(object);
-  // Safe: encodeStored wrote this object after its identity fields were set and its types were checked.
+  // Safe cast: encodeStored wrote this object after its identity fields were set and its types were checked.
   return deepFreeze(object as unknown as StoredObject);
 }

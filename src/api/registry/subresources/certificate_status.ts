@@ -18,9 +18,9 @@ export function withApproval(now: string): Limit {
 /** Handles certificatesigningrequests/status, which changes the status except for the approval conditions. */
 export function withCertificate(now: string): Limit {
   return (old, desired) => {
-    const decided = conditionsOf(draftOf(old)).filter(isApproval);
+    const approvalConditions = conditionsOf(draftOf(old)).filter(isApproval);
     const others = conditionsOf(desired).filter((condition) => !isApproval(condition));
-    return withConditions(old, desired, [...decided, ...others], now, desired.status);
+    return withConditions(old, desired, [...approvalConditions, ...others], now, desired.status);
   };
 }
 
@@ -32,18 +32,21 @@ function withConditions(
   status: unknown,
 ): ApiObject {
   const before = conditionsOf(old);
-  const timed = conditions.map((condition) => {
-    const same = before.find(
+  const withTimestamps = conditions.map((condition) => {
+    const unchangedCondition = before.find(
       ({ type, status: oldStatus }) => type === condition.type && oldStatus === condition.status,
     );
     return {
       ...condition,
       lastUpdateTime: condition.lastUpdateTime ?? now,
-      lastTransitionTime: condition.lastTransitionTime ?? same?.lastTransitionTime ?? now,
+      lastTransitionTime: condition.lastTransitionTime ?? unchangedCondition?.lastTransitionTime ?? now,
     };
   });
   return {
     ...desired,
-    status: { ...(isRecord(status) ? status : {}), conditions: timed.length === 0 ? undefined : timed },
+    status: {
+      ...(isRecord(status) ? status : {}),
+      conditions: withTimestamps.length === 0 ? undefined : withTimestamps,
+    },
   };
 }
