@@ -65,7 +65,7 @@ const reviewAccess: Procedure = async ({ authorizer }, _subject, { body }) => {
   const { object } = checkObject(subjectAccessReviewKind, body);
   const errors = specProblems(object.spec);
   if (errors.length > 0) throw invalid(subjectAccessReviewKind, "", errors);
-  return { ...object, status: decided(authorizer, object.spec, subjectOf(object.spec)) };
+  return { ...object, status: accessReviewStatus(authorizer, object.spec, subjectOf(object.spec)) };
 };
 
 const reviewLocalAccess: Procedure = async ({ authorizer }, { namespace = "" }, { body }) => {
@@ -80,14 +80,14 @@ const reviewLocalAccess: Procedure = async ({ authorizer }, { namespace = "" }, 
     errors.push(invalidValue("spec.nonResourceAttributes", null, "disallowed on this kind of request"));
   if (errors.length > 0) throw invalid(localSubjectAccessReviewKind, "", errors);
   if (requested !== namespace) throw badRequest(`${path} must match namespace: ${namespace}`);
-  return { ...object, status: decided(authorizer, spec, subjectOf(spec)) };
+  return { ...object, status: accessReviewStatus(authorizer, spec, subjectOf(spec)) };
 };
 
 const reviewOwnAccess: Procedure = async ({ authorizer }, { identity }, { body }) => {
   const { object } = checkObject(selfSubjectAccessReviewKind, body);
   const errors = attributeProblems(object.spec);
   if (errors.length > 0) throw invalid(selfSubjectAccessReviewKind, "", errors);
-  return { ...object, status: decided(authorizer, object.spec, identity) };
+  return { ...object, status: accessReviewStatus(authorizer, object.spec, identity) };
 };
 
 const reviewRules: Procedure = async ({ authorizer }, { identity }, { body }) => {
@@ -114,7 +114,11 @@ function subjectOf({ user = "", groups = [], uid, extra }: SubjectAccessReviewSp
   return { name: user, groups, ...(uid === undefined ? {} : { uid }), ...(extra === undefined ? {} : { extra }) };
 }
 
-function decided(authorizer: Authorizer, spec: AccessAttributes, identity: Identity): SubjectAccessReviewStatus {
+function accessReviewStatus(
+  authorizer: Authorizer,
+  spec: AccessAttributes,
+  identity: Identity,
+): SubjectAccessReviewStatus {
   const { allowed, reason = "" } = authorizer.decide(attributesOf(spec, identity));
   return { allowed, ...(reason === "" ? {} : { reason }) };
 }

@@ -22,8 +22,8 @@ export class WorkThrottle {
   /** Resolves when the caller may run. The task consists of the synchronous work up to the caller's next `await`. */
   next(user: string): Promise<void> {
     return new Promise((begin) => {
-      const own = this.#waiting.get(user);
-      if (own) own.push(begin);
+      const userQueue = this.#waiting.get(user);
+      if (userQueue) userQueue.push(begin);
       else this.#waiting.set(user, [begin]);
       if (!this.#isRunning) void this.#run();
     });

@@ -47,7 +47,7 @@ describe("a quota", () => {
     expect(await used(cluster)).toEqual({ pods: "0", "requests.cpu": "0" });
   });
 
-  test("rejects pods that omit a request or limit that it constrains, and ignores objects outside its scope", async () => {
+  test("rejects pods that omit a constrained request or limit, and ignores objects outside its scope", async () => {
     for (const limited of ["cpu", "memory", "requests.cpu", "requests.memory", "limits.cpu", "limits.memory"]) {
       const cluster = await withQuota({ [limited]: "1" });
       expect((await rejectionOf(cluster.create("pods", pod("p")))).message).toBe(

@@ -22,10 +22,10 @@ export function converted(kind: AnyKind, objects: readonly StoredObject[]): Mayb
     const results = kind.versions.convert(missing, kind.apiVersion);
     for (const [index, object] of missing.entries()) {
       if (!(results instanceof Promise)) {
-        cache.set(object, adopted(results, index));
+        cache.set(object, frozenResultAt(results, index));
         continue;
       }
-      const result = results.then((all) => adopted(all, index));
+      const result = results.then((all) => frozenResultAt(all, index));
       cache.set(object, result);
       result.then(
         (value) => cache.set(object, value),
@@ -43,11 +43,11 @@ export function converted(kind: AnyKind, objects: readonly StoredObject[]): Mayb
   return found;
 }
 
-function adopted(results: Converted, index: number): StoredObject {
+function frozenResultAt(results: Converted, index: number): StoredObject {
   const result = results[index];
   if (result === undefined)
     throw new Error(`a conversion returned ${results.length} objects, expected at least ${index + 1}`);
-  // Safe: a conversion preserves the stored object's identity fields.
+  // Safe cast: a conversion preserves the stored object's identity fields.
   return deepFreeze(result as StoredObject);
 }
 

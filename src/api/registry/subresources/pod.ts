@@ -32,12 +32,17 @@ export async function bindPod(registry: Registry, subject: Subject, request: Cor
     part: "exact",
     admitted: true,
     warnings: [],
-    desiredFrom: (old) => bound(old, binding.metadata, node, rfc3339(registry.clock.now())),
+    desiredFrom: (old) => bindToNode(old, binding.metadata, node, rfc3339(registry.clock.now())),
   });
   return { code: 201, object: success(undefined, 201), warnings: [] };
 }
 
-function bound(old: StoredObject, wanted: ApiObject["metadata"] | undefined, node: string, now: string): ApiObject {
+function bindToNode(
+  old: StoredObject,
+  wanted: ApiObject["metadata"] | undefined,
+  node: string,
+  now: string,
+): ApiObject {
   const draft = draftOf(old);
   const { name, uid, deletionTimestamp } = old.metadata;
   if (wanted?.uid && wanted.uid !== uid)
@@ -68,7 +73,7 @@ function bound(old: StoredObject, wanted: ApiObject["metadata"] | undefined, nod
 /** Builds the pod for an update of pods/NAME/ephemeralcontainers: only that list is copied. The kind validates it. */
 export function withEphemeralContainers(old: StoredObject, desired: ApiObject): ApiObject {
   const draft = draftOf(old);
-  const ephemeralContainers = typed(desired).spec?.ephemeralContainers ?? [];
+  const ephemeralContainers = parsePod(desired).spec?.ephemeralContainers ?? [];
   const spec = isRecord(draft.spec) ? draft.spec : {};
   // An empty list and an absent list are the same, so an update without containers must not change the pod.
   if (ephemeralContainers.length > 0 || spec.ephemeralContainers !== undefined)
@@ -80,8 +85,8 @@ export function withEphemeralContainers(old: StoredObject, desired: ApiObject): 
 /** Builds the pod for an update of pods/NAME/resize: only container resources and resize policies are copied. */
 export function withResources(old: StoredObject, desired: ApiObject): ApiObject {
   const draft = draftOf(old);
-  const { spec } = typed(draft);
-  const wantedSpec = typed(desired).spec;
+  const { spec } = parsePod(draft);
+  const wantedSpec = parsePod(desired).spec;
   if (spec === undefined || wantedSpec === undefined) return draft;
   const { containers, initContainers = [] } = spec;
   draft.spec = {
@@ -103,7 +108,7 @@ function resized(containers: readonly Container[], desired: Container[]): Contai
   });
 }
 
-function typed(object: ApiObject): Pod {
+function parsePod(object: ApiObject): Pod {
   try {
     return checkMessage(Pod, object).object;
   } catch (error) {

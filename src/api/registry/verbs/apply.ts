@@ -187,8 +187,8 @@ function ignoredFields(kind: AnyKind, part: "main" | "status"): FieldSet {
   const ignored: Record<string, FieldSet> = {};
   for (const field of Object.keys(kind.schema.fields))
     if (field !== "status" && field !== "metadata") ignored[`f:${field}`] = member;
-  const kept = ["generateName", ...statusMetadataRule(kind).unowned];
-  return { ...ignored, "f:metadata": Object.fromEntries(kept.map((field) => [`f:${field}`, member])) };
+  const unownedMetadata = ["generateName", ...statusMetadataRule(kind).unowned];
+  return { ...ignored, "f:metadata": Object.fromEntries(unownedMetadata.map((field) => [`f:${field}`, member])) };
 }
 
 async function appliedTo(kind: AnyKind, application: ObjectApplyRequest, old: StoredObject): Promise<ApiObject> {
@@ -231,16 +231,16 @@ async function apply(kind: AnyKind, application: ObjectApplyRequest, live: Reado
 
 /** A 409 with one cause per field and Kubernetes' message. */
 function conflictStatus(conflicts: readonly Owned[]): StatusError {
-  const found = conflicts.map((entry) => ({ owner: describe(entry), paths: pathsOf(entry.set) }));
-  found.sort((a, b) => (a.owner < b.owner ? -1 : 1));
-  const causes = found.flatMap(({ owner, paths }) =>
+  const conflictsByOwner = conflicts.map((entry) => ({ owner: describe(entry), paths: pathsOf(entry.set) }));
+  conflictsByOwner.sort((a, b) => (a.owner < b.owner ? -1 : 1));
+  const causes = conflictsByOwner.flatMap(({ owner, paths }) =>
     paths.map((field) => ({ reason: "FieldManagerConflict", message: `conflict with ${owner}`, field })),
   );
   const [only] = causes;
   const message =
     causes.length === 1 && only
       ? `Apply failed with 1 conflict: ${only.message}: ${only.field}`
-      : `Apply failed with ${causes.length} conflicts: ${found
+      : `Apply failed with ${causes.length} conflicts: ${conflictsByOwner
           .map(({ owner, paths }) => [`conflicts with ${owner}:`, ...paths.map((path) => `- ${path}`)].join("\n"))
           .join("\n")}`;
   return new StatusError(409, "Conflict", message, { causes });

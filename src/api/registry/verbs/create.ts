@@ -70,11 +70,11 @@ export async function createObject(
     if (kind.generation) object.metadata.generation = 1;
     else delete object.metadata.generation;
     kind.prepareForCreate?.(object);
-    const found = fieldErrors(() => [
+    const allErrors = fieldErrors(() => [
       ...validateMetadata(kind, object.metadata),
       ...(kind.validate?.(object, { nowMs: registry.clock.now() }) ?? []),
     ]);
-    const errors = errorsOfCreate(found, kind, object, options.isRestored);
+    const errors = errorsOfCreate(allErrors, kind, object, options.isRestored);
     if (errors.length > 0) throw invalid(kind, object.metadata.name ?? "", errors);
     await validate(registry.admission, admission);
     if (attempt === 1) warnings.push(...metadataWarnings(object.metadata), ...(kind.warnings?.(object) ?? []));
@@ -88,7 +88,7 @@ export async function createObject(
         continue;
       }
       await registry.quotas.check(kind, { key, put: object, old: undefined });
-      // Safe: all identity fields are set except the resourceVersion, which a dry run does not have.
+      // Safe cast: all identity fields are set except the resourceVersion, which a dry run does not have.
       return deepFreeze(object as StoredObject);
     }
     const outcome = await commitObject(registry, kind, {

@@ -116,9 +116,9 @@ export async function deleteObject(
     if (stored === undefined) throw notFound(kind, name);
     const old = registry.renewals.current(stored).object;
     checkPreconditions(subject, name, removal, old);
-    const kept = kind.deleteForbiddenReason?.(old);
-    if (kept !== undefined)
-      throw new StatusError(403, "Forbidden", `${qualifiedResource(kind)} "${name}" is forbidden: ${kept}`, {
+    const forbiddenReason = kind.deleteForbiddenReason?.(old);
+    if (forbiddenReason !== undefined)
+      throw new StatusError(403, "Forbidden", `${qualifiedResource(kind)} "${name}" is forbidden: ${forbiddenReason}`, {
         name,
         group: kind.group,
         kind: kind.plural,
@@ -137,7 +137,7 @@ export async function deleteObject(
     const marked = markForDeletion(registry, subject, removal, old);
     const gone = marked === undefined || completesDeletion(kind, marked);
     if (!gone && equalJson(marked, old)) return { object: old, gone: false };
-    // Safe: the identity fields were copied from the stored object.
+    // Safe cast: the identity fields were copied from the stored object.
     const result = marked as StoredObject | undefined;
     if (removal.dryRun) return { object: deepFreeze(result ?? old), gone };
 

@@ -20,9 +20,9 @@ export function lastAppliedOwns(kind: AnyKind, live: Readonly<Fields>, conflicts
   const config = configurationIn(live);
   if (config === undefined || config.apiVersion !== kind.apiVersion) return conflicts;
   const { changed, removed } = changesOf(kind.schema, config, live);
-  const own = difference(difference(fieldsOf(kind.schema, config), changed), removed);
+  const kubectlFields = difference(difference(fieldsOf(kind.schema, config), changed), removed);
   return conflicts
-    .map((conflict) => ({ ...conflict, set: difference(conflict.set, own) }))
+    .map((conflict) => ({ ...conflict, set: difference(conflict.set, kubectlFields) }))
     .filter(({ set }) => !isEmptySet(set));
 }
 

@@ -82,9 +82,9 @@ export async function ownersAfter(
   // Most updates are status updates, which can change only status and metadata.
   const isStatus = by.subresource === "status";
   const unowned = Object.fromEntries(statusMetadataRule(kind).unowned.map((field) => [field, undefined]));
-  const seen = (object: ApiObject | StoredObject): Readonly<Fields> =>
+  const comparedPart = (object: ApiObject | StoredObject): Readonly<Fields> =>
     isStatus ? { metadata: { ...object.metadata, ...unowned }, status: object.status } : object;
-  const changes = ownable(changesOf(kind.schema, seen(old), seen(desired)));
+  const changes = ownable(changesOf(kind.schema, comparedPart(old), comparedPart(desired)));
   if (isEmptySet(changes.changed) && isEmptySet(changes.removed)) return isEdited ? writeEntries(owned) : present;
   const at = [kind.apiVersion, changes] as const;
   const all = await changesByVersion(versionsOf(registry, kind), old, desired, at, owned);

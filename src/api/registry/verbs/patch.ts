@@ -31,7 +31,7 @@ export function patchedObject(kind: AnyKind, old: StoredObject, patch: Patch, wa
     if (!(error instanceof StatusError)) throw error;
     // A newer release may have stored fields that this one does not know. They are not the client's fault.
     const stored = kind.custom ? undefined : checkObject(kind, old);
-    // Safe: the check removes only unknown fields.
+    // Safe cast: the check removes only unknown fields.
     if (stored?.problems.length) return patchedObject(kind, stored.object as StoredObject, patch, warnings);
     throw invalid(kind, old.metadata.name, [invalidValue("patch", patch.body, error.message)]);
   }

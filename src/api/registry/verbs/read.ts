@@ -37,11 +37,11 @@ export async function getObject(
   query: Query,
 ): Promise<StoredObject> {
   const { kind, namespace } = subject;
-  const wanted = revisionOf(query.resourceVersion) ?? 0;
+  const minRevision = revisionOf(query.resourceVersion) ?? 0;
   const key = objectKey(kind, namespace, name);
   // resourceVersion=0 allows a stale read, which this server can serve without quorum.
   const { entry, revision } = await registry.storage.getAt(key, 0, query.resourceVersion === "0");
-  if (wanted > revision) throw resourceVersionTooLarge(wanted, revision);
+  if (minRevision > revision) throw resourceVersionTooLarge(minRevision, revision);
   if (entry === undefined) throw notFound(kind, name);
   return registry.renewals.current(kind.versions ? await convertedEntry(kind, entry) : entry).object;
 }
@@ -123,7 +123,7 @@ async function listAt(
   }
 
   if (limit > 0) {
-    const { items, revision, ...more } = await limited(registry, subject, selection, cursor, limit);
+    const { items, revision, ...more } = await listWithLimit(registry, subject, selection, cursor, limit);
     return { list: listOf(items, revision, more) };
   }
 
@@ -151,7 +151,7 @@ async function listAt(
 }
 
 /** Returns the first `limit` matching objects, and a continue token if there may be more. */
-async function limited(
+async function listWithLimit(
   registry: Registry,
   { kind, namespace }: Subject,
   selection: Selection,

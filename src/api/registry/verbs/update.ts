@@ -90,7 +90,7 @@ export async function updateObject(registry: Registry, subject: Subject, change:
       return { object: old, removed: false };
 
     const removed = completesDeletion(kind, desired);
-    // Safe: the identity fields were restored from the stored object.
+    // Safe cast: the identity fields were restored from the stored object.
     const result = desired as StoredObject;
     if (change.dryRun) {
       await registry.quotas.check(kind, { key, put: desired, old });

@@ -29,12 +29,12 @@ export class WatchFilter {
   /** Converts a change to the event that a client with these selectors receives, if any. */
   translate({ type, object, previous, revision }: HubEvent): CoreEvent | undefined {
     const selection = this.#selection;
-    const before = previous !== undefined && (selection.everything || selection.matches(previous));
-    if (type === "delete") return before ? { type: "DELETED", object } : undefined;
-    const now = selection.everything || selection.matches(object);
-    if (now) return { type: before ? "MODIFIED" : "ADDED", object };
+    const matchedBefore = previous !== undefined && (selection.everything || selection.matches(previous));
+    if (type === "delete") return matchedBefore ? { type: "DELETED", object } : undefined;
+    const matchesNow = selection.everything || selection.matches(object);
+    if (matchesNow) return { type: matchedBefore ? "MODIFIED" : "ADDED", object };
     // The object left the selection. Send its last matching state with the revision of this change.
-    return before ? { type: "DELETED", object: atRevision(previous, revision) } : undefined;
+    return matchedBefore ? { type: "DELETED", object: atRevision(previous, revision) } : undefined;
   }
 }
 
