@@ -63,7 +63,7 @@ export function s3Destination(
       try {
         await check(client.download(prefix + file));
       } catch (error) {
-        // Also after a cancellation: an unverified object must not count as a backup.
+        // Use a client without the signal, so that an unverified object is also removed after a cancellation.
         await remove(new S3Client(httpClient, bucket, access), prefix + file).catch(() => undefined);
         throw error;
       }

@@ -114,7 +114,7 @@ async function saveKeptPaths(disk: Disk, dataDir: string, paths: readonly string
   else await disk.writeFileAtomic(`${dataDir}/${keepFile}`, new TextEncoder().encode(`${paths.join("\n")}\n`));
 }
 
-/** If a listed path has been moved away, the path that the node creates in its place is the node's. */
+/** Removes missing paths from the keep file, so that uninstall deletes what the node later creates there. */
 async function forgetMissingPaths(disk: Disk, dataDir: string): Promise<void> {
   const listed = await keptPathsIn(disk, dataDir);
   const present: string[] = [];

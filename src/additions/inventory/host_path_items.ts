@@ -24,7 +24,10 @@ interface Mount {
   readonly names: readonly string[];
 }
 
-/** Pod Security checks only pods, so a template could otherwise make root read and write any directory. */
+/**
+ * Whether Pod Security allows the workload's host paths. It checks only pods, so a template could otherwise make root
+ * read and write any directory.
+ */
 function mayMountHostPaths({ pod, namespace }: Workload, namespaces: readonly Observed<Namespace>[]): boolean {
   if (pod !== undefined) return true;
   const found = namespaces.find(({ metadata }) => metadata.name === namespace);
@@ -93,7 +96,7 @@ export function mountAnnotationProblems(workload: Workload): string[] {
   const { namespace, name, annotations, spec } = workload;
   const writable = writableMounts(workload).flatMap(({ names }) => names);
   const mounts = [...spec.containers, ...(spec.initContainers ?? [])].flatMap(({ volumeMounts = [] }) => volumeMounts);
-  // Claims are saved in any case, and read-only mounts never are, so such an entry is true without having an effect.
+  // Claims are always saved and read-only mounts never are, so such entries are redundant but not errors.
   const namesOf = (isHostPath: boolean) =>
     (spec.volumes ?? [])
       .filter(({ hostPath, persistentVolumeClaim }) => (isHostPath ? hostPath : persistentVolumeClaim) !== undefined)

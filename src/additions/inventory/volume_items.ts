@@ -19,7 +19,7 @@ type Volume = Observed<PersistentVolume>;
 type Claim = Observed<PersistentVolumeClaim>;
 
 /**
- * Only an administrator or the binder writes `claimRef`. Any user can write a claim's `volumeName`, so it is no proof.
+ * Whether the volume is bound to the claim. This checks `claimRef`, because any user can write a claim's `volumeName`.
  */
 export function isOwner({ metadata }: Claim, { spec: { claimRef } }: Volume): boolean {
   if (claimRef?.namespace !== metadata.namespace || claimRef?.name !== metadata.name) return false;

@@ -9,7 +9,7 @@ import type { NodeStatus } from "./node_protocol.ts";
 import { chunkBytes, isRunning, type NodeProgress, soakWithinMs, type Upgrade } from "./status.ts";
 
 const pollMs = 500;
-/** The soak of a version that is known to work. */
+/** How long a node must stay ready with a version that is known to work. */
 const settleMs = 2000;
 /** The time for a node to shut down twice. It is added to the timeout of each of the node's two starts. */
 const shutdownMs = 60_000;
@@ -46,7 +46,10 @@ function nextToRestart({ nodes }: Upgrade, leader: string): NodeProgress | undef
   return nodes.filter(({ state }) => state === "staged").sort((a, b) => rank(a) - rank(b))[0];
 }
 
-/** The last node has no next node to protect, so it is not soaked if a node like it has passed. */
+/**
+ * How long the node must stay ready before the upgrade continues. The last node gets only `settleMs` if a node with the
+ * same role and architecture has passed.
+ */
 function soakMsOf(node: NodeProgress, { archive, nodes, soakSeconds, timeoutSeconds }: Upgrade): number {
   if (archive === undefined) return settleMs;
   const isLast = nodes.every(({ state }) => state !== "staged");
@@ -141,7 +144,7 @@ class Step {
     return this.#with(node, "unchanged", { skipped: error.message });
   }
 
-  /** A release that fails after its soak must not reach more nodes. */
+  /** Checks the upgraded nodes again, so that a release that fails after its soak does not reach more nodes. */
   async #checkUpgradedNodes(): Promise<void> {
     const { id, archive, nodes } = this.#upgrade;
     if (archive === undefined) return;
@@ -183,7 +186,10 @@ class Step {
     });
   }
 
-  /** If the transfer fails, this server restarts as the leader, which costs one election. */
+  /**
+   * Transfers leadership to another server. If that fails, this server restarts as the leader, which causes an
+   * election.
+   */
   async #handOver(): Promise<void> {
     const { moveLeader, clock } = this.#cluster;
     const successor = this.#upgrade.nodes.find(

@@ -95,7 +95,9 @@ export class NodeInstallation implements Installation {
     return next === "start" ? undefined : 0;
   }
 
-  /** A second "wherry up" must not mistake a running trial for an interrupted one. */
+  /**
+   * Runs `action` under a lock, so that a second "wherry up" does not mistake a running trial for an interrupted one.
+   */
   async #locked(action: () => Promise<Next>): Promise<Next> {
     const unlock = await this.#options.lock(this.#files.directory).catch((error: unknown) => {
       if (error instanceof Error && "code" in error && error.code === "ENOSPC") return async () => {};
@@ -165,7 +167,10 @@ export class NodeInstallation implements Installation {
     await this.#files.saveAttempt(attempt).catch(() => undefined);
   }
 
-  /** Without its supervisor, a trial would keep the data directory locked against the installed executable. */
+  /**
+   * Stops the trial if its parent exits. Otherwise it would keep the data directory locked, and the installed
+   * executable could not start.
+   */
   #stopWithParent(parent: number): void {
     this.#options.clock.schedule(500, () => {
       if (process.ppid === parent) this.#stopWithParent(parent);

@@ -85,7 +85,7 @@ export class Probation {
   async beforeStart(): Promise<Next> {
     const { dataDir, lock, uptimeMs } = this.#options;
     const unlock = await lock(dataDir).catch(() => undefined);
-    // The last run has not ended, so this process is about to fail for that reason.
+    // Another process still holds the lock, so this one will fail to start anyway.
     if (unlock === undefined || this.#state === undefined) return "start";
     await unlock();
     const [last, bootId] = [await readJson(this.#runPath, Run), await this.#options.bootId()];
