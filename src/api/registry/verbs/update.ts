@@ -176,7 +176,7 @@ async function prepare(
     dryRun: change.dryRun,
     ...(change.options ? { options: admissionOptions(change.options) } : {}),
     ...(view ? { objectKind: view.kind } : {}),
-    // Safe: the identity fields, which a StoredObject adds to an ApiObject, were restored above.
+    // Safe cast: the identity fields, which a StoredObject adds to an ApiObject, were restored above.
     object: view ? draftOf(view.show(desired as StoredObject)) : desired,
     old: view ? view.show(old) : old,
     warnings: first ? change.warnings : [],
