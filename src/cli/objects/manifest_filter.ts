@@ -3,6 +3,7 @@ import { InvalidArgumentError, Option } from "@commander-js/extra-typings";
 import type { Manifest } from "../../additions/deploy/manifest.ts";
 import { describeError } from "../../env/log.ts";
 import { matchesLabels, parseLabelSelector } from "../../kinds/meta/label_selector.ts";
+import { isRecord } from "../../lib/record.ts";
 
 /** A selector without requirements becomes "". */
 export const manifestSelectorOption = new Option(
@@ -15,6 +16,21 @@ export const manifestSelectorOption = new Option(
     throw new InvalidArgumentError(`It must be a label selector: ${describeError(error)}.`);
   }
 });
+
+/**
+ * Throws if the labels or annotations are malformed. The server never sees an object that -l skips, so without this
+ * check an unquoted number in a label would make --prune delete the object.
+ */
+export function checkFilterable({ source, kind, name, object }: Manifest): void {
+  const isText = (value: unknown) => value === null || typeof value === "string";
+  for (const field of ["labels", "annotations"] as const) {
+    const map: unknown = object.metadata?.[field] ?? {};
+    if (!isRecord(map) || !Object.values(map).every(isText))
+      throw new Error(
+        `error validating "${source}": metadata.${field} of ${kind.kind} "${name}" must be a map of strings. Put numbers and booleans in quotes`,
+      );
+  }
+}
 
 export function filterManifests(manifests: readonly Manifest[], selector: string): Manifest[] {
   const requirements = parseLabelSelector(selector);

@@ -9,7 +9,7 @@ import type { Cli } from "../cli.ts";
 import type { ComposeOptions } from "../compose/given_files.ts";
 import { ExitError, formatError, UsageError } from "../errors.ts";
 import { absolutePath } from "../path.ts";
-import { filterManifests } from "./manifest_filter.ts";
+import { checkFilterable, filterManifests } from "./manifest_filter.ts";
 
 export type { Manifest };
 
@@ -58,7 +58,9 @@ export async function readManifests(
           }
           try {
             if (needsDiscovery(cli, object)) await (await import("../client/custom_kinds.ts")).discoverCustomKinds(cli);
-            manifests.push(identify(cli, path, object, namespace));
+            const manifest = identify(cli, path, object, namespace);
+            if (selector) checkFilterable(manifest);
+            manifests.push(manifest);
           } catch (error) {
             report(error);
           }
