@@ -19,6 +19,12 @@ describe("kubectl flag syntax", () => {
       ["--wait", "--all"],
     ],
     [["--all=false"], []],
+    [["--all", "--all=true", "--all=false"], []],
+    [["--all=false", "--all"], ["--all"]],
+    [
+      ["-o", "--all", "--all=false"],
+      ["-o", "--all"],
+    ],
     [["-l=app=web"], ["--selector", "app=web"]],
     [
       ["-l", "app=web"],

@@ -10,6 +10,10 @@ const falseValues = new Set(["false", "0", "f", "F", "FALSE", "False"]);
  */
 export function normaliseFlags(argv: readonly string[], command: CommandUnknownOpts, endsEarly = false): string[] {
   const normalised: string[] = [];
+  /** The positions of the boolean flags in `normalised`, so that a later `--flag=false` can remove them. */
+  const enabled = new Map<number, Option>();
+  const cancelled = new Set<number>();
+  const result = () => normalised.filter((_, position) => !cancelled.has(position));
   const byName = new Map<string, Option>();
   for (const option of command.options) {
     if (option.long) byName.set(option.long, option);
@@ -17,7 +21,7 @@ export function normaliseFlags(argv: readonly string[], command: CommandUnknownO
   }
   for (let at = 0; at < argv.length; at++) {
     const arg = argv[at] ?? "";
-    if (arg === "--" || (endsEarly && !arg.startsWith("-"))) return [...normalised, ...argv.slice(at)];
+    if (arg === "--" || (endsEarly && !arg.startsWith("-"))) return [...result(), ...argv.slice(at)];
     const equals = /^(--[^=]+|-[A-Za-z])=([\s\S]*)$/.exec(arg);
     const name = equals?.[1] ?? arg;
     const option = byName.get(name);
@@ -29,14 +33,16 @@ export function normaliseFlags(argv: readonly string[], command: CommandUnknownO
     } else if (option.optional) {
       // Sound: our options with an optional value carry a string preset.
       normalised.push(`${option.long ?? name}=${equals ? equals[2] : (option.presetArg as string)}`);
-    } else if (equals === null) normalised.push(arg);
-    else if (trueValues.has(equals[2] ?? "")) normalised.push(name);
-    else if (falseValues.has(equals[2] ?? "")) {
+    } else if (equals === null || trueValues.has(equals[2] ?? "")) {
+      enabled.set(normalised.length, option);
+      normalised.push(name);
+    } else if (falseValues.has(equals[2] ?? "")) {
+      for (const [position, earlier] of enabled) if (earlier === option) cancelled.add(position);
       const negated = `--no-${name.slice(2)}`;
       if (byName.has(negated)) normalised.push(negated);
     } else throw new UsageError(`invalid argument "${equals[2]}" for "${name}" flag: must be true or false`);
   }
-  return normalised;
+  return result();
 }
 
 export function parseInteger(text: string): number {

@@ -53,6 +53,8 @@ export function define(cli: Cli) {
     )
     .action(async ({ filename, recursive, dryRun = "none", output, profile = [], ...flags }) => {
       if (filename === undefined) throw new UsageError("wherry apply requires -f FILE (or - for standard input)");
+      if (flags.forceConflicts && !flags.serverSide)
+        throw new UsageError("--force-conflicts only works with --server-side");
       checkPruneFlags(flags);
       const prunedKinds = flags.prune ? await kindsToPrune(cli, flags.pruneAllowlist) : [];
       const writeOptions: WriteOptions = {

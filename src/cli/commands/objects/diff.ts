@@ -37,6 +37,8 @@ export function define(cli: Cli) {
     .addHelpText("after", "\nExample:\n  wherry diff -f web.yaml")
     .action(async ({ filename, recursive, ...flags }) => {
       if (filename === undefined) throw new UsageError("wherry diff requires -f FILE (or - for standard input)");
+      if (flags.forceConflicts && !flags.serverSide)
+        throw new UsageError("--force-conflicts only works with --server-side");
       if (flags.pruneAllowlist && !flags.prune) throw new UsageError("--prune-allowlist requires --prune");
       const code = await compare(cli, filename, recursive === true, flags).catch(async (error: unknown) => {
         await cli.warn(formatError(error));

@@ -110,6 +110,18 @@ describe("apply --prune", () => {
     expect(await apply("--prune --all -n default", old, "")).toMatchObject({ code: 2, deleted: [] });
   });
 
+  test.each([{ labels: { app: 1 } }, { labels: ["app=web"] }, { labels: {}, annotations: { a: true } }])(
+    "deletes nothing if -l would skip an object with the malformed metadata %j",
+    async (metadata) => {
+      const outcome = await apply("--prune -l app=web", old, yaml(configMap("kept"), configMap("old", metadata)));
+      expect(outcome).toMatchObject({ code: 1, deleted: [], err: expect.stringContaining("must be a map of strings") });
+    },
+  );
+
+  test("--prune=false overrides an earlier --prune", async () => {
+    expect(await apply("--prune -l app=web --prune=false")).toMatchObject({ code: 0, deleted: [] });
+  });
+
   const gitFields = { "f:metadata": { "f:annotations": { [`f:${lastAppliedAnnotation}`]: {} } } };
   test.each([
     ["the Compose project shop", { labels: { "compose.wherry.io/project": "shop" } }],
@@ -142,6 +154,7 @@ describe("apply --prune", () => {
     ["--prune --all --grace-period=0", "--grace-period=0 does not work"],
     ["--prune --all --prune-allowlist=v1/Pod", "write GROUP/VERSION/KIND"],
     ["--prune --all --prune-allowlist=core/v1/Boat", 'no matches for kind "Boat"'],
+    ["--force-conflicts", "--force-conflicts only works with --server-side"],
     ["--all", "--all requires --prune"],
     ["--prune-allowlist=core/v1/Pod", "--prune-allowlist requires --prune"],
     ["--cascade", "--cascade requires --prune"],
@@ -156,6 +169,11 @@ describe("apply --prune", () => {
     const outcome = await apply(flags, old, "services:\n  web: {image: nginx}\n");
     expect(outcome).toMatchObject({ code: 2, requests: [], err: expect.stringContaining("is a Compose file") });
   });
+});
+
+test("diff rejects --force-conflicts without --server-side", async () => {
+  const outcome = await wherry(["diff", "-f", "-", "--force-conflicts"], { input: yaml(configMap("kept")) });
+  expect(outcome).toMatchObject({ code: 2, err: expect.stringContaining("only works with --server-side") });
 });
 
 test("diff -l and --prune compare the matching objects and those that apply would prune, with Secrets masked", async () => {
