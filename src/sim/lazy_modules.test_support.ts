@@ -9,9 +9,8 @@ export async function loadLazyModules(): Promise<void> {
   const source = join(import.meta.dirname, "..");
   const isSimulated = (path: string) => !/\/(real|process)\/|\.test(_support)?\.ts$/.test(path);
   await import("yaml");
-  for (const file of new Bun.Glob("{api,backup,cli,compose,deploy,server,sources,volumes}/**/*.ts").scanSync({
-    cwd: source,
-  }))
+  const patterns = ["{api,cli,server}/**/*.ts", "additions/{backup,compose,deploy,sources,volumes}/**/*.ts"];
+  for (const file of patterns.flatMap((pattern) => [...new Bun.Glob(pattern).scanSync({ cwd: source })]))
     for (const [, target = ""] of readFileSync(join(source, file), "utf8").matchAll(/\bimport\("(\.[^"]+\.ts)"\)/g))
       if (isSimulated(file) && isSimulated(target)) await import(join(source, dirname(file), target));
 }
