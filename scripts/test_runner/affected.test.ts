@@ -17,6 +17,7 @@ const sources: Record<string, string> = {
   "src/b/spawn.test.ts": 'spawn(join(dir, "child.test_support.ts"));',
   "src/b/data.test.ts": 'readdirSync(join(dir, "samples"));',
   "src/b/syntax_error.ts": "const = ;",
+  "src/b/words.test.ts": 'get("volumes");',
   "scripts/links.test.ts": 'path.endsWith(".md");',
   "test/e2e/node.test.ts": "",
 };
@@ -29,6 +30,7 @@ test.each([
   ["src/a/leaf.test.ts", ["src/a/leaf.test.ts"]],
   ["src/b/child.test_support.ts", ["src/b/spawn.test.ts"]],
   ["src/b/samples/one.yaml", ["src/b/data.test.ts", "test/e2e/node.test.ts"]],
+  ["src/additions/volumes/one.yaml", ["test/e2e/node.test.ts"]],
   ["docs/guides/tls.md", ["scripts/links.test.ts"]],
   ["test/e2e/programs/server.ts", ["test/e2e/node.test.ts"]],
   ["package-lock.json", tests.map(({ path }) => path)],

@@ -33,7 +33,7 @@ function namesOf(path: string): string[] {
   if (isModule(path)) return [basename(path)];
   if (path.endsWith(".md")) return [basename(path), ".md"];
   // Skip module names such as "api", because they are too common to identify a data directory.
-  return path.split("/").slice(path.startsWith("src/") ? 2 : path.includes("/") ? 1 : 0);
+  return path.replace(/^(src\/(additions\/)?)?[^/]+\//, "").split("/");
 }
 
 /** Maps each file to the modules that import it or, if there are none, to the test code that names it in a string. */
