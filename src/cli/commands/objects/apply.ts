@@ -17,6 +17,7 @@ import {
   validateOption,
 } from "../../flags.ts";
 import { cascadeOption, deleteObject } from "../../objects/delete.ts";
+import { warnIfForceIsUnused } from "../../objects/force_conflicts.ts";
 import { manifestSelectorOption } from "../../objects/manifest_filter.ts";
 import { type Manifest, readManifestsAndErrors } from "../../objects/manifests.ts";
 import { kindsToPrune, type LiveObject, objectsToPrune, pruneAllowlistOption } from "../../objects/prune.ts";
@@ -53,8 +54,7 @@ export function define(cli: Cli) {
     )
     .action(async ({ filename, recursive, dryRun = "none", output, profile = [], ...flags }) => {
       if (filename === undefined) throw new UsageError("wherry apply requires -f FILE (or - for standard input)");
-      if (flags.forceConflicts && !flags.serverSide)
-        throw new UsageError("--force-conflicts only works with --server-side");
+      await warnIfForceIsUnused(cli, flags);
       checkPruneFlags(flags);
       const prunedKinds = flags.prune ? await kindsToPrune(cli, flags.pruneAllowlist) : [];
       const writeOptions: WriteOptions = {

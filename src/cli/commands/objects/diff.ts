@@ -15,6 +15,7 @@ import { goYaml } from "../../../lib/yaml/go_yaml.ts";
 import type { Cli } from "../../cli.ts";
 import { ExitError, formatError, UsageError } from "../../errors.ts";
 import { collect, kustomizeOption } from "../../flags.ts";
+import { warnIfForceIsUnused } from "../../objects/force_conflicts.ts";
 import { manifestSelectorOption } from "../../objects/manifest_filter.ts";
 import { type Manifest, readManifests } from "../../objects/manifests.ts";
 import { kindsToPrune, type LiveObject, objectsToPrune, pruneAllowlistOption } from "../../objects/prune.ts";
@@ -37,8 +38,7 @@ export function define(cli: Cli) {
     .addHelpText("after", "\nExample:\n  wherry diff -f web.yaml")
     .action(async ({ filename, recursive, ...flags }) => {
       if (filename === undefined) throw new UsageError("wherry diff requires -f FILE (or - for standard input)");
-      if (flags.forceConflicts && !flags.serverSide)
-        throw new UsageError("--force-conflicts only works with --server-side");
+      await warnIfForceIsUnused(cli, flags);
       if (flags.pruneAllowlist && !flags.prune) throw new UsageError("--prune-allowlist requires --prune");
       const code = await compare(cli, filename, recursive === true, flags).catch(async (error: unknown) => {
         await cli.warn(formatError(error));

@@ -154,7 +154,6 @@ describe("apply --prune", () => {
     ["--prune --all --grace-period=0", "--grace-period=0 does not work"],
     ["--prune --all --prune-allowlist=v1/Pod", "write GROUP/VERSION/KIND"],
     ["--prune --all --prune-allowlist=core/v1/Boat", 'no matches for kind "Boat"'],
-    ["--force-conflicts", "--force-conflicts only works with --server-side"],
     ["--all", "--all requires --prune"],
     ["--prune-allowlist=core/v1/Pod", "--prune-allowlist requires --prune"],
     ["--cascade", "--cascade requires --prune"],
@@ -171,9 +170,14 @@ describe("apply --prune", () => {
   });
 });
 
-test("diff rejects --force-conflicts without --server-side", async () => {
-  const outcome = await wherry(["diff", "-f", "-", "--force-conflicts"], { input: yaml(configMap("kept")) });
-  expect(outcome).toMatchObject({ code: 2, err: expect.stringContaining("only works with --server-side") });
+test.each(["apply", "diff"])("%s warns about --force-conflicts without --server-side, and continues", async (verb) => {
+  const run = (...flags: string[]) =>
+    wherry([verb, "-f", "-", ...flags], { input: yaml(configMap("kept")), respond: storedObjects(old).respond });
+  const [plain, forced] = [await run(), await run("--force-conflicts")];
+  expect(plain.requests).not.toEqual([]);
+  expect([forced.code, forced.out, forced.requests]).toEqual([plain.code, plain.out, plain.requests]);
+  expect(forced.err).toContain("--force-conflicts has no effect without --server-side");
+  expect(plain.err).not.toContain("--force-conflicts");
 });
 
 test("diff -l and --prune compare the matching objects and those that apply would prune, with Secrets masked", async () => {
