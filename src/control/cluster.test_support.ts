@@ -42,8 +42,8 @@ export function testCluster(sim: Simulation): TestCluster {
 }
 
 /**
- * Starts controllers as a leader that loses a tenth of its requests and responses. The returned function ends the
- * leader's term, after which all of its requests fail.
+ * Starts controllers on a leader whose client loses a tenth of its requests and responses. The returned function ends
+ * the leader's term, after which all of its requests fail.
  */
 export function flakyLeader({ api, clock, log, sim }: TestCluster, ...controllers: StartController[]): () => void {
   const term = new AbortController();
@@ -66,14 +66,15 @@ export function flakyLeader({ api, clock, log, sim }: TestCluster, ...controller
 }
 
 export interface FakeNodeOptions {
-  /** Virtual milliseconds until a pod is ready; undefined: never. */
+  /** Virtual milliseconds until a pod is ready, or undefined if it never becomes ready. */
   readyAfterMs(pod: ObservedPod): number | undefined;
+  /** Virtual milliseconds until a terminating pod is removed. Default: 500. */
   endsAfterMs?: number;
-  /** When and how the container exits after it became ready; undefined: never. */
+  /** When and how the container exits after it became ready, or undefined if it keeps running. */
   exit?(pod: ObservedPod): { readonly afterMs: number; readonly code: number } | undefined;
   /** Default: the node that the pod's affinity names, or node-1. */
   readonly nodeName?: string;
-  /** Nodes whose kubelet does not act. */
+  /** Nodes whose kubelet is unresponsive: their pods are neither started nor removed. */
   readonly silent?: ReadonlySet<string>;
   /** Whether to bind unscheduled pods. Default: true. */
   readonly binds?: boolean;
@@ -240,7 +241,7 @@ export function injectFaults(
 function isOfController({ verb, resource, subresource, body }: ApiCall): boolean {
   if (verb === "get" || verb === "list") return false;
   if (resource.plural !== "pods") return true;
-  // Sound: the project's own client sends DeleteOptions.
+  // Safe cast: Wherry's client always sends DeleteOptions as the body of a delete.
   if (verb === "delete") return (body as { readonly gracePeriodSeconds?: number }).gracePeriodSeconds !== 0;
   return subresource === undefined;
 }

@@ -22,7 +22,10 @@ export interface ControlContext {
   readonly deletions?: DeletionHooks | undefined;
 }
 
-/** Saves what `wherry undelete` needs. If a call rejects, nothing is removed and the call is retried. */
+/**
+ * Hooks that save objects before they are deleted, so that `wherry undelete` can restore them. If a hook throws,
+ * nothing is removed and the hook is retried.
+ */
 export interface DeletionHooks {
   keepNamespace(namespace: Observed<Namespace>, kinds: readonly AnyKind[]): Promise<void>;
   keepClaim(claim: Observed<PersistentVolumeClaim>): Promise<void>;

@@ -67,7 +67,7 @@ export interface ControllersOptions {
   readonly deletions?: DeletionHooks | undefined;
   /** The pod network, such as "10.42.0.0/16". Each node gets a /24 of it. */
   readonly clusterCidr: string;
-  /** Resolves with the node's /24. Absent: Nodes without a pod CIDR get none. */
+  /** Allocates and returns the node's /24. If absent, no pod CIDRs are assigned to Nodes. */
   readonly allocatePodCidr?: ((nodeName: string) => Promise<string>) | undefined;
   /** The ClusterIP of the kube-dns Service, such as "10.43.0.10". If absent, the Service is not created. */
   readonly clusterDns?: string | undefined;
@@ -75,23 +75,25 @@ export interface ControllersOptions {
   readonly clusterDomain?: string | undefined;
   /** If set, this certificate is published in every namespace as the ConfigMap kube-root-ca.crt. */
   readonly clusterCaPem?: string | undefined;
-  /** See certificate_signing.ts. */
+  /** Signs approved CertificateSigningRequests. See certificate_signing.ts. */
   readonly certificateAuthority?: CertificateAuthority | undefined;
-  /** See token_secrets.ts. */
+  /** Issues the tokens that are stored in ServiceAccount token Secrets. See token_secrets.ts. */
   readonly issueSecretToken?: IssueSecretToken | undefined;
-  /** See node_lifecycle.ts. */
+  /** Whether the leader can reach the server on a node. See node_lifecycle.ts. */
   readonly isServerReachable?: (nodeName: string) => boolean | undefined;
-  /** See node_lifecycle.ts. */
+  /** Whether a node is a member of the cluster. See node_lifecycle.ts. */
   readonly isMember?: (nodeName: string) => boolean;
-  /** See node_lifecycle.ts. */
+  /** Whether the agent on a node is connected. See node_lifecycle.ts. */
   readonly isAgentConnected?: (nodeName: string) => boolean | undefined;
-  /** See node_lifecycle.ts. */
+  /** The name of the leader's node. See node_lifecycle.ts. */
   readonly leaderName?: string;
-  /** See node_lifecycle.ts. */
+  /** Probes whether the host at an address has stopped responding. See node_lifecycle.ts. */
   readonly isHostUnresponsive?: (address: string) => Promise<boolean>;
-  /** See api_service.ts. If absent, the APIService controller does not run. */
+  /**
+   * Checks an extension API server's availability (api_service.ts). If absent, the APIService controller does not run.
+   */
   readonly checkExtension?: ApiServiceContext["checkExtension"];
-  /** See metrics.ts. If absent, autoscalers cannot read metrics from extension API servers. */
+  /** Reads from an extension API server (metrics.ts). If absent, autoscalers cannot read custom or external metrics. */
   readonly readExtension?: ReadExtension;
   /** Whether nodes provision volumes on their local disks. */
   readonly localStorage?: boolean;
@@ -109,7 +111,7 @@ export interface ControllersOptions {
 
 /**
  * Runs every controller on shared informers until `signal` is aborted, and resolves when all have stopped. With several
- * servers, only the leader may run controllers: pass a client whose transport checks the term on each write.
+ * servers, only the leader may run controllers, so pass a client whose transport checks the Raft term on each write.
  */
 export async function startControllers(options: ControllersOptions, signal: AbortSignal): Promise<void> {
   const { client, clock, random, log } = options;

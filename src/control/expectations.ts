@@ -3,9 +3,10 @@ import { type AnyObserved, anyObserved } from "../client/object.ts";
 import type { KubeObject } from "../kinds/kind.ts";
 
 /**
- * Tracks a controller's writes that its cache does not show yet, so that it does not repeat them. Kubernetes calls
- * these expectations. They are tracked per object rather than counted: a create is observed when the cache holds the
- * object or has reached a later resourceVersion, and a delete when the cache shows it. No timeout is needed.
+ * Tracks the writes that a controller has sent but that its cache does not show yet, so that the controller does not
+ * repeat them. Kubernetes calls these expectations. Here they are tracked per object rather than counted, so no timeout
+ * is needed. A create is observed when the cache holds the object or has reached a later resourceVersion. A delete is
+ * observed when the cache shows the object as terminating or gone.
  */
 export class Expectations<T extends KubeObject> {
   readonly #informer: Informer<T>;
@@ -30,12 +31,15 @@ export class Expectations<T extends KubeObject> {
     this.#created.set(ownerKey, objects);
   }
 
-  /** Call this before sending the request, because the watch event may arrive before the response. */
+  /**
+   * Records an expected deletion. Call this before sending the request, because the watch event may arrive before the
+   * response.
+   */
   deleting(uid: string): void {
     this.#deleted.add(uid);
   }
 
-  /** Call this if the request failed or got no response. */
+  /** Cancels an expected deletion. Call this if the request failed or got no response. */
   deletionFailed(uid: string): void {
     this.#deleted.delete(uid);
   }

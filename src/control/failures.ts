@@ -8,7 +8,7 @@ export class Failures {
     return this.#errors.length === 0;
   }
 
-  /** Never rejects. An object that no longer exists is not a failure. */
+  /** Runs `work` and records its error instead of throwing. NotFound errors are ignored. */
   async attempt(work: () => Promise<unknown>): Promise<void> {
     try {
       await work();
@@ -17,7 +17,7 @@ export class Failures {
     }
   }
 
-  /** Call it at the end of the pass, so that the pass is retried. */
+  /** Throws the first recorded error, if any. Call this at the end of the pass, so that the pass is retried. */
   throwFirst(): void {
     if (!this.isEmpty) throw this.#errors[0];
   }

@@ -14,7 +14,7 @@ import { runReplicaSetController } from "./workloads/replica_set/controller.ts";
 
 const web = { namespace: "default", name: "web" };
 
-test("rollouts stay within their bounds and EndpointSlices converge despite failed requests, dropped watches and compaction", async () => {
+test("rollouts stay within their bounds and converge under API faults", async () => {
   for (let seed = 1; seed <= 12; seed++) {
     await simulate(seed, async (sim) => {
       const { clock } = sim;
@@ -29,7 +29,8 @@ test("rollouts stay within their bounds and EndpointSlices converge despite fail
       const created = await client.create(deploymentKind, deploymentOf("web", { replicas: 6 }));
       const { maxSurge, maxUnavailable } = fenceposts(created);
 
-      // A rollout counts desired replicas, so pods that cannot be deleted exceed maxSurge, as in Kubernetes.
+      // Deletes are exempt from faults. A rollout counts desired replicas, so a failed delete would push the pod count
+      // above maxSurge, as in Kubernetes.
       const faults = () => injectFaults(cluster, ({ verb }) => verb === "delete");
       let stopFaults = faults();
 

@@ -8,14 +8,14 @@ const node: RequestedNames = { ...user, commonName: "system:node:boat", organiza
 const { client, kubeletClient, kubeletServing } = builtInSigners;
 const clientUse = ["digital signature", "client auth"];
 
-test("each signer accepts the requests that it is intended for", () => {
+test("each signer accepts a request with the right subject and usages", () => {
   expect(signerProblem(client, user, clientUse)).toBeUndefined();
   expect(signerProblem(kubeletClient, node, clientUse)).toBeUndefined();
   const serving = { ...node, ipAddresses: ["192.0.2.7"] };
   expect(signerProblem(kubeletServing, serving, ["digital signature", "server auth"])).toBeUndefined();
 });
 
-test("signers reject system:masters, and subjects, usages and SANs that they are not intended for", () => {
+test("signers reject a request with a forbidden subject, usage or SAN", () => {
   const problems: [signer: string, names: RequestedNames, usages: string[], why: string][] = [
     [client, { ...user, organizations: ["system:masters"] }, clientUse, "system:masters group is not allowed"],
     [client, user, ["server auth"], "invalid usages"],

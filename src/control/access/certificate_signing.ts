@@ -98,7 +98,10 @@ function certificationOf({ usages = [], expirationSeconds = maxValiditySeconds }
   };
 }
 
-/** Why the signer rejects the request even if it is approved, or undefined. The rules and messages match Kubernetes. */
+/**
+ * Returns the reason why the signer must reject the request even if it is approved, or undefined if the request is
+ * valid. The rules and messages match Kubernetes.
+ */
 export function signerProblem(signer: string, names: RequestedNames, usages: readonly string[]): string | undefined {
   const wanted = signer === builtInSigners.kubeletServing ? "server auth" : "client auth";
   const allowed = ["digital signature", "key encipherment", wanted];
@@ -118,7 +121,10 @@ export function signerProblem(signer: string, names: RequestedNames, usages: rea
   return addresses === 0 ? "DNS or IP subjectAltName is required" : undefined;
 }
 
-/** The message for auto-approving a node's client certificate, or undefined if the requester is not authorized. */
+/**
+ * Checks whether RBAC allows the requester to get a node client certificate. Returns the message for the Approved
+ * condition if so, and undefined otherwise.
+ */
 async function approvalOf(
   { client }: ControlContext,
   { spec }: Request,

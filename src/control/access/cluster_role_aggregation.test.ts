@@ -8,7 +8,7 @@ const rule = (resource: string) => ({ verbs: ["get"], apiGroups: [""], resources
 const into = (role: string) => ({ [`aggregate-to-${role}`]: "true" });
 const gathers = (role: string) => ({ clusterRoleSelectors: [{ matchLabels: into(role) }] });
 
-test("an aggregated role gets the rules of the roles it selects, transitively, and loses them when those are deleted", () =>
+test("an aggregated role tracks the rules of directly and indirectly selected roles", () =>
   simulate(1, async (sim) => {
     const { client, clock, run } = testCluster(sim);
     const create = (name: string, body: object) => client.create(clusterRoleKind, { metadata: { name }, ...body });

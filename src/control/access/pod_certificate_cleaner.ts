@@ -4,10 +4,13 @@ import { WorkQueue } from "../../client/workqueue.ts";
 import { podCertificateRequestKind } from "../../kinds/certificates/pod_certificate_request.ts";
 import type { ControlContext } from "../context.ts";
 
-/** Longer than a kubelet waits for a signer. */
+/** How long a request is retained. This is longer than a kubelet waits for a signer to issue the certificate. */
 const retentionMs = 15 * 60_000;
 
-/** Deletes old PodCertificateRequests, whatever their state. The kubelet keeps its own copy of a certificate. */
+/**
+ * Deletes old PodCertificateRequests, whatever their state. This is safe because the kubelet stores a copy of each
+ * issued certificate.
+ */
 export function runPodCertificateCleaner(context: ControlContext, signal: AbortSignal): Promise<void> {
   const { client, informers, clock } = context;
   const requests = informers.of(podCertificateRequestKind);

@@ -77,7 +77,10 @@ export function runTokenSecrets(context: TokenSecretsContext, signal: AbortSigna
   return runController({ ...context, name: "token-secrets-controller", queue, synced, reconcile }, signal);
 }
 
-/** Falls back to the API on a cache miss, because an account and its Secret are often created together. */
+/**
+ * Returns the ServiceAccount's metadata. Falls back to the API on a cache miss, because an account and its Secret are
+ * often created together.
+ */
 async function accountOf({ client, informers }: ControlContext, namespace: string, name: string) {
   const cached = informers.of(serviceAccountKind).get(namespace, name);
   if (cached !== undefined) return cached.metadata;

@@ -6,7 +6,7 @@ import { simulate } from "../../sim/simulation.ts";
 import { testCluster } from "../cluster.test_support.ts";
 import { runTrustBundlePublisher } from "./trust_bundle_publisher.ts";
 
-test("the CA is published and restored, and only the bundle of an earlier CA is deleted", () =>
+test("maintains the current CA's bundle and deletes only the bundles of earlier CAs", () =>
   simulate(1, async (sim) => {
     const { api, client, clock, run } = testCluster(sim);
     const clusterCaPem = writePem({ type: "CERTIFICATE", base64: "AAAA" });

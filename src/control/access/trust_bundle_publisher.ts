@@ -13,8 +13,8 @@ const isPublishedName = (name: string): boolean =>
   name.startsWith(prefix) && /^[0-9a-f]{24}$/.test(name.slice(prefix.length));
 
 /**
- * Publishes the CA of the API server's certificate as a ClusterTrustBundle, which is named after its hash as in
- * Kubernetes. The bundle of an earlier CA is deleted only after the current one exists.
+ * Publishes the CA of the API server's certificate as a ClusterTrustBundle. As in Kubernetes, the bundle's name
+ * contains a hash of the CA. The bundle of an earlier CA is deleted only after the current bundle exists.
  */
 export async function runTrustBundlePublisher(
   context: ControlContext & { readonly clusterCaPem?: string | undefined },

@@ -16,7 +16,7 @@ export interface AutoscalerView {
   readonly autoscaler: Observed<HorizontalPodAutoscaler>;
   /** The target's current desired replica count. */
   readonly current: number;
-  /** One proposal per metric, in the order of the spec. Ignored if `decidedByBounds` applies. */
+  /** One proposal per metric, in the order of the spec. Ignored if `decidedByBounds` returns a result. */
   readonly proposals: readonly Proposal[];
   /** Why the metrics were not queried: the target has no valid selector, or another autoscaler selects its pods too. */
   readonly problem?: AutoscalerProblem | undefined;
@@ -50,7 +50,8 @@ export interface AutoscalerPlan {
 }
 
 /**
- * The replica count if it is decided without metrics, because the target is at zero or outside the min and max bounds.
+ * Returns the replica count if no metrics are needed to decide it, because the target is at zero or outside the min and
+ * max bounds. Otherwise returns undefined.
  */
 export function decidedByBounds(
   { spec, status }: Observed<HorizontalPodAutoscaler>,
@@ -138,7 +139,7 @@ export function isScaledToZero(conditions: DeepReadonly<HorizontalPodAutoscalerC
   return conditions.some(({ type, status }) => type === "ScaledToZero" && status === "True");
 }
 
-/** Records whether a rescale to `replicas` leaves the target at zero. */
+/** Sets the ScaledToZero condition to True if `replicas` is zero, and to False otherwise. */
 export function setScaledToZero(conditions: HorizontalPodAutoscalerCondition[], replicas: number, nowMs: number): void {
   const condition =
     replicas === 0

@@ -22,7 +22,7 @@ const cpu: MetricSpec = {
   resource: { name: "cpu", target: { type: "Utilization", averageUtilization: 50 } },
 };
 
-/** Runs an autoscaler and its Deployment, of two pods by default, on a fake node. */
+/** Runs an autoscaler and its target Deployment on a fake node. The Deployment starts with `size` pods. */
 async function withAutoscaler(
   spec: Partial<HorizontalPodAutoscalerSpec>,
   readExtension: ReadExtension | undefined,
@@ -97,7 +97,7 @@ describe("an autoscaler", () => {
     });
   });
 
-  test("scales to zero and back on an external metric, but not if a user scaled the target to zero", async () => {
+  test("scales to and from zero on an external metric, unless a user set the replicas to zero", async () => {
     let queued = "0";
     const read: ReadExtension = async () => ({ items: [{ timestamp: "2026-01-01T00:00:00Z", value: queued }] });
     const external = { metric: { name: "queued" }, target: { type: "AverageValue", averageValue: "10" } };
@@ -118,7 +118,7 @@ describe("an autoscaler", () => {
     });
   });
 
-  test("pauses at a user's zero, even if that user had scaled the target up from the autoscaler's zero", async () => {
+  test("pauses if a user scales the target up from zero and then back to zero", async () => {
     let queued = "0";
     const read: ReadExtension = async () => ({ items: [{ timestamp: "2026-01-01T00:00:00Z", value: queued }] });
     const external = { metric: { name: "queued" }, target: { type: "AverageValue", averageValue: "10" } };
@@ -233,7 +233,7 @@ describe("an autoscaler", () => {
     });
   });
 
-  test("uses the larger of two external metrics' proposals", async () => {
+  test("uses the larger replica count if two external metrics disagree", async () => {
     const read: ReadExtension = async (path) => ({ items: [{ value: path.includes("queue") ? "70" : "3" }] });
     const external = (metric: string, target: MetricSpec["external"] & {}) => ({
       type: "External",

@@ -98,10 +98,12 @@ export function runAutoscalerController(
 
     const { conditions, replicas = current, reason } = plan;
     const rescales = replicas !== current;
-    // A user has scaled the target up. If the condition stayed, that user's next zero would not pause autoscaling.
+    // A user has scaled the target up from zero, so clear the ScaledToZero condition. Otherwise autoscaling would not
+    // pause when a user next scales the target to zero.
     if (current > 0 && replicas > 0 && isScaledToZero(conditions)) setScaledToZero(conditions, current, nowMs);
     if (rescales && replicas === 0) {
-      // Written first, because a target that is at zero without this condition is never scaled up again.
+      // Write the ScaledToZero condition before scaling, because a target that is at zero without this condition is
+      // never scaled up again.
       setScaledToZero(conditions, 0, nowMs);
       autoscaler = await writeStatus(autoscaler, { ...editable(autoscaler.status), conditions: editable(conditions) });
     }

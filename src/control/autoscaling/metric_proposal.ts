@@ -13,8 +13,9 @@ export interface ScaledPods {
   /** The label selector from the target's scale subresource. */
   readonly selector: string;
   readonly pods: readonly ObservedPod[];
-  /** The desired and the actual replica count. */
+  /** The desired replica count. */
   readonly wanted: number;
+  /** The actual replica count. */
   readonly present: number;
   readonly tolerance: Tolerance;
   readonly nowMs: number;
@@ -22,11 +23,11 @@ export interface ScaledPods {
 
 export type Proposal =
   | { readonly replicas: number; readonly name: string; readonly status: MetricStatus }
-  /** `summary` is the form of the message that is used in the event about all metrics. */
+  /** `summary` is the text for the FailedComputeMetricsReplicas event, which covers all metrics. */
   | { readonly failure: { readonly reason: string; readonly message: string; readonly summary: string } };
 
 /**
- * Computes the replica count that one metric proposes. Never rejects: an unavailable metric is returned as a failure.
+ * Computes the replica count that one metric proposes. Never throws: an unavailable metric is returned as a failure.
  * Names and messages match Kubernetes.
  */
 export async function proposeByMetric(
@@ -143,8 +144,8 @@ async function byResource(
 }
 
 /**
- * For a metric with a single value: compares the value with a Value target, or divides it among the pods for an
- * AverageValue target.
+ * Computes the replica count for a single-valued (Object or External) metric. For a Value target, compares the value
+ * with the target. For an AverageValue target, first divides the value among the pods.
  */
 function byValue(
   milli: number,

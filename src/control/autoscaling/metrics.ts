@@ -11,8 +11,8 @@ import type { DeepReadonly } from "../../kinds/schema.ts";
 import type { Reading, Readings } from "./pod_load.ts";
 
 /**
- * GETs an API path that an extension API server serves. Resolves to undefined if no server is registered for the group
- * and version. Rejects with StatusError.
+ * GETs an API path that an extension API server serves. Returns undefined if no server is registered for the group and
+ * version. Throws StatusError if the request fails.
  */
 export type ReadExtension = (path: string) => Promise<unknown>;
 
@@ -22,7 +22,7 @@ export interface MetricsContext {
   readonly readExtension?: ReadExtension | undefined;
 }
 
-/** A client of the metrics APIs. All values are in milli-units. Errors have Kubernetes' messages. */
+/** A client of the metrics APIs. All values are in milli-units. Error messages match Kubernetes. */
 export class Metrics {
   readonly #context: MetricsContext;
 
@@ -65,7 +65,10 @@ export class Metrics {
     );
   }
 
-  /** Reads only from the autoscaler's namespace, because its author may have no permissions elsewhere. */
+  /**
+   * Reads a custom metric of one object. Queries only the autoscaler's namespace, because the autoscaler's author may
+   * have no permissions elsewhere.
+   */
   async ofObject(
     metric: DeepReadonly<MetricIdentifier>,
     namespace: string,
@@ -143,7 +146,7 @@ const ExternalMetricValueList = z.object({ items: items(z.object({ value: z.stri
 
 const milliOf = (value: string) => milliValue(parseQuantity(value));
 
-/** The error message of Kubernetes clients for a kind that is not served. */
+/** Returns the error message that Kubernetes clients print for a kind that is not served. */
 export function noMatch(kind: string, group: string): string {
   return `no matches for kind "${kind}" in group "${group}"`;
 }

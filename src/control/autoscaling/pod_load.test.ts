@@ -6,8 +6,8 @@ const nowMs = Date.UTC(2026, 0, 1, 12);
 const at = (secondsAgo: number) => new Date(nowMs - secondsAgo * 1000).toISOString().replace(".000Z", "Z");
 
 /**
- * Builds pods from descriptions: "ready 300" uses 300m. The other states are unready, pending, failed and silent (no
- * metrics).
+ * Builds pods and their readings from descriptions. For example, "ready 300" is a ready pod that uses 300m of CPU. The
+ * other states are unready, pending, failed and silent (ready, but without metrics).
  */
 function podsOf(states: readonly string[]): { readonly pods: ObservedPod[]; readonly readings: Map<string, Reading> } {
   const readings = new Map<string, Reading>();
@@ -53,7 +53,7 @@ describe("with a target utilization of 50%", () => {
       });
     });
 
-  test("errors have Kubernetes' messages", () => {
+  test("error messages match Kubernetes", () => {
     const compute = (states: string[], target = half) => {
       const { pods, readings } = podsOf(states);
       return () => replicasByPods(target, 1, pods, readings, nowMs);

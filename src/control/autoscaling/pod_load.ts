@@ -12,7 +12,7 @@ export interface Reading {
   readonly windowMs: number;
 }
 
-/** By pod name. */
+/** The readings of one metric, keyed by pod name. */
 export type Readings = ReadonlyMap<string, Reading>;
 
 /** How far the metric may deviate from the target without scaling, as a fraction of the target. */
@@ -26,7 +26,7 @@ export interface PodTarget {
   readonly resource?: string;
   /** The target per pod: a value in milli-units, or a percentage of its requests. */
   readonly average: { readonly milli: number } | { readonly percent: number };
-  /** If set, only this container counts. */
+  /** If set, only this container's usage and requests are used. */
   readonly container?: string;
   readonly tolerance: Tolerance;
 }
@@ -44,9 +44,9 @@ const cpuInitializationMs = 300_000;
 const initialReadinessDelayMs = 30_000;
 
 /**
- * The replica count that would bring the average to its target. Unready pods and pods without metrics only dampen the
- * change: when scaling up both count as idle, and when scaling down pods without metrics count as fully loaded. Throws
- * with Kubernetes' message if there are no usable metrics.
+ * Returns the replica count that would bring the average to its target. Unready pods and pods without metrics can only
+ * dampen the change. When scaling up, both groups count as idle. When scaling down, pods without metrics count as fully
+ * loaded. Throws with Kubernetes' message if there are no usable metrics.
  */
 export function replicasByPods(
   target: PodTarget,

@@ -1,7 +1,10 @@
 import type { HorizontalPodAutoscalerSpec, HPAScalingRules } from "../../kinds/autoscaling/autoscaler.ts";
 import type { DeepReadonly } from "../../kinds/schema.ts";
 
-/** An autoscaler's recent recommendations and scaling actions. A new leader starts from the current replica count. */
+/**
+ * An autoscaler's recent recommendations and scaling actions. The history is kept only in memory, so a new leader
+ * starts a new history from the current replica count.
+ */
 export interface ScalingHistory {
   readonly proposals: readonly { readonly atMs: number; readonly replicas: number }[];
   readonly changes: readonly { readonly atMs: number; readonly by: number }[];
@@ -19,8 +22,9 @@ interface Explanation {
   readonly message: string;
 }
 
-/** The default and the maximum stabilization window, in seconds. History older than the maximum is dropped. */
+/** The default stabilization window, in seconds. */
 const defaultWindow = 300;
+/** The maximum stabilization window, in seconds. Older history is dropped. */
 const maxWindow = 3600;
 
 const ready = { reason: "ReadyForNewScale", message: "recommended size matches current size" };
@@ -101,7 +105,10 @@ function bounded(
   return replicas > high ? { replicas: high, limited: above } : { replicas, limited: inRange };
 }
 
-/** The furthest replica count that the scaling policies allow now. `direction` is 1 for up and -1 for down. */
+/**
+ * Returns the replica count after the largest change that the scaling policies allow now. `direction` is 1 for up and
+ * -1 for down.
+ */
 function rateLimit(
   { selectPolicy, policies = [] }: DeepReadonly<HPAScalingRules>,
   current: number,

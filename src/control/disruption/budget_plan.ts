@@ -19,14 +19,16 @@ export interface BudgetPlan {
 /** How long a pod stays in `disruptedPods` if its eviction was allowed but the pod is not deleted. */
 const evictionMs = 120_000;
 
-/** Whether the budget is relative to the workloads' desired replicas. Otherwise, only the existing pods count. */
+/**
+ * Whether the budget is relative to the workloads' desired replica count, rather than to the number of existing pods.
+ */
 export function countsByWorkload({ spec }: Budget): boolean {
   return spec.maxUnavailable !== undefined || typeof spec.minAvailable === "string";
 }
 
 /**
- * Computes the budget's status. `pods` are the pods that it selects, and `wanted` is their workloads' total desired
- * replicas.
+ * Computes the budget's status. `pods` are the pods that the budget selects, and `wanted` is the total desired replica
+ * count of their workloads.
  */
 export function planBudget(budget: Budget, pods: readonly ObservedPod[], wanted: number, nowMs: number): BudgetPlan {
   const { spec, metadata, status } = budget;
@@ -73,7 +75,10 @@ export function planBudget(budget: Budget, pods: readonly ObservedPod[], wanted:
   };
 }
 
-/** A number, or "25%" of `total`, rounded up. */
+/**
+ * Resolves an int-or-percent value: returns a number as is, and a string such as "25%" as that share of `total`,
+ * rounded up.
+ */
 function partOf(value: number | string, total: number): number {
   return typeof value === "number" ? value : Math.ceil((total * Number.parseInt(value, 10)) / 100);
 }

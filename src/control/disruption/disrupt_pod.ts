@@ -12,9 +12,9 @@ export interface DisruptionCause {
 }
 
 /**
- * Deletes a pod for an external reason, after recording the cause in its DisruptionTarget condition. With `failed`, the
- * pod is also marked as failed, because no kubelet will report its final status. Without a cause, no condition is set.
- * Does nothing if the pod is gone or has been replaced by another of the same name.
+ * Records `cause`, if given, in the pod's DisruptionTarget condition, then deletes the pod. Set `failed` if no kubelet
+ * will report the pod's final status: the pod is then also marked as failed. Does nothing if the pod is gone or has
+ * been replaced by another pod of the same name.
  */
 export async function disruptPod(
   { client, clock }: Pick<ControlContext, "client" | "clock">,

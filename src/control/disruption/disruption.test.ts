@@ -99,7 +99,7 @@ test("a pod in disruptedPods does not count as healthy until the entry expires a
     ]);
   }));
 
-test("a budget whose expected pod count is unknown allows no disruptions, and reports why", () =>
+test("a budget allows no disruptions if its expected pod count is unknown", () =>
   simulate(3, async (sim) => {
     const made = cluster(sim);
     runFakeNode(made, { readyAfterMs: () => 100 });
@@ -124,7 +124,7 @@ test("a budget whose expected pod count is unknown allows no disruptions, and re
     ]);
   }));
 
-test("a budget reports that it matches no pods, or unmanaged pods", () =>
+test("a budget emits an event if it matches no pods or only unmanaged pods", () =>
   simulate(4, async (sim) => {
     const made = cluster(sim);
     runFakeNode(made, { readyAfterMs: () => 100 });
@@ -140,7 +140,7 @@ test("a budget reports that it matches no pods, or unmanaged pods", () =>
     expect((await statusOf(made, "early")).disruptionsAllowed).toBe(0);
   }));
 
-test("the DisruptionTarget condition of a pod that was not deleted is cleared after two minutes", () =>
+test("DisruptionTarget is cleared after two minutes if the pod was not deleted", () =>
   simulate(5, async (sim) => {
     const made = cluster(sim);
     const lastTransitionTime = new Date(sim.clock.now()).toISOString().replace(/\.\d+/, "");

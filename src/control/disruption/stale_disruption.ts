@@ -11,9 +11,9 @@ import { isPodActive, type ObservedPod, podCondition } from "../pod_state.ts";
 const staleMs = 120_000;
 
 /**
- * The time until the DisruptionTarget condition of a pod that was not deleted is cleared, or undefined if there is
- * nothing to clear. A condition set by a kubelet is never cleared, because the kubelet terminates the pod itself and
- * may take a long time.
+ * Returns the time until the pod's DisruptionTarget condition becomes stale, or undefined if the condition never needs
+ * clearing. A condition set by a kubelet is never cleared, because the kubelet terminates the pod itself and may take a
+ * long time.
  */
 export function untilStaleMs(pod: ObservedPod, nowMs: number): number | undefined {
   const { status, reason, lastTransitionTime } = podCondition(pod, "DisruptionTarget") ?? {};
@@ -22,7 +22,8 @@ export function untilStaleMs(pod: ObservedPod, nowMs: number): number | undefine
 }
 
 /**
- * Clears the DisruptionTarget condition of pods that were not deleted, because the eviction failed or was interrupted.
+ * Clears a pod's DisruptionTarget condition if the pod still exists two minutes later, which means that the eviction
+ * failed or was interrupted.
  */
 export function runStaleDisruptionController(context: ControlContext, signal: AbortSignal): Promise<void> {
   const { client, informers, clock } = context;

@@ -11,11 +11,14 @@ import type { ObservedPod } from "../pod_state.ts";
 export interface WorkloadSize {
   /** The total desired replica count of the workloads. */
   readonly wanted: number;
-  /** Pods without a controller, whose desired count is unknown. */
+  /** The names of the pods that have no controller, and therefore no desired replica count. */
   readonly unmanaged: readonly string[];
 }
 
-/** Reads each workload's scale subresource. Throws with Kubernetes' message if a pod's controller has none. */
+/**
+ * Sums the desired replicas of the pods' workloads, which are read from the scale subresource. Throws with Kubernetes'
+ * message if a pod's controller has no scale subresource.
+ */
 export async function workloadSize(
   client: Client,
   kinds: KindRegistry,

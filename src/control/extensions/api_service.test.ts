@@ -6,7 +6,7 @@ import { simulate } from "../../sim/simulation.ts";
 import { testCluster } from "../cluster.test_support.ts";
 import { type ApiServiceContext, localApiServices, runApiServiceController } from "./api_service.ts";
 
-test("every served version has an APIService, and an extension's APIService reports its availability", () =>
+test("maintains an APIService and its Available condition for every served version", () =>
   simulate(1, async (sim) => {
     const cluster = testCluster(sim);
     const { client, clock } = cluster;

@@ -15,7 +15,10 @@ export interface ApiServiceContext extends ControlContext {
   ) => Promise<{ readonly status: "True" | "False"; readonly reason: string; readonly message: string }>;
 }
 
-/** An unavailable server is checked more often, so that clients can use it soon after it recovers. */
+/**
+ * How often to check an unavailable server. Shorter than `availableRecheckMs`, so that clients can use the server soon
+ * after it recovers.
+ */
 const unavailableRetryMs = 2000;
 const availableRecheckMs = 10_000;
 const managed = "kube-aggregator.kubernetes.io/automanaged";
@@ -48,7 +51,8 @@ const priorities: Readonly<Record<string, number>> = {
 export function localApiServices(kinds: readonly AnyKind[]): ReadonlyMap<string, APIService> {
   const found = new Map<string, APIService>();
   for (const { group, version, isFallback } of kinds) {
-    // An add-on that serves this kind installs its own APIService, which must not exist yet.
+    // Wherry serves a fallback kind only until an add-on does. The add-on creates its own APIService, so leave that
+    // name free.
     if (isFallback) continue;
     // The apiregistration group cannot be delegated, because it defines which server handles the other groups.
     if (group === apiServiceKind.group) continue;

@@ -41,7 +41,8 @@ export function runCustomResourceDefinitions(
   });
 
   const reconcile: ControllerOptions["reconcile"] = async (name) => {
-    // Read from the API, with a single worker, because a stale cache could grant one name to two CRDs.
+    // Read from the API instead of the cache, and use a single worker. Otherwise two CRDs could be granted the same
+    // name.
     const { items } = await client.listAll(customResourceDefinitionKind);
     const definition = items.find(({ metadata }) => metadata.name === name);
     if (definition === undefined) return;

@@ -37,7 +37,7 @@ test("unused names are accepted, and the CRD is established", () => {
   ]);
 });
 
-test("a conflicting short name prevents establishment, but an established CRD stays established", () => {
+test("a conflicting short name blocks a new CRD but not an established one", () => {
   const boats = accepted(definition("boats", { shortNames: ["bt"] }));
   const bots = definition("bots", { kind: "Bot", shortNames: ["bt"] });
   expect(conditionsOf(bots, [boats])).toEqual([

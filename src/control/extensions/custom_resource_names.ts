@@ -18,8 +18,8 @@ export interface Naming {
 }
 
 /**
- * Decides which of a CRD's requested names are accepted, given the other CRDs in `others`. A name belongs to the CRD
- * that has it in acceptedNames. An established CRD stays established. Messages and reasons match Kubernetes.
+ * Decides which of a CRD's requested names are accepted, given the other CRDs in `others`. A name is taken if another
+ * CRD lists it in acceptedNames. An established CRD stays established. Messages and reasons match Kubernetes.
  */
 export function nameDefinition(
   definition: Definition,
@@ -67,7 +67,7 @@ export function nameDefinition(
   };
   const established = isConditionTrue(definition, "Established");
   return {
-    // Sound: undefined properties mean absent ones, and the clone is mutable.
+    // Safe cast: an undefined property is equivalent to an absent one, and the clone is mutable.
     acceptedNames: structuredClone(acceptedNames) as CustomResourceDefinitionNames,
     conditions: [
       conflict

@@ -31,13 +31,18 @@ type Context = ControlContext & { readonly kinds: KindRegistry };
 type Migration = Observed<StorageVersionMigration>;
 type Definition = Observed<CustomResourceDefinition>;
 
-/** A migration may be applied together with its CRD, which is served a moment later. */
+/**
+ * How long to wait for the resource to be served. A migration may be applied together with its CRD, and the CRD is
+ * served a moment later.
+ */
 const discoveryTimeoutMs = 60_000;
-/** Gives the other servers time to see a new storage version, so that they no longer write the old one. */
+/**
+ * The delay before rewriting objects, so that the other servers see a new storage version and stop writing the old one.
+ */
 const settleMs = 5_000;
 const retryMs = 10_000;
 const retryTimeoutMs = 10 * 60_000;
-/** The queue's key for CRDs whose migration was deleted. No object has this name. */
+/** The queue key for cleaning up CRDs whose migration was deleted. No object can have this name. */
 const abandonedKey = "/abandoned";
 const migrating = "StorageMigrating";
 
@@ -56,7 +61,7 @@ export function runStorageMigrations(context: Context, signal: AbortSignal): Pro
   const migrations = informers.of(storageVersionMigrationKind);
   const definitions = informers.of(customResourceDefinitionKind);
   const queue = new WorkQueue(clock);
-  /** By UID: the monotonic time of the first failed pass. */
+  /** The monotonic time of each migration's first failed pass, keyed by UID. */
   const failingSinceMs = new Map<string, number>();
   migrations.on({
     add: ({ metadata }) => queue.add(metadata.name),
@@ -97,7 +102,7 @@ export function runStorageMigrations(context: Context, signal: AbortSignal): Pro
   return runController({ ...context, name: "storage-version-migrator", queue, synced, workers: 1, reconcile }, signal);
 }
 
-/** One pass. Resolves with false if another pass is needed. */
+/** Runs one migration pass over all objects of the resource. Returns false if another pass is needed. */
 async function migrate(
   context: Context,
   migration: Migration,
@@ -172,7 +177,10 @@ async function findDefinition(context: Context, migration: Migration): Promise<D
   return context.client.get(customResourceDefinitionKind, { name: custom.definition });
 }
 
-/** After a success, the other versions are removed from `storedVersions`, so that they can be removed from the CRD. */
+/**
+ * Sets the CRD's StorageMigrating condition. On success, also removes the old versions from `storedVersions`, so that
+ * the user can remove them from the CRD's spec.
+ */
 async function markDefinition(
   { client, clock }: Context,
   definition: Definition,

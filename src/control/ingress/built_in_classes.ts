@@ -7,7 +7,10 @@ import { isAlreadyExists } from "../../kinds/meta/status_error.ts";
 import { type IngressClass, ingressClassKind } from "../../kinds/networking/ingress_class.ts";
 import type { ControlContext } from "../context.ts";
 
-/** Markers on the kube-system namespace that each class was created once. A class that you delete is not re-created. */
+/**
+ * Annotations on the kube-system namespace which record that each class has been created. They ensure that a class is
+ * not re-created if a user deletes it.
+ */
 const markers = { ingress: "wherry.io/ingress-class", gateway: "wherry.io/gateway-class" };
 const system = { name: "kube-system" };
 

@@ -5,7 +5,7 @@ import type { CertificateSpec } from "./certificate_plan.ts";
 /** Events expire after an hour, so an ongoing state is reported again at this interval. */
 export const eventRepeatMs = 1_800_000;
 
-/** Reports on a certificate in the events of its Ingresses and in the log. */
+/** Reports a certificate's state as events on its Ingresses, and in the log. */
 export class CertificateEvents {
   readonly #recorder: EventRecorder;
   readonly #context: Pick<ControlContext, "clock" | "log">;
@@ -16,7 +16,10 @@ export class CertificateEvents {
     this.#context = context;
   }
 
-  /** May be called on every reconcile: an Ingress gets the same message at most once in `eventRepeatMs`. */
+  /**
+   * Reports an ongoing state. Safe to call on every reconcile, because an Ingress gets the same message at most once
+   * per `eventRepeatMs`.
+   */
   state(spec: CertificateSpec, type: "Normal" | "Warning", reason: string, message: string): void {
     const nowMs = this.#context.clock.monotonicMs();
     for (const [key, atMs] of this.#reportedAtMs) if (nowMs - atMs >= eventRepeatMs) this.#reportedAtMs.delete(key);

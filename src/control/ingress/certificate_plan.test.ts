@@ -6,12 +6,12 @@ import { certificateSpecs, hostsToOrder, renewalTimeMs } from "./certificate_pla
 
 const dayMs = 86_400_000;
 
-test("renewal is due after two thirds of the lifetime, or half if it is under ten days", () => {
+test("renewal is due after two thirds of the lifetime, or after half if the lifetime is under ten days", () => {
   const days = [90, 45, 6].map((lifetime) => renewalTimeMs({ notBeforeMs: 0, notAfterMs: lifetime * dayMs }) / dayMs);
   expect(days).toEqual([60, 30, 3]);
 });
 
-test("a failing host that still works keeps its certificate for a while", () => {
+test("renewal is postponed rather than dropping a reachable host that fails validation", () => {
   const current = { certificate: "", key: "", names: ["a", "b"], notBeforeMs: 0, notAfterMs: 90 * dayMs };
   const order = (hosts: string[], host: string, isUnreachable: boolean, day: number) =>
     hostsToOrder(hosts, [{ host, isUnreachable }], current, day >= 60, day * dayMs);
@@ -23,7 +23,7 @@ test("a failing host that still works keeps its certificate for a while", () => 
   expect(order(["a", "b", "c", "d"], "c", false, 10)).toEqual(["a", "b", "d"]);
 });
 
-test("the internal CA issues no wildcard that covers another namespace's host", () => {
+test("the internal CA does not issue a wildcard that covers another namespace's host", () => {
   const tls = [{ secretName: "tls", hosts: ["*.example.com"] }];
   const ingress = ingressOf("web", { annotations: { [tlsAnnotation]: "internal" }, tls, paths: [] });
   const { namespace = "" } = ingress.metadata;

@@ -1,4 +1,4 @@
-/** Decides which certificates Ingresses request, and when each must be issued. Pure. */
+/** Pure functions that decide which certificates Ingresses request, and when each certificate must be issued. */
 
 import { consoleHosts, isConsoleIngress } from "../../additions/wherry_api/networking/console_ingress.ts";
 import { type TlsMode, tlsAnnotation } from "../../additions/wherry_api/networking/tls_annotation.ts";
@@ -9,7 +9,7 @@ import type { Secret } from "../../kinds/core/secret.ts";
 import type { Observed } from "../../kinds/kind.ts";
 import type { Ingress } from "../../kinds/networking/ingress.ts";
 
-/** A Secret that Ingresses request. */
+/** A TLS Secret that one or more Ingresses request. */
 export interface CertificateSpec {
   readonly namespace: string;
   readonly secretName: string;
@@ -19,7 +19,7 @@ export interface CertificateSpec {
   readonly ingresses: readonly Observed<Ingress>[];
 }
 
-/** By "namespace/secret". */
+/** Returns the certificates that the Ingresses request, keyed by "namespace/secret". */
 export function certificateSpecs(
   ingresses: readonly Observed<Ingress>[],
   owners: HostOwners,
@@ -29,7 +29,8 @@ export function certificateSpecs(
   for (const ingress of ingresses) {
     const mode = tlsModeOf(ingress);
     const { namespace = "" } = ingress.metadata;
-    // A namespace must not get a certificate for another namespace's host. Only the console's Ingress gets its host.
+    // A namespace must not get a certificate for another namespace's host. The web console's host is reserved for the
+    // console's Ingress.
     const isAllowed = (host: string) =>
       isConsoleIngress(ingress) || (!reserved.includes(host) && owners.allows(namespace, host));
     // The internal CA does no validation, so a wildcard certificate would also cover other namespaces' hosts.
@@ -65,13 +66,19 @@ export function retryTokens({ ingresses }: CertificateSpec): string[] {
   });
 }
 
-/** On Secrets that Wherry manages. The value is the mode. */
+/** The label on Secrets that Wherry manages. Its value is the TLS mode. */
 export const managedLabel = tlsAnnotation;
-/** On Secrets that were issued by ACME: the CA's directory URL. Older versions did not set it. */
+/**
+ * The annotation that records the CA's directory URL on Secrets issued through ACME. Older Wherry versions did not set
+ * it.
+ */
 export const directoryAnnotation = "wherry.io/acme-directory";
 
 const dayMs = 86_400_000;
-/** One day before `wherry doctor` would warn about a long-lived certificate. */
+/**
+ * How long before expiry Wherry replaces a certificate that a user provided. This is one day before `wherry doctor`
+ * would warn about a long-lived certificate.
+ */
 const takeOverBeforeMs = 22 * dayMs;
 
 export type SecretState =
@@ -82,7 +89,7 @@ export type SecretState =
       readonly owner: "wherry" | "user";
       /** Undefined if the Secret has no usable certificate. */
       readonly current: ServedCertificate | undefined;
-      /** 0 means now. Hosts that `current` does not cover are not considered. */
+      /** When to renew the certificate; 0 means now. This ignores whether `current` covers all requested hosts. */
       readonly renewAtMs: number;
     };
 
@@ -123,7 +130,10 @@ function takeOverObstacle(
 
 type Validity = Pick<ServedCertificate, "notBeforeMs" | "notAfterMs">;
 
-/** As Let's Encrypt recommends: when a third of the lifetime remains, or half if the lifetime is under ten days. */
+/**
+ * Returns when to renew a certificate. As Let's Encrypt recommends, this is when a third of the lifetime remains, or
+ * half if the lifetime is under ten days.
+ */
 export function renewalTimeMs({ notBeforeMs, notAfterMs }: Validity): number {
   const lifetimeMs = notAfterMs - notBeforeMs;
   return notAfterMs - lifetimeMs / (lifetimeMs < 10 * dayMs ? 2 : 3);
@@ -138,7 +148,7 @@ export function uncoveredHosts(current: ServedCertificate | undefined, hosts: re
   return hosts.filter((host) => !matchesHost(current?.names ?? [], host));
 }
 
-/** Why a host cannot be ordered now. */
+/** A host that cannot be included in an order now. */
 export interface HostProblem {
   readonly host: string;
   /** DNS does not send clients to this cluster, so nothing breaks if the certificate omits the host. */
@@ -146,9 +156,9 @@ export interface HostProblem {
 }
 
 /**
- * The hosts to order now; none if no order is useful. Hosts with a problem are omitted so that they do not block the
- * others. A host that still works keeps its certificate until a quarter of the lifetime remains, because its problem
- * may be temporary.
+ * Returns the hosts to order a certificate for now, or an empty list if no order is needed. Hosts with a problem are
+ * omitted so that they do not block the other hosts. However, if that would drop a reachable host from the current
+ * certificate, the order is postponed until a quarter of the lifetime remains, because the problem may be temporary.
  */
 export function hostsToOrder(
   hosts: readonly string[],
@@ -172,8 +182,8 @@ const isPrivate = (address: string) =>
   /^(10\.|127\.|169\.254\.|192\.168\.|172\.(1[6-9]|2\d|3[01])\.|100\.(6[4-9]|[7-9]\d|1[01]\d|12[0-7])\.)/.test(address);
 
 /**
- * Why the host's DNS records (`found`) do not point to the nodes' addresses (`ours`). Nodes do not report their IPv6
- * addresses, so AAAA records are checked by a request instead (acme/http_challenges.ts).
+ * Returns an error message if the host's DNS records (`found`) do not point to the nodes' addresses (`ours`). Nodes do
+ * not report their IPv6 addresses, so AAAA records are checked with an HTTP request instead (acme/http_challenges.ts).
  */
 export function dnsProblem(host: string, found: readonly string[], ours: readonly string[]): string | undefined {
   const here = ours.join(", ");

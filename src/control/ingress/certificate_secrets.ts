@@ -9,8 +9,8 @@ import { readSecret } from "./secret_data.ts";
 const base64 = (text: string) => Buffer.from(text).toString("base64");
 
 /**
- * Reads the Secret again, because an order takes time. If the Secret is taken over from a user, their certificate and
- * key stay in it as previous.crt and previous.key.
+ * Stores a certificate and its key in the Secret. Reads the Secret again first, because it may have changed during the
+ * order. If a user created the Secret, their certificate and key are kept as previous.crt and previous.key.
  */
 export async function storeCertificate(
   client: Client,
@@ -41,7 +41,7 @@ export async function storeCertificate(
   });
 }
 
-/** Records the CA of a Secret that an older version wrote, so that a later change of CA is noticed. */
+/** Records the CA in a Secret that an older Wherry version wrote, so that a later change of CA is detected. */
 export async function recordDirectory(
   client: Client,
   { metadata }: Observed<Secret>,

@@ -12,7 +12,7 @@ setDefaultTimeout(60_000);
 const [host, other] = ["shop.example.com", "www.example.com"];
 const managed = { labels: { "wherry.io/tls": "auto" } };
 
-/** The CA cannot validate the hosts in `failing`. */
+/** Starts a cluster and a test CA. Add a host to the returned `failing` set to make its validation fail. */
 async function setUp({ hasNode = true } = {}) {
   const cluster = new CertificateCluster();
   const failing = new Set<string>();
@@ -34,7 +34,7 @@ async function setUp({ hasNode = true } = {}) {
   };
 }
 
-test.concurrent("the annotation gets a certificate, the challenge is removed, and a deleted Secret is reissued", async () => {
+test.concurrent("issues a certificate for an annotated Ingress, and reissues it if the Secret is deleted", async () => {
   await using world = await setUp();
   const { cluster, ca } = world;
   await cluster.addIngress("web", [host]);
@@ -47,7 +47,7 @@ test.concurrent("the annotation gets a certificate, the challenge is removed, an
   expect((await cluster.issued("web", pem)).names).toEqual([host]);
 });
 
-test.concurrent("a certificate is renewed when a third of its lifetime remains, and the nodes serve the new one", async () => {
+test.concurrent("renews a certificate when a third of its lifetime remains", async () => {
   await using world = await setUp();
   const old = await certificateFor([host], 61);
   await world.cluster.addSecret("web", old, managed);
@@ -57,7 +57,7 @@ test.concurrent("a certificate is renewed when a third of its lifetime remains, 
   expect(world.orders()).toEqual([host]);
 });
 
-test.concurrent("the first Ingress waits for a node, and its DNS records are checked", async () => {
+test.concurrent("checks the DNS records once a node serves Ingresses", async () => {
   await using world = await setUp({ hasNode: false });
   const { cluster, ca } = world;
   cluster.dns.set(host, ["203.0.113.9"]);
@@ -71,7 +71,7 @@ test.concurrent("the first Ingress waits for a node, and its DNS records are che
   expect(ca.calls).toEqual([]);
 });
 
-test.concurrent("a back-off follows the host, survives a change of leader, and ends on request", async () => {
+test.concurrent("a host's back-off survives a leader change until the retry annotation changes", async () => {
   await using world = await setUp();
   const { cluster, ca, failing } = world;
   failing.add(host);
@@ -96,7 +96,7 @@ test.concurrent("a back-off follows the host, survives a change of leader, and e
   expect((await cluster.issued("renamed")).names).toEqual([host]);
 });
 
-test.concurrent("a rate limit backs off for as long as the CA requests, and a CA fault only briefly", async () => {
+test.concurrent("backs off until Retry-After on a rate limit, but only briefly on a CA error", async () => {
   await using world = await setUp();
   const { cluster, ca } = world;
   const minutesUntilRetry = (event: string) =>
@@ -111,7 +111,7 @@ test.concurrent("a rate limit backs off for as long as the CA requests, and a CA
   expect(minutesUntilRetry(event)).toBeWithin(119, 121);
 });
 
-test.concurrent("a stalled order delays no other certificate", async () => {
+test.concurrent("a stalled order does not delay other certificates", async () => {
   await using world = await setUp();
   world.ca.stalledHosts.add(host);
   await world.cluster.addIngress("lost", [host]);
@@ -122,7 +122,7 @@ test.concurrent("a stalled order delays no other certificate", async () => {
   expect(world.cluster.events.filter((event) => event.startsWith("lost"))).toEqual([]);
 });
 
-test.concurrent("hosts without DNS or that fail validation do not block the others in their Secret", async () => {
+test.concurrent("a failing host does not block the other hosts of the same Secret", async () => {
   await using world = await setUp();
   const { cluster } = world;
   const hosts = [host, "gone.example.com", other];
@@ -136,7 +136,7 @@ test.concurrent("hosts without DNS or that fail validation do not block the othe
   expect(await cluster.event("web CertificateWaits")).toContain("gone.example.com has no address in DNS");
 });
 
-test.concurrent("an existing Secret is taken over before it expires, and otherwise reported", async () => {
+test.concurrent("takes over a user's Secret only shortly before its certificate expires", async () => {
   await using world = await setUp();
   const { cluster } = world;
   const expiring = await certificateFor([host], 89);
@@ -162,7 +162,7 @@ test.concurrent("certificates are reissued when the CA changes", async () => {
   expect(await pki.isIssuedBy(pem, production.caPem)).toBe(true);
 });
 
-test.concurrent("a Secret of an older version is kept if the CA knows its certificate, and reissued if not", async () => {
+test.concurrent("reissues an older version's certificate only if the CA does not recognize it", async () => {
   await using world = await setUp();
   const { cluster, ca } = world;
   const [known, unknown] = [await certificateFor([host], 1), await certificateFor([other], 1)];
@@ -178,7 +178,7 @@ test.concurrent("a Secret of an older version is kept if the CA knows its certif
   expect(world.orders()).toEqual([other]);
 });
 
-test.concurrent("a certificate is renewed early if the CA advises it, but not in a loop", async () => {
+test.concurrent("renews a certificate early, and only once, if the CA advises it", async () => {
   await using world = await setUp();
   const { cluster, ca } = world;
   const revoked = await certificateFor([host], 1);
@@ -193,7 +193,7 @@ test.concurrent("a certificate is renewed early if the CA advises it, but not in
   expect(world.orders()).toEqual([`${host} replaces ${certificateId(revoked.certificatePem)}`, other]);
 });
 
-test.concurrent("an AAAA record must not point to another server, and may be a host's only record", async () => {
+test.concurrent("orders a certificate unless the host's AAAA record points to another server", async () => {
   await using world = await setUp();
   const { cluster } = world;
   cluster.otherServers.set("[2001:db8::1]", "node").set("[2001:db8::2]", 404);

@@ -32,7 +32,10 @@ export async function certificateFor(hosts: readonly string[], ageDays: number, 
   return past.issue(ca, { commonName: hosts[0] ?? "", dnsNames: hosts, usages: ["server"], validDays });
 }
 
-/** The certificate controller with one node, which serves the routes of its Ingresses without a socket. */
+/**
+ * A test cluster that runs the certificate controller. Its one fake node serves Ingress routes in memory, without a
+ * socket.
+ */
 export class CertificateCluster implements Disposable {
   readonly client = new Client(new FakeApi(realClock, realRandom));
   /** DNS records. Other hosts resolve to the node. */
@@ -107,7 +110,7 @@ export class CertificateCluster implements Disposable {
     });
   }
 
-  /** The Secret of the Ingress `name`. */
+  /** Creates the TLS Secret for the Ingress `name`. */
   async addSecret(name: string, pair: KeyPair, metadata: Secret["metadata"] = {}): Promise<void> {
     await this.client.create(secretKind, {
       metadata: { namespace: "default", name: `${name}-tls`, ...metadata },
@@ -134,7 +137,7 @@ export class CertificateCluster implements Disposable {
     return events.map(({ involvedObject, reason, message }) => `${involvedObject.name} ${reason}: ${message}`);
   }
 
-  /** Waits for an event that starts with `prefix`: "web CertificateMade". */
+  /** Waits for an event that starts with `prefix`, such as "web CertificateMade". */
   event(prefix: string): Promise<string> {
     return this.until(() => this.events.find((event) => event.startsWith(prefix)));
   }

@@ -22,7 +22,7 @@ import { readSecret } from "./secret_data.ts";
 
 export type CertificateOptions = AcmeOptions;
 
-/** Timers do not follow the wall clock, so due times are recomputed this often. */
+/** How often to recompute the renewal times. This is needed because timers do not follow changes of the wall clock. */
 const resyncMs = 6 * 3_600_000;
 const concurrentOrders = 8;
 
@@ -52,7 +52,7 @@ export async function runCertificates(
       hosts.owners(),
     );
     for (const [key, { mode, namespace, secretName }] of specs) {
-      // Watched so that a deleted Secret is issued again at once.
+      // Calling `get` starts a watch on the Secret, so that it is issued again as soon as it is deleted.
       secrets.get(namespace, secretName);
       queues[mode].add(key);
     }
@@ -70,7 +70,7 @@ export async function runCertificates(
     delete: enqueueAll,
   });
 
-  /** Returns the time until the next reconcile. */
+  /** Issues or renews one certificate if needed. Returns the time until the next reconcile. */
   const sync = async (spec: CertificateSpec): Promise<number> => {
     const secret = await readSecret(client, { namespace: spec.namespace, name: spec.secretName });
     const state = secretState(secret, spec, acmeOptions.directoryUrl);

@@ -13,7 +13,7 @@ import { runIngressController } from "./ingress_controller.ts";
 
 const merge = "application/merge-patch+json";
 
-test("with a pool, each Gateway gets a dedicated address that is forwarded to a dedicated node port", () =>
+test("with an address pool, each Gateway gets a dedicated address and node port", () =>
   simulate(1, async (sim) => {
     const cluster = testCluster(sim);
     const { client, clock, informers } = cluster;
@@ -52,7 +52,7 @@ test("with a pool, each Gateway gets a dedicated address that is forwarded to a 
     expect(routes.current().http.listeners).toMatchObject([{ port: 30_080, publicPort: 80 }]);
   }));
 
-test("without a pool, the Services that Gateways had with a pool are deleted, and no others", () =>
+test("without an address pool, only the leftover pool Services of Wherry's Gateways are deleted", () =>
   simulate(1, async (sim) => {
     const cluster = testCluster(sim);
     const { client, clock, informers } = cluster;

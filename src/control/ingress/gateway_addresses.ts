@@ -16,9 +16,11 @@ import { same } from "../same.ts";
 /** MetalLB's annotation for requesting an address, which the load balancer pool also honours. */
 const wantedAddress = "metallb.io/loadBalancerIPs";
 
-/** Marks the Services of TCP and UDP listeners, which are deleted with their listener. */
+/** The label on the Services of TCP and UDP listeners. Such a Service is deleted when its listener is removed. */
 const managedBy = { key: "app.kubernetes.io/managed-by", value: "wherry-gateways" };
-/** Lists the labels and annotations that came from the Gateway, so that they can be removed again. */
+/**
+ * The annotation that lists the label and annotation keys copied from the Gateway, so that they can be removed later.
+ */
 const copiedKeys = "wherry.io/gateway-metadata";
 
 function serviceMetadata(
@@ -38,7 +40,7 @@ function serviceMetadata(
   };
 }
 
-/** A name can be longer than a label's value. */
+/** Truncates a name to a valid label value, because names can be longer than 63 characters. */
 const labelValue = (name: string) => name.slice(0, 63).replace(/[^a-z0-9]+$/, "");
 
 function servicePort({ port, transport }: Pick<GatewayPort, "port" | "transport">) {
@@ -64,15 +66,17 @@ function gatewayService({ gateway, ports }: GatewayReport): Service {
       type: "LoadBalancer",
       // The node that announces the address serves the clients itself, which preserves their source IPs.
       externalTrafficPolicy: "Local",
-      // TCP comes first, because nodes of earlier releases take the first port with a listener's number.
+      // TCP comes first, because nodes that run an earlier release use the first Service port that matches a listener's
+      // port number.
       ports: [...unique.values()].sort((a, b) => a.port - b.port || (a.protocol < b.protocol ? -1 : 1)),
     },
   };
 }
 
 /**
- * Without a pool, a TCP or UDP listener competes for the nodes' port like any load balancer. Each listener has a
- * separate Service, so that one rejected port does not affect the others.
+ * The LoadBalancer Service for a TCP or UDP listener if there is no address pool. It competes for the port on the nodes
+ * like any other LoadBalancer Service. Each listener has a separate Service, so that one rejected port does not affect
+ * the others.
  */
 function portService(port: GatewayPort): Service {
   const name = portServiceName(port.gateway, port.port, port.transport);
@@ -140,7 +144,7 @@ export async function reconcilePortService(client: Client, port: GatewayPort): P
   await ensureService(client, portService(port));
 }
 
-/** The Services that were created for TCP and UDP listeners other than `ports`. */
+/** Returns the Services of TCP and UDP listeners that are no longer in `ports`. */
 export function unusedPortServices(
   services: readonly Observed<Service>[],
   ports: readonly GatewayPort[],
@@ -159,8 +163,9 @@ export function unusedPortServices(
 }
 
 /**
- * The Services that `gateways` got while there was an address pool. Without a pool, they would get the nodes'
- * addresses, which exposes a private Gateway and gives a shared port to one Gateway alone.
+ * Returns the Services that were created for `gateways` while there was an address pool. They must be deleted once the
+ * pool is gone. Otherwise they would get the nodes' addresses, which would expose a private Gateway and give a shared
+ * port to a single Gateway.
  */
 export function poolServices(
   services: readonly Observed<Service>[],
@@ -177,7 +182,7 @@ export function poolServices(
   );
 }
 
-/** Labels and annotations that others have added are kept. */
+/** Creates or updates a Service. Preserves the labels and annotations that users or other controllers have added. */
 function ensureService(client: Client, wanted: Service): Promise<Observed<Service>> {
   return ensureObject(client, serviceKind, wanted, (present) => {
     const { labels = {}, annotations = {} } = present.metadata;

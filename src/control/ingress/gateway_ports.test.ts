@@ -15,7 +15,7 @@ const merge = "application/merge-patch+json";
 const listenersOf = (ports: readonly string[]) =>
   ports.map((name) => ({ name, protocol: name.split("-")[0] ?? "", port: Number(name.split("-")[1]) }));
 
-test("a listener is Programmed only if it got its port, and never takes one from another namespace, host process or server", () =>
+test("a listener is Programmed only if its port is not already in use", () =>
   simulate(1, async (sim) => {
     const cluster = testCluster(sim);
     const { client, clock, informers } = cluster;
@@ -65,7 +65,7 @@ test("a listener is Programmed only if it got its port, and never takes one from
       message: expect.stringContaining('namespace "first"'),
     });
 
-    // An older Gateway that adds the port later does not displace its holder.
+    // If an older Gateway adds the port later, the Gateway that already has the port keeps it.
     const setListeners = async (namespace: string, ...ports: string[]) => {
       await client.patch(gatewayKind, { namespace, name: "edge" }, merge, { spec: { listeners: listenersOf(ports) } });
       await clock.advance(3000);

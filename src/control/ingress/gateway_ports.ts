@@ -1,4 +1,4 @@
-/** Determines whether clients can reach a Gateway's ports, and at which addresses. Pure. */
+/** Determines whether clients can reach a Gateway's ports, and at which addresses. This module has no side effects. */
 
 import {
   frontendName,
@@ -33,7 +33,10 @@ export interface GatewayPortsView {
 const unavailable = (message: string): PortProblem => ({ state: "unavailable", message });
 const pending = (message: string): PortProblem => ({ state: "pending", message });
 
-/** "NAMESPACE/NAME" of the Service that holds the port. Undefined if the ingress proxy has the nodes' port itself. */
+/**
+ * Returns "NAMESPACE/NAME" of the Service that exposes the port, or undefined if the ingress proxy listens on the port
+ * directly.
+ */
 export function serviceKeyOf(
   { gateway, port, transport, nodePort }: GatewayPort,
   hasAddressPool: boolean,
@@ -42,7 +45,10 @@ export function serviceKeyOf(
   return `${gateway.metadata.namespace}/${hasAddressPool ? gatewayServiceName(gateway) : portServiceName(gateway, port, transport)}`;
 }
 
-/** Without a pool, a port opens on every address of every node, which would expose a Gateway meant to be private. */
+/**
+ * Whether the Gateway requests specific addresses, which requires an address pool. Without a pool, a port opens on
+ * every address of every node, which would expose a Gateway that is meant to be private.
+ */
 export const needsAddressPool = ({ gateway }: GatewayPort): boolean =>
   gateway.spec.addresses?.some(({ value }) => value) === true;
 
@@ -51,6 +57,7 @@ export class GatewayPorts {
   readonly #services: ReadonlyMap<string | undefined, Observed<Service>>;
   /** The ready nodes that run the ingress proxy. */
   readonly #nodes: readonly Observed<Node>[];
+  /** The reserved host ports that are recorded on the `kubernetes` Service. See held_ports.ts. */
   readonly #record: ReadonlySet<string> | undefined;
 
   constructor(view: GatewayPortsView) {
@@ -89,7 +96,7 @@ export class GatewayPorts {
     return { state: problems.length < this.#nodes.length ? "partial" : "unavailable", message: problems.join("; ") };
   }
 
-  /** Sorted. */
+  /** Returns the Gateway's addresses, sorted. */
   addresses({ gateway, ports }: GatewayReport): string[] {
     if (this.#view.hasAddressPool) {
       const service = this.#services.get(`${gateway.metadata.namespace}/${gatewayServiceName(gateway)}`);
@@ -129,9 +136,10 @@ export class GatewayPorts {
     return isEverywhere ? undefined : { state: "partial", message: `the port is open only on ${addresses.join(", ")}` };
   }
 
-  /** Describes what else holds the port, if the kernel would forward its traffic before the ingress proxy sees it. */
+  /** Describes the server or Service that takes the port's traffic before it can reach the ingress proxy, if any. */
   #holder({ gateway }: GatewayPort, port: string): string | undefined {
-    // Ports 80 and 443 are exempt: agents serve Ingresses even if the API uses one, and servers report the conflict.
+    // Ports 80 and 443 are exempt. Agent nodes serve Ingresses there even if the API server uses one of these ports,
+    // and server nodes report the conflict themselves.
     if (this.#record?.has(port) && port !== "443/TCP" && port !== "80/TCP") return "the Wherry server";
     const entries = [port, ...this.#nodes.flatMap(nodeAddresses).map((address) => frontendName(address, port))];
     const holder = this.#view.services.find((service) => {

@@ -10,7 +10,7 @@ import { runIngressController } from "./ingress_controller.ts";
 
 const merge = "application/merge-patch+json";
 
-test("a Gateway and its routes get their statuses, and the entries of other controllers are preserved", () =>
+test("writes Gateway and route statuses without removing other controllers' entries", () =>
   simulate(1, async (sim) => {
     const cluster = testCluster(sim);
     const { client, clock, informers } = cluster;

@@ -21,7 +21,8 @@ import type { DeepReadonly } from "../../kinds/schema.ts";
 type Conditions = readonly DeepReadonly<Condition>[];
 
 /**
- * Builds conditions with their lastTransitionTime. Conditions of other types, from other controllers, are preserved.
+ * Adds lastTransitionTime and observedGeneration to the desired conditions. Preserves existing conditions of other
+ * types, which other controllers may have set.
  */
 function conditionsOf(
   desired: readonly GatewayCondition[],
@@ -37,7 +38,10 @@ function conditionsOf(
   return [...ours, ...before.filter(({ type }) => !desired.some((condition) => condition.type === type))];
 }
 
-/** Sorted, as the Gateway API requires. `bun run gateway-conformance` tests exactly these. */
+/**
+ * The supported features, sorted as the Gateway API requires. `bun run gateway-conformance` tests exactly these
+ * features.
+ */
 const features = [
   "BackendTLSPolicy",
   "BackendTLSPolicySANValidation",
@@ -103,7 +107,7 @@ export function classStatus(
   };
 }
 
-/** Why the Gateway is not reachable at the addresses that it should have. */
+/** Returns a False Programmed condition if the Gateway has no address, or lacks an address that it requested. */
 function addressProblem({ spec }: Observed<Gateway>, addresses: readonly string[]): GatewayCondition | undefined {
   const missing = spec.addresses?.find(({ value }) => value && !addresses.includes(value))?.value;
   if (missing !== undefined)
@@ -168,7 +172,7 @@ export function listenerSetStatus(
 
 const isOurs = ({ controllerName }: { readonly controllerName: string }) => controllerName === gatewayController;
 
-/** Undefined if Wherry has nothing to report, and has reported nothing before. */
+/** Returns the route's new status, or undefined if Wherry has no entries to add or remove. */
 export function routeStatus(
   { route, parents }: RouteReport,
   nowMs: number,
@@ -184,7 +188,7 @@ export function routeStatus(
   return { ...route.status, parents: [...before.filter((one) => !isOurs(one)), ...ours] };
 }
 
-/** Undefined if Wherry has nothing to report, and has reported nothing before. */
+/** Returns the policy's new status, or undefined if Wherry has no entries to add or remove. */
 export function policyStatus(
   { policy, ancestors }: PolicyReport,
   nowMs: number,

@@ -12,8 +12,8 @@ import type { Observed } from "../../kinds/kind.ts";
 import { Failures } from "../failures.ts";
 
 /**
- * Tracks when to release the hosts that their owners no longer use. A new leader restarts the timers, which can only
- * delay a release.
+ * Tracks when to release hostnames that the owning namespace no longer uses. A new leader restarts the timers, which is
+ * safe because it only delays a release.
  */
 export class HostReleases {
   #dueMs = new Map<string, number>();
@@ -29,9 +29,10 @@ export class HostReleases {
 }
 
 /**
- * Stores the hostname ownership records in the Namespaces. It tries every namespace, and then rejects if a write
- * failed. Nodes may observe any prefix of the writes, so namespaces that gain a host are written after the others, and
- * the first record of the marker namespace is written last.
+ * Stores each namespace's hostname ownership record in an annotation on the Namespace. Tries every namespace, and then
+ * throws if any write failed.
+ * Nodes may observe only some of the writes, so the order matters. Namespaces that gain a host are written after those
+ * that do not. The first record of `markerNamespace`, which tells nodes that the records are complete, is written last.
  */
 export async function writeHostRecords(
   client: Client,

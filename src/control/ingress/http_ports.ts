@@ -1,8 +1,10 @@
 /**
- * The host ports that Ingresses and Gateways currently use. The kernel matches LoadBalancer Services first, so they
- * would take over these ports. A new Service therefore gets no address on them.
+ * The host ports that Ingresses and Gateways currently use. The kernel's rules for LoadBalancer Services take
+ * precedence, so a Service on one of these ports would take over its traffic. A new Service that uses such a port
+ * therefore gets no address.
  */
 export class HttpPorts {
+  /** Resolves when the ports have been set for the first time. */
   readonly known: Promise<void>;
   #ports: readonly number[] = [];
   #markKnown: () => void = () => {};

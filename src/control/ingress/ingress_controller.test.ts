@@ -25,7 +25,7 @@ function nodeOf(name: string, address: string, isReady: boolean) {
   };
 }
 
-test("an Ingress lists its addresses until its class changes, and each of its problems is reported once", () =>
+test("an Ingress lists the ready nodes' addresses until its class changes", () =>
   simulate(1, async (sim) => {
     const cluster = testCluster(sim);
     const { client, clock, informers } = cluster;
@@ -85,7 +85,7 @@ test("an Ingress lists its addresses until its class changes, and each of its pr
     await clock.runUntil(() => addresses() === "", 1000, "no address of ours");
   }));
 
-test("the built-in class is the default unless a default exists, and is not re-created after deletion", () =>
+test("the built-in class neither overrides an existing default nor is re-created after deletion", () =>
   simulate(1, async (sim) => {
     const cluster = testCluster(sim);
     const { client, clock, informers } = cluster;
@@ -109,7 +109,7 @@ test("the built-in class is the default unless a default exists, and is not re-c
     expect(classes.get(undefined, "wherry")).toBeUndefined();
   }));
 
-test("events follow changes of the Service behind an Ingress", () =>
+test("reports an event when a change to the backend Service makes it invalid", () =>
   simulate(1, async (sim) => {
     const cluster = testCluster(sim);
     const { client, clock, informers } = cluster;

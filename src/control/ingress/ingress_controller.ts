@@ -32,7 +32,7 @@ import { outdatedNodes, servingAddresses, shadowedPorts } from "./serving_nodes.
 
 /** The only queue key. All objects are reconciled together, because they can conflict with each other. */
 const everything = "all";
-/** Related objects are usually written together, so changes are batched. */
+/** The delay for batching changes, because related objects are usually written together. */
 const coalesceMs = 100;
 /** A periodic resync is needed because certificates expire without a watch event. */
 const resyncMs = 3_600_000;
@@ -53,7 +53,7 @@ export async function runIngressController(context: IngressContext, signal: Abor
   const pods = informers.of(podKind);
   const queue = new WorkQueue(clock);
   const enqueue = () => queue.addAfter(everything, coalesceMs);
-  // A separate queue, so that a status that cannot be written does not delay the records.
+  // Host ownership records have a separate queue, so that a failing status write does not delay them.
   const recordQueue = new WorkQueue(clock);
   const changed = () => {
     recordQueue.addAfter(everything, coalesceMs);

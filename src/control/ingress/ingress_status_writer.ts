@@ -8,7 +8,10 @@ import type { Failures } from "../failures.ts";
 import { same } from "../same.ts";
 import { StableFindings } from "./stable_findings.ts";
 
-/** "all" (the default) lists every node that serves the Ingress in its status; "one" lists a single node. */
+/**
+ * Selects the node addresses to list in an Ingress's status: "all" (the default) for every node that serves the
+ * Ingress, or "one" for a single node.
+ */
 const addressesAnnotation = "wherry.io/addresses";
 
 /** The addresses to list. With "one", the address does not change while its node keeps serving. */
@@ -40,7 +43,7 @@ export class IngressStatusWriter {
     this.#events = events;
   }
 
-  /** Resolves to the delay before the next reconcile, if one is needed. */
+  /** Writes the statuses and reports the events. Returns the delay before the next reconcile, if one is needed. */
   async update(
     { served, rejected, findings }: IngressRoutes,
     all: readonly Observed<Ingress>[],

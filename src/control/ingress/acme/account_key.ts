@@ -29,7 +29,8 @@ export class AccountKey {
   }
 
   /**
-   * Signs a request body. An undefined `payload` makes a POST-as-GET. Without `account`, the JWK identifies the signer.
+   * Signs a request body. If `payload` is undefined, the request is a POST-as-GET. If `account` is undefined, the JWK
+   * identifies the signer.
    */
   signed(url: string, nonce: string, account: string | undefined, payload: object | undefined): string {
     const identity = account === undefined ? { jwk: this.#jwk } : { kid: account };

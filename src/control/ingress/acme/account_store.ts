@@ -24,7 +24,10 @@ export interface Failure extends Pick<Backoff, "kind" | "message"> {
 
 const minuteMs = 60_000;
 const dayMs = 86_400_000;
-/** Let's Encrypt allows five failed validations of a host per hour. */
+/**
+ * The back-off delays for each kind of failure. The "refused" delay is long because Let's Encrypt allows only five
+ * failed validations per host per hour.
+ */
 const delays = {
   refused: { firstMs: 15 * minuteMs, maxMs: dayMs },
   failed: { firstMs: 15_000, maxMs: 15 * minuteMs },
@@ -41,7 +44,7 @@ export function nextBackoff(
   const count = before?.kind === kind ? before.count + 1 : 1;
   const { firstMs, maxMs } = delays[kind];
   const delayMs = Math.max(backoffDelayMs(count - 1, firstMs, maxMs), Math.min(retryAfterMs, maxRetryAfterMs));
-  // Other Ingresses may share the host, so their tokens are retained.
+  // Retain the retry tokens of other Ingresses, which may share the host.
   const others = (before?.retryTokens ?? []).filter((token) => !retryTokens.includes(token)).slice(-20);
   return { kind, message, count, notBeforeMs: nowMs + delayMs, retryTokens: [...others, ...retryTokens] };
 }
@@ -62,7 +65,7 @@ export class AccountStore {
     this.#clock = clock;
   }
 
-  /** Creates the key if there is none. */
+  /** Returns the account's private key, creating it on first use. */
   keyPem(pki: Pick<Pki, "createPeerIdentity">): Promise<string> {
     return this.#serialized(async () => {
       const stored = secretText(await readSecret(this.#client, accountSecret), "key");
@@ -73,7 +76,7 @@ export class AccountStore {
     });
   }
 
-  /** Unreadable data counts as empty. */
+  /** Returns the stored back-offs, or an empty record if they cannot be parsed. */
   async backoffs(): Promise<Backoffs> {
     const text = secretText(await readSecret(this.#client, accountSecret), "backoff");
     try {
@@ -84,8 +87,8 @@ export class AccountStore {
   }
 
   /**
-   * Replaces the entries that `change` returns; undefined removes one. Entries that expired more than two days ago are
-   * dropped.
+   * Stores the entries that `change` returns, and removes those whose value is undefined. Also drops entries that
+   * expired more than two days ago.
    */
   update(change: (before: Backoffs) => Readonly<Record<string, Backoff | undefined>>): Promise<void> {
     return this.#serialized(async () => {

@@ -1,4 +1,4 @@
-/** Reconciles one Secret with the ACME CA. See DESIGN.md. */
+/** Issues and renews the certificate in a TLS Secret through an ACME CA. See DESIGN.md. */
 import { createHash, X509Certificate } from "node:crypto";
 import { rfc3339 } from "../../../env/clock.ts";
 import type { HttpClient } from "../../../env/http.ts";
@@ -34,16 +34,19 @@ import { certificateId, RenewalAdvisor } from "./renewal_info.ts";
 export interface AcmeOptions extends AcmeServer {
   readonly pki: Pki;
   readonly http: HttpClient;
-  /** The host's A and AAAA records. Rejects if the lookup fails. */
+  /** Returns the host's A and AAAA records. Throws if the lookup fails. */
   addressesOf(host: string): Promise<readonly string[]>;
 }
 
 type WritableState = Exclude<SecretState, { owner: "other" }>;
-/** By back-off key. */
+/** The failures of one attempt, keyed by back-off key (see `#hostKey` and `#orderKey`). */
 type Failures = ReadonlyMap<string, Failure>;
 
 const dnsRecheckMs = 60_000;
-/** Nodes open port 80 a few seconds after the first Ingress is created. */
+/**
+ * How long to wait before warning that no node serves port 80. Nodes open the port a few seconds after the first
+ * Ingress is created.
+ */
 const nodeGraceMs = 20_000;
 
 export class AcmeIssuer {
@@ -54,7 +57,10 @@ export class AcmeIssuer {
   readonly #store: AccountStore;
   readonly #session: AcmeSession;
   readonly #advisor: RenewalAdvisor;
-  /** A CA may merge concurrent orders for a host, so each host is in at most one order at a time. */
+  /**
+   * The hosts with an order in progress. Each host is in at most one order at a time, because a CA may merge concurrent
+   * orders for a host.
+   */
   readonly #hostsInFlight = new Set<string>();
   #withoutNodesSinceMs: number | undefined;
 
@@ -81,7 +87,7 @@ export class AcmeIssuer {
     this.#advisor = new RenewalAdvisor(this.#session, clock);
   }
 
-  /** Returns the time until the next reconcile. */
+  /** Orders a certificate if the Secret needs one. Returns the time until the next reconcile. */
   async sync(spec: CertificateSpec, secret: Observed<Secret> | undefined, state: WritableState): Promise<number> {
     const { clock } = this.#context;
     const { renewAtMs, nextCheckMs } = await this.#schedule(secret, state);
@@ -102,7 +108,10 @@ export class AcmeIssuer {
     }
   }
 
-  /** The CA can bring a renewal forward, but cannot postpone it. */
+  /**
+   * Returns when to renew the certificate and when to query the CA again. The CA's renewal information (ARI) can bring
+   * a renewal forward, but cannot postpone it.
+   */
   async #schedule(secret: Observed<Secret> | undefined, { current, renewAtMs }: WritableState) {
     const { client, clock } = this.#context;
     const { directoryUrl } = this.#options;
@@ -110,7 +119,7 @@ export class AcmeIssuer {
       return { renewAtMs, nextCheckMs: renewAtMs };
     const advice = await this.#advisor.advice(current.certificate);
     if (secret.metadata.annotations?.[directoryAnnotation] === undefined) {
-      // An older version wrote the Secret without recording its CA.
+      // An older version of Wherry wrote the Secret without recording which CA issued the certificate.
       const isStaging = /\(STAGING\)/.test(new X509Certificate(current.certificate).issuer);
       if (advice.result === "unknown" || (isStaging && !directoryUrl.includes("staging")))
         return { renewAtMs: 0, nextCheckMs: 0 };
@@ -169,7 +178,10 @@ export class AcmeIssuer {
     return 0;
   }
 
-  /** `records` contains the DNS records of the hosts that have no problem. */
+  /**
+   * Resolves the hosts. Returns the DNS records of the hosts that point to the cluster, and a problem for each other
+   * host.
+   */
   async #checkDns(spec: CertificateSpec) {
     const ours = [...new Set(this.#challenges.nodes().flatMap(({ allAddresses }) => allAddresses))].sort();
     const records = new Map<string, readonly string[]>();
@@ -224,7 +236,10 @@ export class AcmeIssuer {
     }
   }
 
-  /** Rejects if the certificate is not the requested one. Resolves to whether it is already due for renewal. */
+  /**
+   * Checks a newly issued certificate, and returns whether it is already due for renewal. Throws if the certificate
+   * does not match the requested key and hosts.
+   */
   async #verify(pair: KeyPair, hosts: readonly string[]): Promise<boolean> {
     const { pki } = this.#options;
     const info = (await pki.matches(pair)) ? await pki.inspect(pair.certificatePem) : undefined;
@@ -260,7 +275,10 @@ export class AcmeIssuer {
     return `${this.#options.directoryUrl} host ${host}`;
   }
 
-  /** Includes the account settings, so that correcting them ends the back-off. */
+  /**
+   * Returns the back-off key of an order. The key includes the account settings, so that correcting them ends the
+   * back-off.
+   */
   #orderKey(hosts: readonly string[]): string {
     const { directoryUrl, email, externalAccount } = this.#options;
     const digest = createHash("sha256")

@@ -74,7 +74,10 @@ export class AcmeError extends Error {
   }
 }
 
-/** Finds the hosts that a problem blames: in its subproblems, or quoted in its text as Boulder and Pebble do. */
+/**
+ * Returns the error message for each host that an ACME problem document mentions. Hosts are taken from the subproblems,
+ * or else from quoted names in the detail text, as Boulder and Pebble write it.
+ */
 export function hostErrorsOf(
   { type, detail = "", subproblems = [] }: Problem,
   hosts: readonly string[],

@@ -42,7 +42,7 @@ async function setUp(settings: Partial<SessionOptions> = {}) {
   return { ca, order, [Symbol.asyncDispose]: () => ca[Symbol.asyncDispose]() };
 }
 
-test("an order survives stale nonces and a 503, and the account is created once", async () => {
+test("an order succeeds despite stale nonces and a 503", async () => {
   await using world = await setUp();
   const hosts = ["shop.example.com", "www.example.com"];
   world.ca.staleNonces = 4;
@@ -55,7 +55,7 @@ test("an order survives stale nonces and a 503, and the account is created once"
   expect(world.ca.calls).toEqual(["newAccount 201", ...Array(3).fill(`newOrder ${hosts}`)]);
 });
 
-test("a name that is too long for a common name gets a readable certificate with an empty subject", async () => {
+test("issues a certificate with an empty subject if the hostname is too long for a common name", async () => {
   await using world = await setUp();
   const host = `${"l".repeat(60)}.example.com`;
   expect(await pki.inspect((await world.order(host)).certificatePem)).toMatchObject({
@@ -64,7 +64,7 @@ test("a name that is too long for a common name gets a readable certificate with
   });
 });
 
-test("an error has the CA's message, its type, its Retry-After and the hosts that caused it", async () => {
+test("an error includes the problem type, Retry-After and the affected hosts", async () => {
   await using world = await setUp();
   const failure = (...hosts: string[]) =>
     world

@@ -1,4 +1,4 @@
-/** One order, from its creation to the certificate (RFC 8555, 7.4). */
+/** Runs one ACME order, from its creation to the download of the certificate (RFC 8555, 7.4). */
 import type { z } from "zod";
 import { type Clock, sleep } from "../../../env/clock.ts";
 import type { Challenge } from "../../../ingress/managed_tls.ts";
@@ -12,15 +12,15 @@ export interface OrderOptions {
   readonly signal: AbortSignal;
   readonly hosts: readonly string[];
   readonly requestPem: string;
-  /** The ARI identifier of the certificate that this order renews. */
+  /** The ACME Renewal Information (ARI) identifier of the certificate that this order renews. */
   readonly replaces?: string | undefined;
-  /** Calls `use` once the nodes serve the challenges, and removes them afterwards. */
+  /** Publishes the challenges on the nodes, calls `use` once they are served, and then removes the challenges. */
   serve(challenges: readonly Challenge[], use: () => Promise<void>): Promise<void>;
 }
 
 const pollTimeoutMs = 300_000;
 
-/** Resolves to the certificate chain in PEM. Rejects with AcmeError if the CA rejects the order. */
+/** Orders a certificate and returns its chain in PEM. Throws AcmeError if the CA rejects the order. */
 export async function orderCertificate(options: OrderOptions): Promise<string> {
   const { session, hosts, requestPem } = options;
   const created = await createOrder(options);
@@ -56,7 +56,10 @@ async function createOrder({ session, hosts, replaces }: OrderOptions): Promise<
   return session.post(newOrder, { identifiers }, hosts);
 }
 
-/** Tries every host, so that one order finds all hosts that fail. */
+/**
+ * Completes the HTTP-01 challenge of each authorization. Continues after a failure, so that the error lists every
+ * failing host.
+ */
 async function authorize(options: OrderOptions, urls: readonly string[]): Promise<void> {
   const { session } = options;
   const key = await session.accountKey();

@@ -1,4 +1,7 @@
-/** Signed requests to one ACME server: directory, nonces, account and retries (RFC 8555, 6 and 7.3). */
+/**
+ * Sends signed requests to one ACME server, and handles the directory, nonces, account and retries (RFC 8555, 6 and
+ * 7.3).
+ */
 import type { z } from "zod";
 import { type Clock, sleep } from "../../../env/clock.ts";
 import type { ClientInit, HttpClient } from "../../../env/http.ts";
@@ -9,13 +12,13 @@ import { AccountKey } from "./account_key.ts";
 import { Account, AcmeError, Directory, hostErrorsOf, Problem } from "./acme_messages.ts";
 
 export interface AcmeServer {
-  /** "https://acme-v02.api.letsencrypt.org/directory" */
+  /** For example, "https://acme-v02.api.letsencrypt.org/directory". */
   readonly directoryUrl: string;
-  /** Verifies the server's HTTPS certificate. Undefined: the system's CAs. */
+  /** Returns the CA bundle for verifying the server's HTTPS certificate, or undefined to use the system's CAs. */
   caPem(): Promise<string | undefined>;
   readonly userAgent: string;
   readonly email?: string | undefined;
-  /** `hmacKey` is in base64url. */
+  /** The credentials for external account binding. `hmacKey` is base64url-encoded. */
   readonly externalAccount?: { readonly keyId: string; readonly hmacKey: string } | undefined;
 }
 
@@ -35,7 +38,7 @@ export interface AcmeResponse {
 
 interface Signer {
   readonly key: AccountKey;
-  /** Absent in requests to newAccount. */
+  /** The account URL. Absent in requests to newAccount. */
   readonly url?: string;
 }
 
@@ -60,7 +63,7 @@ function parseJson(text: string): unknown {
   }
 }
 
-/** Safe for concurrent orders. */
+/** A session with one ACME server. Concurrent orders can share it. */
 export class AcmeSession {
   readonly #options: SessionOptions;
   #directory: Directory | undefined;
@@ -80,7 +83,10 @@ export class AcmeSession {
     return (await this.#signer()).key;
   }
 
-  /** Call after a failure, because the CA may have moved its endpoints or lost the account. */
+  /**
+   * Clears the cached directory and account. Call this after a failure, because the CA may have moved its endpoints or
+   * lost the account.
+   */
   reset(): void {
     this.#directory = undefined;
     this.#account = undefined;
@@ -90,7 +96,10 @@ export class AcmeSession {
     return this.#read(await this.#send(url, {}), []);
   }
 
-  /** Without `payload` it is a POST-as-GET. An error is attributed to any of `hosts` that it names. */
+  /**
+   * Sends a signed POST, or a POST-as-GET if `payload` is undefined. If the CA's error mentions any of `hosts`, they
+   * are listed in the AcmeError's `hostErrors`.
+   */
   async post(url: string, payload?: object, hosts: readonly string[] = []): Promise<AcmeResponse> {
     return this.#post(await this.#signer(), url, payload, hosts);
   }
@@ -134,7 +143,10 @@ export class AcmeSession {
     return signer;
   }
 
-  /** A nonce is valid once, so each attempt is signed again here and not retried by the HTTP client. */
+  /**
+   * Signs and sends a request, with retries. Retries happen here rather than in the HTTP client, because a nonce is
+   * single-use and each attempt must be signed again.
+   */
   async #post(
     signer: Signer,
     url: string,
@@ -203,7 +215,10 @@ export class AcmeSession {
   }
 }
 
-/** A request that changes something is resent only if the CA did not process it. */
+/**
+ * Whether a failed request can be sent again. A request that changes something is resent only if the CA did not process
+ * it.
+ */
 function isRetryable(error: unknown, isRead: boolean): boolean {
   if (error instanceof OutboundError) return error.kind === "unsent" || (isRead && error.kind === "interrupted");
   if (!(error instanceof AcmeError)) return false;

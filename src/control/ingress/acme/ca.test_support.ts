@@ -16,7 +16,7 @@ interface Head {
 export interface TestCa extends AsyncDisposable {
   readonly directoryUrl: string;
   readonly caPem: string;
-  /** "newOrder shop.example.com" and so on. */
+  /** A log of the requests, such as "newOrder shop.example.com". */
   readonly calls: string[];
   /** If set, new orders are rejected with this problem. */
   rejectWith: { readonly type: string; readonly detail: string; readonly retryAfter?: string } | undefined;
@@ -156,7 +156,7 @@ export async function startTestCa(
     handle(request, response).catch((error: unknown) => response.writeHead(500).end(String(error)));
   });
   await new Promise<void>((resolve) => server.listen(0, "127.0.0.1", resolve));
-  // Safe cast: it listens on a TCP port.
+  // Safe cast: the server listens on a TCP port.
   base = `http://127.0.0.1:${(server.address() as AddressInfo).port}`;
   const ca: TestCa = {
     directoryUrl: `${base}/directory`,

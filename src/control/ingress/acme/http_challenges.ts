@@ -1,4 +1,4 @@
-/** Serves HTTP-01 challenges from the nodes, and checks them before the CA does. */
+/** Serves HTTP-01 challenges from the nodes, and verifies that they are reachable before the CA validates them. */
 import { abortAfter, sleep } from "../../../env/clock.ts";
 import { type HttpClient, readBodyText } from "../../../env/http.ts";
 import { nameSuffix } from "../../../env/random.ts";
@@ -39,7 +39,7 @@ type Probe = "served" | "unreachable" | number;
 const propagationTimeoutMs = 20_000;
 const probeTimeoutMs = 3000;
 
-/** Calls `use` once the nodes serve the challenges, and removes them afterwards. */
+/** Publishes the challenges on the nodes, calls `use` once they are served, and then removes the challenges. */
 export async function whileServing<T>(
   options: ChallengeOptions,
   challenges: readonly Challenge[],
@@ -53,7 +53,7 @@ export async function whileServing<T>(
     );
   await write(({ keyAuthorization }) => keyAuthorization);
   try {
-    // All challenges are in one write, so a node that serves one serves all.
+    // All challenges are published in a single write, so it is enough to probe the first.
     const [first] = challenges;
     if (first !== undefined) await untilServed(options, first);
     return await use();
@@ -63,8 +63,8 @@ export async function whileServing<T>(
 }
 
 /**
- * Rejects if nodes respond but none serves the challenge. Unreachable nodes are ignored, because the CA may still be
- * able to reach them.
+ * Waits until the nodes serve the challenge. Throws if nodes respond but none serves it. Unreachable nodes are ignored,
+ * because the CA may still be able to reach them.
  */
 async function untilServed(options: ChallengeOptions, challenge: Challenge): Promise<void> {
   const { clock, signal } = options;

@@ -1,5 +1,5 @@
 /**
- * The certificate controller against Pebble, the test CA of Let's Encrypt. Skipped unless PEBBLE_DIR names a directory
+ * Tests the certificate controller against Pebble, Let's Encrypt's test CA. Skipped unless PEBBLE_DIR names a directory
  * with the binaries from `go install github.com/letsencrypt/pebble/v2/cmd/...@v2.10.3`.
  */
 import { expect, setDefaultTimeout, test } from "bun:test";
@@ -91,54 +91,48 @@ async function startPebble(cluster: CertificateCluster, config: object = {}) {
   };
 }
 
-pebbleTest(
-  "Pebble: a blocked host, a long name, renewal by ARI and a change of CA (needs Pebble in PEBBLE_DIR)",
-  async () => {
-    using cluster = new CertificateCluster();
-    using first = await startPebble(cluster);
-    await cluster.addNode();
-    cluster.startLeader(first.settings);
-    await cluster.addIngress("web", ["a.example.com", "b.example.com", "blocked.example.com"]);
-    await cluster.addIngress("long", [`${"l".repeat(60)}.example.com`]);
-    const issued = await cluster.issued("web");
-    expect([...issued.names].sort()).toEqual(["a.example.com", "b.example.com"]);
-    expect(await cluster.event("web CertificateRefused")).toContain("blocked.example.com");
-    const long = await cluster.issued("long");
+pebbleTest("issues and renews certificates, and moves them to another CA (needs Pebble in PEBBLE_DIR)", async () => {
+  using cluster = new CertificateCluster();
+  using first = await startPebble(cluster);
+  await cluster.addNode();
+  cluster.startLeader(first.settings);
+  await cluster.addIngress("web", ["a.example.com", "b.example.com", "blocked.example.com"]);
+  await cluster.addIngress("long", [`${"l".repeat(60)}.example.com`]);
+  const issued = await cluster.issued("web");
+  expect([...issued.names].sort()).toEqual(["a.example.com", "b.example.com"]);
+  expect(await cluster.event("web CertificateRefused")).toContain("blocked.example.com");
+  const long = await cluster.issued("long");
 
-    const suggestedWindow = { start: "2020-01-01T00:00:00Z", end: "2020-01-02T00:00:00Z" };
-    const advice = { Certificate: issued.pem, ARIResponse: JSON.stringify({ suggestedWindow }) };
-    expect((await first.manage("/set-renewal-info/", advice)).status).toBe(200);
-    cluster.startLeader(first.settings);
-    const renewed = await cluster.issued("web", issued.pem);
-    expect(first.log()).toContain("is a replacement of");
-    expect((await cluster.issued("long")).pem).toBe(long.pem);
+  const suggestedWindow = { start: "2020-01-01T00:00:00Z", end: "2020-01-02T00:00:00Z" };
+  const advice = { Certificate: issued.pem, ARIResponse: JSON.stringify({ suggestedWindow }) };
+  expect((await first.manage("/set-renewal-info/", advice)).status).toBe(200);
+  cluster.startLeader(first.settings);
+  const renewed = await cluster.issued("web", issued.pem);
+  expect(first.log()).toContain("is a replacement of");
+  expect((await cluster.issued("long")).pem).toBe(long.pem);
 
-    using second = await startPebble(cluster);
-    cluster.startLeader(second.settings);
-    const moved = await cluster.issued("web", renewed.pem);
-    expect(new X509Certificate(moved.pem).issuer).not.toBe(new X509Certificate(renewed.pem).issuer);
-  },
-);
+  using second = await startPebble(cluster);
+  cluster.startLeader(second.settings);
+  const moved = await cluster.issued("web", renewed.pem);
+  expect(new X509Certificate(moved.pem).issuer).not.toBe(new X509Certificate(renewed.pem).issuer);
+});
 
-pebbleTest(
-  "Pebble: external account binding, and renewal of a short-lived certificate (needs Pebble in PEBBLE_DIR)",
-  async () => {
-    const hmacKey = Buffer.alloc(48, 0xfb).toString("base64url");
-    using cluster = new CertificateCluster();
-    using pebble = await startPebble(cluster, {
-      externalAccountBindingRequired: true,
-      externalAccountMACKeys: { "kid-1": hmacKey },
-      profiles: { default: { description: "short", validityPeriod: 20 } },
-    });
-    await cluster.addNode();
-    cluster.startLeader(pebble.settings);
-    await cluster.addIngress("web", ["shop.example.com"]);
-    expect(await cluster.event("web CertificateRefused")).toContain("--acme-eab-kid");
-    cluster.startLeader({ ...pebble.settings, email: "ops@example.com", externalAccount: { keyId: "kid-1", hmacKey } });
-    const issued = await cluster.issued("web");
-    cluster.startLeader({ ...pebble.settings, email: "new@example.com", externalAccount: { keyId: "kid-1", hmacKey } });
-    const renewed = await cluster.issued("web", issued.pem);
-    const [before, after] = [await pki.inspect(issued.pem), await pki.inspect(renewed.pem)];
-    expect(after.notBefore).toBeLessThan(before.notAfter);
-  },
-);
+pebbleTest("renews a short-lived certificate using external account binding (needs Pebble in PEBBLE_DIR)", async () => {
+  const hmacKey = Buffer.alloc(48, 0xfb).toString("base64url");
+  using cluster = new CertificateCluster();
+  using pebble = await startPebble(cluster, {
+    externalAccountBindingRequired: true,
+    externalAccountMACKeys: { "kid-1": hmacKey },
+    profiles: { default: { description: "short", validityPeriod: 20 } },
+  });
+  await cluster.addNode();
+  cluster.startLeader(pebble.settings);
+  await cluster.addIngress("web", ["shop.example.com"]);
+  expect(await cluster.event("web CertificateRefused")).toContain("--acme-eab-kid");
+  cluster.startLeader({ ...pebble.settings, email: "ops@example.com", externalAccount: { keyId: "kid-1", hmacKey } });
+  const issued = await cluster.issued("web");
+  cluster.startLeader({ ...pebble.settings, email: "new@example.com", externalAccount: { keyId: "kid-1", hmacKey } });
+  const renewed = await cluster.issued("web", issued.pem);
+  const [before, after] = [await pki.inspect(issued.pem), await pki.inspect(renewed.pem)];
+  expect(after.notBefore).toBeLessThan(before.notAfter);
+});

@@ -15,7 +15,7 @@ export interface RenewalAdvice {
 const hourMs = 3_600_000;
 const never = Number.POSITIVE_INFINITY;
 
-/** Caches the CA's advice for as long as the CA requests. */
+/** Fetches the CA's renewal advice, and caches it for the duration of the CA's Retry-After header. */
 export class RenewalAdvisor {
   readonly #session: AcmeSession;
   readonly #clock: Clock;
@@ -26,7 +26,7 @@ export class RenewalAdvisor {
     this.#clock = clock;
   }
 
-  /** Never rejects. */
+  /** Returns the advice for a certificate. Never throws: a failed request gives the result "failed". */
   async advice(certificatePem: string): Promise<RenewalAdvice> {
     const nowMs = this.#clock.now();
     const id = certificateId(certificatePem);
@@ -43,7 +43,8 @@ export class RenewalAdvisor {
   }
 
   /**
-   * Ignores the CA's advice for a new certificate's first hour, so that constant advice to renew cannot cause a loop.
+   * Ignores the CA's advice during a new certificate's first hour, so that a CA that always advises renewal cannot
+   * cause a renewal loop.
    */
   postpone(certificatePem: string): void {
     const id = certificateId(certificatePem);
@@ -58,7 +59,8 @@ export class RenewalAdvisor {
     try {
       const response = await this.#session.get(`${renewalInfo.replace(/\/$/, "")}/${id}`);
       const { start, end } = parseResponse(RenewalInfo, response).suggestedWindow;
-      // Spread evenly over the window, and the same on every server.
+      // Pick a time in the window by hashing the ID, so that renewals are spread evenly and every server picks the same
+      // time.
       const fraction = createHash("sha256").update(id).digest().readUInt32BE() / 2 ** 32;
       const intervalMs = Math.min(Math.max(response.retryAfterMs ?? 6 * hourMs, 60_000), 24 * hourMs);
       return { result: "window", renewAtMs: start + (end - start) * fraction, nextCheckMs: nowMs + intervalMs };
@@ -72,7 +74,10 @@ export class RenewalAdvisor {
 
 const authorityKeyIdentifierOid = Buffer.from([0x55, 0x1d, 0x23]);
 
-/** The authority key identifier and the serial number (RFC 9773, 4.1). node:crypto does not expose the former. */
+/**
+ * Returns the certificate's ARI identifier, which consists of the authority key identifier and the serial number (RFC
+ * 9773, 4.1). Parses the DER by hand, because node:crypto does not expose the authority key identifier.
+ */
 export function certificateId(certificatePem: string): string | undefined {
   const [certificate] = derElements(new X509Certificate(certificatePem).raw);
   const fields = childrenOf(childrenOf(certificate)[0]);
