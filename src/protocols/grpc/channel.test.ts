@@ -30,7 +30,7 @@ function open(options: Pick<OpenChannelOptions, "endpoints"> & Partial<OpenChann
 
 interface RawConnection {
   readonly socket: Socket;
-  /** What the client has sent, its preface included. */
+  /** The bytes received from the client so far, including the HTTP/2 preface. */
   received: Buffer;
 }
 
@@ -64,7 +64,7 @@ const responseFrames = (id: number, message: string) =>
     frame(data, 0, id, prefixed(bytes(message))),
     frame(headers, 5, id, okTrailers),
   ]);
-/** Whether the client has sent HEADERS for that stream. */
+/** Whether the client has sent a HEADERS frame for stream `id`. */
 const hasRequested = ({ received }: RawConnection, id: number) =>
   received.includes(Buffer.concat([Uint8Array.of(1, 4), uint32(id)]));
 
@@ -143,7 +143,7 @@ test("a server that goes silent is pinged, then disconnected", async () => {
   expect(pings).toBe(5);
 });
 
-test("calls beyond GOAWAY's last stream are reported as not sent, and later calls use a new connection", async () => {
+test("after GOAWAY, unprocessed calls are reported as not sent and new calls reconnect", async () => {
   const { url, connections } = await rawServer(({ socket }) => socket.write(settingsFrame));
   const channel = open({ endpoints: [url] });
   const calls = [1, 2].map((at) => channel.unary("/t.T/Echo", bytes(`${at}`)));
@@ -165,7 +165,7 @@ test.each<[string, number, number, boolean]>([
   ["ENHANCE_YOUR_CALM", errorCode.enhanceYourCalm, grpcCodes.resourceExhausted, true],
   ["CANCEL", errorCode.cancel, grpcCodes.cancelled, true],
   ["INTERNAL_ERROR", errorCode.internalError, grpcCodes.internal, true],
-])("a call that ends with %s", async (_, reset, code, sent) => {
+])("maps RST_STREAM with %s to a gRPC status", async (_, reset, code, sent) => {
   const { url, connections } = await rawServer(({ socket }) => socket.write(settingsFrame));
   const call = failure(open({ endpoints: [url] }).unary("/t.T/Echo", bytes("")));
   await until(() => connections[0] !== undefined && hasRequested(connections[0], 1), "the request");
@@ -247,7 +247,7 @@ test.each<[string, Uint8Array, number, string]>([
   expect(error.message).toContain(message);
 });
 
-test("calls that are waiting for a stream use the next connection if the current one is lost", async () => {
+test("queued calls use the next connection if the current connection is lost", async () => {
   const { url, connections } = await rawServer(({ socket }) =>
     socket.write(frame(frameType.settings, 0, 0, settingsPayload([setting.maxConcurrentStreams, 1]))),
   );
@@ -300,7 +300,7 @@ test("reconnecting backs off exponentially, and a success resets the backoff", a
   expect(waits()).toEqual([50, 100]);
 });
 
-test("the client resets a stream that the server ends first", async () => {
+test("the client resets a stream if the server ends it first", async () => {
   const { url, connections } = await rawServer(({ socket }) => socket.write(settingsFrame));
   const ends: (GrpcError | undefined)[] = [];
   const stream = open({ endpoints: [url] }).stream("/t.T/Stream", {
@@ -315,7 +315,7 @@ test("the client resets a stream that the server ends first", async () => {
   expect(ends).toEqual([undefined]);
 });
 
-test("a TLS server without HTTP/2 is unavailable", async () => {
+test("a call fails with UNAVAILABLE if the TLS server does not support HTTP/2", async () => {
   const { server: pem, client } = await testPki();
   const server = createTlsServer({ cert: pem.certificate, key: pem.key }, (socket) =>
     socket.on("error", () => undefined),

@@ -33,17 +33,18 @@ import { Deadlines, type Expiring, formatTimeout } from "./timeouts.ts";
 const defaultConnectTimeoutMs = 5000;
 const defaultKeepAliveMs = 10_000;
 const defaultMaxResponseBytes = 256 << 20;
-/** The buffer budget for the partially received responses of all calls, in addition to the largest one. */
+/** The memory budget that all calls share for partially received responses. `maxResponseBytes` is added to it. */
 const partialResponseBytes = 256 << 20;
-/** A response up to this declared size gets its full buffer up front. */
+/** If a response declares at most this size, its whole buffer is allocated up front. */
 const trustedResponseBytes = 16 << 20;
 const streamWindowBytes = 4 << 20;
 const connectionWindowBytes = 16 << 20;
-/** The backoff between rounds of connection attempts. */
+/** The initial and maximum delay before trying again after all endpoints have failed. */
 const initialBackoffMs = 50;
 const maxBackoffMs = 2000;
 /** The maximum number of calls waiting for a connection or a free stream. */
 const maxWaitingCalls = 65_536;
+/** The maximum number of encoded request header blocks to cache per connection. */
 const maxKnownBlocks = 256;
 
 /** Creates a channel, which connects on the first call. Throws if an endpoint is invalid. */
@@ -51,7 +52,7 @@ export function openChannel(options: OpenChannelOptions): GrpcChannel {
   return new Channel(options);
 }
 
-/** A call as the channel sees it. It is either started on a connection or failed. */
+/** A call waiting to be sent. The channel either starts it on a connection or fails it. */
 interface Call {
   readonly isOver: boolean;
   begin(link: Link): void;
@@ -232,11 +233,14 @@ function unavailable(what: string, reason: string | undefined): GrpcCallError {
   return new GrpcCallError(grpcCodes.unavailable, reason === undefined ? what : `${what}: ${reason}`, { sent: false });
 }
 
-/** A connection and the state that its calls share. */
+/** An HTTP/2 connection to one endpoint, with the header caches and keepalive timer that its calls share. */
 class Link implements Http2ConnectionOwner {
   readonly http2: Http2Connection;
   readonly channel: Channel;
-  /** The last header list that passed validation, and the last OK trailers. Repeats are recognized by identity. */
+  /**
+   * The last valid response headers and the last OK trailers. Repeated lists are recognized by object identity and are
+   * not validated again.
+   */
   knownHeaders: HeaderList | undefined;
   knownTrailers: HeaderList | undefined;
   readonly #endpoint: Endpoint;
@@ -328,7 +332,10 @@ class Link implements Http2ConnectionOwner {
     this.#tick();
   }
 
-  /** Counts ticks rather than elapsed time, so that a stall of this process is not mistaken for server silence. */
+  /**
+   * Schedules the next keepalive check. Silence is measured in timer ticks rather than elapsed time, so that a stall of
+   * this process is not mistaken for server silence.
+   */
   #tick(): void {
     const { clock, keepAliveMs = defaultKeepAliveMs, keepAliveTimeoutMs = defaultKeepAliveMs } = this.channel.options;
     const tickMs = Math.min(keepAliveMs, keepAliveTimeoutMs);
@@ -446,7 +453,7 @@ abstract class ResponseReader implements Call, StreamOwner {
     }
   }
 
-  /** Handles the server's end of the stream, which may come before the client has finished sending. */
+  /** Finishes the call when the server ends the stream. If the client is still sending, the stream is reset. */
   #finish(error: GrpcError | undefined): void {
     if (error === undefined && this.#reader?.isWithin === true) {
       this.#broken("it ends in the middle of a message");

@@ -28,13 +28,13 @@ export interface Credentials {
 export interface TestPki {
   readonly server: { readonly certificate: string; readonly key: string; readonly clientCa: string };
   readonly client: Credentials;
-  /** A client certificate from another CA. This client still trusts the server. */
+  /** Client credentials signed by a CA that the server does not trust. The client still trusts the server. */
   readonly stranger: Credentials;
 }
 
 let cached: Promise<TestPki> | undefined;
 
-/** Created once and shared by all tests in a file. */
+/** Returns the test certificates, which are created once and shared by all tests in a file. */
 export function testPki(): Promise<TestPki> {
   cached ??= (async () => {
     const [ours, foreign] = [await pki.createCa("ours", 1), await pki.createCa("foreign", 1)];
@@ -57,7 +57,7 @@ export function testPki(): Promise<TestPki> {
   return cached;
 }
 
-/** The events that the test methods record, and the calls that are waiting for the test. */
+/** The events recorded by the test methods, and the open calls that the test must complete. */
 export interface CallRecord {
   readonly lines: string[];
   readonly log: string[];
@@ -227,7 +227,7 @@ export async function startServer(
   };
 }
 
-/** The error that a call ends with. */
+/** Returns the error of a call that is expected to fail. Throws if the call succeeds. */
 export async function failure(call: Promise<unknown>): Promise<GrpcCallError> {
   const outcome = await call.then(
     (response) => response,

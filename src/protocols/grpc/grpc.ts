@@ -4,12 +4,12 @@ import type { Clock } from "../../env/clock.ts";
 import type { Log } from "../../env/log.ts";
 
 /**
- * gRPC over HTTP/2 (grpc/doc/PROTOCOL-HTTP2.md), as far as the etcd API and the kubelet need it. Messages are bytes,
- * and method names are paths ("/etcdserverpb.KV/Range"). `server.ts` is the server and `channel.ts` the client. Both
- * use `connection.ts`.
+ * The subset of gRPC over HTTP/2 (grpc/doc/PROTOCOL-HTTP2.md) that the etcd API and the kubelet need. Messages are
+ * bytes, and method names are paths ("/etcdserverpb.KV/Range"). `server.ts` is the server and `channel.ts` is the
+ * client. Both use `connection.ts`.
  */
 
-/** grpc/doc/statuscodes.md. */
+/** The gRPC status codes, from grpc/doc/statuscodes.md. */
 export const grpcCodes = {
   ok: 0,
   cancelled: 1,
@@ -32,7 +32,7 @@ export const grpcCodes = {
 
 export type GrpcCode = (typeof grpcCodes)[keyof typeof grpcCodes];
 
-/** A failed call's status: the one to send on the server, or the one received on the client. */
+/** The status of a failed call. A server handler throws it to send that status, and a client receives it. */
 export class GrpcError extends Error {
   override readonly name = "GrpcError";
   readonly code: GrpcCode;
@@ -44,15 +44,15 @@ export class GrpcError extends Error {
 }
 
 /**
- * The request and response are encoded messages without gRPC's five-byte prefix. Any error other than a GrpcError
- * becomes `unknown`.
+ * A method with one request and one response. Both are encoded messages without gRPC's five-byte prefix. Any error
+ * other than a GrpcError is reported as status `unknown`.
  *
- * Throughout this file, a received message belongs to the receiver and never changes. It may be a view of a larger
- * network buffer (about 64 KB), so copy it to retain it for long. A sent message must not be modified afterwards.
+ * For all APIs in this file: a received message belongs to the receiver and never changes. It may be a view of a larger
+ * network buffer (about 64 KB), so copy it if you store it for long. Do not modify a message after sending it.
  */
 export interface UnaryMethod {
   readonly kind: "unary";
-  /** `call` is needed only by handlers that block for long, such as a lock, or that read a header. */
+  /** Handles a request. Only handlers that read a header or block for a long time (such as on a lock) need `call`. */
   handle(request: Uint8Array, call: UnaryCall): Promise<Uint8Array> | Uint8Array;
 }
 
@@ -114,7 +114,8 @@ export interface ServeGrpcOptions {
     | { readonly path: string }
     | { connections(accept: (socket: Socket) => void): void };
   /**
-   * PEM. Requires TLS 1.2 or later and a client certificate signed by `clientCa`. Undefined disables TLS, for tests.
+   * The server's TLS credentials, in PEM format. Clients must use TLS 1.2 or later and present a certificate signed by
+   * `clientCa`. Undefined disables TLS, for tests.
    */
   readonly tls: GrpcServerTls | undefined;
   readonly methods: GrpcMethods;
@@ -123,9 +124,12 @@ export interface ServeGrpcOptions {
    * closes the connection. If undefined, HTTP/1.1 clients are rejected.
    */
   readonly http1?: (request: IncomingMessage, response: ServerResponse) => void;
-  /** Larger requests fail with `resourceExhausted`. Default 2 MiB. */
+  /** The maximum request size. Larger requests fail with `resourceExhausted`. Default 2 MiB. */
   readonly maxRequestBytes?: number;
-  /** The limit per connection, including cancelled calls whose handler is still running. Default 4096. */
+  /**
+   * The maximum number of concurrent calls per connection, including cancelled calls whose handler is still running.
+   * Default 4096.
+   */
   readonly maxConcurrentCalls?: number;
   /** The status message for streams that are ended by shutdown. Default "The server is shutting down". */
   readonly stopText?: string;
@@ -142,7 +146,7 @@ export interface GrpcServerTls {
 }
 
 export interface GrpcServer {
-  /** 0 on a Unix socket. */
+  /** The TCP port that the server listens on, or 0 for a Unix socket. */
   readonly port: number;
   /**
    * Sets the TLS configuration for new connections, and closes the connections of clients that `admits` now rejects.
@@ -160,8 +164,8 @@ export interface OpenChannelOptions {
   /** One or more of "https://host:port", "http://host:port" or "unix:///path" (of any length), tried in order. */
   readonly endpoints: readonly string[];
   /**
-   * PEM, for https. `authority` is the CA, which defaults to the system's CAs. `serverName` overrides the name to
-   * verify.
+   * The TLS settings for https endpoints, in PEM format. `authority` is the CA, which defaults to the system's CAs.
+   * `serverName` overrides the hostname to verify.
    */
   readonly tls?: {
     readonly authority?: string;
@@ -177,7 +181,7 @@ export interface OpenChannelOptions {
   readonly keepAliveMs?: number;
   /** How long to wait after that ping before closing the connection. Default 10 s. */
   readonly keepAliveTimeoutMs?: number;
-  /** Larger responses fail with `resourceExhausted`. Default 256 MiB. */
+  /** The maximum response size. Larger responses fail with `resourceExhausted`. Default 256 MiB. */
   readonly maxResponseBytes?: number;
   readonly log: Log;
   readonly clock: Clock;
@@ -186,8 +190,9 @@ export interface OpenChannelOptions {
 /** A connection to one of several servers. It connects on demand and reconnects after a failure. */
 export interface GrpcChannel {
   /**
-   * Rejects with a GrpcError: `unavailable` if the server is unreachable or the connection closes, and
-   * `deadlineExceeded` after `timeoutMs`. The error's `sent` shows whether the server may have seen the request.
+   * Makes a unary call. Throws a GrpcError with `unavailable` if the server is unreachable or the connection closes,
+   * and with `deadlineExceeded` after `timeoutMs`. The error's `sent` field shows whether the server may have seen the
+   * request.
    */
   unary(path: string, request: Uint8Array, options?: { readonly timeoutMs?: number }): Promise<Uint8Array>;
   /** Opens a stream. `ended` is called exactly once, also when the server cannot be reached. */
@@ -208,7 +213,7 @@ export interface ClientStream {
   send(message: Uint8Array): void;
   /** Stops sending. Responses can still arrive. */
   halfClose(): void;
-  /** `ended` is called with `cancelled`. */
+  /** Cancels the call. The receiver's `ended` is called with status `cancelled`. */
   cancel(): void;
 }
 

@@ -291,7 +291,7 @@ describe("our channel", () => {
         () => false,
       );
     expect(isUp).toBe(true);
-    // A watch from revision 1 on (WatchCreateRequest: key, start_revision), across many puts.
+    // Start a watch at revision 1 (WatchCreateRequest fields: key, start_revision), then make many puts.
     const events: Buffer[] = [];
     let ended: GrpcError | undefined;
     const watch = channel.stream("/etcdserverpb.Watch/Watch", {

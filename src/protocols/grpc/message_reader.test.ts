@@ -45,14 +45,14 @@ test("a message's buffer grows with the bytes received, not with the declared le
   expect(budget.take(100_000 - 4096)).toBe(true);
   budget.give(100_000 - 4096);
   expect(reader.isWithin).toBe(true);
-  // A 64 KB buffer holds these bytes, but the next size exceeds the budget.
+  // These bytes fit in a 64 KB buffer, but growing that buffer would exceed the budget.
   expect(() => readAll(reader, bytes.subarray(105), [1000])).not.toThrow();
   expect(() => readAll(reader, new Uint8Array(60_000), [1000])).toThrow("Too many large messages");
   reader.drop();
   expect(budget.take(100_000)).toBe(true);
 });
 
-test("compressed and oversized messages are rejected by their prefix", () => {
+test("rejects compressed and oversized messages as soon as the prefix is read", () => {
   const codeOf = (bytes: Uint8Array) => {
     try {
       new MessageReader(100, new ByteBudget(1000)).read(bytes, 0, 5, () => true);

@@ -28,7 +28,7 @@ export class ByteBudget {
   }
 }
 
-/** Whether the bytes are exactly one uncompressed message. That is the common case, and needs no MessageReader. */
+/** Whether the bytes are exactly one uncompressed message. This is the common case, which needs no MessageReader. */
 export function isOneMessage(bytes: Uint8Array, from: number, to: number): boolean {
   return to - from >= prefixBytes && bytes[from] === 0 && readUint32(bytes, from + 1) === to - from - prefixBytes;
 }
@@ -101,7 +101,7 @@ export class MessageReader {
     if (this.#length > this.#maxMessageBytes)
       throw new GrpcError(
         grpcCodes.resourceExhausted,
-        // The etcd clients of all releases recognise this error by the words "are allowed".
+        // The etcd clients in every Wherry release detect this error by the words "are allowed", so do not change them.
         `A message has ${this.#length} bytes, but only ${this.#maxMessageBytes} are allowed`,
       );
   }

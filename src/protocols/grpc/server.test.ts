@@ -40,7 +40,7 @@ function listen() {
 }
 
 describe.each([false, true])("calls (TLS: %p)", (isSecure) => {
-  test("synchronous and asynchronous unary calls work, including many at once", async () => {
+  test("handles synchronous, asynchronous and concurrent unary calls", async () => {
     const channel = (await serve({ isSecure })).open();
     expect(text(await channel.unary("/t.T/Echo", bytes("hello")))).toBe("hello");
     expect(text(await channel.unary("/t.T/Echo", bytes("")))).toBe("");
@@ -52,7 +52,7 @@ describe.each([false, true])("calls (TLS: %p)", (isSecure) => {
     expect(many.map(text)).toEqual(Array.from({ length: 500 }, (_, at) => `${at}`));
   });
 
-  test("an error's code and its text, whatever characters it has, reach the client", async () => {
+  test("the client receives an error's code and message, including special characters", async () => {
     const { open, log } = await serve({ isSecure });
     const channel = open();
     const message = 'key "größe" is 100 % gone\n\u{1F6F6}';
@@ -111,7 +111,7 @@ describe.each([false, true])("calls (TLS: %p)", (isSecure) => {
   });
 });
 
-test("a stream whose receiver throws ends with `unknown`, and the receiver is cancelled", async () => {
+test("a stream ends with status UNKNOWN if its receiver throws", async () => {
   const { open, lines, log } = await serve();
   const { received, receiver } = listen();
   open().stream("/t.T/Trip", receiver).send(bytes("x"));
@@ -121,7 +121,7 @@ test("a stream whose receiver throws ends with `unknown`, and the receiver is ca
   expect(log.filter((line) => line.includes("tripped"))).toHaveLength(1);
 });
 
-test("a call that the client abandons is cancelled on the server", async () => {
+test("a call is cancelled on the server when the client abandons it", async () => {
   const { open, lines, held, streams } = await serve();
   const channel = open();
   await channel.unary("/t.T/Echo", bytes(""));
@@ -178,7 +178,7 @@ test("a unary call must have exactly one request message", async () => {
 });
 
 test.each([false, true])(
-  "`send` returns false for a slow reader, and `drained` waits for it (TLS: %p)",
+  "`send` and `drained` apply backpressure when the client reads slowly (TLS: %p)",
   async (isSecure) => {
     const { open, streams } = await serve({ isSecure });
     const channel = open();
@@ -216,7 +216,7 @@ describe("a silent client", () => {
     const { server } = await serve({ clock: fastClock(100) });
     const [silent, halfway] = [rawExchange(server.port), rawExchange(server.port, preface.subarray(0, 10))];
     expect((await silent).length).toBe(0);
-    // This client got the server's SETTINGS, and then GOAWAY.
+    // The client that sent a partial preface received the server's SETTINGS and then GOAWAY.
     expect((await halfway).includes("no SETTINGS")).toBe(true);
   });
 
@@ -244,7 +244,7 @@ describe("a silent client", () => {
     socket.destroy();
   });
 
-  test.each([false, true])("is disconnected if too many others are in their handshake (TLS: %p)", async (isSecure) => {
+  test.each([false, true])("is disconnected if too many handshakes are pending (TLS: %p)", async (isSecure) => {
     const { server, client } = await testPki();
     const accepted: ByteDuplex[] = [];
     const listener = new Listener({
@@ -379,7 +379,7 @@ describe("TLS and HTTP/1.1", () => {
 });
 
 describe("HTTP/1.1 on the same port", () => {
-  test("a handler that throws closes only its own connection", async () => {
+  test("a throwing handler closes only its own connection", async () => {
     const { url, open, log } = await serve({
       http1: () => {
         throw new TypeError("a bug");
@@ -395,7 +395,7 @@ describe("HTTP/1.1 on the same port", () => {
       response.end(`got ${request.url}`),
   };
 
-  test("closes with the server: idle connections immediately, and others after their requests", async () => {
+  test("on shutdown, closes idle connections at once and lets active requests finish", async () => {
     const waiting: { end(text: string): void }[] = [];
     const { server } = await serve({
       http1: (request, response) => {
@@ -533,7 +533,7 @@ describe("close", () => {
     await closing;
   });
 
-  test("aborts calls that outlast the grace period", async () => {
+  test("aborts calls that are still running after the grace period", async () => {
     const { server, open, held, lines } = await serve();
     const running = failure(open().unary("/t.T/Hold", bytes("")));
     await until(() => held.length === 1, "the call");

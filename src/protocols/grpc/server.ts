@@ -41,17 +41,19 @@ import {
 } from "./status.ts";
 import { Deadlines, type Expiring, parseTimeout } from "./timeouts.ts";
 
-/** etcd's server limit is 1.5 MiB, and its client's is 2 MiB. */
+/**
+ * The default limit on the size of a request. For comparison, etcd's server allows 1.5 MiB and its client allows 2 MiB.
+ */
 const defaultMaxRequestBytes = 2 << 20;
-/** The buffer budget for the partially received requests of all clients. */
+/** The memory budget that all clients share for partially received requests. */
 const partialRequestBytes = 128 << 20;
-/** The keepalive tick. A silent connection is pinged after three ticks and closed after five. */
+/** The interval between keepalive checks. A silent connection is pinged after three ticks and closed after five. */
 const tickMs = 10_000;
 const pingAfterTicks = 3;
 const deadAfterTicks = 5;
 const defaultGraceMs = 1000;
 
-/** Serves gRPC until `close`. Rejects when it cannot listen. */
+/** Starts a gRPC server, which runs until `close` is called. Throws if it cannot listen. */
 export async function serveGrpc(options: ServeGrpcOptions): Promise<GrpcServer> {
   const server = new Server(options);
   await server.listen();
@@ -142,9 +144,12 @@ interface RequestHead {
   readonly method: UnaryMethod | StreamMethod | undefined;
   readonly timeoutMs: number | undefined;
   readonly headers: HeaderList;
-  /** If there is no method to call: the error response, or undefined to reset the stream. */
+  /** The error response to send if `method` is undefined. If this is also undefined, the stream is reset. */
   readonly errorResponse: Uint8Array | undefined;
-  /** Not a gRPC request. It is reset with HTTP_1_1_REQUIRED, so that the client retries over HTTP/1.1 (RFC 9113, 7). */
+  /**
+   * True if the request is not gRPC. The stream is reset with HTTP_1_1_REQUIRED, so that the client retries over
+   * HTTP/1.1 (RFC 9113, section 7).
+   */
   readonly isForHttp1?: boolean;
 }
 
@@ -215,7 +220,10 @@ class ServerConnection implements Http2ConnectionOwner {
     for (const call of [...this.calls]) call.stop();
   }
 
-  /** Counts ticks rather than elapsed time, so that a stall of this process is not mistaken for client silence. */
+  /**
+   * Runs one keepalive check. Silence is measured in ticks rather than elapsed time, so that a stall of this process is
+   * not mistaken for client silence.
+   */
   tick(): void {
     if (this.http2.takeActivityFlag()) {
       this.#quietTicks = 0;
@@ -336,7 +344,7 @@ abstract class ServerCall implements StreamOwner, Expiring {
     }
   }
 
-  /** gRPC has no request trailers, so they only end the stream. */
+  /** Handles request trailers. gRPC does not define any, so only their end-of-stream flag is used. */
   headers(_headers: HeaderList, isEnd: boolean): void {
     if (isEnd) this.data(noBytes, 0, 0, true);
   }
@@ -443,7 +451,7 @@ class UnaryServerCall extends ServerCall implements UnaryCall {
     this.#listener?.();
   }
 
-  /** Records that the handler has finished. Returns whether the client still wants the result. */
+  /** Records that the handler has finished. Returns whether the call is still open and needs a response. */
   #hasStopped(): boolean {
     this.#isRunning = false;
     if (this.isOver) this.connection.http2.lingering--;

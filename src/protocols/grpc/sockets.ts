@@ -12,7 +12,7 @@ import { connectUnix } from "./unix_socket.ts";
 
 /** The time limit for the TLS handshake and the first bytes. */
 const handshakeTimeoutMs = 10_000;
-/** The maximum number of connections still in their handshake. Beyond it, the oldest is closed. */
+/** The maximum number of pending handshakes. If there are more, the oldest pending connection is closed. */
 const maxHandshakes = 1024;
 const maxConnections = 16_384;
 /** The idle time before the kernel sends TCP keepalive probes. */
@@ -24,7 +24,7 @@ export interface ListenerOptions {
   readonly http1: ((request: IncomingMessage, response: ServerResponse) => void) | undefined;
   readonly log: Log;
   readonly clock: Clock;
-  /** Default 1024. */
+  /** The maximum number of pending handshakes. Default 1024. */
   readonly maxHandshakes?: number;
   /** Accepts an HTTP/2 connection, and returns the receiver for its input. */
   accept(bytes: ByteDuplex): ByteReceiver;
@@ -181,7 +181,10 @@ export class Listener {
     return this.#admits?.(this.#clients.get(socket) ?? "") ?? true;
   }
 
-  /** Detects the protocol without ALPN. The HTTP/2 preface starts with "PRI", unlike any HTTP/1.1 method. */
+  /**
+   * Detects the protocol from the first bytes, for clients that do not use ALPN. The HTTP/2 preface starts with "PRI",
+   * which no HTTP/1.1 method does.
+   */
   #sniff(socket: Socket): void {
     if (socket.destroyed) return;
     let first: Buffer = Buffer.alloc(0);
@@ -293,8 +296,8 @@ function connect({ isSecure, to }: Endpoint, tls: OpenChannelOptions["tls"]): So
 }
 
 /**
- * Connects, with TLS if the endpoint uses it, and calls `connected` or `failed`. Returns a function that aborts the
- * attempt, after which neither is called.
+ * Connects to the endpoint, with TLS if required, and calls either `connected` or `failed`. Returns a function that
+ * aborts the attempt. Neither callback is called after an abort.
  */
 export function connectSocket(
   endpoint: Endpoint,

@@ -42,7 +42,7 @@ export function grpcCode(text: string): GrpcCode {
   return (/^\d{1,2}$/.test(text) ? codes[Number(text)] : undefined) ?? grpcCodes.unknown;
 }
 
-/** The code for a response without grpc-status (grpc/doc/http-grpc-status-mapping.md). */
+/** Returns the gRPC code for an HTTP response that has no grpc-status (grpc/doc/http-grpc-status-mapping.md). */
 export function codeOfHttpStatus(status: string): GrpcCode {
   if (status === "400") return grpcCodes.internal;
   if (status === "401") return grpcCodes.unauthenticated;
@@ -52,7 +52,7 @@ export function codeOfHttpStatus(status: string): GrpcCode {
   return grpcCodes.unknown;
 }
 
-/** The code for an RST_STREAM error (PROTOCOL-HTTP2.md, "HTTP2 Transport Mapping"). */
+/** Returns the gRPC code for an RST_STREAM error code (PROTOCOL-HTTP2.md, "HTTP2 Transport Mapping"). */
 export function codeOfReset(code: number): GrpcCode {
   if (code === errorCode.refusedStream) return grpcCodes.unavailable;
   if (code === errorCode.cancel) return grpcCodes.cancelled;

@@ -2,10 +2,10 @@ import { Buffer } from "node:buffer";
 
 /** The grpc-message header, which holds a call's status message (grpc/doc/PROTOCOL-HTTP2.md, "Responses"). */
 
-/** Longer messages are truncated to fit clients' header size limits. */
+/** The maximum length of an encoded message. Longer messages are truncated to fit clients' header size limits. */
 const maxMessageBytes = 4096;
 
-/** Percent-encodes the UTF-8 bytes, except for printable ASCII other than "%". */
+/** Percent-encodes a message as UTF-8. Printable ASCII characters are left as they are, except for "%". */
 export function encodeMessage(message: string): string {
   if (message.length <= maxMessageBytes && /^[ -$&-~]*$/.test(message)) return message;
   let text = "";
@@ -19,7 +19,7 @@ export function encodeMessage(message: string): string {
   return text;
 }
 
-/** Never fails. Invalid escapes are left unchanged. */
+/** Decodes a percent-encoded message. Never throws: invalid escapes are left unchanged. */
 export function decodeMessage(text: string): string {
   if (!text.includes("%")) return text;
   const bytes: number[] = [];

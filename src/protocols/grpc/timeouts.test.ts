@@ -38,7 +38,7 @@ class ManualClock implements Clock {
   }
 }
 
-test("calls expire on time with a single timer, and forgotten calls never expire", () => {
+test("expires tracked calls on time using a single timer", () => {
   const clock = new ManualClock();
   const deadlines = new Deadlines(clock);
   const expired: [number, number][] = [];

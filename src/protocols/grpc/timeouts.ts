@@ -2,16 +2,16 @@
 
 import type { Clock, Timer } from "../../env/clock.ts";
 
-/** Milliseconds of each unit of grpc-timeout (PROTOCOL-HTTP2.md, "Timeout"). */
+/** The length of each grpc-timeout unit in milliseconds (PROTOCOL-HTTP2.md, "Timeout"). */
 const units: Readonly<Record<string, number>> = { H: 3_600_000, M: 60_000, S: 1000, m: 1, u: 0.001, n: 0.000001 };
 
-/** Returns milliseconds, or undefined if the value is invalid. */
+/** Parses a grpc-timeout value into milliseconds. Returns undefined if the value is invalid. */
 export function parseTimeout(text: string): number | undefined {
   if (!/^\d{1,8}[HMSmun]$/.test(text)) return undefined;
   return Number(text.slice(0, -1)) * (units[text.slice(-1)] ?? 0);
 }
 
-/** The header allows at most eight digits, so long timeouts lose precision. */
+/** Formats a grpc-timeout value. The header allows at most eight digits, so long timeouts lose precision. */
 export function formatTimeout(timeoutMs: number): string {
   const ms = Math.max(0, Math.ceil(timeoutMs));
   if (ms < 1e8) return `${ms}m`;
@@ -19,16 +19,19 @@ export function formatTimeout(timeoutMs: number): string {
 }
 
 export interface Expiring {
-  /** On the monotonic clock. */
+  /** The deadline, as a time on the monotonic clock. */
   readonly deadlineMs: number;
   /** Called when the deadline has passed. The call is then no longer tracked. */
   expired(): void;
 }
 
-/** Deadlines may fire this much too late, so that nearby deadlines can share a timer. */
+/** How late a deadline may fire. The slack lets nearby deadlines share one timer. */
 const granularityMs = 5;
 
-/** Tracks many deadlines with one timer. They are not sorted, because most calls finish long before their deadline. */
+/**
+ * Tracks many deadlines with one timer. The deadlines are not sorted, because most calls finish long before they
+ * expire.
+ */
 export class Deadlines {
   readonly #clock: Clock;
   readonly #watched = new Set<Expiring>();

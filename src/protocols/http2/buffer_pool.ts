@@ -1,15 +1,15 @@
 import { Buffer } from "node:buffer";
 import { defaultFrameBytes, frameHeaderBytes } from "./frames.ts";
 
-/** 64 KiB of payload in default-sized frames. */
+/** The size of a pooled buffer: enough for 64 KiB of payload in frames of the default size. */
 export const pooledBufferBytes = 4 * (defaultFrameBytes + frameHeaderBytes);
 const keptBuffers = 8;
 
 const free: Uint8Array[] = [];
 
 /**
- * Returns an output buffer from a pool that all connections share. Allocating each one would take a fifth of a large
- * response's time, because the kernel has to zero the pages.
+ * Returns an output buffer from a pool that all connections share. Without the pool, allocation would take a fifth of
+ * the time needed to send a large response, because the kernel has to zero the pages.
  */
 export function acquireBuffer(): Uint8Array {
   return free.pop() ?? Buffer.allocUnsafeSlow(pooledBufferBytes);

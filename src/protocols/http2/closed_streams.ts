@@ -1,24 +1,24 @@
-/** The number of reset streams that are remembered exactly. */
+/** How many of the most recently reset stream IDs to remember. */
 const maxRemembered = 64;
 
 /**
- * Records, in bounded memory, why a stream ID at or below the highest one is closed (RFC 9113, 5.1). Frames on a stream
- * that the server reset may have been in flight. On any other closed stream they are an error.
+ * Tracks why streams were closed (RFC 9113, section 5.1), using bounded memory. A frame on a stream that the server
+ * reset is tolerated, because it may already have been in flight. A frame on any other closed stream is an error.
  */
 export class ClosedStreams {
   readonly #reset: number[] = [];
-  /** IDs up to this one may have been reset and forgotten, so they get the benefit of the doubt. */
+  /** The highest reset ID that was evicted from the list. All IDs up to this value are treated as possibly reset. */
   #forgottenUpTo = 0;
   #highestSkipped = 0;
 
-  /** The server sent RST_STREAM. */
+  /** Records that the server sent RST_STREAM for this stream. */
   reset(id: number): void {
     this.#reset.push(id);
     if (this.#reset.length > maxRemembered)
       this.#forgottenUpTo = Math.max(this.#forgottenUpTo, this.#reset.shift() ?? 0);
   }
 
-  /** The client opened a higher ID without using this one. */
+  /** Records that the client skipped this ID by opening a stream with a higher ID. */
   skipped(id: number): void {
     this.#highestSkipped = id;
   }

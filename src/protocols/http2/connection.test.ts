@@ -63,7 +63,7 @@ test("the output of one tick is sent in one write", () => {
   expect(wire.writes).toBe(before + 2);
 });
 
-test("a stream is opened, receives data, ends, and gets a response with trailers", () => {
+test("a server responds to a complete request with data and trailers", () => {
   const { wire, receive, owner, connection } = greetedServer();
   receive(open(1), frame(data, 0, 1, Buffer.from("ab")), frame(data, endStream, 1));
   expect(owner.lines).toEqual(["1 opened 6", "1 data 2", "1 data 0 end"]);
@@ -74,7 +74,7 @@ test("a stream is opened, receives data, ends, and gets a response with trailers
   expect(wire.resets().size).toBe(0);
 });
 
-test("a response that completes before the request resets the stream with NO_ERROR", () => {
+test("a server resets the stream with NO_ERROR if the response ends before the request", () => {
   const { wire, receive, owner, connection } = greetedServer();
   receive(open(1));
   const [stream] = owner.streams;
@@ -271,7 +271,7 @@ describe("abusive peers are limited", () => {
     expect(wire.goaway).toBeUndefined();
   });
 
-  test("a header block with too many bytes or frames", () => {
+  test("a header block with too many bytes or frames closes the connection", () => {
     const parts = greetedServer();
     parts.receive(
       frame(headers, 0, 1, requestHeaders),
@@ -286,7 +286,7 @@ describe("abusive peers are limited", () => {
     expect(large.wire.goaway).toBe(errorCode.enhanceYourCalm);
   });
 
-  test("headers that decode to more than the limit are not stored", () => {
+  test("headers are discarded if their decoded size exceeds the limit", () => {
     const { receive, owner, wire } = greetedServer();
     // One 4000-byte table entry, then many one-byte references to it.
     const bomb = Buffer.concat([
@@ -303,7 +303,7 @@ describe("abusive peers are limited", () => {
     expect(wire.goaway).toBeUndefined();
   });
 
-  test("streams beyond the limit are refused, counting reset streams whose handler is still running", () => {
+  test("refuses streams above the limit, which includes reset streams with a running handler", () => {
     const { receive, owner, wire, connection } = greetedServer({ maxStreams: 2 });
     receive(open(1), open(3), open(5));
     expect(wire.resets()).toEqual(new Map([[5, errorCode.refusedStream]]));
@@ -322,7 +322,8 @@ describe("abusive peers are limited", () => {
     wire.isStuck = true;
     const part = Buffer.alloc(16_384);
     for (let id = 1; id < 200; id += 2) receive(open(id), frame(data, 0, id, part), frame(data, endStream, id, part));
-    // Of the 3 MB, data beyond 512 KB is queued in its stream. Other frames are still written, up to 1 MB.
+    // 3 MB of data is echoed. Once 512 KB is buffered, further data is queued in its stream. Other frames are still
+    // written until 1 MB is buffered.
     expect(wire.bufferedAmount).toBeGreaterThan(500_000);
     expect(wire.bufferedAmount).toBeLessThan(600_000);
     expect(wire.isPaused).toBe(false);
@@ -339,7 +340,7 @@ describe("abusive peers are limited", () => {
 });
 
 describe("flow control", () => {
-  test("nothing is sent beyond the windows of stream and connection", () => {
+  test("never sends more than the stream and connection windows allow", () => {
     const { receive, wire, owner } = greetedServer({}, [setting.initialWindowSize, 10]);
     owner.isEcho = false;
     receive(open(1));
@@ -389,7 +390,7 @@ describe("flow control", () => {
     ).toEqual([[1, 4]]);
   });
 
-  test("new data does not overtake data that is waiting for the transport", () => {
+  test("data waiting for the transport is sent before newer data", () => {
     const { receive, wire, owner, connection } = greetedServer();
     owner.isEcho = false;
     receive(open(1), open(3));
@@ -403,7 +404,7 @@ describe("flow control", () => {
     expect(wire.of(data).map(({ streamId }) => streamId)).toEqual([1, 3]);
   });
 
-  test("streams that wait for the connection's window are served round-robin", () => {
+  test("blocked streams share the connection window round-robin", () => {
     const { receive, wire, owner, connection } = greetedServer({}, [setting.initialWindowSize, 1 << 20]);
     owner.isEcho = false;
     receive(open(1), open(3));
@@ -416,7 +417,7 @@ describe("flow control", () => {
     expect(wire.of(data).reduce((sum, { payload }) => sum + payload.length, 0)).toBe(200_010);
   });
 
-  test("a peer that exceeds a stream's window is reset", () => {
+  test("a stream is reset if the peer exceeds its window", () => {
     const small = greetedServer({ streamWindowBytes: 1000 });
     small.owner.isEcho = false;
     small.receive(open(1), frame(data, 0, 1, Buffer.alloc(400)), frame(data, 0, 1, Buffer.alloc(600)));
@@ -457,7 +458,7 @@ describe("flow control", () => {
     expect(opened(0) - before).toBe(120_000);
   });
 
-  test("windows are opened again in large steps", () => {
+  test("window updates are sent in large batches", () => {
     const { receive, wire, owner } = greetedServer({ connectionWindowBytes: 100_000 });
     owner.isEcho = false;
     receive(open(1));
@@ -506,7 +507,7 @@ describe("shutdown", () => {
     expect(owner.endings).toEqual(["no stream is left"]);
   });
 
-  test("a closed transport notifies all streams, then the owner", () => {
+  test("when the transport closes, the streams are notified before the connection's owner", () => {
     const { receive, owner, connection } = greetedServer();
     receive(open(1), open(3));
     connection.lost("reset");
@@ -542,7 +543,7 @@ test("an output buffer is not reused until the transport has released it", () =>
   expect([has(first, "a"), has(first, "c"), has(second, "b")]).toEqual([false, true, true]);
 });
 
-/** A client and a server connection. The test decides how their bytes are split and interleaved. */
+/** Creates a connected client and server. `choose` decides how their bytes are split and interleaved. */
 function pair(
   options: { serverWindow: number; clientWindow: number; connectionWindow: number },
   choose: (below: number) => number,
@@ -579,7 +580,7 @@ function pair(
     { role: "client", ...common, streamWindowBytes: options.clientWindow },
     clientOwner,
   );
-  /** Moves bytes until none are left. */
+  /** Transfers bytes between the client and the server until both queues are empty. */
   const run = () => {
     for (let steps = 0; ; steps++) {
       ticks.run();
@@ -708,7 +709,7 @@ describe("a client", () => {
     expect(events).toEqual(["changed true true", "a headers", "a data 6", "a headers end", "changed true true"]);
   });
 
-  test("reports the requests that the server did not process before GOAWAY", () => {
+  test("reports requests as unprocessed after REFUSED_STREAM or GOAWAY", () => {
     const { events, start, receive, wire } = rawClient();
     for (const name of ["a", "b", "c"]) start(name);
     receive(frame(settings, 0, 0), frame(rstStream, 0, 5, uint32(errorCode.refusedStream)));

@@ -30,7 +30,10 @@ import { declaredLength, hasPseudoHeader } from "./request_head.ts";
 
 /** The transport under a connection. Its owner calls the connection's `receive`, `drained` and `lost`. */
 export interface ByteDuplex {
-  /** Accepts all the bytes, and owns them until it calls `taken`, if that is given. */
+  /**
+   * Queues all the bytes for sending. If `onReleased` is passed, the transport calls it once it no longer needs the
+   * buffer.
+   */
   write(bytes: Uint8Array, taken?: () => void): void;
   /** Closes the write side after the queued data. Input may continue briefly. */
   end(): void;
@@ -46,23 +49,24 @@ export interface Http2Options {
   /** Runs the callback at the end of this event-loop tick, so that the tick's output is written together. */
   defer(callback: () => void): void;
   monotonicMs(): number;
-  /** Server: the maximum number of concurrent streams. */
+  /** Server only: the maximum number of concurrent streams. */
   readonly maxStreams?: number;
   /** The flow-control windows for receiving: per stream, and for the connection. */
   readonly streamWindowBytes?: number;
   readonly connectionWindowBytes?: number;
   /**
-   * If true, received data counts against the windows until its owner calls `hasRead`. Otherwise it counts as read at
-   * once.
+   * If true, received data counts against the flow-control windows until the stream's owner calls `hasRead`. Otherwise,
+   * data is treated as read as soon as it arrives.
    */
   readonly isPaced?: boolean;
-  /** While the transport buffers this much, outgoing data is queued in its stream. */
+  /** The limit on the transport's write buffer. Above it, outgoing data is queued in its stream instead. */
   readonly transportBytes?: number;
-  /** The limit for a request's or response's headers, both encoded and decoded. */
+  /** The maximum size of a request's or response's headers. Applies to both the encoded and the decoded size. */
   readonly maxHeaderListBytes?: number;
   /**
-   * Server: with a clock, an upload that outlasts its response is discarded for `discardMs` before the stream is reset.
-   * Without one, the reset follows the response immediately, which is what gRPC clients expect.
+   * Server only: controls what happens if the client is still uploading when the response ends. If a clock is set, the
+   * rest of the upload is discarded for `discardMs` and then the stream is reset. Without a clock, the stream is reset
+   * immediately, as gRPC clients expect.
    */
   readonly clock?: Pick<Clock, "schedule">;
 }
@@ -87,7 +91,7 @@ export interface Http2ConnectionOwner {
 /** Receives a stream's events, in order. */
 export interface StreamOwner {
   headers(headers: HeaderList, isEnd: boolean): void;
-  /** A view of the received bytes, which may be only part of a message. */
+  /** Delivers received data: the range `from` to `to` of `bytes`. It may be only part of a message. */
   data(bytes: Uint8Array, from: number, to: number, isEnd: boolean): void;
   /** The stream was aborted. If `wasSeen` is false, the peer certainly did not process it. No further events follow. */
   closed(code: number, reason: string, wasSeen: boolean): void;
@@ -104,28 +108,36 @@ const defaultMaxStreams = 4096;
 const streamWindowBytes = 1 << 20;
 const connectionWindowBytes = 8 << 20;
 const defaultTransportBytes = 512 << 10;
-/** A server stops reading while the transport buffers this much, because more requests would add more output. */
+/**
+ * A server stops reading requests while the transport buffers this many bytes, because more requests would add more
+ * output.
+ */
 const pauseBytes = 1 << 20;
 /** A stream applies backpressure above `highWaterBytes` of queued data, and calls `writable` below `lowWaterBytes`. */
 const lowWaterBytes = 64 << 10;
 export const highWaterBytes = 256 << 10;
 /**
- * The rate limit for control and empty frames, which cost the receiver more than the sender. Useful traffic earns more.
+ * The token bucket that limits control frames and empty frames, which cost the receiver more than the sender. Opening a
+ * stream or sending data adds tokens.
  */
 const controlFrameBurst = 4096;
 const controlFramesPerSecond = 500;
 /**
- * Streams that the client resets (CVE-2023-44487) or makes the server reset (CVE-2025-8671), per second. The burst is
- * the stream limit.
+ * The rate limit for streams that the client resets (CVE-2023-44487) or provokes the server to reset (CVE-2025-8671).
+ * The burst size equals the limit on concurrent streams.
  */
 const resetsPerSecond = 200;
 /** When this much is queued across all streams, every stream that has to queue data applies backpressure. */
 export const connectionHighWaterBytes = 1 << 20;
-/** The maximum entries per SETTINGS frame, as in Go's server. An entry can cost a pass over all streams. */
+/**
+ * The maximum number of entries per SETTINGS frame, as in Go's server. It is limited because applying one entry can
+ * require a pass over all streams.
+ */
 const maxSettings = 100;
 /**
- * curl 7.88 drops a response that arrives together with RST_STREAM. Browsers show an early response only after the
- * reset, so the wait is short.
+ * How long to discard an upload after the response has ended, before resetting the stream. The delay is needed because
+ * curl 7.88 drops a response that arrives together with RST_STREAM. It is short because browsers show an early response
+ * only after the reset.
  */
 export const discardMs = 2000;
 
@@ -135,27 +147,30 @@ const messagePrefixBytes = 5;
 const priorityBytes = 5;
 
 /**
- * One stream (RFC 9113, 5.1). It is open until both sides end it or one resets it. Idle and closed streams have no
- * object.
+ * An open stream (RFC 9113, 5.1). It stays open until both sides end it or either side resets it. Idle and closed
+ * streams are not represented by an object.
  */
 export class Http2Stream {
   readonly id: number;
   owner: StreamOwner;
-  /** May go below 0 (RFC 9113, 6.9.2). */
+  /** The flow-control window for sending. It can become negative (RFC 9113, 6.9.2). */
   sendWindow: number;
   receiveWindow: number;
   localEnded = false;
   remoteEnded = false;
   isOver = false;
-  /** The queued output. The first buffer starts at `waitingFrom`. */
+  /** The queued output. `waitingFrom` is the offset of the first unsent byte in the first buffer. */
   waiting: Uint8Array[] | undefined;
   waitingFrom = 0;
   waitingBytes = 0;
-  /** What follows the queued output: trailers, or just the end of the stream. */
+  /** What to send after the queued output: a trailers block, or "end" for a plain END_STREAM. */
   last: Uint8Array | "end" | undefined;
   /** True while the owner should stop sending and wait for `writable`. */
   wasHigh = false;
-  /** Server: request body bytes that Content-Length still promises. Undefined without that header. */
+  /**
+   * Server only: the number of request body bytes still expected according to Content-Length. Undefined if the request
+   * has no such header.
+   */
   expectedBytes: number | undefined;
   /** Bytes received but not yet read. Used only with `isPaced`. */
   unreadBytes = 0;
@@ -180,7 +195,7 @@ export const discardingOwner: StreamOwner = {
 
 /** One side of an HTTP/2 connection (RFC 9113). Priorities, push and upgrades are not implemented. */
 export class Http2Connection implements FrameSink, HeaderSink {
-  /** Closed streams whose handler is still running. They count against `maxStreams`. */
+  /** The number of closed streams whose handler is still running. They count against `maxStreams`. */
   lingering = 0;
   readonly #bytes: ByteDuplex;
   readonly #options: Http2Options;
@@ -217,7 +232,7 @@ export class Http2Connection implements FrameSink, HeaderSink {
   /** Streams with queued data that are waiting only for the connection's window or the transport. */
   readonly #ready = new Set<Http2Stream>();
 
-  /** Either side has sent GOAWAY, so no new streams are accepted. */
+  /** True once either side has sent GOAWAY. No new streams are accepted after that. */
   #isLeaving = false;
   #isOver = false;
   #isPaused = false;
@@ -289,7 +304,7 @@ export class Http2Connection implements FrameSink, HeaderSink {
     return this.#streams.size;
   }
 
-  /** Bytes held for this connection: queued in streams, queued in the transport, and received but not read. */
+  /** The total bytes buffered for this connection: output queued in streams and in the transport, plus unread input. */
   get bufferedBytes(): number {
     return this.#waitingBytes + this.#outBytes + this.#bytes.bufferedAmount + this.#unreadBytes;
   }
@@ -298,7 +313,7 @@ export class Http2Connection implements FrameSink, HeaderSink {
     return this.#isOver;
   }
 
-  /** False once no more streams can ever be opened. */
+  /** Whether new streams can be opened. Once false, it stays false. */
   get takesStreams(): boolean {
     return !this.#isLeaving && !this.#isOver && this.#lastOpened + 2 < lastStreamId;
   }
@@ -308,6 +323,7 @@ export class Http2Connection implements FrameSink, HeaderSink {
     return this.#streams.size < this.#peerMaxStreams;
   }
 
+  /** Whether the peer's first SETTINGS frame has arrived. */
   get hasGreeted(): boolean {
     return this.#hasPeerSettings;
   }
@@ -577,7 +593,7 @@ export class Http2Connection implements FrameSink, HeaderSink {
     );
   }
 
-  /** `prefixBytes` is the size of gRPC's message prefix, or 0 for none. */
+  /** Writes a DATA frame. `prefixBytes` is the size of the gRPC message prefix to prepend, or 0 for no prefix. */
   #dataFrame(stream: Http2Stream, prefixBytes: 0 | typeof messagePrefixBytes, bytes: Uint8Array, flags: number): void {
     const length = prefixBytes + bytes.length;
     const at = this.#reserve(frameHeaderBytes + length);
@@ -607,8 +623,9 @@ export class Http2Connection implements FrameSink, HeaderSink {
   }
 
   /**
-   * Handles a response that completes before its request (RFC 9113, 8.1). The stream ends for its owner. A stand-in
-   * with the same ID keeps it half-closed for the client, and counts against the stream limit.
+   * Handles a response that ends before its request does (RFC 9113, 8.1). The owner sees the stream as finished. A
+   * placeholder stream with the same ID discards the rest of the upload, so that the client sees a half-closed stream.
+   * The placeholder counts against the stream limit.
    */
   #discardUpload(stream: Http2Stream): void {
     const { clock } = this.#options;
@@ -622,7 +639,8 @@ export class Http2Connection implements FrameSink, HeaderSink {
     const timer = clock.schedule(discardMs, () => this.reset(standIn, errorCode.noError));
     standIn.whenSent = () => timer.cancel();
     standIn.owner = { ...discardingOwner, data: () => this.hasRead(standIn, standIn.unreadBytes) };
-    // After a 2xx response curl 7.88 goes on uploading but reads no more frames, so it gets all its credit now.
+    // After a 2xx response, curl 7.88 continues to upload but stops reading frames. It would miss later window updates,
+    // so open the stream's window fully now.
     if (standIn.receiveWindow < this.#connectionWindow) {
       this.#sendWindowUpdate(standIn.id, this.#connectionWindow - standIn.receiveWindow);
       standIn.receiveWindow = this.#connectionWindow;
@@ -771,7 +789,10 @@ export class Http2Connection implements FrameSink, HeaderSink {
     this.#abort(stream, code, reason, true);
   }
 
-  /** A client that exceeds the limit loses its connection when it opens the next stream. */
+  /**
+   * Counts a stream reset against the rate limit. If the client exceeds the limit, the connection is closed when it
+   * opens its next stream.
+   */
   #countReset(): void {
     if (this.#isServer && !this.#resets.take()) this.#hasTooManyResets = true;
   }
@@ -880,8 +901,8 @@ export class Http2Connection implements FrameSink, HeaderSink {
     if (!this.#fitsContentLength(stream, end - start, isEnd)) return;
     if (isEnd) stream.remoteEnded = true;
     else this.#reopenStream(stream);
-    // Copy a small payload if the owner has a backlog. A view would retain the entire chunk, but the windows count only
-    // the payload.
+    // Copy a small payload if the owner has unread data. A view would retain the entire chunk in memory, although flow
+    // control accounts only for the payload.
     if (stream.unreadBytes > end - start && (end - start) * 8 < bytes.length)
       stream.owner.data(copyOf(bytes, start, end), 0, end - start, isEnd);
     else stream.owner.data(bytes, start, end, isEnd);
@@ -897,12 +918,15 @@ export class Http2Connection implements FrameSink, HeaderSink {
     return false;
   }
 
-  /** Server: true if the client knew that the stream was closed, so that a frame on it cannot have been in flight. */
+  /**
+   * Server only: whether the client already knew that the stream was closed. If so, a frame on that stream is an error,
+   * not a frame that was still in flight.
+   */
   #wasClosedByClient(streamId: number): boolean {
     return this.#isServer && streamId <= this.#lastOpened && !this.#closed.mayHaveBeenReset(streamId);
   }
 
-  /** Priorities are validated and then ignored (RFC 9113, 5.3.2). */
+  /** Handles a PRIORITY frame, which is validated and then ignored (RFC 9113, 5.3.2). */
   #priority(streamId: number, bytes: Uint8Array, from: number, to: number): void {
     if (streamId === 0) throw new Http2Error(errorCode.protocolError, "PRIORITY on stream 0");
     if (to - from !== priorityBytes) throw new Http2Error(errorCode.frameSizeError, `PRIORITY of ${to - from} bytes`);
@@ -929,7 +953,7 @@ export class Http2Connection implements FrameSink, HeaderSink {
    * Validates a frame for a stream that is not open. It is a connection error if the stream is idle (RFC 9113, 5.1).
    */
   #checkNotIdle(streamId: number, what: string): void {
-    // Streams beyond GOAWAY's last stream are never created.
+    // After GOAWAY, new streams are ignored rather than created, so frames for them are not an error.
     const isIgnored = this.#isServer && this.#isLeaving;
     if (streamId === 0 || streamId % 2 === 0 || (streamId > this.#lastOpened && !isIgnored))
       throw new Http2Error(errorCode.protocolError, `${what} on stream ${streamId}, which is idle`);
@@ -989,7 +1013,7 @@ export class Http2Connection implements FrameSink, HeaderSink {
       const code = this.#closed.mayHaveBeenSkipped(streamId) ? errorCode.protocolError : errorCode.streamClosed;
       throw new Http2Error(code, `HEADERS on stream ${streamId}, which is closed`);
     }
-    // Beyond GOAWAY's last stream: the client knows that the request is ignored.
+    // This stream ID is above the last ID in our GOAWAY, so the client knows that the request is ignored.
     if (this.#isLeaving) {
       this.#countControlFrame();
       return;
@@ -1155,13 +1179,16 @@ interface KnownBlock {
   readonly headers: HeaderList;
 }
 
-/** RFC 7540, 5.3.1. */
+/** Throws if a stream's priority depends on the stream itself (RFC 7540, 5.3.1). */
 function checkDependency(streamId: number, bytes: Uint8Array, at: number): void {
   if ((readUint32(bytes, at) & lastStreamId) === streamId)
     throw new Http2Error(errorCode.protocolError, `stream ${streamId} depends on itself`);
 }
 
-/** Avoids `slice`, which on a Buffer returns a view that would retain the entire chunk. */
+/**
+ * Copies a range of bytes. `slice` is not used because on a Buffer it returns a view, which would retain the entire
+ * chunk.
+ */
 function copyOf(bytes: Uint8Array, from: number, to: number): Uint8Array {
   return new Uint8Array(bytes.subarray(from, to));
 }

@@ -1,6 +1,6 @@
 import { Buffer } from "node:buffer";
 
-/** Frames of HTTP/2 (RFC 9113, 4 and 6). */
+/** HTTP/2 frame constants and parsing (RFC 9113, sections 4 and 6). */
 
 export const preface = Buffer.from("PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n", "latin1");
 
@@ -21,7 +21,7 @@ export const frameType = {
 
 export const flag = { endStream: 1, ack: 1, endHeaders: 4, padded: 8, priority: 0x20 } as const;
 
-/** RFC 9113, 7. */
+/** The HTTP/2 error codes (RFC 9113, section 7). */
 export const errorCode = {
   noError: 0,
   protocolError: 1,
@@ -39,7 +39,7 @@ export const errorCode = {
   http11Required: 13,
 } as const;
 
-/** RFC 9113, 6.5.2. */
+/** The identifiers used in SETTINGS frames (RFC 9113, section 6.5.2). */
 export const setting = {
   headerTableSize: 1,
   enablePush: 2,
@@ -118,7 +118,8 @@ export function putFrameHeader(
 
 export interface FrameSink {
   /**
-   * The payload is `bytes` from `from` to `to`. Return false to stop reading. Errors propagate to the caller of `read`.
+   * Handles one frame, whose payload is the range `from` to `to` of `bytes`. Returns false to stop reading. Errors
+   * propagate to the caller of `read`.
    */
   frame(type: number, flags: number, streamId: number, bytes: Uint8Array, from: number, to: number): boolean;
 }
@@ -134,7 +135,7 @@ export class FrameReader {
     this.#maxFrameBytes = maxFrameBytes;
   }
 
-  /** Throws Http2Error if a frame is too large. */
+  /** Passes each complete frame in `chunk` to `sink`. Throws Http2Error if a frame is too large. */
   read(chunk: Uint8Array, sink: FrameSink): void {
     let at = 0;
     while (this.#held !== undefined) {

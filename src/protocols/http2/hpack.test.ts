@@ -105,7 +105,7 @@ describe("RFC 7541, Appendix C", () => {
          d5af27087f3672c1ab270fb5291f9587316065c003ed4ee5b1063d5007`,
       ],
     ],
-  ])("%s: three blocks over one table of %d bytes", (_, tableBytes, expected, blocks) => {
+  ])("%s: decodes three blocks that share a %d-byte table", (_, tableBytes, expected, blocks) => {
     const decoder = new HpackDecoder(tableBytes);
     expect(blocks.map((block) => decode(decoder, hex(block)))).toEqual(expected);
   });
@@ -147,7 +147,7 @@ test("the table evicts its oldest entries, and references to them fail", () => {
   const decoder = new HpackDecoder(100);
   const entry = (text: string) => Buffer.concat([hex("4001"), Buffer.from(text), hex("01"), Buffer.from(text)]);
   for (const letter of ["a", "b", "c"]) decode(decoder, entry(letter));
-  // 34 bytes each: two fit.
+  // Each entry takes 34 bytes, so only two fit.
   expect(decode(decoder, hex("bebf"))).toEqual(["c: c", "b: b"]);
   expect(() => decode(decoder, hex("c0"))).toThrow("refers to entry 64, but the table has 63 entries");
   for (let at = 0; at < 300; at++) decode(decoder, entry(at % 2 === 0 ? "a" : "b"));
@@ -157,7 +157,7 @@ test("the table evicts its oldest entries, and references to them fail", () => {
   const large = Buffer.concat([hex("4001"), Buffer.from("d"), hex("64"), Buffer.alloc(100, "x")]);
   expect(decode(decoder, large)).toHaveLength(1);
   expect(() => decode(decoder, hex("be"))).toThrow(HpackError);
-  // So does a size update to 0. A size above the limit is rejected.
+  // A size update to 0 also empties the table. A size above the limit is rejected.
   decode(decoder, entry("e"));
   expect(decode(decoder, hex("203f45"))).toEqual([]);
   expect(() => decode(decoder, hex("be"))).toThrow(HpackError);
@@ -189,7 +189,7 @@ test("arbitrary bytes are decoded or rejected, and the table stays within its li
           if (!(error instanceof HpackError)) throw error;
         }
       }
-      // Four entries at most: 128 / 32.
+      // The table holds at most four entries (128 / 32), so a fifth cannot exist.
       expect(() => decode(decoder, hex("c2"))).toThrow(HpackError);
     }),
     { numRuns: 500 },

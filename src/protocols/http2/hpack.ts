@@ -3,7 +3,7 @@ import { decodeHuffman } from "./huffman.ts";
 
 /** Header compression (RFC 7541). Names and values are strings with one character per byte. */
 
-/** RFC 7541, Appendix A. */
+/** The static table (RFC 7541, Appendix A). */
 // biome-ignore format: a table
 const staticTable: readonly (readonly [string, string])[] = [
   [":authority", ""], [":method", "GET"], [":method", "POST"], [":path", "/"], [":path", "/index.html"], [":scheme", "http"],
@@ -21,7 +21,9 @@ const staticNames = ["", ...staticTable.map(([name]) => name)];
 const staticValues = ["", ...staticTable.map(([, value]) => value)];
 const firstDynamic = staticNames.length;
 
-/** Also SETTINGS_HEADER_TABLE_SIZE's initial value (RFC 9113, 6.5.2). */
+/**
+ * The default size of the dynamic table, which is the initial value of SETTINGS_HEADER_TABLE_SIZE (RFC 9113, 6.5.2).
+ */
 export const defaultTableBytes = 4096;
 /** The overhead per table entry (RFC 7541, 4.1) and per field of a header list (RFC 9113, 6.5.2). */
 export const entryOverheadBytes = 32;
@@ -43,7 +45,8 @@ export class HpackDecoder {
   #tableLimit: number;
   #tableBytes = 0;
   /**
-   * A ring buffer whose newest entry is at `#newest`. It cannot overflow, because each entry counts at least 32 bytes.
+   * The dynamic table, stored as a ring buffer with the newest entry at `#newest`. The buffer cannot overflow, because
+   * each entry counts as at least 32 bytes.
    */
   readonly #names: string[];
   readonly #values: string[];
@@ -64,7 +67,10 @@ export class HpackDecoder {
     this.#values = new Array<string>(this.#capacity).fill("");
   }
 
-  /** Increases whenever the table changes. While it is unchanged, equal blocks decode to equal headers. */
+  /**
+   * A counter that increases whenever the dynamic table changes. While it stays the same, equal blocks decode to equal
+   * headers.
+   */
   get changes(): number {
     return this.#changes;
   }
@@ -115,7 +121,7 @@ export class HpackDecoder {
     return index === 0 ? this.#string() : this.#nameAt(index);
   }
 
-  /** RFC 7541, 5.2. */
+  /** Reads a string literal (RFC 7541, 5.2). */
   #string(): string {
     if (this.#at >= this.#end) throw new HpackError("A header block ends where a string should be");
     const isHuffman = (this.#bytes[this.#at] ?? 0) >= 0x80;
@@ -219,10 +225,13 @@ export function encodeHeaderList(list: readonly string[]): Uint8Array {
   return bytes.subarray(0, at);
 }
 
-/** A table size update to 0, which starts the first block after the peer has changed the size limit (RFC 7541, 4.2). */
+/**
+ * The encoded "dynamic table size update" to 0. It must start the first header block after the peer changes the size
+ * limit (RFC 7541, 4.2).
+ */
 export const emptyTable = 0x20;
 
-/** Returns the offset after the written bytes, as does `putString`. */
+/** Writes an integer (RFC 7541, 5.1) and returns the offset after it. */
 function putInteger(bytes: Buffer, from: number, flags: number, prefix: number, value: number): number {
   let at = from;
   if (value < prefix) {

@@ -158,7 +158,7 @@ export class EchoOwner implements Http2ConnectionOwner {
   }
 }
 
-/** A server connection for which the test acts as the client. */
+/** Creates a server connection. The test acts as the client by passing raw frames to `receive`. */
 export function rawServer(options: Partial<Http2Options> = {}) {
   const wire = new Wire();
   const owner = new EchoOwner();
@@ -177,7 +177,7 @@ export function rawServer(options: Partial<Http2Options> = {}) {
   return { wire, owner, connection, receive, ticks, time };
 }
 
-/** Like `rawServer`, after the client's preface and SETTINGS. */
+/** Like `rawServer`, but the server has already received the client's preface and SETTINGS. */
 export function greetedServer(options: Partial<Http2Options> = {}, ...settings: [number, number][]) {
   const server = rawServer(options);
   server.receive(
@@ -188,7 +188,9 @@ export function greetedServer(options: Partial<Http2Options> = {}, ...settings: 
   return server;
 }
 
-/** Decodes the headers of a frame; the connection's encoder uses no table. */
+/**
+ * Decodes a frame's headers. A fresh decoder is enough, because the connection's encoder never uses the dynamic table.
+ */
 export function headersOf({ payload }: Frame): string[] {
   const headers: string[] = [];
   new HpackDecoder().decode(payload, 0, payload.length, {

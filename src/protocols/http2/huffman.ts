@@ -18,7 +18,7 @@ const lengths = [
 ];
 const endOfString = 256;
 
-/** Code and its length in bits, by symbol. */
+/** The Huffman code of each symbol, with its length in bits. */
 export const huffmanCodes: readonly { readonly code: number; readonly bits: number }[] = (() => {
   const codes = lengths.map((bits) => ({ code: 0, bits }));
   const order = codes.map((_, symbol) => symbol).sort((a, b) => (lengths[a] ?? 0) - (lengths[b] ?? 0) || a - b);

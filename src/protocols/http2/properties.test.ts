@@ -1,4 +1,6 @@
-/** Seeded properties of the frame layer and HPACK. node:http2 is the independent implementation. */
+/**
+ * Property tests for HTTP/2 framing and HPACK, with a fixed seed. node:http2 serves as the reference implementation.
+ */
 import { afterAll, beforeAll, describe, expect, test } from "bun:test";
 import { once } from "node:events";
 import { type ClientHttp2Session, connect } from "node:http2";
@@ -43,7 +45,7 @@ describe("HPACK", () => {
   });
   const block = fc.record({ resize: fc.option(fc.nat(4096), { freq: 2 }), fields: fc.array(field, { maxLength: 20 }) });
 
-  test("the decoder agrees with a plain model of the dynamic table", () => {
+  test("the decoder agrees with a simple model of the dynamic table", () => {
     fc.assert(
       fc.property(fc.array(block, { maxLength: 12 }), (blocks) => {
         const decoder = new HpackDecoder();
@@ -85,7 +87,7 @@ describe("HPACK", () => {
   });
 });
 
-describe("a server that receives any frames", () => {
+describe("a server receiving random frames", () => {
   const id = fc.constantFrom(1, 3, 5, 7, 9);
   const end = fc.constantFrom(0, 0, flag.endStream);
   const payload = fc.oneof(fc.nat(20), fc.nat(16_000)).map((length) => Buffer.alloc(length, length));
@@ -122,7 +124,7 @@ describe("a server that receives any frames", () => {
   const wild = fc
     .tuple(fc.nat(11), fc.nat(255), fc.nat(12), fc.uint8Array({ maxLength: 12 }))
     .map((parts) => frame(...parts));
-  /** The streams are opened first, so that most inputs get past the first frames. */
+  /** Random client input. It opens the streams first, so that most inputs do not fail on the first few frames. */
   const input = fc
     .tuple(
       fc.array(fc.tuple(end, block), { minLength: 5, maxLength: 5 }),
@@ -139,7 +141,10 @@ describe("a server that receives any frames", () => {
   });
   const windowBytes = 65_535;
 
-  /** Stream 1 is read and echoed, stream 3 gets an early response, and the others are never read. */
+  /**
+   * Feeds `bytes` to a server in chunks of the given sizes. The server reads and echoes stream 1, responds early on
+   * stream 3, and never reads the other streams.
+   */
   function run(bytes: Uint8Array, sizes: readonly number[]) {
     const limits = { maxStreams: 4, streamWindowBytes: windowBytes, connectionWindowBytes: 2 * windowBytes };
     const server = greetedServer({ ...limits, isPaced: true, clock: new VirtualClock() });
@@ -170,7 +175,7 @@ describe("a server that receives any frames", () => {
       ticks.run();
       at += size;
     }
-    // Everything that is counted as buffered belongs to a stream that is still open.
+    // Once all streams are reset, no bytes may remain buffered.
     for (const stream of owner.streams) connection.reset(stream, 8);
     ticks.run();
     expect(connection.bufferedBytes).toBe(0);
@@ -179,7 +184,7 @@ describe("a server that receives any frames", () => {
     return { frames: wire.frames, lines: owner.lines, heads: owner.headers, bodies: bodies.digest("hex") };
   }
 
-  test("behaves the same for any split of the input, within its windows, and leaks no buffered bytes", () => {
+  test("behaves the same however the input is split into chunks", () => {
     fc.assert(
       fc.property(input, cuts, (bytes, sizes) => {
         expect(run(bytes, sizes)).toEqual(run(bytes, [bytes.length]));
@@ -193,7 +198,7 @@ describe("with node:http2 as the client", () => {
   let server: Server;
   let session: ClientHttp2Session;
 
-  /** Echoes the x- headers, the body and the trailers. */
+  /** Starts a server that echoes the x- headers, the body and the trailers. */
   beforeAll(async () => {
     server = createServer({ noDelay: true }, (socket) => {
       const bytes = new SocketDuplex(socket, realClock);
@@ -241,7 +246,7 @@ describe("with node:http2 as the client", () => {
   const fields = fc.dictionary(name, value, { minKeys: 1, maxKeys: 8, noNullPrototype: true });
   const request = fc.record({ sent: fields, trailers: fields, length: fc.oneof(fc.nat(100), fc.nat(200_000)) });
 
-  test("concurrent requests keep their headers, bodies and trailers on one long-lived connection", async () => {
+  test("concurrent requests on one connection are echoed intact", async () => {
     await fc.assert(
       fc.asyncProperty(fc.array(request, { minLength: 1, maxLength: 5 }), async (requests) => {
         await Promise.all(

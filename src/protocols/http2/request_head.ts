@@ -1,6 +1,6 @@
 import type { HeaderList } from "./hpack.ts";
 
-/** A request's control data (RFC 9113, 8.3.1). */
+/** A request's pseudo-header fields (RFC 9113, 8.3.1). */
 export interface RequestHead {
   readonly method: string;
   readonly path: string;
@@ -18,7 +18,10 @@ export const connectionHeaders: ReadonlySet<string> = new Set([
   "upgrade",
 ]);
 
-/** Returns undefined if the request is malformed, in which case its stream must be reset. */
+/**
+ * Parses and validates a request's headers. Returns undefined if the request is malformed, in which case the caller
+ * must reset its stream.
+ */
 export function readRequestHead(headers: HeaderList): RequestHead | undefined {
   let method: string | undefined;
   let path: string | undefined;
@@ -41,7 +44,10 @@ export function readRequestHead(headers: HeaderList): RequestHead | undefined {
   return method && path && scheme ? { method, path, authority, rest: at } : undefined;
 }
 
-/** The value of Content-Length. Undefined if it is absent or not a number, which the stream's owner has to check. */
+/**
+ * Returns the value of Content-Length, or undefined if it is absent or not a number. The stream's owner is responsible
+ * for rejecting an invalid value.
+ */
 export function declaredLength(headers: HeaderList): number | undefined {
   for (let at = 0; at < headers.length; at += 2) {
     if (headers[at] !== "content-length") continue;

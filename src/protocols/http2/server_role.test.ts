@@ -1,4 +1,6 @@
-/** Stream states, malformed requests and resource limits of a connection that faces the internet. */
+/**
+ * Tests the server side of a connection with untrusted clients: stream states, malformed requests and resource limits.
+ */
 import { describe, expect, test } from "bun:test";
 import { VirtualClock } from "../../sim/clock.ts";
 import { connectionHighWaterBytes, discardMs, type Http2Options, type Http2Stream } from "./connection.ts";
@@ -17,7 +19,7 @@ const body = (id: number, length: number, flags = 0) => frame(data, flags, id, B
 const cancel = (id: number) => frame(rstStream, 0, id, uint32(errorCode.cancel));
 const dependsOn = (id: number) => Buffer.concat([uint32(id), Uint8Array.of(16)]);
 
-/** A server that responds only when the test does. */
+/** Creates a server that sends a response only when the test calls `respond`. */
 function server(options: Partial<Http2Options> = {}, ...peerSettings: [number, number][]) {
   const greeted = greetedServer(options, ...peerSettings);
   greeted.owner.isEcho = false;
@@ -56,7 +58,7 @@ test.each<[string, number, Uint8Array[]]>([
 });
 
 describe("closed streams", () => {
-  test("DATA after the client closed the stream gets one STREAM_CLOSED", () => {
+  test("DATA on a stream closed by the client causes a single STREAM_CLOSED reset", () => {
     const { wire, receive, respond } = server();
     receive(open(1), cancel(1), open(3, endStream));
     respond();
@@ -76,7 +78,7 @@ describe("closed streams", () => {
     expect([wire.goaway, owner.streams.length]).toEqual([streamClosed, 1]);
   });
 
-  test("frames in flight when the server reset a stream are ignored, however many resets follow", () => {
+  test("in-flight frames on streams reset by the server are ignored, even after many resets", () => {
     const { wire, receive, connection, latest } = server();
     for (let id = 1; id < 1000; id += 2) {
       receive(open(id));
@@ -117,7 +119,7 @@ describe("malformed requests", () => {
   });
 });
 
-describe("a response that is complete before the upload", () => {
+describe("when the response ends before the upload", () => {
   function earlyResponse(options: Partial<Http2Options> = {}) {
     const clock = new VirtualClock();
     const early = server({
@@ -132,7 +134,7 @@ describe("a response that is complete before the upload", () => {
     return { ...early, clock };
   }
 
-  test("is not followed by a reset while the client finishes, and the upload is discarded", async () => {
+  test("the rest of the upload is discarded without resetting the stream", async () => {
     const { wire, receive, owner, connection, clock, ticks, latest } = earlyResponse();
     expect(latest().isOver).toBe(true);
     const lines = owner.lines.length;
@@ -145,7 +147,7 @@ describe("a response that is complete before the upload", () => {
     expect([wire.resets().size, wire.goaway, owner.lines.length]).toEqual([0, undefined, lines]);
   });
 
-  test("comes with a full connection window for the rest of the upload", () => {
+  test("the flow-control windows are opened fully for the rest of the upload", () => {
     const { wire } = earlyResponse({ connectionWindowBytes: 1 << 20 });
     const last = wire.frames.slice(-3);
     expect(last.map(({ type, streamId }) => [type, streamId])).toEqual([
@@ -156,7 +158,7 @@ describe("a response that is complete before the upload", () => {
     expect(last.slice(1).map(({ payload }) => readUint32(payload, 0))).toEqual([(1 << 20) - (65_535 - 64_000), 64_000]);
   });
 
-  test("ends an endless upload after a fixed time", async () => {
+  test("an endless upload is reset after a timeout", async () => {
     const { wire, receive, connection, clock } = earlyResponse();
     await clock.advance(discardMs - 1);
     receive(body(1, 1));
@@ -167,7 +169,7 @@ describe("a response that is complete before the upload", () => {
     expect(connection.size).toBe(0);
   });
 
-  test("counts against the stream limit, and delays a graceful shutdown until the upload ends", () => {
+  test("the upload still counts as an open stream for the stream limit and for shutdown", () => {
     const { wire, receive, connection } = earlyResponse({ maxStreams: 1 });
     receive(open(3));
     expect(wire.resets()).toEqual(new Map([[3, errorCode.refusedStream]]));
@@ -185,13 +187,13 @@ describe("floods", () => {
     ["DATA after END_STREAM", (id) => [open(id, endStream), body(id, 1)]],
     ["HEADERS after END_STREAM", (id) => [open(id, endStream), open(id)]],
     ["a wrong Content-Length", (id) => [openWithLength(id, 1), body(id, 2)]],
-  ])("server resets that the client provokes with %s count as rapid resets", (_, frames) => {
+  ])("resets provoked by %s count against the reset rate limit", (_, frames) => {
     const { wire, receive, owner } = server({ maxStreams: 100 });
     for (let id = 1; id < 2000; id += 2) receive(...frames(id));
     expect([wire.goaway, owner.streams.length]).toEqual([enhanceYourCalm, 101]);
   });
 
-  test("requests that the owner resets as malformed count as rapid resets", () => {
+  test("resets of malformed requests count against the reset rate limit", () => {
     const { wire, receive, connection, latest } = server({ maxStreams: 100 });
     for (let id = 1; id < 2000; id += 2) {
       receive(open(id));
@@ -213,7 +215,7 @@ describe("floods", () => {
 });
 
 describe("memory", () => {
-  test("the streams of a client with no window share one buffer budget, and each resumes when it drains", () => {
+  test("streams blocked by flow control share one buffer budget", () => {
     const { receive, connection, owner, latest } = server({}, [setting.initialWindowSize, 0]);
     const piece = new Uint8Array(16_384);
     for (let id = 1; id < 256; id += 2) {
@@ -222,7 +224,7 @@ describe("memory", () => {
     }
     expect(connection.bufferedBytes).toBeGreaterThan(connectionHighWaterBytes);
     expect(connection.bufferedBytes).toBeLessThanOrEqual(connectionHighWaterBytes + 128 * piece.length);
-    // The stalled streams do not block one that the client reads.
+    // Stalled streams do not block a stream that the client is reading.
     receive(frame(windowUpdate, 0, 255, uint32(piece.length)));
     expect(owner.lines.at(-1)).toBe("255 writable");
     receive(frame(windowUpdate, 0, 0, uint32(2 ** 30)));
@@ -231,7 +233,7 @@ describe("memory", () => {
     expect(connection.bufferedBytes).toBe(0);
   });
 
-  test("small unread DATA frames do not retain the large chunks that carried them", () => {
+  test("small unread DATA frames do not retain their large network chunks", () => {
     const { receive, latest } = server({ isPaced: true });
     receive(open(1));
     let retained = 0;

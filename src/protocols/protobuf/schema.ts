@@ -7,12 +7,15 @@ import { MalformedMessage, WireReader, WireWriter, wireType } from "./wire.ts";
 export interface Message<T = unknown, Input = unknown> {
   readonly name: string;
   readonly fields: Readonly<Record<string, Field>>;
-  /** Byte fields are views of `bytes`, so copy them to retain them for long. Throws MalformedMessage. */
+  /**
+   * Decodes a message, or throws MalformedMessage. Byte fields are views of `bytes`, so copy them if you store them for
+   * long.
+   */
   decode(bytes: Uint8Array): T;
   encode(value: Input): Uint8Array;
   /** Encodes with gRPC's prefix: a zero compression flag and a four-byte big-endian length. */
   encodeFrame(value: Input): Uint8Array;
-  /** Used by messages that embed this one. */
+  /** The low-level reader and writer, used when this message is nested in another. */
   readonly codec: Codec;
 }
 
@@ -24,12 +27,15 @@ interface Codec {
 
 export type FieldType =
   | { readonly type: "bytes" | "string" | "bool" | "uint32" }
-  /** `big` selects bigint, which IDs need. Counts and revisions use number. */
+  /**
+   * If `big` is true, the value is a bigint, as 64-bit IDs require. Otherwise it is a number, which is enough for
+   * counts and revisions.
+   */
   | { readonly type: "int64" | "uint64"; readonly big: boolean }
   | { readonly type: "enum"; readonly name: string; readonly names: readonly string[] }
   | { readonly type: "message"; readonly message: () => Message };
 
-/** `Value` is the decoded type, and `Input` is the type that encoding accepts. */
+/** A field definition. `Value` is the decoded type, and `Input` is the type that the encoder accepts. */
 export interface Field<Value = unknown, Input = unknown> {
   readonly number: number;
   /** The name in the .proto file. Defaults to the property name in snake_case. */
@@ -37,7 +43,7 @@ export interface Field<Value = unknown, Input = unknown> {
   readonly of: FieldType;
   readonly repeated: boolean;
   readonly inOneof: boolean;
-  /** Never set. These two properties only carry the types. */
+  /** Phantom properties that carry the field's types. They are never set at runtime. */
   readonly value?: Value;
   readonly input?: Input;
 }
@@ -82,7 +88,7 @@ export function bigInt64(number: number, protoName?: string): Field<bigint, bigi
 export function bigUint64(number: number, protoName?: string): Field<bigint, bigint> {
   return { ...named(number, protoName), of: { type: "uint64", big: true }, ...plain };
 }
-/** `names` is indexed by the enum's numbers, starting at 0. */
+/** An enum field. `names` lists the enum's values in numeric order, starting at 0. */
 export function enumeration<Name extends string>(
   number: number,
   { name, names }: { readonly name: string; readonly names: readonly Name[] },
@@ -107,7 +113,7 @@ export function list<T>(field: Field<T, T>): Field<readonly T[], readonly T[]> {
   const { number, of, protoName } = field;
   return { ...named(number, protoName), of, repeated: true, inOneof: false };
 }
-/** A member of a oneof: undefined unless it is the one that is set. */
+/** Marks a field as a member of a oneof. It decodes to undefined unless it is the member that is set. */
 export function oneof<T, Input>(field: Field<T, Input>): Field<T | undefined, Input | undefined> {
   const { number, of, protoName } = field;
   return { ...named(number, protoName), of, repeated: false, inOneof: true };
@@ -115,10 +121,10 @@ export function oneof<T, Input>(field: Field<T, Input>): Field<T | undefined, In
 
 const noBytes = new Uint8Array(0);
 const noItems: readonly unknown[] = Object.freeze([]);
-/** Protobuf's usual recursion limit. It applies to nested transactions. */
+/** The maximum message nesting depth, which is protobuf's usual limit. It bounds nested etcd transactions. */
 const maxDepth = 100;
 
-/** One writer can be shared, because encoding is synchronous and not re-entrant. */
+/** The writer that all messages share. Sharing is safe because encoding is synchronous and not re-entrant. */
 const shared = new WireWriter();
 
 /**
@@ -268,7 +274,8 @@ function numberCodec(type: string, read: (reader: WireReader) => number): ValueC
 }
 
 function bigCodec(type: string, read: (reader: WireReader) => bigint): ValueCodec {
-  // Cache the last value. Every header repeats the cluster and member IDs, and bigint arithmetic dominates its cost.
+  // Cache the last encoded value. Every etcd response header repeats the cluster and member IDs, and bigint arithmetic
+  // would dominate the cost of encoding it.
   let last = 0n;
   let lastBytes: Uint8Array = noBytes;
   return {

@@ -34,7 +34,7 @@ test("fields are read in order until the reader is done", () => {
   expect([reader.tag(), reader.double(), reader.done]).toEqual([{ number: 2, wire: 1 }, 1.5, true]);
 });
 
-test("malformed input is rejected with the reason that Go's decoder gives", () => {
+test("rejects malformed input with the same error text as Go's decoder", () => {
   expect(reasonOf(() => readerOf(0x80).uint64())).toBe("unexpected EOF");
   expect(reasonOf(() => readerOf(3, 1).lengthDelimited())).toBe("unexpected EOF");
   expect(reasonOf(() => readerOf(1, 2, 3).double())).toBe("unexpected EOF");
@@ -43,7 +43,7 @@ test("malformed input is rejected with the reason that Go's decoder gives", () =
   expect(reasonOf(() => readerOf(0x0b).tag())).toBe("illegal wireType 3");
 });
 
-test("invalid UTF-8 is replaced by text and rejected by strictText", () => {
+test("`text` replaces invalid UTF-8, and `strictText` rejects it", () => {
   expect(readerOf(1, 0xff).text()).toBe("\ufffd");
   expect(reasonOf(() => readerOf(1, 0xff).strictText())).toBe("string field contains invalid UTF-8");
 });

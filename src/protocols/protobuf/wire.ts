@@ -4,7 +4,7 @@ import { Buffer } from "node:buffer";
 /** A protobuf message that cannot be decoded: it is truncated, has a wrong wire type, or is nested too deeply. */
 export class MalformedMessage extends Error {
   override readonly name = "MalformedMessage";
-  /** The text that Go's decoder has for this failure, which the Kubernetes API returns to clients. */
+  /** The error text that Go's decoder uses for this failure. The Kubernetes API returns this text to clients. */
   readonly reason: string;
 
   constructor(message: string, reason = message) {
@@ -83,7 +83,7 @@ export class WireReader {
     throw new MalformedMessage(`A varint at byte ${this.at} has more than ten bytes`, "integer overflow");
   }
 
-  /** Values above 2^53 are rounded. */
+  /** Reads an unsigned varint as a number. Values above 2^53 are rounded. */
   uint64(): number {
     const first = this.bytes[this.at] ?? 0xff;
     if (first < 0x80 && this.at < this.end) {
@@ -94,7 +94,7 @@ export class WireReader {
     return this.#high * twoTo32 + this.#low;
   }
 
-  /** Values beyond ±2^53 are rounded. */
+  /** Reads a signed varint as a number. Values beyond ±2^53 are rounded. */
   int64(): number {
     const first = this.bytes[this.at] ?? 0xff;
     if (first < 0x80 && this.at < this.end) {
@@ -105,7 +105,7 @@ export class WireReader {
     return (this.#high | 0) * twoTo32 + this.#low;
   }
 
-  /** The low 32 bits of a varint, signed. */
+  /** Reads a varint and returns its low 32 bits as a signed integer. */
   int32(): number {
     this.#long();
     return this.#low | 0;
@@ -140,7 +140,7 @@ export class WireReader {
     return end;
   }
 
-  /** A view, not a copy. */
+  /** Reads a length-delimited value. Returns a view of the input, not a copy. */
   lengthDelimited(): Uint8Array {
     const end = this.lengthDelimitedEnd();
     const value = this.bytes.subarray(this.at, end);
@@ -148,7 +148,7 @@ export class WireReader {
     return value;
   }
 
-  /** Replaces invalid UTF-8 with U+FFFD. */
+  /** Reads a string, replacing invalid UTF-8 with U+FFFD. */
   text(): string {
     const end = this.lengthDelimitedEnd();
     const value = Buffer.prototype.utf8Slice.call(this.bytes, this.at, end);
@@ -156,7 +156,7 @@ export class WireReader {
     return value;
   }
 
-  /** Rejects invalid UTF-8. */
+  /** Reads a string. Throws if it is not valid UTF-8. */
   strictText(): string {
     const bytes = this.lengthDelimited();
     try {

@@ -3,8 +3,8 @@
 import { Inflate, InflateError } from "./inflate.ts";
 
 /**
- * The words of SPDY/3's preset compression dictionary (SPDY protocol, draft 3, 2.6.10.1), each prefixed with its
- * length.
+ * The words of SPDY/3's preset compression dictionary (SPDY protocol, draft 3, 2.6.10.1). In the dictionary, each word
+ * is prefixed with its length.
  */
 const words =
   "options head post put delete trace accept accept-charset accept-encoding accept-language accept-ranges age allow authorization cache-control connection content-base content-encoding content-language content-length content-location content-md5 content-range content-type date etag expect expires from host if-match if-modified-since if-none-match if-range if-unmodified-since last-modified location max-forwards pragma proxy-authenticate proxy-authorization range referer retry-after server te trailer transfer-encoding upgrade user-agent vary via warning www-authenticate method get status 200_OK version HTTP/1.1 url public set-cookie keep-alive origin";
@@ -51,8 +51,8 @@ export class HeaderReader {
 }
 
 /**
- * Writes the empty header blocks of replies, as stored deflate blocks. The first has a zlib header, and each ends with
- * a flush.
+ * Writes the empty header blocks for SYN_REPLY frames, as uncompressed ("stored") deflate blocks. The first block
+ * starts with a zlib header, and every block ends with a sync flush.
  */
 export class EmptyHeaderWriter {
   #fresh = true;
