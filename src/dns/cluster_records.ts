@@ -18,12 +18,12 @@ export interface ClusterRecords {
   readonly addresses: readonly string[];
   readonly namespaces: readonly string[];
   readonly services: readonly NamedService[];
-  /** User-defined host entries, and those of the nodes. */
+  /** Host entries: the user-defined entries and the nodes' names. */
   readonly hosts?: readonly HostEntry[];
   /** Rewrites of single names. They apply in every zone unless a rewrite in `rules` matches. */
   readonly aliases?: readonly NameAlias[];
   readonly rules?: readonly RuleBlock[];
-  /** Zones that are forwarded to servers other than the host's. */
+  /** Zones whose queries are forwarded to custom upstream servers instead of the host's DNS servers. */
   readonly forwards?: readonly ForwardedZone[];
 }
 
@@ -49,7 +49,9 @@ export const hostServers = "/etc/resolv.conf";
 export interface ForwardedZone {
   /** Such as "example.com". "." matches every name. */
   readonly zone: string;
-  /** Such as "192.0.2.53:53". If empty, names without a local record do not exist. */
+  /**
+   * The upstream servers, such as "192.0.2.53:53". If the list is empty, a name without a local record gets NXDOMAIN.
+   */
   readonly servers: readonly string[];
 }
 
@@ -58,9 +60,11 @@ export interface NamedService {
   readonly name: string;
   /** The target of an ExternalName Service. */
   readonly alias?: string;
-  /** Additional names in its namespace. A Service with such a name takes precedence. */
+  /**
+   * Additional names for the Service in its namespace. If another Service already has such a name, that Service wins.
+   */
   readonly otherNames?: readonly string[];
-  /** For a Compose service: the networks in which it has short names (short_names.ts). */
+  /** For a Docker Compose service: the Compose networks in which its short names resolve (see short_names.ts). */
   readonly networks?: readonly string[];
   /** For a Compose service: its pods, whether ready or not. */
   readonly pods?: readonly { readonly name: string; readonly address: string }[];
@@ -86,7 +90,9 @@ export interface EndpointGroup {
 
 export interface NamedEndpoint {
   readonly address: string;
-  /** The pod's hostname, if its subdomain is the Service. Other endpoints are named after their address. */
+  /**
+   * The pod's hostname, if the pod's `subdomain` is the Service's name. Other endpoints are named after their address.
+   */
   readonly hostname?: string;
 }
 

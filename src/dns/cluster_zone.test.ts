@@ -46,7 +46,7 @@ describe("the cluster zone", () => {
     expect(resolveName("six.default.svc.cluster.local", "AAAA")).toBe("NOERROR, six AAAA fd00::5");
   });
 
-  test("resolves a headless Service to its ready endpoints, each of which also has a name", () => {
+  test("resolves a headless Service to its ready endpoints, and resolves each endpoint by name", () => {
     expect(resolveName("head.default.svc.cluster.local")).toBe("NOERROR, head A 10.42.0.14, head A 10.42.0.15");
     expect(resolveName("front.head.default.svc.cluster.local")).toBe("NOERROR, front.head A 10.42.0.14");
     expect(resolveName("10-42-0-15.head.default.svc.cluster.local")).toBe("NOERROR, 10-42-0-15.head A 10.42.0.15");
@@ -78,14 +78,14 @@ describe("the cluster zone", () => {
       expect([name, resolveName(`${name}.cluster.local`)]).toEqual([name, "NXDOMAIN, SOA"]);
   });
 
-  test("resolves pod names, which are addresses with dashes", () => {
+  test("resolves pod names of the form 1-2-3-4.NAMESPACE.pod", () => {
     expect(resolveName("1-2-3-4.default.pod.cluster.local")).toContain("A 1.2.3.4");
     expect(resolveName("fd00--1.default.pod.cluster.local", "AAAA")).toContain("AAAA fd00::1");
     expect(resolveName("1-2-3.default.pod.cluster.local")).toBe("NXDOMAIN, SOA");
     expect(resolveName("1-2-3-4.none.pod.cluster.local")).toBe("NXDOMAIN, SOA");
   });
 
-  test("has PTR records for Services and endpoints, with pod hostnames first, and forwards other addresses", () => {
+  test("answers reverse lookups for Services and endpoints, and leaves other addresses to the upstream servers", () => {
     expect(resolveName("5.0.43.10.in-addr.arpa", "PTR")).toContain("PTR web");
     expect(resolveName("14.0.42.10.in-addr.arpa", "PTR")).toMatch(/^NOERROR, [^ ]+ PTR front.head, /);
     expect(resolveName("99.0.42.10.in-addr.arpa", "PTR")).toBe("NXDOMAIN, SOA");

@@ -4,7 +4,7 @@ import { isInZone } from "./domain_name.ts";
 import { type Reply, type ResourceRecord, recordType, responseCode, typeCode } from "./message.ts";
 import { addressOfReverse } from "./reverse_name.ts";
 
-/** The TTL is short because pods change often. It bounds how long a client can use a stale answer. */
+/** The TTL of cluster records, in seconds. It is short because pods change often. */
 const ttl = 5;
 /** The implemented version of the Kubernetes DNS specification. */
 const schemaVersion = "1.1.0";
@@ -21,15 +21,15 @@ export interface ZoneOptions {
 }
 
 /**
- * The cluster's DNS zone, following the Kubernetes DNS specification. Where that leaves a choice, it matches CoreDNS's
- * usual configuration (with `pods insecure`). Answers depend only on the records.
+ * The cluster's DNS zone, following the Kubernetes DNS specification. Where the specification leaves a choice, the zone
+ * behaves like CoreDNS with `pods insecure`. Answers depend only on the records passed to the constructor.
  */
 export class ClusterZone {
   readonly #names: ClusterRecords;
   readonly #options: ZoneOptions;
   readonly #namespaces: ReadonlySet<string>;
   readonly #services = new Map<string, NamedService>();
-  /** Addresses by "ALIAS.NAMESPACE". */
+  /** The addresses of Service aliases, keyed by "ALIAS.NAMESPACE". */
   readonly #otherNames = new Map<string, string[]>();
   #reverse: ReadonlyMap<string, readonly string[]> | undefined;
 
@@ -87,7 +87,7 @@ export class ClusterZone {
     return { code: responseCode.NXDOMAIN, authority: [this.#soa()] };
   }
 
-  /** Replies with the records of the requested type. The name exists, so no match is NOERROR with an empty answer. */
+  /** Builds the reply for a name that exists. If no record has the requested type, the reply is an empty NOERROR. */
   #found(type: number, records: readonly ResourceRecord[], additional: readonly ResourceRecord[] = []): Reply {
     const answers = records.filter((record) => typeCode(record) === type);
     return {
@@ -106,14 +106,20 @@ export class ClusterZone {
     );
   }
 
-  /** `labels` are those before "svc" or "pod". The last of them is the namespace. */
+  /**
+   * Checks that the namespace exists, then calls `below` to resolve the labels under it. `labels` are the labels before
+   * "svc" or "pod", so the last label is the namespace.
+   */
   #inNamespace(labels: string[], type: number, below: () => ZoneAnswer): ZoneAnswer {
     const namespace = labels.at(-1);
     if (namespace !== undefined && !this.#namespaces.has(namespace)) return this.#nxdomain();
     return labels.length < 2 ? this.#found(type, []) : below();
   }
 
-  /** Resolves any address, even if no pod has it (`pods insecure`). Such names are used with wildcard certificates. */
+  /**
+   * Resolves a name such as "1-2-3-4.NAMESPACE.pod" to its address, even if no pod has that address (`pods insecure`).
+   * Such names are used with wildcard certificates.
+   */
   #pod(name: string, labels: readonly string[], type: number): Reply {
     const dashed = labels[0] ?? "";
     const address = dashed.replaceAll("-", /^\d+-\d+-\d+-\d+$/.test(dashed) ? "." : ":");

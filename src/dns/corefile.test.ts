@@ -58,7 +58,7 @@ test("a server block applies to its zones, and a zone without `forward` has no u
   expect(hosts).toHaveLength(2);
 });
 
-test("the Corefile of kubeadm changes nothing", () => {
+test("kubeadm's default Corefile adds no records or rules", () => {
   const corefile = `.:53 {
     errors
     health {
@@ -85,7 +85,7 @@ test("the Corefile of kubeadm changes nothing", () => {
   expect(serverRecords(corefile)).toEqual(noRecords);
 });
 
-test("k3s's Corefile changes nothing", () => {
+test("k3s's default Corefile adds no records or rules", () => {
   const corefile = `.:53 {
     hosts /etc/coredns/NodeHosts {
       ttl 60
@@ -99,7 +99,7 @@ import /etc/coredns/custom/*.server`;
   expect(serverRecords(corefile)).toEqual(noRecords);
 });
 
-test("a BOM, CRLF, tabs, a brace on its own line and networks as zones are read", () => {
+test("accepts a BOM, CRLF, tabs, a brace on its own line, and CIDRs as zones", () => {
   const { forwards, ignored } = serverRecords(
     "\uFEFFa.example 10.1.0.0/16\r\n{\r\n\tforward . /etc/resolv.conf\r\n}\r\n",
   );

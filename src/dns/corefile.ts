@@ -7,7 +7,7 @@ import { parseUpstreamAddress } from "./upstream_address.ts";
 
 export interface IgnoredLine {
   readonly line: string;
-  /** Absent for an unknown directive. */
+  /** Why the line is ignored. Absent for an unknown directive. */
   readonly reason?: string;
 }
 
@@ -15,7 +15,7 @@ export interface StaticRecords {
   readonly hosts: readonly HostEntry[];
   readonly aliases: readonly NameAlias[];
   readonly forwards: readonly ForwardedZone[];
-  /** Not checked yet: `CustomRules` reports the invalid ones. */
+  /** The `rewrite` and `template` rules, not yet validated. `CustomRules` reports invalid rules. */
   readonly rules: readonly RuleBlock[];
   readonly ignored: readonly IgnoredLine[];
 }
@@ -23,7 +23,7 @@ export interface StaticRecords {
 export const noRecords: StaticRecords = { hosts: [], aliases: [], forwards: [], rules: [], ignored: [] };
 
 const setOf = (words: string): ReadonlySet<string> => new Set(words.split(" "));
-/** Directives for logging, health checks and behaviour that is built into this server. */
+/** Directives that are accepted and need no action: logging, health checks, and behaviour that is built in. */
 const builtIn = setOf(
   "bind cache cancel debug errors health kubernetes loadbalance log loop minimal nsid prometheus ready reload " +
     "bufsize ttl header any",
@@ -32,17 +32,20 @@ const builtIn = setOf(
 const hostsTuning = setOf("fallthrough reload ttl");
 const forwardTuning = setOf("expire health_check max_concurrent max_fails policy prefer_udp");
 
-/** Lines of a hosts file: "192.0.2.7 nas.example nas". */
+/** Parses a hosts file, with lines such as "192.0.2.7 nas.example nas". */
 export function hostsFileRecords(text: string): HostEntry[] {
   return parseDirectives(text).directives.flatMap(({ words }) => hostEntry(words) ?? []);
 }
 
-/** Directives for the root zone's server block, as in the keys *.override of coredns-custom. */
+/** Parses directives for the root zone's server block, as in the *.override keys of the coredns-custom ConfigMap. */
 export function overrideRecords(text: string): StaticRecords {
   return parsed(text, (directives) => blockNames(directives, ["."]));
 }
 
-/** Server blocks, as in a Corefile and the keys *.server of coredns-custom: "example.com { forward . 192.0.2.53 }". */
+/**
+ * Parses server blocks such as "example.com { forward . 192.0.2.53 }", as in a Corefile or the *.server keys of the
+ * coredns-custom ConfigMap.
+ */
 export function serverRecords(text: string): StaticRecords {
   return parsed(text, (directives) => joined(directives.map((server) => reported(server, serverBlockNames))));
 }
@@ -91,7 +94,7 @@ function serverBlockNames(server: Directive): Partial<StaticRecords> {
 function blockNames(block: readonly Directive[], zones: readonly string[]): StaticRecords {
   const directives = block.filter(({ words }) => words[0] === "rewrite" || words[0] === "template");
   const names = block.map((directive) => reported(directive, () => directiveNames(directive, zones)));
-  // A block without rules still shields its zones from the rules of enclosing zones.
+  // Record a block even if it has no rules, so that the rules of a parent zone do not apply to the block's zones.
   const rules = directives.length > 0 || zones.some((zone) => zone !== ".") ? [{ zones, directives }] : [];
   return { ...joined(names), rules };
 }
@@ -105,7 +108,7 @@ function directiveNames(directive: Directive, zones: readonly string[]): Partial
   return plugin === "template" || builtIn.has(plugin) ? {} : { ignored: [{ line: lineOf(directive) }] };
 }
 
-/** k3s's Corefile imports the keys of coredns-custom, which are read anyway. */
+/** Rejects `import`, except for k3s's import of the coredns-custom keys, which Wherry reads anyway. */
 function importNames({ words }: Directive): Partial<StaticRecords> {
   if (/\*\.(override|server)$/.test(words[1] ?? "")) return {};
   throw new DirectiveError("files and snippets cannot be imported; write their directives here");
@@ -151,7 +154,7 @@ function forwardNames(directive: Directive, zones: readonly string[]): Partial<S
   return { forwards: forwarded.map((zone) => ({ zone, servers })), ignored };
 }
 
-/** A plain rewrite of one name also applies outside its server block. */
+/** Returns the alias for a rewrite of one exact name. Such a rewrite also applies outside its server block. */
 function aliasOf({ words }: Directive): NameAlias[] {
   const [, name, target] = /^rewrite (?:stop )?name (?:exact )?(\S+) (\S+)$/.exec(words.join(" ")) ?? [];
   return name === undefined || target === undefined ? [] : [{ name: unqualified(name), target: unqualified(target) }];

@@ -1,4 +1,7 @@
-/** `rewrite` and `template`. The same table is run against CoreDNS where it is installed (set COREDNS to its path). */
+/**
+ * Tests `rewrite` and `template` rules. The same cases run against CoreDNS if it is installed (set COREDNS to its
+ * path).
+ */
 import { afterAll, beforeAll, describe, expect, test } from "bun:test";
 import { type ChildProcess, spawn } from "node:child_process";
 import { createSocket, type Socket } from "node:dgram";
@@ -169,7 +172,7 @@ describe("Wherry", () => {
     expect([...given.ignored, ...new CustomRules(given.rules).rejected]).toEqual([]);
   });
 
-  // The later queries are served from the caches.
+  // Each name is resolved three times, so that the caches serve the later queries.
   test.each(cases)("%s %s", async (name, type, expected) => {
     expect(
       [await resolveName(name, type), await resolveName(name, type), await resolveName(name, type)].map(sorted),
@@ -180,7 +183,7 @@ describe("Wherry", () => {
     expect(await resolveName("a.first.example", "TXT")).toBe("NOERROR; a.first.example 30 TXT a.up.example");
   });
 
-  test("fails a query that is in a template's zone but does not match, unless it falls through", async () => {
+  test("returns SERVFAIL for a name in a template's zone that matches no pattern", async () => {
     expect(await resolveName("cname.example")).toBe("SERVFAIL");
   });
 });
@@ -230,7 +233,7 @@ describe.skipIf(!existsSync(coredns))("CoreDNS (needs coredns at the path in COR
   });
 });
 
-test("a rewrite to a Service is answered under the original name, also without an answer rule", async () => {
+test("a rewrite to a Service is answered under the original name, even without an answer rule", async () => {
   const { ask: resolveName, asked: queried } = resolverOf(
     overrideRecords(String.raw`rewrite name regex .*\.lan web.default.svc.cluster.local`),
   );
@@ -239,7 +242,7 @@ test("a rewrite to a Service is answered under the original name, also without a
   expect(queried).toEqual([]);
 });
 
-test("a rewritten query goes to the servers of its own block, or to the cluster if the block forwards there", async () => {
+test("a rewritten query is forwarded to the upstream servers of the block that rewrote it", async () => {
   const { ask: resolveName, asked: queried } = resolverOf(
     serverRecords(`a.example {
       rewrite name suffix a.example up.example
@@ -281,7 +284,7 @@ test("a template's CNAME to itself fails instead of looping", async () => {
   expect(await resolveName("b.lan")).toBe("SERVFAIL");
 });
 
-test("a pattern that makes a backtracking engine take exponential time is matched promptly", async () => {
+test("a pattern with catastrophic backtracking is matched quickly", async () => {
   const { ask: resolveName } = resolverOf(overrideRecords("rewrite name regex ^(([a.]+)+)+b$ a.up.example"));
   expect(await resolveName(new Array(4).fill("a".repeat(60)).join("."))).toBe("NXDOMAIN");
 });
@@ -311,7 +314,7 @@ test.each([
   expect(await resolverOf(given).ask("a.lan")).toBe("NOERROR; a.lan 30 A 192.0.2.12");
 });
 
-test("no damaged configuration stops the server from responding", async () => {
+test("the server responds even with a corrupted configuration", async () => {
   const valid = corefile(53, "192.0.2.54");
   const piece = fc.oneof(fc.string({ maxLength: 3, unit: "binary" }), fc.constantFrom(...'{}"\\\n .(#', "{{", "{9}"));
   const edits = fc.array(fc.tuple(fc.nat(valid.length), fc.nat(8), piece), { minLength: 1, maxLength: 20 });

@@ -11,7 +11,7 @@ import { parseTemplate, type TemplateRule } from "./template_rule.ts";
 export interface RuleResult {
   /** The name to resolve. */
   readonly name: string;
-  /** Set if a rule gives the response. */
+  /** The response, if a rule produced one. */
   readonly reply: Reply | undefined;
   /** Turns the response for `name` into the response for the original name. */
   restore(reply: Reply): Reply;
@@ -23,7 +23,7 @@ interface ZoneRules {
 }
 
 export class CustomRules {
-  /** The rules that are invalid or not supported. The others apply without them. */
+  /** The invalid or unsupported rules. They are skipped, and the remaining rules still apply. */
   readonly rejected: { readonly directive: Directive; readonly reason: string }[] = [];
   readonly #byZone = new Map<string, ZoneRules>();
   readonly #zones: readonly string[];
@@ -68,7 +68,7 @@ export class CustomRules {
     return this.#byZone.get(closestZone(name, this.#zones) ?? "");
   }
 
-  /** Undefined if no rule applies. */
+  /** Applies the rewrites and templates to a query. Returns undefined if no rule matches. */
   apply(name: string, type: number): RuleResult | undefined {
     const rules = this.#rulesFor(name);
     const alias = this.#aliases.get(name);
@@ -91,7 +91,7 @@ const unchanged = (reply: Reply) => reply;
 
 interface Rewritten {
   readonly name: string;
-  /** In the order in which they are applied. */
+  /** The rewrites for the response, in the order in which they are applied. */
   readonly responseRewrites: readonly ResponseRewrite[];
 }
 

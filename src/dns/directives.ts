@@ -12,11 +12,14 @@ export class DirectiveError extends Error {
   override readonly name = "DirectiveError";
 }
 
-/** CoreDNS needs three levels: a server, a plugin and an option. Deeper braces are read as words. */
+/**
+ * The maximum nesting depth of blocks. Deeper braces are parsed as ordinary tokens. CoreDNS needs only three levels:
+ * server, plugin and option.
+ */
 const maxDepth = 8;
 const token = /"((?:[^"\\]|\\[\s\S])*)"|#[^\n]*|\n|[^\s#]+/g;
 
-/** `problem` is set if the braces or quotes are unbalanced; the directives are then a best guess. */
+/** Parses a Corefile. If braces or quotes are unbalanced, `problem` is set and the directives are a best guess. */
 export function parseDirectives(text: string): { directives: Directive[]; problem: string | undefined } {
   const directives: Directive[] = [];
   const open = [directives];
@@ -51,7 +54,10 @@ export function parseDirectives(text: string): { directives: Directive[]; proble
   return { directives, problem };
 }
 
-/** "Example.COM.:53" is "example.com", "10.1.0.0/16" is "1.10.in-addr.arpa", and "." stays. Throws DirectiveError. */
+/**
+ * Normalizes a zone: "Example.COM.:53" becomes "example.com", "10.1.0.0/16" becomes "1.10.in-addr.arpa", and "." is
+ * unchanged. Throws DirectiveError for an invalid zone.
+ */
 export function zoneOf(word: string): string {
   const plain = word.replace(/^dns:\/\//i, "").replace(/:\d+$/, "");
   if (plain === "." || plain === "") return ".";

@@ -1,13 +1,15 @@
 /**
- * Domain names as text: lower case, no trailing dot, "" for the root. "\." and "\\" stand for those bytes in a label.
+ * Helpers for domain names as text: lower case, no trailing dot, and "" for the root. Within a label, a dot or a
+ * backslash is escaped with a backslash.
  */
 
-/** On the wire, with length bytes (RFC 1035, 2.3.4). */
+/** The maximum length of an encoded name, including its length bytes (RFC 1035, 2.3.4). */
 export const maxNameBytes = 255;
 const maxLabelBytes = 63;
 
 /**
- * Undefined if the name cannot be encoded: an empty or overlong label, an overlong name, or a character above U+00FF.
+ * Splits a name into labels. Returns undefined if the name cannot be encoded: it has an empty or overlong label, is too
+ * long, or has a character above U+00FF.
  */
 export function labelsOf(name: string): string[] | undefined {
   if (name === "") return [];
@@ -31,12 +33,12 @@ function unescapedLabels(name: string): string[] {
 
 export const isValidName = (name: string): boolean => labelsOf(name) !== undefined;
 
-/** `zone` is "." for every name. */
+/** Returns true if `name` is `zone` or a subdomain of it. The zone "." contains every name. */
 export function isInZone(name: string, zone: string): boolean {
   return zone === "." || name === zone || name.endsWith(`.${zone}`);
 }
 
-/** The longest of the zones that contain the name. */
+/** Returns the longest zone that contains `name`. */
 export function closestZone(name: string, zones: readonly string[]): string | undefined {
   let closest: string | undefined;
   for (const zone of zones)
@@ -45,7 +47,7 @@ export function closestZone(name: string, zones: readonly string[]): string | un
   return closest;
 }
 
-/** The form that CoreDNS rules match and produce: lower case, with a trailing dot. */
+/** Returns the name in lower case with a trailing dot, which is the form that CoreDNS rules match and produce. */
 export function qualified(name: string): string {
   const lower = name.replace(/[A-Z]+/g, (letters) => letters.toLowerCase());
   return lower.endsWith(".") ? lower : `${lower}.`;

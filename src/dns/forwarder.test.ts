@@ -10,7 +10,7 @@ type Behaviour = "answers" | "silent" | "refuses" | "fails" | "truncates";
 const servers = ["192.0.2.1:53", "192.0.2.2:53"];
 const [first = "", second = ""] = servers;
 
-describe("upstream servers", () => {
+describe("Forwarder", () => {
   let clock: VirtualClock;
   let forwarder: Forwarder;
   /** The time in ms and the server of each upstream query. */
@@ -47,12 +47,12 @@ describe("upstream servers", () => {
     return `${source} after ${clock.monotonicMs() - from}`;
   }
 
-  test("are tried in order, and identical queries are sent once", async () => {
+  test("tries the servers in order and sends identical queries once", async () => {
     expect(await resolveName("a.example", 3)).toBe("1 after 10");
     expect(queried).toEqual(["0 1"]);
   });
 
-  test("get at most 256 concurrent queries", async () => {
+  test("sends at most 256 concurrent queries", async () => {
     behaviour = { [first]: "silent", [second]: "silent" };
     const query = readQuery(queryOf("a.example", "A"));
     if (query === undefined || "code" in query) throw new Error("the query cannot be read");
@@ -63,7 +63,7 @@ describe("upstream servers", () => {
     expect(await resolveName("one too many")).toBe("1 after 10");
   });
 
-  test("are skipped for a while after they fail to respond", async () => {
+  test("temporarily skips a server that did not respond", async () => {
     behaviour[first] = "silent";
     expect(await resolveName()).toBe("2 after 410");
     expect(await resolveName()).toBe("2 after 10");
@@ -72,7 +72,7 @@ describe("upstream servers", () => {
     expect(await resolveName()).toBe("1 after 10");
   });
 
-  test("are retried after a lost datagram, long before a pod's resolver would retry", async () => {
+  test("retries after a lost datagram, long before a pod's resolver would", async () => {
     behaviour = { [first]: "silent", [second]: "silent" };
     clock.schedule(1000, () => {
       behaviour[first] = "answers";
@@ -81,7 +81,7 @@ describe("upstream servers", () => {
     expect(queried).toEqual(["0 1", "400 2", "1200 1"]);
   });
 
-  test("that refuse or fail are skipped immediately, and the error is returned if all do", async () => {
+  test("moves to the next server immediately on an error, and returns the error if all servers fail", async () => {
     behaviour[first] = "refuses";
     expect(await resolveName()).toBe("2 after 20");
     behaviour[first] = "fails";
@@ -90,13 +90,13 @@ describe("upstream servers", () => {
     expect(await resolveName()).toBe("code 2 after 20");
   });
 
-  test("that truncate their response are queried over TCP", async () => {
+  test("repeats a query over TCP if the response is truncated", async () => {
     behaviour[first] = "truncates";
     expect(await resolveName()).toBe("1 after 20");
     expect(queried).toEqual(["0 1", "10 1 tcp"]);
   });
 
-  test("that are all unreachable delay the first query by 3 s and later ones by 0.3 s, until one returns", async () => {
+  test("gives up after 3 s if all servers are unreachable, and after 0.3 s for later queries", async () => {
     behaviour = { [first]: "silent", [second]: "silent" };
     expect(await resolveName()).toBe("code undefined after 3000");
     expect(await resolveName()).toBe("code undefined after 300");

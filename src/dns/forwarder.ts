@@ -9,11 +9,11 @@ import {
   upstreamQuery,
 } from "./upstream_reply.ts";
 
-/** Such as "192.0.2.53:53". */
+/** An upstream server's IP address and port, such as "192.0.2.53:53". */
 export type ServerAddress = string;
 
 /**
- * Sends a query to an upstream server and resolves to its response. Rejects if the connection is refused or `signal` is
+ * Sends a query to an upstream server and returns its response. Throws if the connection is refused or `signal` is
  * aborted. The caller handles timeouts.
  */
 export type Exchange = (
@@ -30,17 +30,23 @@ export interface ForwarderOptions {
 }
 
 /**
- * The delay before a query is resent or sent to the next server, which doubles after each retry. Without retries, a
- * lost datagram would cost a pod's resolver five seconds.
+ * The initial delay before a query is resent or sent to the next server. It doubles after each retry. Without retries,
+ * a lost datagram would stall a pod's resolver for five seconds.
  */
 const retryDelayMs = 400;
-/** Allows two round trips over a satellite link, and still fails before clients retry after 5 s. */
+/**
+ * The overall timeout of a query. It allows two round trips over a satellite link, and expires before the client's own
+ * retry at 5 s.
+ */
 const timeoutMs = 3000;
-/** While the host is offline, queries fail after this time. A later response still clears the offline state. */
+/**
+ * The shorter timeout that applies while no upstream server is reachable. A response that arrives later still clears
+ * the offline state.
+ */
 const offlineTimeoutMs = 300;
-/** Each query holds a few sockets. Beyond this limit, which normally only a flood reaches, queries fail immediately. */
+/** The maximum number of concurrent queries, each of which holds a few sockets. Further queries fail immediately. */
 const maxQueriesInFlight = 256;
-/** For this long, an unresponsive server is tried only after the others. */
+/** How long an unresponsive server stays at the end of the order in which servers are tried. */
 const silentMs = 10_000;
 
 /**
@@ -59,7 +65,10 @@ export class Forwarder {
     this.#options = options;
   }
 
-  /** Resolves to undefined if no server responded. Identical questions must have the same `key`. */
+  /**
+   * Forwards a query. Returns undefined if no server responded. Concurrent queries with the same `key` share one
+   * upstream query.
+   */
   ask(key: string, query: Query, servers: readonly ServerAddress[]): Promise<UpstreamReply | undefined> {
     const same = this.#inFlight.get(key);
     if (same !== undefined) return same;

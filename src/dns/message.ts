@@ -38,7 +38,8 @@ export type ResourceRecord = { readonly name: string; readonly ttl: number } & (
   | { readonly type: "TXT"; readonly text: string }
   | { readonly type: "SRV"; readonly weight: number; readonly port: number; readonly target: string }
   | { readonly type: "SOA"; readonly server: string; readonly mailbox: string; readonly serial: number }
-  // Any type, by its code. Its data is the bytes `before`, the `names`, then the bytes `after`.
+  // Any other type, identified by its code. The record's data is the bytes in `before`, then the domain names in
+  // `names`, then the bytes in `after`.
   | {
       readonly type: "other";
       readonly code: number;
@@ -75,7 +76,10 @@ const plainUdpBytes = 512;
 export const ednsUdpBytes = 1232;
 const classIn = 1;
 
-/** Returns an error code for an invalid query, or undefined for a message that is not a query and gets no response. */
+/**
+ * Parses a query. Returns an error code if the query is invalid, or undefined if the message is not a query and must be
+ * ignored.
+ */
 export function readQuery(bytes: Uint8Array): Query | { readonly code: ResponseCode } | undefined {
   if (bytes.length < headerBytes || (at(bytes, 2) & 0x80) !== 0) return undefined;
   if ((at(bytes, 2) & 0x78) !== 0) return { code: responseCode.NOTIMP };
@@ -98,7 +102,7 @@ export function readQuery(bytes: Uint8Array): Query | { readonly code: ResponseC
   };
 }
 
-/** The same query for another name. Undefined if the name is invalid. */
+/** Returns a copy of the query with a different name, or undefined if the name is invalid. */
 export function queryFor(name: string, { bytes, type, hasEdns, dnssecOk }: Query): Query | undefined {
   return buildQuery(bytes.subarray(0, 4), name, type, hasEdns ? optRecord(0, dnssecOk) : []);
 }
@@ -134,8 +138,8 @@ function readEdns(bytes: Uint8Array, questionEnd: number) {
 }
 
 /**
- * Reads the name at `start`, and returns it with its end offset. `mayPoint` allows compression pointers, which must
- * point backwards. Questions do not need them.
+ * Reads the name at `start`, and returns it with its end offset. If `allowPointers` is true, backward compression
+ * pointers are followed.
  */
 export function readName(
   bytes: Uint8Array,
@@ -189,9 +193,9 @@ export interface Reply {
   readonly answers?: readonly ResourceRecord[];
   /** Usually the SOA record that gives a negative answer its TTL. */
   readonly authority?: readonly ResourceRecord[];
-  /** Omitted if they do not fit. */
+  /** The additional section. Records that do not fit are omitted. */
   readonly additional?: readonly ResourceRecord[];
-  /** If absent, the reply is authoritative. */
+  /** True if the reply came from an upstream server. Otherwise, the reply is authoritative. */
   readonly isForwarded?: boolean;
 }
 
@@ -208,7 +212,7 @@ export function writeReply(query: Query, reply: Reply, maxBytes: number): Uint8A
   }
 }
 
-/** A record has a name that cannot be encoded, such as an ExternalName with a label of 64 characters. */
+/** Thrown if a record has a name that cannot be encoded, such as an ExternalName with a 64-character label. */
 class InvalidName extends Error {}
 
 function writeSections(query: Query, reply: Reply, maxBytes: number): Uint8Array {
@@ -245,7 +249,10 @@ export function writeErrorReply(bytes: Uint8Array, code: ResponseCode): Uint8Arr
   return reply;
 }
 
-/** The EDNS OPT record, which comes last. A response copies the query's DO bit, `wantsSignatures` (RFC 3225). */
+/**
+ * Builds the EDNS OPT record, which ends a message. `wantsSignatures` is the DO bit, which a response copies from the
+ * query (RFC 3225).
+ */
 export function optRecord(code: number, wantsSignatures = false): Uint8Array {
   const size = [ednsUdpBytes >> 8, ednsUdpBytes & 255];
   return Uint8Array.of(0, 0, recordType.OPT, ...size, code >> 4, 0, wantsSignatures ? 0x80 : 0, 0, 0, 0);

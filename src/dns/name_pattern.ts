@@ -1,24 +1,30 @@
-/** Regular expressions from a Corefile. RE2 is CoreDNS's dialect, and matches in time linear in the name's length. */
+/**
+ * Compiles the regular expressions in a Corefile with RE2. CoreDNS uses the same syntax, and matching takes linear
+ * time.
+ */
 import { RE2JS, RE2JSException } from "re2js";
 import { DirectiveError } from "./directives.ts";
 
 const maxPatternLength = 1000;
-/** RE2 instructions of all patterns together, which bounds the work per query. A typical pattern has 20 to 50. */
+/**
+ * The maximum total number of RE2 instructions across all patterns, which bounds the work per query. A typical pattern
+ * has 20 to 50.
+ */
 const maxInstructions = 10_000;
 
 export interface NamePattern {
   readonly source: string;
   readonly groupCount: number;
   readonly namedGroups: ReadonlyMap<string, number>;
-  /** The whole match and its groups. As in CoreDNS, the pattern is not anchored. */
+  /** Returns the full match followed by the capture groups. As in CoreDNS, the pattern is not anchored. */
   match(text: string): string[] | undefined;
 }
 
-/** Compiles the patterns of one configuration within a shared budget. */
+/** Compiles the patterns of one configuration, and enforces `maxInstructions` across them. */
 export class PatternCompiler {
   #instructions = 0;
 
-  /** Throws DirectiveError. */
+  /** Throws DirectiveError if the pattern is invalid or too large. */
   compile(source: string): NamePattern {
     if (source.length > maxPatternLength)
       throw new DirectiveError(`a regular expression is longer than ${maxPatternLength} characters`);

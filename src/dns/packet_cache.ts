@@ -3,12 +3,14 @@ import { at, headerBytes, recordType, uint16 } from "./message.ts";
 interface Entry {
   readonly query: Uint8Array;
   readonly reply: Uint8Array;
-  /** The address records that are rotated round robin: their start offset, the length of each, and their end offset. */
+  /** The location of the address records to rotate for round robin: start offset, record size and end offset. */
   readonly rotation: { readonly start: number; readonly size: number; readonly end: number } | undefined;
   readonly untilMs: number;
 }
 
-/** Repeated queries, and their replies, differ only in the message ID in the first two bytes. */
+/**
+ * The size of the message ID at the start of a message. Repeated queries, and their replies, differ only in this ID.
+ */
 const identifierBytes = 2;
 const maxQueryBytes = 300;
 
@@ -24,7 +26,7 @@ export class PacketCache {
     this.#limit = limit;
   }
 
-  /** Send the result immediately, because the next call may modify it. */
+  /** Returns the cached reply to `query`. Send it immediately, because the next call may modify the buffer. */
   get(query: Uint8Array, nowMs: number): Uint8Array | undefined {
     const entry = this.#entries.get(hashOf(query));
     if (entry === undefined || entry.untilMs <= nowMs || !isSame(entry.query, query)) return undefined;
@@ -70,7 +72,10 @@ function isSame(one: Uint8Array, other: Uint8Array): boolean {
   return true;
 }
 
-/** Returns undefined unless the answer consists of two or more address records for the queried name. */
+/**
+ * Locates the address records to rotate. Returns undefined unless the answer section consists of two or more address
+ * records for the queried name.
+ */
 function rotationOf(reply: Uint8Array, start: number): Entry["rotation"] {
   const count = uint16(reply, 6);
   const type = uint16(reply, start + 2);

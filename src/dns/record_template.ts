@@ -1,11 +1,11 @@
-/** A record of CoreDNS's `template`: one line of a zone file, with a subset of Go's template actions. */
+/** Parses a record in a CoreDNS `template` directive: one zone file line, with a subset of Go's template actions. */
 import { ipFamily } from "../lib/ip.ts";
 import { DirectiveError } from "./directives.ts";
 import { isValidName, unqualified } from "./domain_name.ts";
 import { type ResourceRecord, recordType } from "./message.ts";
 import type { NamePattern } from "./name_pattern.ts";
 
-/** `name` and `zone` have a trailing dot. */
+/** The values that a template can refer to. `name` and `zone` have a trailing dot. */
 export interface TemplateValues {
   readonly name: string;
   readonly zone: string;
@@ -14,12 +14,12 @@ export interface TemplateValues {
   readonly groups: readonly string[];
 }
 
-/** Throws DirectiveError if the values do not give a valid record. */
+/** Renders a record. Throws DirectiveError if the result is not a valid record. */
 export type RecordTemplate = (values: TemplateValues) => ResourceRecord;
 
 type Action = (values: TemplateValues) => string;
 
-/** The default of CoreDNS's zone file parser. */
+/** The TTL of a record that specifies none. Matches CoreDNS's zone file parser. */
 const defaultTtl = 3600;
 const recordTypes = ["A", "AAAA", "CNAME", "MX", "NS", "PTR", "SOA", "SRV", "TXT"];
 const action = /\{\{(.*?)\}\}/s;
@@ -27,8 +27,10 @@ const fieldForm = /"((?:[^"\\]|\\.)*)"|;.*|[^\s"();]+/gs;
 const maxTemplateLength = 4096;
 
 /**
- * Fields are split before values are substituted, so a query's name cannot add fields. `sample` checks the record
- * as far as it does not depend on groups. Throws DirectiveError.
+ * Parses a record template. Throws DirectiveError if it is invalid.
+ *
+ * The line is split into fields before values are substituted, so a query name cannot inject fields. A template that
+ * uses no capture groups is validated by rendering it with `sample`.
  */
 export function parseRecordTemplate(
   text: string,
@@ -48,7 +50,7 @@ export function parseRecordTemplate(
   return render;
 }
 
-/** Actions are masked while the line is split, because they contain spaces and quotes. */
+/** Splits a zone file line into fields. Template actions are masked first, because they contain spaces and quotes. */
 function splitFields(text: string): string[] {
   const masked = text.replace(/\{\{[^{}]*\}\}/g, (found) => "x".repeat(found.length));
   if (masked.includes("{{")) throw new DirectiveError('a "{{" is not closed');
@@ -88,7 +90,7 @@ function groupAction(key: string, patterns: readonly NamePattern[]): Action {
 
 const unsupportedType = () => new DirectiveError(`a record must have one of the types ${recordTypes.join(", ")}`);
 
-/** "NAME [TTL] [IN] TYPE DATA...". The origin is the root, so every name is absolute. */
+/** Parses the fields "NAME [TTL] [IN] TYPE DATA...". The origin is the root, so every name is absolute. */
 function parseRecord([owner = "", ...rest]: readonly string[]): ResourceRecord {
   let ttl = defaultTtl;
   while (/^(\d|IN$)/i.test(rest[0] ?? "")) {
@@ -144,7 +146,7 @@ function domainName(text: string): string {
 
 const unitSeconds: Readonly<Record<string, number>> = { m: 60, h: 3600, d: 86_400, w: 604_800 };
 
-/** "60" or "1h30m". */
+/** Parses a duration such as "60" or "1h30m" into seconds. */
 function seconds(text: string): number {
   let total = 0;
   const rest = text.toLowerCase().replace(/(\d+)([smhdw]?)/g, (_, count: string, unit: string) => {
@@ -155,14 +157,14 @@ function seconds(text: string): number {
   return total;
 }
 
-/** In network byte order. */
+/** Encodes a decimal number as `bytes` bytes in network byte order. */
 function integer(text: string, bytes: number): number[] {
   if (!/^\d+$/.test(text) || Number(text) >= 256 ** bytes)
     throw new DirectiveError(`"${text}" is not a ${8 * bytes}-bit number`);
   return Array.from({ length: bytes }, (_, at) => (Number(text) >>> (8 * (bytes - 1 - at))) & 255);
 }
 
-/** A long text is split into strings of 255 bytes (RFC 1035, 3.3). */
+/** Encodes text as length-prefixed strings of at most 255 bytes each (RFC 1035, 3.3). */
 function characterStrings(text: string): number[] {
   const bytes = new TextEncoder().encode(text);
   const strings: number[] = [];

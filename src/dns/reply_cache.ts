@@ -2,7 +2,9 @@ import type { UpstreamReply } from "./upstream_reply.ts";
 
 /** The maximum time to cache a response, whatever its TTL. */
 const maxTtlSeconds = 86_400;
-/** A response over TCP can have 64 KiB, so the number of entries is not enough of a limit. */
+/**
+ * The maximum total size of the cache. Limiting the entry count is not enough, because a TCP response can be 64 KiB.
+ */
 const maxBytes = 2 << 20;
 
 interface Entry {

@@ -106,7 +106,7 @@ describe("the resolver", () => {
         .at(-1);
     };
 
-    test("resolves the names in its networks without the search list, and no others", async () => {
+    test("resolves short names only within the client's networks", async () => {
       use([proxy, ...others]);
       expect([await resolveName("db", 2), await resolveName("db", 4), await resolveName("db", 1)]).toEqual([
         "10.43.0.3",
@@ -227,7 +227,7 @@ describe("the resolver", () => {
     expect(queried).toHaveLength(4);
   });
 
-  test("forwards each zone to its own servers, and does not forward a zone without servers", async () => {
+  test("forwards each zone to its configured servers, and never forwards a zone without servers", async () => {
     const forwards = [
       { zone: "example.com", servers: ["192.0.2.1:53"] },
       { zone: "deep.example.com", servers: ["192.0.2.2:5353"] },
@@ -252,7 +252,7 @@ describe("the resolver", () => {
     expect(queried).toHaveLength(4);
   });
 
-  test("serves a cluster domain under .arpa itself, beside reverse names", async () => {
+  test("serves a cluster domain under .arpa, and still answers reverse lookups", async () => {
     resolver.use({ ...names, domain: "k8s.home.arpa" }, ["10.43.0.0/16"]);
     expect(await answer("web.default.svc.k8s.home.arpa")).toEndWith("A 10.43.0.5");
     expect(await answer("no.default.svc.k8s.home.arpa")).toBe("NXDOMAIN, SOA");
@@ -261,7 +261,7 @@ describe("the resolver", () => {
     expect(queried).toEqual(["192.0.2.53:53 nas.home.arpa"]);
   });
 
-  test("follows an ExternalName for every record type, and fails for one that is not a valid name", async () => {
+  test("follows an ExternalName for any record type, and fails if the target is invalid", async () => {
     const services = [alias("text", "text.example.com"), alias("long", `${"x".repeat(64)}.example.com`)];
     resolver.use({ ...names, services }, []);
     expect(await answer("text.default.svc.cluster.local", "TXT", { over: "tcp" })).toMatch(/CNAME(.* TXT ){3}/);
@@ -269,7 +269,7 @@ describe("the resolver", () => {
       expect(await answer("long.default.svc.cluster.local", type)).toBe("SERVFAIL");
   });
 
-  test("copies the DO bit into its own, forwarded and cached responses", async () => {
+  test("copies the DO bit into authoritative, forwarded and cached responses", async () => {
     for (const name of ["web.default.svc.cluster.local", "www.example.com", "www.example.com"])
       for (const isSet of [true, false]) {
         const query = queryOf(name, "A", { udpBytes: 1232 });
@@ -279,7 +279,7 @@ describe("the resolver", () => {
       }
   });
 
-  test("looks up addresses for the proxy, also without the cluster's names", async () => {
+  test("looks up addresses for the proxy, even before cluster records are loaded", async () => {
     expect(await resolver.lookup("Inner.default.svc.cluster.local.")).toEqual({
       addresses: ["10.43.0.5"],
       ttlSeconds: 5,

@@ -28,11 +28,15 @@ export interface ResolverOptions {
   readonly servers: () => readonly ServerAddress[];
 }
 
-/** DNS over TCP has a two-byte length prefix. */
+/** The maximum message size over TCP, which has a two-byte length prefix. */
 const maxTcpBytes = 65_535;
 /** The longest CNAME chain that is followed. */
 const maxCnameDepth = 8;
-/** A query from a pod whose address is not known yet waits for it, so that the pod's first lookup works too. */
+/**
+ * A new Compose pod can send a query before its IP address is in the records. Such an "early" query is held until the
+ * address appears, so that the pod's first lookup succeeds. These are the poll interval, the maximum wait, and the
+ * maximum number of held queries.
+ */
 const [earlyPollMs, earlyWaitMs, maxEarlyQueries] = [100, 2000, 64];
 const shortNameTtl = 5;
 
@@ -40,7 +44,7 @@ const shortNameTtl = 5;
 export class Resolver {
   readonly #options: ResolverOptions;
   readonly #cache = new ReplyCache();
-  /** Used only for UDP, which carries nearly all queries. */
+  /** Caches encoded replies. Used only for UDP, which carries nearly all queries. */
   readonly #packetCache = new PacketCache();
   #zone: ClusterZone | undefined;
   #static: StaticZone | undefined;
@@ -48,8 +52,9 @@ export class Resolver {
   #earlyQueries = 0;
   #forwards = "";
   #rules = new CustomRules([]);
-  /** The source of `#rules`, which are compiled only when it changes. */
+  /** The JSON that `#rules` was compiled from. The rules are recompiled only if it changes. */
   #rulesSource = "";
+  /** This server's own addresses. */
   #own: ReadonlySet<ServerAddress> = new Set();
 
   constructor(options: ResolverOptions) {
@@ -72,11 +77,11 @@ export class Resolver {
   }
 
   /**
-   * Responds to a query, synchronously unless it has to wait. Send a synchronous result before the next call, which may
-   * modify it. Returns undefined if the message is not a query. The caller may reuse `message`.
+   * Responds to a query, synchronously if possible. Returns undefined if the message is not a query. Send a synchronous
+   * result before the next call, which may modify its buffer. The caller may reuse `message`.
    */
   answer(message: Uint8Array, over: "udp" | "tcp", client?: string): Uint8Array | Promise<Uint8Array> | undefined {
-    // These replies depend on the client, so they must bypass the cache.
+    // Replies for Compose short names depend on the client, so they must bypass the cache.
     const short = client === undefined || this.#short?.isEmpty ? undefined : this.#answerShort(message, client);
     if (short !== undefined) return short;
     const nowMs = this.#options.clock.monotonicMs();
@@ -93,13 +98,13 @@ export class Resolver {
     if (isFinal) reply = writeReply(query, own, maxBytes);
     else if (own === undefined && ruled === undefined) reply = this.#forward(query, maxBytes);
     else reply = after(this.#resolve(query, query.name, ruled, 0), (found) => writeReply(query, found, maxBytes));
-    // Any other reply may contain upstream records, whose TTL counts down.
+    // Cache other replies for only a second, because they may contain upstream records, whose TTL counts down.
     if (over === "udp" && !(reply instanceof Promise))
       this.#packetCache.put(query.bytes, query.questionEnd, reply, isFinal ? undefined : nowMs + 1000);
     return reply;
   }
 
-  /** Undefined if the query is not for a name in one of the client's Compose networks. */
+  /** Answers a query for a short name in one of the client's Compose networks. Returns undefined for other queries. */
   #answerShort(message: Uint8Array, client: string): Eventually<Uint8Array> | undefined {
     const query = readQuery(new Uint8Array(message));
     if (query === undefined || "code" in query) return undefined;
@@ -146,7 +151,7 @@ export class Resolver {
     return { addresses, ttlSeconds: addresses.length === 0 ? 0 : Math.min(...answers.map(({ ttl }) => ttl)) };
   }
 
-  /** Undefined if the name has to be forwarded. */
+  /** Answers from local records. Returns undefined if the query must be forwarded. */
   #known(name: string, type: number): ZoneAnswer | undefined {
     const own = this.#local(name, type);
     if (own !== undefined || this.#static?.serversOf(name)?.length !== 0) return own;
@@ -157,7 +162,7 @@ export class Resolver {
     return this.#static?.answer(name, type) ?? this.#zone?.answer(name, type);
   }
 
-  /** Passes the upstream response on as bytes. */
+  /** Forwards the query, and relays the upstream response without decoding its records. */
   #forward(query: Query, maxBytes: number): Eventually<Uint8Array> {
     return after(this.#lookUp(query), (found) =>
       found === undefined
@@ -179,7 +184,10 @@ export class Resolver {
     });
   }
 
-  /** Leaves out this server's own addresses, which the host's resolv.conf or a `forward` may list. */
+  /**
+   * Expands `servers` to a list of addresses. Omits this server's own addresses, which the host's resolv.conf or a
+   * `forward` directive may list.
+   */
   #upstreams(servers: readonly ServerAddress[]): ServerAddress[] {
     return servers
       .flatMap((server) => (server === hostServers ? this.#options.servers() : server))
@@ -231,7 +239,7 @@ interface Aged {
   readonly ageSeconds: number;
 }
 
-/** Avoids a promise if the result is available immediately. Only such replies go into the packet cache. */
+/** A value that is a promise only if it is not available yet. Only synchronous replies go into the packet cache. */
 type Eventually<T> = T | Promise<T>;
 
 function after<T, U>(value: Eventually<T>, next: (value: T) => U): Eventually<U> {

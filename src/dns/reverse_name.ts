@@ -1,6 +1,6 @@
 import { formatIp, ipFamily, parseIp } from "../lib/ip.ts";
 
-/** 1.2.3.4 is "4.3.2.1.in-addr.arpa" (RFC 1035 3.5, RFC 3596 2.5). */
+/** Returns the name for reverse lookups: "4.3.2.1.in-addr.arpa" for 1.2.3.4 (RFC 1035 3.5, RFC 3596 2.5). */
 export function reverseName(address: string): string {
   const parsed = parseIp(address);
   if (parsed?.family !== "IPv6") return `${address.split(".").reverse().join(".")}.in-addr.arpa`;

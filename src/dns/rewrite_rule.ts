@@ -1,9 +1,9 @@
-/** CoreDNS's `rewrite name`. Every name in this file has a trailing dot. */
+/** Implements CoreDNS's `rewrite name` directive. Every name in this file has a trailing dot. */
 import { type Directive, DirectiveError } from "./directives.ts";
 import { isValidName, qualified, unqualified } from "./domain_name.ts";
 import type { PatternCompiler } from "./name_pattern.ts";
 
-/** Undefined if the name does not match. */
+/** Rewrites a name. Returns undefined if the name does not match. */
 type NameMap = (name: string) => string | undefined;
 
 /** Changes the records of a response: their owner names, or the names in their data. */
@@ -19,7 +19,7 @@ export interface RewriteRule {
   responseRewrites(original: string, rewritten: string): readonly ResponseRewrite[];
 }
 
-/** Throws DirectiveError. */
+/** Parses a `rewrite` directive. Throws DirectiveError if it is invalid or unsupported. */
 export function parseRewrite({ words, block }: Directive, patterns: PatternCompiler): RewriteRule {
   const args = [...words.slice(1), ...block.flatMap((line) => line.words)];
   const mode = /^(stop|continue)$/i.test(args[0] ?? "") ? args.shift()?.toLowerCase() : "stop";
@@ -41,7 +41,10 @@ export function parseRewrite({ words, block }: Directive, patterns: PatternCompi
   };
 }
 
-/** As in CoreDNS, a prefix or substring also has the trailing dot, so it matches up to the end of a label. */
+/**
+ * Builds a rewrite that matches literal text. As in CoreDNS, `from` has a trailing dot even for prefix and substring
+ * matches, so a match always ends at a label boundary.
+ */
 function literalMap(match: string, from: string, to: string): NameMap {
   switch (match) {
     case "exact":

@@ -1,10 +1,11 @@
 /**
- * The names in Compose networks, whose meaning depends on the client. As Docker's DNS server does, these work without
- * the search list (nginx and HAProxy ignore it), across projects that share a network, and for the hostnames of pods.
+ * Resolves short names in Docker Compose networks, where the answer depends on the client. As with Docker's DNS server,
+ * these names resolve without the search list (nginx and HAProxy ignore it), work across projects that share a network,
+ * and include pod hostnames.
  */
 import type { ClusterRecords, NamedService } from "./cluster_records.ts";
 
-/** A network that is external or has an explicit name is the same one in all namespaces. */
+/** Marks a network that is shared across namespaces, because it is external or has an explicit name. */
 const sharedPrefix = "shared:";
 const nameOf = (network: string) => (network.startsWith(sharedPrefix) ? network.slice(sharedPrefix.length) : network);
 
@@ -49,7 +50,10 @@ export class ShortNames {
     return this.#entries.size === 0;
   }
 
-  /** The addresses of `name` for the pod at `client`. `name` may end with the first domain of its search list. */
+  /**
+   * Returns the addresses of `name` for the pod whose IP address is `client`. `name` may end with the first domain of
+   * the pod's search list.
+   */
   find(name: string, client: string): string[] {
     const source = this.#clients.get(client);
     if (source === undefined) return [];
@@ -57,12 +61,13 @@ export class ShortNames {
     const short = name.endsWith(suffix) ? name.slice(0, -suffix.length) : name;
     const visible = (this.#entries.get(short) ?? []).filter(({ service }) => shareNetwork(source, service));
     const own = visible.filter(({ service }) => service.namespace === source.namespace);
-    // Any namespace can join a shared network, and must not be able to take over a name such as example.com.
+    // Resolve dotted names only within the client's namespace. Any namespace can join a shared network, and could
+    // otherwise hijack a name such as example.com.
     const found = own.length > 0 || short.includes(".") ? own : visible;
     return [...new Set(found.flatMap(({ addresses }) => addresses))];
   }
 
-  /** Whether the query may come from a Compose pod that has started so recently that its address is not known yet. */
+  /** Returns true if the query may come from a new Compose pod whose IP address is not in the records yet. */
   isEarly(name: string, client: string): boolean {
     if (this.#clients.has(client) || !name.endsWith(this.#suffix)) return false;
     const [short = "", namespace = "", ...more] = name.slice(0, -this.#suffix.length).split(".");

@@ -4,7 +4,7 @@ import type { ServerAddress } from "./forwarder.ts";
 import { type Reply, type ResourceRecord, responseCode, typeCode } from "./message.ts";
 import { reverseName } from "./reverse_name.ts";
 
-/** These records change only when a user edits them. The TTL is short enough for testing an edit. */
+/** The TTL of host entries, in seconds. They rarely change, but a user should not have to wait long to test an edit. */
 const ttl = 30;
 
 /** Configured host entries and forwarded zones. */
@@ -41,7 +41,8 @@ export class StaticZone {
   }
 
   /**
-   * The upstream servers of the name's zone, which may have none. Undefined if no configured zone contains the name.
+   * Returns the upstream servers of the name's zone, possibly an empty list. Returns undefined if no configured zone
+   * contains the name.
    */
   serversOf(name: string): readonly ServerAddress[] | undefined {
     const zone = this.zoneOf(name);

@@ -14,7 +14,7 @@ export class MessageReader {
   #start = 0;
   #end = 0;
 
-  /** Copies the chunk. */
+  /** Appends a copy of `chunk` to the buffer. */
   push(chunk: Uint8Array): void {
     if (this.#end + chunk.length > this.#bytes.length) {
       const unread = this.#bytes.subarray(this.#start, this.#end);
@@ -27,7 +27,7 @@ export class MessageReader {
     this.#end += chunk.length;
   }
 
-  /** Undefined until the next message is complete. */
+  /** Returns the next message, or undefined if it is not complete yet. */
   next(): Uint8Array | undefined {
     const from = this.#start + 2;
     const to = from + uint16(this.#bytes, this.#start);

@@ -1,4 +1,4 @@
-/** CoreDNS's `template`: responses generated from the query's name. */
+/** Implements CoreDNS's `template` directive, which generates responses from the query name. */
 import { type Directive, DirectiveError, zoneOf } from "./directives.ts";
 import { closestZone, qualified } from "./domain_name.ts";
 import { type Reply, type ResponseCode, recordType, responseCode } from "./message.ts";
@@ -6,7 +6,7 @@ import type { NamePattern, PatternCompiler } from "./name_pattern.ts";
 import { parseRecordTemplate, type RecordTemplate, type TemplateValues } from "./record_template.ts";
 
 export interface TemplateRule {
-  /** Undefined if the query is left to the next rule. */
+  /** Returns the response, or undefined to pass the query to the next rule. */
   respond(name: string, type: number): Reply | undefined;
   /** True if the rule has records for the name, of any type. */
   defines(name: string): boolean;
@@ -22,7 +22,10 @@ const responseCodes: ReadonlyMap<string, ResponseCode> = new Map(
 );
 const options = ["match", "answer", "authority", "additional", "rcode", "fallthrough", "upstream"];
 
-/** `serverZones` apply if the directive names no zone. Throws DirectiveError. */
+/**
+ * Parses a `template` directive. If it names no zone, it applies to `serverZones`. Throws DirectiveError if it is
+ * invalid or unsupported.
+ */
 export function parseTemplate(
   { words: [, queryClass, typeName = "", ...zoneWords], block }: Directive,
   serverZones: readonly string[],

@@ -32,7 +32,10 @@ export interface UpstreamReply {
 
 /** The TTL of a negative response that has no SOA record. */
 const defaultNegativeTtlSeconds = 5;
-/** CoreDNS's default limit, so that a new record is found soon. RFC 2308, 5 advises at most three hours. */
+/**
+ * The maximum time to cache a negative response, so that a new record is found soon. Matches CoreDNS's default, and is
+ * below the three hours that RFC 2308, 5 advises.
+ */
 const maxNegativeTtlSeconds = 1800;
 
 /** Returns undefined if the response is malformed. */
@@ -67,7 +70,7 @@ export function readUpstreamReply(bytes: Uint8Array): UpstreamReply | undefined 
   }
   const isAnswer = code === responseCode.NOERROR && answers > 0;
   const isNegative = !isAnswer && (code === responseCode.NOERROR || code === responseCode.NXDOMAIN);
-  // An SOA record beside answers means that a CNAME chain ends without the requested type.
+  // A response with both answers and an SOA record is a CNAME chain that ends without a record of the requested type.
   const limitSeconds = negativeTtlSeconds ?? (isAnswer ? ttlSeconds : defaultNegativeTtlSeconds);
   const kept = new Uint8Array(bytes.subarray(0, end));
   const authority = ttlOffsets.length - answerEnds.length;
@@ -85,7 +88,9 @@ export function readUpstreamReply(bytes: Uint8Array): UpstreamReply | undefined 
 
 export const hasTruncatedBit = (message: Uint8Array): boolean => (at(message, 2) & 0x02) !== 0;
 
-/** True for the errors by which a server without EDNS rejects a query that has it (RFC 6891, 7). */
+/**
+ * Returns true if the reply has an error code that servers without EDNS support return for EDNS queries (RFC 6891, 7).
+ */
 export function mayLackEdns(reply: Uint8Array): boolean {
   const code = at(reply, 3) & 15;
   return code === responseCode.FORMERR || code === responseCode.NOTIMP;
@@ -119,7 +124,8 @@ export function writeForwarded(query: Query, reply: UpstreamReply, ageSeconds: n
 }
 
 /**
- * For types whose data has names that may be compressed (RFC 3597, 4): the bytes before the names, and their number.
+ * The data layout of record types that may contain compressed names (RFC 3597, 4): the offset of the first name, and
+ * the number of names.
  */
 const nameLayouts: ReadonlyMap<number, readonly [offset: number, count: number]> = new Map([
   // NS, MD, MF, CNAME, MB, MG, MR, PTR, DNAME
@@ -131,7 +137,7 @@ const nameLayouts: ReadonlyMap<number, readonly [offset: number, count: number]>
   [recordType.SRV, [6, 1]],
 ] as (readonly [number, readonly [number, number]])[]);
 
-/** The response as records, to be sent under another question. */
+/** Decodes the response into records, so that they can be sent in reply to a different question. */
 export function decodeUpstreamReply(reply: UpstreamReply, ageSeconds: number): Reply {
   const { bytes, code, answerEnds, ttlOffsets, isTruncated } = reply;
   const failure = { code: responseCode.SERVFAIL, isForwarded: true };
@@ -189,7 +195,7 @@ function uint32(bytes: Uint8Array, index: number): number {
   return uint16(bytes, index) * 0x10000 + uint16(bytes, index + 2);
 }
 
-/** A TTL with the top bit set counts as zero (RFC 2181, 8). */
+/** Reads the TTL at `index`. A TTL with the top bit set is treated as zero (RFC 2181, 8). */
 function ttlAt(bytes: Uint8Array, index: number): number {
   return at(bytes, index) >= 0x80 ? 0 : uint32(bytes, index);
 }

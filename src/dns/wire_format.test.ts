@@ -1,4 +1,4 @@
-/** Properties of the DNS codec, with dns-packet as the independent implementation, and upstream edge cases. */
+/** Property tests of the DNS codec against the dns-packet library, and tests of unusual upstream responses. */
 import { describe, expect, test } from "bun:test";
 import { type Answer, decode, encode, TRUNCATED_RESPONSE } from "dns-packet";
 import fc from "fast-check";
@@ -65,7 +65,7 @@ function resolverWith(exchange: Exchange): Resolver {
 }
 
 describe("properties", () => {
-  test("forwarded and re-encoded responses keep their records, or a prefix of them with the TC bit", () => {
+  test("forwarding or re-encoding a response preserves its records, or truncates them and sets the TC bit", () => {
     const limit = fc.constantFrom(512, 1232, 65_535);
     fc.assert(
       fc.property(name, records, records, limit, fc.boolean(), (asked, answers, authorities, maxBytes, hasEdns) => {
@@ -90,7 +90,7 @@ describe("properties", () => {
     );
   });
 
-  test("a name of any bytes survives reading and writing, and one over 255 bytes is rejected", () => {
+  test("any name of up to 255 bytes round-trips, and a longer name is rejected", () => {
     const byte = fc.oneof(fc.constantFrom(0x2e, 0x5c, 0, 0xc0), fc.nat(255)).filter((code) => code < 65 || code > 90);
     const labels = fc.array(fc.array(byte, { minLength: 1, maxLength: 63, size: "max" }), { maxLength: 9 });
     fc.assert(
@@ -109,7 +109,7 @@ describe("properties", () => {
     );
   });
 
-  test("damaged queries and upstream responses get a bounded, well-framed response or none", async () => {
+  test("corrupt queries and upstream responses never produce a malformed or oversized reply", async () => {
     const edit = fc.tuple(fc.nat(400), fc.oneof(fc.constantFrom(0, 1, 12, 0x3f, 0xc0, 0xff), fc.nat(255)));
     const damage = fc.tuple(fc.array(edit, { maxLength: 4 }), fc.option(fc.nat(400), { freq: 2 }));
     const damaged = (message: Uint8Array, [edits, length]: [[number, number][], number | null]) => {
@@ -190,7 +190,7 @@ describe("upstream servers", () => {
     expect(await count((query, over) => (over === "udp" ? truncated(query) : responseTo(query, addresses)))).toBe(100);
   });
 
-  test.each(["FORMERR", "NOTIMP"] as const)("a server that responds %s to EDNS is queried without it", async (code) => {
+  test.each(["FORMERR", "NOTIMP"] as const)("retries without EDNS if the server responds with %s", async (code) => {
     const respond = (query: Uint8Array) =>
       parsed(query).hasEdns ? headerOnly(query, responseCode[code]) : responseTo(query, addresses.slice(0, 2));
     expect(await count(respond)).toBe(2);
@@ -202,7 +202,7 @@ describe("upstream servers", () => {
     expect(isReplyTo(query, responseTo(queryOf("x.a", "UNKNOWN_97" as "A"), []))).toBe(false);
   });
 
-  test("negative answers are cached for at most 30 minutes, also at the end of a CNAME chain", () => {
+  test("negative answers are cached for at most 30 minutes, even after a CNAME", () => {
     const soa: Answer = { name: "a", type: "SOA", ttl: 86_400, data: { mname: "a", rname: "a", minimum: 86_400 } };
     const cname: Answer = { name: "x.a", type: "CNAME", ttl: 86_400, data: "y.a" };
     const ttl = (answers: Answer[], authorities: Answer[], flags = 0) =>
@@ -211,7 +211,7 @@ describe("upstream servers", () => {
     expect([ttl([cname], []), ttl([{ ...cname, ttl: 2 ** 31 }], [])]).toEqual([86_400, 0]);
   });
 
-  test("the cache evicts large responses by their size", () => {
+  test("the cache limits the total size of its responses", () => {
     const cache = new ReplyCache();
     const large = received(responseTo(queryOf("x.a", "A"), new Array(30).fill(addresses).flat()));
     const keys = Array.from({ length: 200 }, (_, n) => String(n));

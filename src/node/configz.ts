@@ -23,7 +23,7 @@ function durationText(ms: number): string {
   return `${hours > 0 ? `${hours}h` : ""}${ms >= 60_000 ? `${minutes}m` : ""}${(ms % 60_000) / 1000}s`;
 }
 
-/** Undefined if no entry has a value. */
+/** Builds an object from the entries that have a value. Returns undefined if there are none. */
 function mapOf(entries: readonly (readonly [string, string | false | undefined])[]) {
   const present = entries.filter(([, value]) => value);
   return present.length === 0 ? undefined : Object.fromEntries(present);
@@ -37,7 +37,7 @@ function reservedText({ cpuMillis, memoryBytes, storageBytes }: Reserved) {
   ]);
 }
 
-/** `runtime` is undefined while Docker is unreachable. */
+/** Builds the `/configz` response. `runtime` is undefined while Docker is unreachable. */
 export function configz(sources: ConfigzSources, runtime: RuntimeVersion | undefined) {
   const { settings, clusterDns } = sources;
   const { thresholds, images, transitionMs, maxGraceSeconds } = settings.eviction;

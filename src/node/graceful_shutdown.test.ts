@@ -6,7 +6,7 @@ afterEach(() => node.stop());
 
 const condition = (pod: string) => node.pod(pod)?.status.conditions?.find(({ type }) => type === "DisruptionTarget");
 
-test("a host shutdown waits for the pods, terminates critical pods last, and reports each to the API", async () => {
+test("a host shutdown terminates ordinary pods first and critical pods last", async () => {
   node = new NodeInTest();
   node.settings = { ...node.settings, shutdown: { graceSeconds: 30, criticalSeconds: 10 } };
   node.start();
@@ -39,7 +39,7 @@ test("a host shutdown waits for the pods, terminates critical pods last, and rep
   expect(node.clock.monotonicMs() - startedMs).toBeLessThan(31_000);
 });
 
-test("critical pods still get their share if the host grants less time than was configured", async () => {
+test("critical pods get a proportional grace period if the host allows less time than configured", async () => {
   node = new NodeInTest();
   node.settings = { ...node.settings, shutdown: { graceSeconds: 60, criticalSeconds: 20 } };
   node.power.maxDelaySeconds = 30;

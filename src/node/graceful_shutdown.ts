@@ -12,8 +12,8 @@ import type { PodFailure } from "./pod/status.ts";
 
 export interface ShutdownSettings {
   /**
-   * The total grace period for all pods. If it is 0, Docker stops the containers, and the pods restart after the next
-   * boot.
+   * The total grace period for all pods. If it is 0, graceful shutdown is disabled: Docker stops the containers, and
+   * the pods restart after the next boot.
    */
   readonly graceSeconds: number;
   /** The final part of `graceSeconds`, which is reserved for critical pods. */
@@ -35,7 +35,7 @@ export interface ShutdownOptions {
 const criticalPriority = 2_000_000_000;
 const message = "Pod was terminated in response to imminent node shutdown.";
 const pollMs = 200;
-/** If the host is still running this long after the pods have terminated, the shutdown was cancelled. */
+/** If the host is still running this long after the pods have terminated, the shutdown is assumed to be cancelled. */
 const powerOffTimeoutMs = 60_000;
 
 const isTerminated = ({ status }: Observed<Pod>) => status.phase === "Succeeded" || status.phase === "Failed";
@@ -53,7 +53,7 @@ export class GracefulShutdown {
     return this.#isShuttingDown ? "node is shutting down" : undefined;
   }
 
-  /** Runs until `signal` is aborted. Never rejects. */
+  /** Runs until `signal` is aborted. Never throws. */
   async run(signal: AbortSignal): Promise<void> {
     const { power, settings, clock, log } = this.#options;
     if (settings.graceSeconds === 0) return;
@@ -79,7 +79,10 @@ export class GracefulShutdown {
     this.#options.changed();
   }
 
-  /** If the host grants less time than was configured, both groups of pods lose the same share. */
+  /**
+   * Terminates ordinary pods, then critical pods. If `graceSeconds` is less than the configured period, both phases are
+   * shortened proportionally.
+   */
   async #terminatePods(graceSeconds: number, signal: AbortSignal): Promise<void> {
     const { settings, clock } = this.#options;
     const criticalSeconds = Math.ceil((settings.criticalSeconds * graceSeconds) / settings.graceSeconds);

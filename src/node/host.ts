@@ -1,6 +1,7 @@
 /**
- * What the kubelet needs from its host besides the runtime and the network: files that pods mount, connections into
- * pods, and host information. The real implementations are in env/real/, and the simulated ones are in sim/.
+ * The host interfaces that the kubelet uses besides the container runtime and the network: files that pods mount,
+ * connections into pods, and host information. The real implementations are in env/real/, and the simulated ones are in
+ * sim/.
  */
 
 export interface PodFile {
@@ -15,7 +16,7 @@ export interface PodFile {
 export interface PodFiles {
   /** Replaces the file atomically, and creates parent directories with mode 0755. `group` sets the file's GID. */
   writeFile(path: string, content: Uint8Array, mode: number, group?: number): Promise<void>;
-  /** Replaces a file that only root may read. When it resolves, the file survives a power failure. */
+  /** Writes a root-only file and syncs it to disk, so that it survives a power failure. */
   writeDurably(path: string, content: Uint8Array): Promise<void>;
   /** Creates or replaces a symlink at `path`, and creates parent directories. */
   link(path: string, target: string): Promise<void>;
@@ -29,13 +30,14 @@ export interface PodFiles {
   /** Reads the first `limit` bytes. Undefined if the file does not exist. */
   readFile(path: string, limit: number): Promise<Uint8Array | undefined>;
   /**
-   * Reads a file below `base`, which containers may change concurrently. Undefined if it does not exist. Rejects if a
-   * symlink points outside `base`, or if it is not a regular file of at most `limit` bytes.
+   * Reads a file below `base`, safely even if containers modify `base` concurrently. Returns undefined if the file does
+   * not exist. Throws if a symlink points outside `base`, or if the file is not a regular file of at most `limit`
+   * bytes.
    */
   readInside(base: string, path: string, limit: number): Promise<Uint8Array | undefined>;
   /** Lists the names in a directory. Empty if the directory does not exist. */
   list(path: string): Promise<readonly string[]>;
-  /** The path with its symbolic links resolved. The parts that do not exist are kept. */
+  /** Resolves the symlinks in a path. Components that do not exist are left unchanged. */
   resolve(path: string): Promise<string>;
   kindOf(path: string): Promise<"file" | "directory" | "socket" | "characterDevice" | "blockDevice" | undefined>;
   /**
@@ -46,8 +48,8 @@ export interface PodFiles {
   /** Like `mountMemory`, but mounts a hugetlbfs. */
   mountHugePages(path: string, pageBytes: number, sizeBytes: number): Promise<void>;
   /**
-   * Creates `target` and mounts a network file system on it. Does nothing if something is already mounted there.
-   * Rejects with the output of `mount`, or if the host lacks the mount helper for this type.
+   * Creates `target` and mounts a network file system on it. Does nothing if something is already mounted there. Throws
+   * with the output of `mount` if that fails, or if the host lacks the mount helper for this type.
    */
   mountNetwork(type: "nfs", source: string, target: string, options: readonly string[]): Promise<void>;
   /**
@@ -65,9 +67,8 @@ export interface PodFiles {
   /** Unmounts `path` and removes the mount point, but never any contents. A missing path is not an error. */
   unmount(path: string): Promise<void>;
   /**
-   * Bind-mounts `path` below `base` at `target`, replacing any earlier mount. Containers may change `base`
-   * concurrently, so this rejects if a symlink points outside it. Missing directories are created with the mode of
-   * `base`.
+   * Bind-mounts `path` below `base` at `target`, replacing any earlier mount. Throws if a symlink points outside
+   * `base`, which containers may modify concurrently. Missing directories are created with the mode of `base`.
    */
   mountInside(base: string, path: string, target: string): Promise<void>;
   /**
@@ -103,11 +104,13 @@ export interface GrpcResponse {
 }
 
 export interface Dialer {
-  /** Rejects with a message in Go's format: "dial tcp 10.42.0.7:80: connect: connection refused". */
+  /**
+   * Opens a TCP connection. Throws with a message in Go's format: "dial tcp 10.42.0.7:80: connect: connection refused".
+   */
   connect(address: string, port: number, signal: AbortSignal): Promise<Connection>;
   /** Like `connect`, but to the loopback address in the network namespace of the process `pid`. */
   connectInside(pid: number, port: number, signal: AbortSignal): Promise<Connection>;
-  /** One unary gRPC call without TLS; `method` is "/SERVICE/METHOD". Rejects as `connect` does. */
+  /** Makes one unary gRPC call without TLS; `method` is "/SERVICE/METHOD". Throws the same errors as `connect`. */
   callGrpc(address: string, port: number, method: string, body: Uint8Array, signal: AbortSignal): Promise<GrpcResponse>;
 }
 
@@ -127,7 +130,7 @@ export interface HostInfo {
   readonly memoryBytes: number;
   /** The size of the file system that holds the data directory. */
   readonly storageBytes: number;
-  /** The pool of each page size. It is part of `memoryBytes`. */
+  /** The huge page pool for each page size. The pools are included in `memoryBytes`. */
   readonly hugePages?: readonly { readonly pageBytes: number; readonly count: number }[];
   /** True if AppArmor is enabled in the kernel. */
   readonly hasAppArmor: boolean;

@@ -1,6 +1,6 @@
 /**
- * The settings that a container was created with and that its status reports. They are stored as a label, so they
- * survive a kubelet restart.
+ * The effective settings of a container, which the kubelet reports in the container's status. They are stored in a
+ * container label, so they survive a kubelet restart.
  */
 import { z } from "zod";
 import type { PodStatus } from "../../kinds/core/pod/status.ts";
@@ -13,7 +13,7 @@ const AppliedSettings = z.object({
   user: z.object({ uid: z.number(), gid: z.number(), supplementalGroups: z.array(z.number()).readonly() }).optional(),
   /** REPOSITORY@DIGEST, if the image came from a registry. */
   imageDigest: z.string().optional(),
-  /** Paths in the container. */
+  /** The container paths of the mounts that are recursively read-only. */
   recursiveReadOnly: z.array(z.string()).default([]),
 });
 export type AppliedSettings = z.infer<typeof AppliedSettings>;
@@ -22,7 +22,10 @@ export function appliedLabel(settings: AppliedSettings): Record<string, string> 
   return { [label]: JSON.stringify(settings) };
 }
 
-/** Undefined for a container that an older version created, or that was removed. */
+/**
+ * Reads the settings from the container's label. Returns undefined if the container was removed, or was created by an
+ * older Wherry version.
+ */
 export function appliedSettings(container: ObservedContainer | undefined): AppliedSettings | undefined {
   const text = container?.labels[label];
   return text === undefined ? undefined : AppliedSettings.safeParse(JSON.parse(text)).data;

@@ -22,8 +22,8 @@ export class AttachGate {
   }
 
   /**
-   * Returns undefined if the container is not waiting for a client. The output begins with an empty chunk, which
-   * confirms the attachment.
+   * Attaches to a container that is waiting for a client, and lets it start. Returns undefined if the container is not
+   * waiting. The output begins with an empty chunk, which confirms the attachment.
    */
   async attach(
     podUid: string,

@@ -39,7 +39,7 @@ function configured(
   return withComposeSettings(plain, { pod, container, image, isEmpty: () => true });
 }
 
-test("the annotation alone grants no raised ulimit, GPU or device", () => {
+test("raised ulimits, GPUs and device rules require a hostPath volume in the pod", () => {
   const ulimits = [{ name: "nofile", soft: 65_536, hard: 65_536 }];
   expect(configured({ ulimits })).toMatchObject({ ulimits });
   const privileged: ContainerSettings[] = [
@@ -54,7 +54,7 @@ test("the annotation alone grants no raised ulimit, GPU or device", () => {
   }
 });
 
-test("runAsNonRoot rejects every user that could be root, from the annotation or from the image", () => {
+test("runAsNonRoot rejects any annotation user or image user that could be root", () => {
   const runAsNonRoot = true;
   for (const user of ["0", "00", "00:5", "root", "+0", "-0", "0x0", " 0", "4294967296", `1${"0".repeat(21)}`]) {
     expect(() => configured({ user }, [], { runAsNonRoot })).toThrow("runAsNonRoot");

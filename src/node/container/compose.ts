@@ -23,8 +23,8 @@ const maxImagePorts = 32;
 const HealthCheck = HealthTiming.extend({ command: z.array(z.string()) });
 
 /**
- * Undefined if the container is not a Compose service. Throws ConfigError if the annotation is invalid, because it may
- * name the user or a limit.
+ * Returns the container's Compose settings, or undefined if it is not a Compose service. Throws ConfigError if the
+ * annotation is invalid, because ignoring it could drop the configured user or a limit.
  */
 export function containerSettings(pod: Observed<Pod>, container: AnyContainer): ContainerSettings | undefined {
   const settings = readComposeSettings(pod);
@@ -44,7 +44,8 @@ export interface ComposeInput {
 export function withComposeSettings(config: ContainerConfig, input: ComposeInput): ContainerConfig {
   const { pod, container, image } = input;
   const settings = containerSettings(pod, container);
-  // A container inherits the labels of its image, which must not add a probe to the pod.
+  // Clear these labels. A container inherits its image's labels, and an image must not be able to add a probe to the
+  // pod.
   const labels = { ...config.labels, [healthCheckLabel]: "", [imagePortsLabel]: "" };
   if (settings === undefined) return { ...config, labels };
   if (needsHostAccess(settings) && !pod.spec.volumes?.some(({ hostPath }) => hostPath !== undefined))
@@ -65,7 +66,8 @@ export function withComposeSettings(config: ContainerConfig, input: ComposeInput
     if (tmpfs !== undefined && volume.emptyDir?.medium === "Memory")
       return [{ ...mount, tmpfs: withinSpec(tmpfs, mount, volume.emptyDir.sizeLimit) }];
     const isData = (volume.persistentVolumeClaim ?? volume.hostPath ?? volume.nfs) !== undefined;
-    // A policy may allow a host path only because it is read-only.
+    // Never copy image files into a read-only hostPath. An admission policy may have allowed it only because it is
+    // read-only.
     const isWritable = volume.hostPath === undefined || !mount.readOnly;
     const isFilled =
       (isData || volume.emptyDir) && isWritable && settings.fill?.includes(containerPath) && input.isEmpty(volume.name);
@@ -96,7 +98,10 @@ export function withComposeSettings(config: ContainerConfig, input: ComposeInput
   };
 }
 
-/** The spec's `readOnly` and `sizeLimit` take precedence over the options, because admission sees only the spec. */
+/**
+ * Returns the tmpfs options with the pod spec's `readOnly` and `sizeLimit` applied. The spec takes precedence, because
+ * admission control sees only the spec.
+ */
 function withinSpec(options: readonly string[], { readOnly }: Mount, sizeLimit: string | undefined): string[] {
   const bytes = sizeLimit === undefined ? 0 : integerValue(parseQuantity(sizeLimit));
   const isReplaced = (option: string) => (readOnly && /^r[ow]$/.test(option)) || (bytes > 0 && /^size=/.test(option));
@@ -108,8 +113,8 @@ function withinSpec(options: readonly string[], { readOnly }: Mount, sizeLimit: 
 }
 
 /**
- * Removes the API's Service variables if the pod has no token. Many applications try to use the API whenever
- * KUBERNETES_SERVICE_HOST is set.
+ * Removes the KUBERNETES_SERVICE_* and KUBERNETES_PORT* variables if the pod has no service account token. Many
+ * applications try to use the API whenever KUBERNETES_SERVICE_HOST is set.
  */
 function withoutApiVariables(env: ContainerConfig["env"], { pod, container }: ComposeInput): ContainerConfig["env"] {
   if (pod.spec.automountServiceAccountToken !== false) return env;
@@ -117,7 +122,10 @@ function withoutApiVariables(env: ContainerConfig["env"], { pod, container }: Co
   return env.filter(({ name }) => !/^KUBERNETES_(SERVICE_|PORT)/.test(name) || isDeclared(name));
 }
 
-/** The message of the condition that lists the ports of a Compose service's image. Undefined if there are none. */
+/**
+ * Returns the ports that a Compose service's image exposes, as the message for a pod condition. Returns undefined if
+ * there are none.
+ */
 export function imagePortsMessage(pod: Observed<Pod>, containers: readonly ObservedContainer[]): string | undefined {
   if (pod.metadata.annotations?.[composeSettingsAnnotation] === undefined) return undefined;
   const service = pod.metadata.labels?.["app.kubernetes.io/name"];
@@ -125,17 +133,17 @@ export function imagePortsMessage(pod: Observed<Pod>, containers: readonly Obser
   return latest?.labels[imagePortsLabel] || undefined;
 }
 
-/** The container's spec, with the probes for the health check of its image. */
+/** Returns the container's spec with probes added for its image's HEALTHCHECK. */
 export function withImageProbes(spec: AnyContainer, { labels }: ObservedContainer): AnyContainer {
   const text = labels[healthCheckLabel];
   if (!text || spec.readinessProbe !== undefined) return spec;
   try {
     const { command, ...timing } = HealthCheck.parse(JSON.parse(text));
-    // Probes expand $(NAME), and read "$$" as "$".
+    // Escape "$", because probes expand $(NAME) and read "$$" as "$".
     const literal = command.map((argument) => argument.replaceAll(/\$(?=[$(])/g, () => "$$"));
     return { ...healthProbes(literal, timing, true), ...spec };
   } catch {
-    // Containers inherit the labels of their image, which can be anything.
+    // Ignore a malformed label. It may be inherited from the image, which can set any value.
     return spec;
   }
 }

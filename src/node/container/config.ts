@@ -88,7 +88,7 @@ const quotaOf = (cpuLimit: string) => Math.max(1000, milliValue(parseQuantity(cp
 /** Pod-level resource limits (KEP-2837). */
 function podLimits(spec: Observed<Pod>["spec"]): Pick<SandboxConfig, "limits"> {
   const { cpu, memory } = spec.resources?.limits ?? {};
-  // Docker cannot limit a container's huge pages, so the pod's cgroup has the sum.
+  // Docker cannot limit huge pages per container, so the sum of the limits is set on the pod's cgroup.
   const hugePages = hugePageLimits(spec);
   if (cpu === undefined && memory === undefined && hugePages.length === 0) return {};
   return {
@@ -100,7 +100,7 @@ function podLimits(spec: Observed<Pod>["spec"]): Pick<SandboxConfig, "limits"> {
   };
 }
 
-/** A container without a limit inherits the pod-level limit. */
+/** Computes a container's cgroup resources. A container without its own limit inherits the pod-level limit. */
 export function resourcesOf(container: AnyContainer, pod: Observed<Pod>, nodeMemoryBytes: number): ContainerResources {
   const limits = { ...pod.spec.resources?.limits, ...container.resources?.limits };
   const { requests } = container.resources ?? {};
@@ -175,7 +175,7 @@ export interface ContainerConfigInput {
   /** REPOSITORY@DIGEST, if the image came from a registry. */
   readonly imageDigest?: string | undefined;
   readonly overrides?: UserInput["overrides"];
-  /** Undefined if they could not be read. */
+  /** The image's /etc/passwd and /etc/group, or undefined if they could not be read. */
   readonly accounts: ImageAccounts | undefined;
   readonly runtimeHandler?: string | undefined;
   readonly hasAppArmor: boolean;
@@ -183,7 +183,10 @@ export interface ContainerConfigInput {
   readonly pidNamespaceOf?: string | undefined;
 }
 
-/** Throws ConfigError if the pod's security context cannot be satisfied, for example runAsNonRoot with a root image. */
+/**
+ * Builds a container's runtime configuration. Throws ConfigError if the security context cannot be satisfied, for
+ * example runAsNonRoot with a root image.
+ */
 export function containerConfig(input: ContainerConfigInput): ContainerConfig {
   const { pod, container } = input;
   const variables = new Map(input.env.map(({ name, value }) => [name, value]));
@@ -236,8 +239,8 @@ function rejectUnenforceable({ container, hasAppArmor }: ContainerConfigInput): 
 }
 
 /**
- * Enforces runAsNonRoot. Returns the user ID to request, because Docker would otherwise take it from the image that
- * has the tag when the container is created, and a pull may have moved the tag by then.
+ * Enforces runAsNonRoot, and returns the verified user ID to pass to Docker. Without an explicit ID, Docker would use
+ * the image's USER at creation time, and a pull may have moved the tag to another image by then.
  */
 function nonRootUser(pod: Observed<Pod>, container: AnyContainer, imageUser: string): { runAsUser?: number } {
   if (!(container.securityContext?.runAsNonRoot ?? pod.spec.securityContext?.runAsNonRoot)) return {};
@@ -251,7 +254,7 @@ function nonRootUser(pod: Observed<Pod>, container: AnyContainer, imageUser: str
     throw new ConfigError(
       `container has runAsNonRoot and image has non-numeric user (${named}), cannot verify user is non-root ${where}`,
     );
-  // Docker looks a larger number up as a name, and some runtimes truncate it to 32 bits. Both can result in root.
+  // Docker treats a larger number as a user name, and some runtimes truncate it to 32 bits. Both can result in root.
   if (Number(named) > maxUserId)
     throw new ConfigError(`container has runAsNonRoot and its user ID ${named} is above ${maxUserId} ${where}`);
   return { runAsUser: Number(named) };

@@ -25,7 +25,7 @@ export function envFileValue(text: string, key: string): string {
   return "";
 }
 
-/** The values of the container's `fileKeyRef` selectors, without the optional ones that are missing. */
+/** Reads the values of the container's `fileKeyRef` selectors. Optional values that are missing are omitted. */
 export async function readFileKeys(
   files: PodFiles,
   container: AnyContainer,

@@ -70,7 +70,7 @@ describe("a container's environment", () => {
     ).toEqual({ FIRST: "$(SECOND)", SECOND: "2", THIRD: "22" });
   });
 
-  test("imports all keys or single keys of ConfigMaps and Secrets, and later entries override earlier ones", () => {
+  test("imports keys from ConfigMaps and Secrets, with later entries overriding earlier ones", () => {
     expect(
       environment({
         envFrom: [{ configMapRef: { name: "settings" } }, { prefix: "MY_", secretRef: { name: "keys" } }],
@@ -159,7 +159,7 @@ describe("a volume with content from the API", () => {
     expect(text(volumeFiles(volume, sources({ pod })))).toEqual({ KEY: "hush 440" });
   });
 
-  test("restricts the service account token to the pod's fsGroup, or to the user that all containers run as", () => {
+  test("restricts the service account token to the pod's fsGroup or the containers' common user", () => {
     const projected = { sources: [{ serviceAccountToken: { path: "token", audience: "vault" } }] };
     const files = (pod: Observed<Pod>) => text(volumeFiles({ name: "v", projected }, sources({ pod })));
     expect(files(podOf())).toEqual({ token: "token for vault 644" });
@@ -211,7 +211,7 @@ describe("a pod's DNS configuration", () => {
     expect(searchLine({ dnsPolicy: "None", dnsConfig: { searches: ["."] } })).toBe(" .");
   });
 
-  test("uses the cluster DNS, unless dnsPolicy selects the node's resolver or only dnsConfig", () => {
+  test("follows dnsPolicy and dnsConfig", () => {
     const clusterConf =
       "search default.svc.cluster.local svc.cluster.local cluster.local example.com\nnameserver 10.43.0.10\n";
     const nodeConf = "search example.com\nnameserver 192.0.2.53\noptions timeout:2\n";
@@ -255,7 +255,7 @@ describe("a pod's DNS configuration", () => {
     expect(resolver().warnings).toEqual([]);
   });
 
-  test("uses the FQDN as the hostname if setHostnameAsFQDN is set, and rejects one that is too long", () => {
+  test("uses the FQDN as the hostname with setHostnameAsFQDN, and rejects an overlong FQDN", () => {
     const hostname = (spec: Partial<PodSpec>) => sandboxConfig(podOf(spec), 0, undefined, "cluster.local").hostname;
     const withFqdn = { subdomain: "boats", setHostnameAsFQDN: true };
     expect(hostname(withFqdn)).toBe("web.boats.default.svc.cluster.local");

@@ -23,7 +23,7 @@ export class ConfigError extends Error {
   override readonly name = "ConfigError";
 }
 
-/** The files of a `clusterTrustBundle` or `podCertificate` projection, or why it has none. */
+/** The files of a `clusterTrustBundle` or `podCertificate` projection, or the reason why they are unavailable. */
 export type CertificateFiles =
   | { readonly files: readonly { readonly path: string; readonly text: string }[] }
   | { readonly problem: string };
@@ -35,7 +35,7 @@ export interface EnvironmentSources {
   secret(name: string): Observed<Secret> | undefined;
   /** Returns the pod's service account token for a projected volume. */
   token(projection: TokenProjection): string;
-  /** Keyed by `sourceKey`. */
+  /** The files of the pod's certificate projections, keyed by `sourceKey`. */
   readonly certificates?: ReadonlyMap<string, CertificateFiles>;
   /** The Service `default/kubernetes`, plus the Services in the pod's namespace if `enableServiceLinks` is true. */
   readonly services: readonly Observed<Service>[];
@@ -44,7 +44,7 @@ export interface EnvironmentSources {
   readonly allocatable: { readonly cpuMillis: number; readonly memoryBytes: number; readonly storageBytes: number };
 }
 
-/** Names of the objects that the containers' environments refer to. */
+/** Returns the names of the ConfigMaps and Secrets that the container's environment refers to. */
 export function environmentReferences(container: AnyContainer): { configMaps: string[]; secrets: string[] } {
   const configMaps = new Set<string>();
   const secrets = new Set<string>();
@@ -189,7 +189,10 @@ export function fieldOf(
   }
 }
 
-/** A limit or request in units of `divisor`, rounded up. An unset limit defaults to the node's allocatable amount. */
+/**
+ * Returns a container's limit or request in units of `divisor`, rounded up. An unset limit defaults to the node's
+ * allocatable amount.
+ */
 export function resourceOf(
   container: AnyContainer,
   resource: string,

@@ -3,7 +3,9 @@ import type { PodContext } from "../pod/worker_context.ts";
 import { runHandler } from "../probes/handlers.ts";
 import type { AnyContainer } from "./environment.ts";
 
-/** Hooks have no timeout field, but a hung hook must not block its pod for ever. */
+/**
+ * The timeout for a lifecycle hook. The pod spec has no field for it, but a hung hook must not block its pod forever.
+ */
 export const hookTimeoutMs = 600_000;
 
 /** Runs a container's postStart or preStop hook. If the hook fails, `message` gives the reason. */

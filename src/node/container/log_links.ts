@@ -40,7 +40,7 @@ export class LogLinks {
     this.#log = log;
   }
 
-  /** Updates the pod's symlinks. Calls run in order. Never rejects, because a failure must not block the pod. */
+  /** Updates the pod's symlinks. Calls run in order. Never throws, because a failure must not block the pod. */
   update(podUid: string, containers: readonly ObservedContainer[]): Promise<void> {
     this.#last = this.#last
       .then(() => this.#sync(podUid, containers))

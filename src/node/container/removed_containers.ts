@@ -1,7 +1,7 @@
 /**
- * Accounts for containers that were removed outside Wherry (`docker rm -f`, `docker system prune`, a new data root),
- * using the pod's status, which still lists them. Otherwise a run-once pod would run twice, a completed container would
- * start again, and restart counts would be reset to 0. Pure.
+ * Reconstructs containers that were removed outside Wherry (`docker rm -f`, `docker system prune`, a new data root)
+ * from the pod's status, which still lists them. Without this, a pod with `restartPolicy: Never` would run twice, a
+ * completed container would start again, and restart counts would reset to 0. Pure.
  */
 
 import type { ContainerStatus } from "../../kinds/core/pod/status.ts";

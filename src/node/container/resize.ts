@@ -1,4 +1,4 @@
-/** Updates the resources of running containers, and tracks the resources that each one has. */
+/** Resizes running containers in place, and tracks each container's current resources. */
 import type { Pod } from "../../kinds/core/pod.ts";
 import type { Observed } from "../../kinds/kind.ts";
 import type { ContainerResize } from "../pod/actions.ts";
@@ -41,7 +41,7 @@ export class ContainerResizes {
     this.#applied.delete(containerId);
   }
 
-  /** Resolves to the retry delay in milliseconds if Docker rejected a resize. */
+  /** Applies the resizes. If Docker rejects any of them, returns the retry delay in milliseconds. */
   async apply(pod: Observed<Pod>, resizes: readonly ContainerResize[]): Promise<number | undefined> {
     const { runtime, hostInfo } = this.#podContext.context;
     let errorMessage: string | undefined;

@@ -1,19 +1,19 @@
 import type { DeviceRequest, HealthTiming, Ulimit } from "../../additions/wherry_api/deploy/compose_settings.ts";
 
 /**
- * What the kubelet needs from a container runtime: CRI's operations, with one sandbox for each pod. It is implemented
- * by docker/real/runtime.ts and by the simulated runtime in sim/, and both pass runtime_contract.ts. All calls reject
- * with RuntimeError.
+ * The container runtime interface that the kubelet uses. It follows CRI, with one sandbox per pod. It is implemented by
+ * docker/real/runtime.ts and by the simulated runtime in sim/, and both pass the tests in runtime_contract.ts. All
+ * methods throw RuntimeError on failure.
  *
  * Guarantees:
  * - Only containers with this cluster's label are listed, stopped or removed.
- * - createContainer and createPodSandbox are idempotent by name. An existing container with the same name is returned,
- *   unless it has another IP address or is in another sandbox: then it is replaced.
- * - A stopped or removed container stays so. Removing a container that does not exist is not an error.
+ * - createContainer and createPodSandbox are idempotent by name: they return an existing container with the same name.
+ * If that container has a different IP address or sandbox, they replace it.
+ * - A stopped or removed container never runs again. Removing a container that does not exist is not an error.
  * - A container that was stopped or removed, or is missing from a list, has no processes left.
  */
 export interface ContainerRuntime {
-  /** Rejects if the runtime is unreachable. */
+  /** Returns the runtime's version and configuration. Throws if the runtime is unreachable. */
   version(signal?: AbortSignal): Promise<RuntimeVersion>;
   /** A much cheaper way than `version` to check that the runtime responds. */
   ping(): Promise<void>;
@@ -35,7 +35,7 @@ export interface ContainerRuntime {
   stopContainer(containerId: string, graceSeconds: number): Promise<void>;
   removeContainer(containerId: string): Promise<void>;
   /**
-   * Changes the resources of a running container. `oomScoreAdjust` and omitted limits stay unchanged. Rejects with
+   * Changes the resources of a running container. `oomScoreAdjust` and omitted limits stay unchanged. Throws
    * InvalidArgument if the container uses more memory than the new limit.
    */
   updateContainer(containerId: string, resources: ContainerResources): Promise<void>;
@@ -53,31 +53,38 @@ export interface ContainerRuntime {
 
   /** A path on the file system that holds images and writable layers, or undefined if none is known. */
   imageDirectory(): Promise<string | undefined>;
-  /** Rejects if the layer can be neither found nor measured. */
+  /** Locates or measures the container's writable layer. Throws if neither is possible. */
   writableLayer(containerId: string): Promise<WritableLayer>;
 
   imageStatus(image: string): Promise<ObservedImage | undefined>;
-  /** Finds the `sources` that `imageStatus` omitted. This reads the entire image, once for each ID. */
+  /**
+   * Determines an image's `sources` if `imageStatus` did not report them. This is expensive: it reads the entire image,
+   * once per ID.
+   */
   imageSources(imageId: string): Promise<readonly string[] | undefined>;
   /** Reads the user and group files of a local image. */
   imageAccounts(imageId: string): Promise<ImageAccounts>;
-  /** Writes the files of an image that is present into an empty directory, and syncs them to disk. */
+  /** Extracts the files of a local image into an empty directory, and syncs them to disk. */
   unpackImage(imageId: string, directory: string, signal: AbortSignal): Promise<void>;
   pullImage(image: string, signal?: AbortSignal, credentials?: RegistryCredentials): Promise<void>;
   /** Exports the tagged image as an archive for `loadImage`. Reading the archive fails if it is incomplete. */
   saveImage(tag: string, signal: AbortSignal): Promise<AsyncIterable<Uint8Array>>;
-  /** Rejects with InvalidArgument, and changes no tag, if the archive is incomplete or for another architecture. */
+  /**
+   * Imports an image archive. If it is incomplete or for another architecture, throws InvalidArgument and changes no
+   * tags.
+   */
   loadImage(archive: AsyncIterable<Uint8Array>, signal: AbortSignal): Promise<void>;
   listImages(): Promise<readonly ObservedImage[]>;
   /**
-   * Removes a tag, and with the last tag the image. An ID removes the image even if it has a tag. Resolves to false if
-   * Docker rejects that, as it does for an image in use. An absent image is not an error.
+   * Removes a tag, and also the image if that was its last tag. Given an image ID, removes the image even if it is
+   * tagged. Returns false if Docker rejects the removal, as it does for an image in use. A missing image is not an
+   * error.
    */
   removeImage(reference: string): Promise<boolean>;
 
   logs(containerId: string, options: RuntimeLogOptions, signal: AbortSignal): Promise<AsyncIterable<LogChunk>>;
   exec(containerId: string, options: RuntimeExecOptions): Promise<RuntimeStream>;
-  /** Rejects with InvalidArgument if the container has exited. Attaching before the container starts is allowed. */
+  /** Attaches to a created or running container. Throws InvalidArgument if the container has exited. */
   attach(containerId: string, options: { readonly stdin: boolean; readonly tty: boolean }): Promise<RuntimeStream>;
 }
 
@@ -93,13 +100,13 @@ export interface RuntimeVersion {
   readonly cgroupDriver: "cgroupfs" | "systemd";
   /** The directory of the containers' logs and metadata. Images may be elsewhere: see `imageDirectory`. */
   readonly dataDir?: string;
-  /** A message for the administrator, if the image store was recently switched. */
+  /** A message for the administrator, if Docker recently switched between its classic and containerd image stores. */
   readonly storeSwitch?: string;
-  /** The default runtime has the name "". */
+  /** The available OCI runtimes. The default runtime has the name "". */
   readonly handlers: readonly RuntimeHandler[];
 }
 
-/** The directory of a container's writable layer, which does not change, or else its current size. */
+/** The fixed directory of a container's writable layer or, if the directory is unknown, the layer's current size. */
 export type WritableLayer = { readonly directory: string } | { readonly bytes: number };
 
 /** An OCI runtime that a RuntimeClass can name. */
@@ -146,7 +153,7 @@ export interface ContainerConfig {
   /** The number of earlier starts of this container in this pod. */
   readonly attempt: number;
   readonly image: string;
-  /** The image's ENTRYPOINT and CMD are kept where these are absent. An empty command leaves only CMD. */
+  /** `command` and `args` default to the image's ENTRYPOINT and CMD. An empty `command` clears the ENTRYPOINT. */
   readonly command?: readonly string[];
   readonly args?: readonly string[];
   readonly workingDir?: string;
@@ -189,11 +196,11 @@ export interface Mount {
    * Makes the submounts of a read-only mount read-only too. If absent, they keep the mode that they have on the host.
    */
   readonly recursiveReadOnly?: true;
-  /** Mounts below a read-only mount are read-only too if the runtime supports that, as with `docker run`. */
+  /** Makes the submounts of a read-only mount read-only if the runtime supports it, which is `docker run`'s default. */
   readonly defaultReadOnly?: true;
   /** If absent, later mounts propagate in neither direction (rprivate). */
   readonly propagation?: "rslave" | "rshared";
-  /** If `hostPath` is empty, it first gets the files, owner and mode that the image has at `containerPath`. */
+  /** If `hostPath` is empty, first copies the image's files, owner and mode at `containerPath` into it. */
   readonly fillFromImage?: true;
   /** A new tmpfs with these options is mounted instead of `hostPath`. */
   readonly tmpfs?: readonly string[];
@@ -210,7 +217,7 @@ export interface ContainerResources {
 export interface ContainerSecurity {
   readonly privileged: boolean;
   readonly runAsUser?: number;
-  /** Only with `runAsUser`. If it is set, the user's groups in the image are not added. */
+  /** Requires `runAsUser`. If a group is set, Docker does not add the user's groups from the image's /etc/group. */
   readonly runAsGroup?: number;
   readonly supplementalGroups: readonly number[];
   readonly readOnlyRootFilesystem: boolean;
@@ -259,7 +266,10 @@ export interface ObservedContainer {
    * never by a runtime.
    */
   readonly replaced?: boolean;
-  /** The container's Compose restart policy does not restart it. Set by pod/final_exits.ts, never by a runtime. */
+  /**
+   * True if the container must not be restarted under its Compose restart policy. Set by pod/final_exits.ts, never by a
+   * runtime.
+   */
   readonly isFinal?: boolean;
   readonly createdAtMs: number;
   readonly startedAtMs?: number;
@@ -278,11 +288,16 @@ export interface ObservedImage {
   readonly id: string;
   readonly tags: readonly string[];
   readonly sizeBytes: number;
-  /** A digest of its layers and settings, which is the same in both image stores. Absent in a list. */
+  /**
+   * A digest of the image's layers and config. Unlike `id`, it is the same in Docker's classic and containerd image
+   * stores. `listImages` does not report it.
+   */
   readonly content?: string;
-  /** The repositories that it was pulled from. Empty if it was built or loaded. Absent if that is unknown. */
+  /**
+   * The repositories that the image was pulled from. Empty if it was built or loaded locally, and absent if unknown.
+   */
   readonly sources?: readonly string[];
-  /** Its references of the form REPOSITORY@DIGEST. The containerd store has them for local images too. */
+  /** The image's REPOSITORY@DIGEST references. The containerd image store also has them for locally built images. */
   readonly digests?: readonly string[];
   /** A GOARCH value, such as "arm64". `listImages` does not report it. */
   readonly architecture?: string;
@@ -322,7 +337,7 @@ export interface RuntimeExecOptions {
   readonly command: readonly string[];
   readonly stdin: boolean;
   readonly tty: boolean;
-  /** Used by probes. After this time the process is abandoned, and `exitCode` rejects with Timeout. */
+  /** The timeout, which probes use. When it expires, the process is abandoned and `exitCode` rejects with Timeout. */
   readonly timeoutMs?: number;
 }
 

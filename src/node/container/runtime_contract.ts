@@ -120,7 +120,7 @@ export function containerRuntimeContract(name: string, create: () => Promise<Run
       return { sandboxId, id };
     }
 
-    test("finds the file system of the images, and a running container's writable layer", async () => {
+    test("finds the image directory and a running container's writable layer", async () => {
       const { id } = await startPod();
       await subject.runtime.list();
       expect(await subject.runtime.imageDirectory()).toStartWith("/");
@@ -163,7 +163,7 @@ export function containerRuntimeContract(name: string, create: () => Promise<Run
       expect(await subject.runtime.ping()).toBeUndefined();
     });
 
-    test("a pod runs: its containers are created while its sandbox starts", async () => {
+    test("runs a container that was created while its sandbox was starting", async () => {
       const { sandboxId, id } = await startPod();
       const { sandboxes, containers } = await subject.runtime.list();
       const [sandbox] = sandboxes;
@@ -276,7 +276,7 @@ export function containerRuntimeContract(name: string, create: () => Promise<Run
       expect(await codeOf(subject.runtime.startContainer(id))).toBe("NotFound");
     });
 
-    test("a sandbox that never ran stays in the state created, even after a stop", async () => {
+    test("stopping a sandbox that never ran leaves it in the created state", async () => {
       const sandboxId = await subject.runtime.createPodSandbox(sandboxConfig());
       await subject.runtime.stopPodSandbox(sandboxId);
       expect((await subject.runtime.list()).sandboxes).toMatchObject([{ id: sandboxId, state: "created" }]);

@@ -31,7 +31,7 @@ async function createSources(): Promise<void> {
   await node.clock.complete(node.client.create(configMapKind, { metadata, data: { key: "new" } }), 1000);
 }
 
-/** The environment and the files of a container, as soon as it has been created. */
+/** Waits until the container is created, then returns its environment values and the contents of its volume files. */
 async function seenBy(attempt: number) {
   const find = () =>
     [...node.docker.containers.values()].find(({ config }) => config.name === "web" && config.attempt === attempt);
@@ -51,7 +51,7 @@ test("a restarted container sees current Secrets and ConfigMaps", async () => {
   expect(await seenBy(1)).toEqual(current);
 });
 
-test("a container sees what its init container created", async () => {
+test("a container sees Secrets and ConfigMaps created while its init container ran", async () => {
   const spec: PodSpec = { initContainers: [scripted("sleep", "300", "exit", "0")], containers: [reader], volumes };
   await node.createPod("p", spec);
   await node.until(() => node.containers().includes("main/0 running"), "the init container");
@@ -59,7 +59,7 @@ test("a container sees what its init container created", async () => {
   expect(await seenBy(0)).toEqual(current);
 });
 
-test("a container restarts with the last files of a Secret that was deleted", async () => {
+test("a restarted container keeps the files of a deleted Secret", async () => {
   await createSources();
   const required = [{ name: "secret", secret: { secretName: "late" } }, ...volumes.slice(1)];
   await node.createPod("p", { containers: [{ ...web, volumeMounts: reader.volumeMounts }], volumes: required });

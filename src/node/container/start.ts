@@ -53,9 +53,9 @@ export class ContainerStarts {
   }
 
   /**
-   * Creates the container. Otherwise resolves to a retry delay, or to undefined if only a change to the pod can help.
-   * If the sandbox fails to start, rejects with the sandbox's error and does not report the container's resulting
-   * error.
+   * Creates the container without starting it. On failure, returns a retry delay, or undefined if a retry cannot
+   * succeed until the pod changes. If the sandbox fails to start, throws the sandbox's error instead of reporting the
+   * container error that it caused.
    */
   async prepare(
     pod: Observed<Pod>,
@@ -135,8 +135,8 @@ export class ContainerStarts {
     }
     const handlers = container.volumeMounts?.some(wantsRecursiveReadOnly) ? (await runtime.version()).handlers : [];
     const canRecurse = handlers.find((one) => one.name === (runtimeHandler ?? ""))?.recursiveReadOnly ?? false;
-    // Every container starts with the current ConfigMaps and Secrets, even after a restart, an init container or a
-    // pull.
+    // Reload ConfigMaps and Secrets unless they were just read, so that the container starts with current values even
+    // after a restart, an init container or a slow pull.
     const isCurrent = readAtMs >= startedMs && clock.monotonicMs() - readAtMs < sourcesMaxAgeMs;
     if (!isCurrent) await this.#directory.checkHolds(pod);
     const sources = isCurrent ? prepared : await this.#directory.reload(pod, podIp);
@@ -154,7 +154,8 @@ export class ContainerStarts {
       profileRoot,
       seccompDefault: settings.seccompDefault,
       imageUser: compose?.user ?? outcome.image.user,
-      // `compose up` of earlier releases replaces a container unless its `imageID` is Docker's ID.
+      // Omit the digest for Compose services: `wherry compose up` from earlier releases replaces a container whose
+      // `imageID` is not Docker's image ID.
       imageDigest: compose ? undefined : await puller.digestOf(container.image ?? "", outcome.image),
       overrides: compose,
       accounts,
@@ -178,7 +179,7 @@ export class ContainerStarts {
     return { start, id };
   }
 
-  /** The volume's path, or why the container waits for the image. */
+  /** Sets up an image volume. Returns its path, or the reason why the container must wait for the image. */
   async #imageVolume(pod: Observed<Pod>, { name, image: source }: AnyVolume, event: ImageEvent) {
     const { context, identity, starting } = this.#podContext;
     const known = await context.unpackedImages.find(identity.uid, name);
@@ -190,8 +191,8 @@ export class ContainerStarts {
   }
 
   /**
-   * Returns undefined if the image's user and group files cannot be read, because most containers can start without
-   * them.
+   * Reads the image's /etc/passwd and /etc/group. Returns undefined on failure, because most containers can start
+   * without them.
    */
   async #accounts(imageId: string, container: string): Promise<ImageAccounts | undefined> {
     try {
@@ -203,7 +204,7 @@ export class ContainerStarts {
     }
   }
 
-  /** The ID of an ephemeral container's target, whose PID namespace it joins. */
+  /** Returns the ID of the container that an ephemeral container targets, so that it can join that PID namespace. */
   #target({ ephemeral }: ContainerStart): string | undefined {
     if (!ephemeral?.target) return undefined;
     const [latest] = instancesOf(this.#podContext.observation(), ephemeral.target);
@@ -225,7 +226,8 @@ export class ContainerStarts {
       await ensurePodAddress(this.#podContext, pod);
       await this.#podContext.queueStart(() => runtime.startContainer(id));
     } catch (error) {
-      // The next sync discards this container, and reports the same error before it creates another.
+      // Only log the error. The next sync discards this container, and reports the same error before it creates a new
+      // one.
       if (error instanceof ConfigError)
         return this.#podContext.log.debug("container not started", { why: error.message });
       // A failed start counts as an exit: Docker records the reason, and the restart back-off applies.

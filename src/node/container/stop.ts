@@ -9,7 +9,7 @@ import { runHook } from "./lifecycle_hook.ts";
 
 /** The minimum time between SIGTERM and SIGKILL after a preStop hook, even if the hook used up the grace period. */
 const afterHookMs = 2000;
-/** The minimum grace period of a sidecar, even if the containers that stopped before it used up the pod's. */
+/** The minimum grace period of a sidecar, even if the containers stopped before it used up the pod's grace period. */
 const minGraceSeconds = 2;
 
 export async function stopContainer(

@@ -9,7 +9,7 @@ const maxMessageBytes = 4096;
 const maxLogTailLength = 2048;
 const logTimeoutMs = 10_000;
 
-/** `root` is the pod's directory. */
+/** Returns the host path of a container's termination message file. `root` is the pod's directory. */
 export function terminationFile(root: string, container: string, attempt: number): string {
   return `${root}/containers/${container}/termination-${attempt}`;
 }

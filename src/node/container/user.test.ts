@@ -23,8 +23,8 @@ async function start(imageUser: string, securityContext: PodSecurityContext, isR
 const strict = { supplementalGroupsPolicy: "Strict" };
 
 /**
- * `request` is the user, group and extra groups passed to Docker. Docker adds the image's groups only if it gets no
- * group.
+ * Each row has the image's USER, the pod's security context, the IDs passed to Docker, and the IDs reported in the
+ * status. IDs are [user, group, supplemental groups]. Docker adds the image's groups only if no group is passed.
  */
 test.each([
   ["alice", { supplementalGroups: [7] }, [undefined, undefined, [7]], [1000, 100, [100, 500, 7]]],
@@ -35,7 +35,7 @@ test.each([
   ["alice:staff", { ...strict, runAsUser: 2000 }, [2000, 0, []], [2000, 0, [0]]],
   ["", { runAsGroup: 3000 }, [0, 3000, []], [0, 3000, [3000]]],
 ] satisfies [string, PodSecurityContext, unknown[], unknown[]][])(
-  "an image with USER %j and the security context %j",
+  "resolves the IDs for an image with USER %j and the security context %j",
   async (imageUser, securityContext, request, reported) => {
     await start(imageUser, securityContext);
     await node.until(() => node.isReady("p"), "a ready pod");
@@ -47,7 +47,7 @@ test.each([
   },
 );
 
-test("if the image's users cannot be read, a container starts unless Strict depends on them", async () => {
+test("an unreadable /etc/passwd blocks only pods with supplementalGroupsPolicy: Strict", async () => {
   await start("alice", {}, false);
   await node.createPod("strict", { securityContext: strict, containers: [web] });
   const isStopped = () => node.events("strict").some((event) => event.includes("Set both runAsUser and runAsGroup"));

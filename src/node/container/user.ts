@@ -1,4 +1,4 @@
-/** The user and groups of a container's process, resolved against the image as containerd resolves them. Pure. */
+/** Resolves the user and groups of a container's process against the image's accounts, as containerd does. Pure. */
 import type { Pod } from "../../kinds/core/pod.ts";
 import type { Observed } from "../../kinds/kind.ts";
 import { type AnyContainer, ConfigError } from "./environment.ts";
@@ -33,7 +33,10 @@ export interface ResolvedUser {
 
 const isNumber = (text: string | undefined): text is string => text !== undefined && /^\d+$/.test(text);
 
-/** Lines of passwd(5) or group(5). Both have the name first and the ID third. */
+/**
+ * Parses passwd(5) or group(5). Both have the name first and the ID third. The fourth field is the primary group ID in
+ * passwd, and the member list in group.
+ */
 function entriesOf(text: string) {
   return text.split("\n").flatMap((line) => {
     const [name = "", , id, fourth = ""] = line.trim().split(":");
@@ -42,9 +45,10 @@ function entriesOf(text: string) {
 }
 
 /**
- * Docker adds the image's groups only if it is given no group, which is unrelated to supplementalGroupsPolicy. So
- * wherever a group or the policy Strict is involved, the IDs are resolved here and passed as numbers. Throws
- * ConfigError.
+ * Resolves the container's user and groups. Throws ConfigError if a required name is not in the image.
+ *
+ * Docker ignores supplementalGroupsPolicy: it adds the user's groups from the image exactly when no group is passed.
+ * Therefore, if a group is set or the policy is Strict, the IDs are resolved here and passed as numbers.
  */
 export function resolveUser({ pod, container, imageUser, accounts, overrides }: UserInput): ResolvedUser {
   const shared = pod.spec.securityContext ?? {};
@@ -85,7 +89,7 @@ export function resolveUser({ pod, container, imageUser, accounts, overrides }: 
     );
   }
   const memberships = groups.filter(({ fourth }) => account !== undefined && fourth.split(",").includes(account.name));
-  // A Compose service follows Docker's rule.
+  // Compose services behave as in Docker: an explicit group turns off the user's memberships from /etc/group.
   const skipsMemberships = isStrict || (overrides !== undefined && wantedGroup !== "");
   const added = [...new Set([...(skipsMemberships ? [] : memberships.map(({ id }) => id)), ...podGroups.map(Number)])];
   const isExplicit = isStrict || wantedGroup !== "" || overrides?.user !== undefined;

@@ -1,8 +1,8 @@
 /**
- * The kubelet's side of volumes that must be attached to the node before use, and must not be detached while in use.
- * The kubelet lists a volume in the Node's status.volumesInUse before it touches the volume. The controller removes a
- * volume from status.volumesAttached before it detaches the volume. Both fields are in one object, so one of two
- * concurrent updates fails and is retried. A volume is therefore never detached while it is being set up for a pod.
+ * The kubelet's half of the attach/detach protocol for CSI volumes. The kubelet adds a volume to the Node's
+ * `status.volumesInUse` before it touches the volume. The attach/detach controller removes a volume from
+ * `status.volumesAttached` before it detaches the volume. Both fields are in the Node, so concurrent updates conflict
+ * and one is retried. A volume is therefore never detached while it is being set up for a pod.
  */
 import type { Client } from "../../client/client.ts";
 import { type Clock, sleep } from "../../env/clock.ts";
@@ -28,7 +28,7 @@ export interface AttachableVolume {
   readonly handle: string;
 }
 
-/** After this time, a pod event reports that the volume is not attached. The value matches the Kubernetes kubelet's. */
+/** How long to wait for a volume to be attached before reporting a pod event. Matches the Kubernetes kubelet. */
 const attachTimeoutMs = 123_000;
 const firstDelayMs = 50;
 const maxDelayMs = 1000;
@@ -43,8 +43,8 @@ export class Attachments {
   }
 
   /**
-   * Marks the volume as in use, waits until it is attached, and resolves to the driver's publish context. The volume is
-   * not detached until `release`. Rejects with VolumeError after two minutes, or if `signal` is aborted. `name` is the
+   * Marks the volume as in use, waits until it is attached, and returns the driver's publish context. The volume stays
+   * attached until `release` is called. Throws VolumeError after two minutes, or if `signal` is aborted. `name` is the
    * volume's name in the pod.
    */
   async wait({ driver, handle }: AttachableVolume, name: string, signal: AbortSignal): Promise<StringMap> {
@@ -65,13 +65,13 @@ export class Attachments {
     }
   }
 
-  /** Removes the volume from `status.volumesInUse`. Rejects if the Node cannot be updated. */
+  /** Removes the volume from `status.volumesInUse`. Throws if the Node cannot be updated. */
   async release({ driver, handle }: AttachableVolume): Promise<void> {
     (await this.#known()).delete(attachedVolumeName(driver, handle));
     await this.report();
   }
 
-  /** Writes the volumes in use to the Node's status, if they differ. */
+  /** Writes the volumes in use to the Node's status, unless it is already up to date. */
   report(): Promise<void> {
     const { client, nodeName } = this.#options;
     const reported = this.#reporting.then(async () => {

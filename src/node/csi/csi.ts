@@ -28,8 +28,8 @@ export interface CsiOptions {
 export interface Csi {
   readonly storage: StoragePlugin;
   /**
-   * Requires the kubelet root directory to exist. Runs until `signal` is aborted, and leaves volumes mounted. Never
-   * rejects.
+   * Registers drivers until `signal` is aborted, and then leaves volumes mounted. The kubelet root directory must
+   * exist. Never throws.
    */
   run(signal: AbortSignal): Promise<void>;
 }

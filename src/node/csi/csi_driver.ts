@@ -5,9 +5,9 @@ import type { FileSystemStats } from "../metrics/disk_stats.ts";
 import { csiNode, fromEntries, nodeCapabilities, type StringMap, usageUnits } from "./csi_messages.ts";
 import { type Call, callPlugin } from "./plugin_call.ts";
 
-/** The Kubernetes kubelet's timeout. It is long because staging may create a file system. */
+/** The timeout for driver calls, as in the Kubernetes kubelet. It is long because staging may create a file system. */
 const callTimeoutMs = 120_000;
-/** Short, because a client is waiting for the node's stats summary. */
+/** The timeout for NodeGetVolumeStats. It is short because a client is waiting for the node's stats summary. */
 const statsTimeoutMs = 1000;
 
 export interface NodeInfo {
@@ -20,7 +20,7 @@ export interface NodeInfo {
 
 type Input<C extends { readonly request: unknown }> = Encodable<C["request"]>;
 
-/** All methods reject with DriverError. */
+/** All methods throw DriverError if the call fails. */
 export class CsiDriver {
   readonly name: string;
   readonly #channel: GrpcChannel;

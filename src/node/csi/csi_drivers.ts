@@ -24,11 +24,14 @@ export interface CsiDriversOptions {
   readonly nodeName: string;
   readonly directory: KubeletRoot;
   readonly plugins: PluginLink;
-  /** Registers the device plugins that appear in the registry directory. It detects their exits itself. */
+  /**
+   * Registers the device plugins that appear in the registry directory. The device manager itself detects when a plugin
+   * exits.
+   */
   readonly devices?:
     | { register(resource: string, socket: string, versions: readonly string[]): Promise<void> }
     | undefined;
-  /** Called at the end of each sync, when the Node exists, to publish further state. */
+  /** Called at the end of each successful sync, when the Node is known to exist, to publish other volume state. */
   afterSync(): Promise<void>;
 }
 
@@ -36,7 +39,7 @@ const syncIntervalMs = 10_000;
 const firstRetryMs = 500;
 const retryMs = 2000;
 const maxRetryMs = 60_000;
-/** The timeout is short because a registrar responds from memory. */
+/** The timeout for calls to a registrar. It is short because a registrar responds from memory. */
 const registrarTimeoutMs = 10_000;
 
 /** The registration state of one socket in the registry directory. */
@@ -73,7 +76,7 @@ export class CsiDrivers {
     return undefined;
   }
 
-  /** Runs until `signal` is aborted, and leaves volumes mounted. Never rejects. */
+  /** Runs until `signal` is aborted, and leaves volumes mounted. Never throws. */
   async run(signal: AbortSignal): Promise<void> {
     const { clock, plugins, directory } = this.#options;
     const stopWatching = plugins.watch(directory.registry, () => this.#wake());
@@ -101,7 +104,7 @@ export class CsiDrivers {
     for (const { driver } of this.#registrations.values()) driver?.close();
   }
 
-  /** Resolves to the delay until the next sync. */
+  /** Reconciles the registrations with the sockets in the registry directory. Returns the delay until the next sync. */
   async #sync(): Promise<number> {
     const { plugins, directory, clock } = this.#options;
     const found = new Map((await plugins.sockets(directory.registry)).map((socket) => [socket.path, socket]));
@@ -149,7 +152,7 @@ export class CsiDrivers {
     });
   }
 
-  /** Never rejects. */
+  /** Registers the plugin behind a socket, and schedules a retry on failure. Never throws. */
   async #register(registration: Registration): Promise<void> {
     const { clock, plugins } = this.#options;
     const { path } = registration.socket;

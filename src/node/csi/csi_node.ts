@@ -8,7 +8,7 @@ import { type CSINode, type CSINodeDriver, csiNodeKind } from "../../kinds/stora
 import type { NodeInfo } from "./csi_driver.ts";
 
 const nodeIdAnnotation = "csi.volume.kubernetes.io/nodeid";
-/** The largest int32. */
+/** The upper bound for a driver's volume limit, because the API field is an int32. */
 const maxVolumes = 2 ** 31 - 1;
 const maxAttempts = 8;
 
@@ -39,7 +39,7 @@ export class CsiNodeRecord {
     }
   }
 
-  /** Rejects if the driver's topology conflicts with the node's existing labels. */
+  /** Adds the driver to the Node and the CSINode. Throws if its topology conflicts with the node's existing labels. */
   async add(driver: string, info: NodeInfo): Promise<void> {
     // Update the Node first, because clients that find the driver in CSINode expect its topology labels.
     await this.#changeNode((ids, labels) => {
@@ -66,7 +66,10 @@ export class CsiNodeRecord {
     });
   }
 
-  /** The topology labels stay, because the node affinity of existing volumes refers to them. */
+  /**
+   * Removes the driver from the CSINode and the Node's annotation. The topology labels stay, because the node affinity
+   * of existing volumes refers to them.
+   */
   async remove(driver: string): Promise<void> {
     await this.#changeDrivers((drivers) =>
       drivers.some(({ name }) => name === driver) ? drivers.filter(({ name }) => name !== driver) : drivers,

@@ -60,7 +60,7 @@ const waitForEvent = (pod: string, text: string) =>
   node.until(() => node.events(pod).some((event) => event.includes(text)), text);
 const methods = (driver: DriverOnNode) => driver.calls.map(({ method }) => method);
 
-test("a volume is staged once per node, published for each pod, and unstaged after the last pod is deleted", async () => {
+test("a volume is staged once per node, and published for each pod that uses it", async () => {
   const driver = await start();
   await bind("data", { fsType: "ext4", volumeAttributes: { deck: "lower" } }, { mountOptions: ["noatime"] });
   const uid = await createPod("one", claimed("data"));
@@ -101,7 +101,7 @@ test("a volume is staged once per node, published for each pod, and unstaged aft
   expect(await node.files.list("/data/kubelet/pods")).toEqual([]);
 });
 
-test("a driver receives the access mode, and the pod info, secrets and tokens that it requests", async () => {
+test("a driver receives the access mode, pod info, secrets and tokens", async () => {
   const tokenRequests = [{ audience: "harbour", expirationSeconds: 900 }];
   const driver = await start(
     { attachRequired: false, podInfoOnMount: true, tokenRequests },
@@ -146,14 +146,17 @@ test.each([
   ["ReadWriteOnceWithFSType", "ext4", ["ReadWriteMany"], false],
   ["File", "", ["ReadWriteMany"], true],
   ["None", "ext4", ["ReadWriteOnce"], false],
-])("fsGroupPolicy %s, fsType '%s' and modes %p apply the fsGroup: %p", async (policy, type, modes, isApplied) => {
-  await start({ attachRequired: false, fsGroupPolicy: policy }, { capabilities: [] });
-  await bind("data", { fsType: type }, { accessModes: modes });
-  const uid = await createPod("one", claimed("data"), { securityContext: { fsGroup: 70 } });
-  await node.until(() => node.isReady("one"), "a ready pod");
-  const path = `/data/kubelet/pods/${uid}/volumes/kubernetes.io~csi/data/mount`;
-  expect([...node.files.groups]).toEqual(isApplied ? [[path, 70]] : []);
-});
+])(
+  "with fsGroupPolicy %s, fsType '%s' and access modes %p, applying the fsGroup is %p",
+  async (policy, type, modes, isApplied) => {
+    await start({ attachRequired: false, fsGroupPolicy: policy }, { capabilities: [] });
+    await bind("data", { fsType: type }, { accessModes: modes });
+    const uid = await createPod("one", claimed("data"), { securityContext: { fsGroup: 70 } });
+    await node.until(() => node.isReady("one"), "a ready pod");
+    const path = `/data/kubelet/pods/${uid}/volumes/kubernetes.io~csi/data/mount`;
+    expect([...node.files.groups]).toEqual(isApplied ? [[path, 70]] : []);
+  },
+);
 
 test("an inline volume is published and unpublished with its pod, without staging", async () => {
   const driver = await start({ volumeLifecycleModes: ["Ephemeral"], podInfoOnMount: true });
@@ -171,7 +174,7 @@ test("an inline volume is published and unpublished with its pod, without stagin
   expect(methods(driver)).toEqual(["publishVolume", "unpublishVolume"]);
 });
 
-test("a pod reports that its volume's driver is missing, and can still be deleted immediately", async () => {
+test("a pod with an unregistered driver reports an event and can be deleted immediately", async () => {
   const driver = await start({ attachRequired: false, volumeLifecycleModes: ["Persistent"] });
   driver.stop();
   await node.until(() => node.api.stored(csiNodeKind)[0]?.spec.drivers?.length === 0, "the driver's deregistration");
@@ -211,7 +214,7 @@ test("a driver's error is reported verbatim and retried, and a slow driver does 
   await node.until(() => node.isReady("one"), "a ready pod", 120_000);
 });
 
-test("volumes that were mounted before a kubelet restart are released once their driver is back", async () => {
+test("after a kubelet restart, a deleted pod's volume is released when its driver registers again", async () => {
   const driver = await start();
   await bind("data");
   const uid = await createPod("one", claimed("data"));
@@ -232,7 +235,7 @@ test("volumes that were mounted before a kubelet restart are released once their
   expect(await node.files.list("/data/kubelet/pods")).not.toContain(uid);
 });
 
-test("a pod's directory is removed even if the driver no longer has its volume", async () => {
+test("a pod's directory is removed even if the driver returns NotFound for its volume", async () => {
   const driver = await start();
   await bind("data");
   await createPod("one", claimed("data"));

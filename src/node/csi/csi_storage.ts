@@ -88,7 +88,8 @@ export class CsiStorage implements StoragePlugin {
     const { root, pod } = request;
     const target = targetPath(directory, volume, { uid: pod.metadata.uid, root });
     this.#volumes.set(target, volume);
-    // The volume is already mounted if a container restarts. That must work while the driver is down.
+    // After a container restart, the volume is already mounted. Return early, so that restarts work while the driver is
+    // down.
     if (await files.isMounted(target)) return target;
     const driverSpec = await this.#driverSpec(volume.driver);
     let data: VolumeData = {
@@ -123,7 +124,8 @@ export class CsiStorage implements StoragePlugin {
   }
 
   /**
-   * Finishes a pending expansion, and republishes the volume if the driver requires it, for example to get new tokens.
+   * Finishes a pending expansion, and republishes the volume if the driver sets `requiresRepublish`, for example to get
+   * new tokens.
    */
   refresh(request: VolumeRequest): Promise<void> {
     const volume = csiVolumeOf(request);
@@ -178,13 +180,13 @@ export class CsiStorage implements StoragePlugin {
     );
   }
 
-  /** Waits until the volume is attached, and resolves to its publish context. */
+  /** Waits until the volume is attached, and returns its publish context. */
   async #attached(request: VolumeRequest, volume: CsiVolume, driverSpec: DriverSpec): Promise<StringMap> {
     if (!isAttachable(volume, driverSpec)) return {};
     return this.#options.attachments.wait(volume, request.volume.name, request.signal);
   }
 
-  /** Throws the Kubernetes kubelet's error message if the driver is not registered. */
+  /** Returns the volume's driver. If it is not registered, throws the same error message as the Kubernetes kubelet. */
   #driverFor({ driver, name, isInline }: CsiVolume): CsiDriver {
     const found = this.#options.drivers.find(driver);
     if (found !== undefined) return found;
@@ -259,7 +261,7 @@ export class CsiStorage implements StoragePlugin {
       [target, isLast ? staging : undefined].map((path) => path && files.isMounted(path)),
     );
     const driver = this.#options.drivers.find(driverName);
-    // A missing driver blocks the pod only while something is mounted. After a reboot, nothing is.
+    // An unregistered driver blocks the pod's deletion only if a path is still mounted. After a reboot, no path is.
     if (driver === undefined && mounted.includes(true))
       throw new Error(
         `UnmountVolume.TearDown failed for volume "${data.specVolID}": driver name ${driverName} not found in the list of registered CSI drivers`,
@@ -285,7 +287,7 @@ export class CsiStorage implements StoragePlugin {
     await this.#options.files.unmount(path.slice(0, path.lastIndexOf("/"))).catch(() => undefined);
   }
 
-  /** The data files of other pods on this node that use the same volume. */
+  /** Returns the volume data of the other pods on this node that use the same volume. */
   async #others(pod: PodLocation, { driverName, volumeHandle }: VolumeData): Promise<VolumeData[]> {
     const all = await this.#options.dataFiles.listAll(this.#options.directory.pods);
     return all.flatMap(({ root, data }) =>

@@ -79,7 +79,10 @@ export function csiVolumeOf({ pod, volume, name, persistent }: VolumeRequest): C
   };
 }
 
-/** `supportsWriterModes` is true if the driver has the SINGLE_NODE_MULTI_WRITER capability. */
+/**
+ * Maps a Kubernetes access mode to a CSI access mode. `supportsWriterModes` is true if the driver has the
+ * SINGLE_NODE_MULTI_WRITER capability.
+ */
 export function driverAccessMode(mode: string, supportsWriterModes: boolean): keyof typeof csiAccessModes {
   if (mode === "ReadOnlyMany") return "multiNodeReaderOnly";
   if (mode === "ReadWriteMany") return "multiNodeMultiWriter";
@@ -97,7 +100,7 @@ export function kubeletAppliesFsGroup(
   return fsType !== "" && hasOneUser;
 }
 
-/** Where a volume is staged, once for all pods of the node. */
+/** The path at which a volume is staged. All pods on the node share it. */
 export function stagingPath(directory: KubeletRoot, { driver, handle, name, isBlock }: CsiVolume): string {
   const base = `${directory.plugins}/kubernetes.io/csi`;
   return isBlock

@@ -1,4 +1,4 @@
-/** One gRPC call to a CSI driver. Errors are worded as in the Kubernetes kubelet. */
+/** Makes unary gRPC calls to CSI drivers and device plugins. Error messages match the Kubernetes kubelet's. */
 import { type GrpcChannel, type GrpcCode, GrpcError, grpcCodes } from "../../protocols/grpc/grpc.ts";
 import type { Message } from "../../protocols/protobuf/schema.ts";
 
@@ -31,7 +31,7 @@ export class DriverError extends Error {
   }
 }
 
-/** Rejects with DriverError. */
+/** Calls a unary gRPC method. Throws DriverError if the call fails or times out. */
 export async function callPlugin<Input, Output>(
   channel: GrpcChannel,
   { path, request, response }: Call<Input, Output>,

@@ -17,8 +17,8 @@ export interface PluginLink {
   watch(directory: string, changed: () => void): () => void;
   /** Returns a channel that connects on its first call. The caller must close it. */
   connect(socket: string): GrpcChannel;
-  /** Serves gRPC on a socket, which must not exist yet. `close` never rejects. */
+  /** Serves gRPC on a socket, which must not exist yet. `close` never throws. */
   listen(socket: string, methods: GrpcMethods): Promise<{ close(): Promise<void> }>;
-  /** A missing socket is not an error. */
+  /** Removes a socket file. A missing socket is not an error. */
   unlink(socket: string): Promise<void>;
 }

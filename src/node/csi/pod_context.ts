@@ -1,4 +1,4 @@
-/** What a CSI driver receives in addition to the volume: pod information, service account tokens and secrets. */
+/** Builds the per-pod data that is passed to a CSI driver: pod information, service account tokens and secrets. */
 import type { Client } from "../../client/client.ts";
 import type { Pod } from "../../kinds/core/pod.ts";
 import { secretKind } from "../../kinds/core/secret.ts";
@@ -11,7 +11,7 @@ import type { CsiVolume, SecretName } from "./csi_volume.ts";
 const tokensKey = "csi.storage.k8s.io/serviceAccount.tokens";
 const defaultSeconds = 3600;
 
-/** Returns an empty map if `name` is undefined. Rejects if the Secret does not exist. */
+/** Reads and decodes a Secret. Returns an empty map if `name` is undefined. Throws if the Secret does not exist. */
 export async function readSecret(client: Client, name: SecretName | undefined): Promise<StringMap> {
   if (name === undefined) return {};
   const { data = {} } = await client.get(secretKind, name);

@@ -1,7 +1,8 @@
 /**
- * The data needed to tear a volume down, stored in a file next to it. By then the pod, the volume and the driver may be
- * gone from the API, and Wherry may have restarted. The file is written before the first call to the driver, and
- * removed after the driver has released the volume. It uses Kubernetes' field names, because some drivers read it.
+ * The data needed to tear down a CSI volume, stored in vol_data.json next to the volume. It is on disk because, at
+ * teardown, the API objects may be gone and Wherry may have restarted. The file is written before the first call to the
+ * driver, and removed after the driver has released the volume. It uses Kubernetes' field names, because some drivers
+ * read it.
  */
 import { z } from "zod";
 import type { PodFiles } from "../host.ts";
@@ -13,9 +14,7 @@ const volumeDataSchema = z.looseObject({
   volumeLifecycleMode: z.enum(["Persistent", "Ephemeral"]),
   attachmentID: z.string().optional(),
   nodeName: z.string(),
-  /**
-   * This and the next two fields are specific to Wherry. If true, the volume is listed in the Node's `volumesInUse`.
-   */
+  /** True if the volume is listed in the Node's `volumesInUse`. This field and the next two are Wherry extensions. */
   isAttachable: z.boolean(),
   stagingPath: z.string().optional(),
   targetPath: z.string().optional(),
@@ -39,7 +38,7 @@ export class VolumeDataFiles {
     await this.#files.writeFile(`${directoryOf(root)}/${data.specVolID}/vol_data.json`, content, 0o600);
   }
 
-  /** Lists one pod's volumes. Rejects if a file cannot be read, because its volume could then not be released. */
+  /** Lists one pod's volumes. Throws if a data file cannot be read, because its volume could then not be released. */
   async list(root: string): Promise<VolumeData[]> {
     const volumes: VolumeData[] = [];
     for (const name of await this.#files.list(directoryOf(root))) {
@@ -64,7 +63,7 @@ export class VolumeDataFiles {
     return found.flat();
   }
 
-  /** Removes the data file and the volume's directory. Rejects if the directory contains anything else. */
+  /** Removes the data file and the volume's directory. Throws if the directory contains anything else. */
   async remove(root: string, { specVolID }: VolumeData): Promise<void> {
     const directory = `${directoryOf(root)}/${specVolID}`;
     await this.#files.removeTree(`${directory}/vol_data.json`);

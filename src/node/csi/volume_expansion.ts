@@ -1,6 +1,6 @@
 /**
- * The node's part of volume expansion, which usually resizes the file system. The driver's sidecar (external-resizer)
- * has already done the rest.
+ * Performs the node step of volume expansion, which usually resizes the file system. The driver's external-resizer
+ * sidecar has already expanded the underlying volume.
  */
 import type { Client } from "../../client/client.ts";
 import type { EventRecorder } from "../../client/events.ts";
@@ -32,7 +32,7 @@ export function pendingExpansion({ persistent }: VolumeRequest): number | undefi
   return integerValue(parseQuantity(wanted));
 }
 
-/** Calls `expand`, then records the new size in the claim's status. Rejects with VolumeError. */
+/** Calls `expand`, then records the new size in the claim's status. Throws VolumeError if `expand` fails. */
 export async function finishExpansion(
   { client, events, nodeName }: ExpansionOptions,
   { pod, persistent, name }: VolumeRequest,

@@ -9,7 +9,10 @@ import { type Candidates, candidatesFor, chooseDevices } from "./choice.ts";
 import { devicePlugin } from "./messages.ts";
 import { type DevicePlugin, type DevicePlugins, healthyDevices } from "./plugins.ts";
 
-/** The devices are likely to be available soon, so a new pod waits instead of being rejected. */
+/**
+ * Thrown if the devices are unavailable now but likely to be available soon. The pod then waits instead of being
+ * rejected.
+ */
 export class DevicesPending extends Error {
   override readonly name = "DevicesPending";
 }
@@ -21,7 +24,7 @@ export interface AllocatorOptions {
   readonly bootId: string;
   /** False if the pod has terminated or was deleted, so that it is about to release its devices. */
   isActive(podUid: string): boolean;
-  /** The kubelet has just started, and plugins may not have registered again yet. */
+  /** True shortly after the kubelet starts, when plugins may not have registered again yet. */
   isStarting(): boolean;
 }
 
@@ -35,7 +38,7 @@ export class Allocator {
     this.#options = options;
   }
 
-  /** The container's existing assignment if that is still valid, or else a new one. */
+  /** Returns the container's existing assignment if it is still valid. Otherwise, allocates new devices. */
   async assign(pod: Observed<Pod>, container: string, resource: string, count: number): Promise<Assignment> {
     const podUid = pod.metadata.uid;
     const isSame = (one: Assignment) =>
@@ -53,7 +56,7 @@ export class Allocator {
     });
   }
 
-  /** Call it before each start of the container. */
+  /** Calls the plugin's PreStartContainer, if the plugin requires it. Call this before each start of the container. */
   async preStart({ resource, deviceIds, preStartRequired }: Assignment): Promise<void> {
     const plugin = this.#options.plugins.find(resource);
     if (!(plugin?.preStartRequired ?? preStartRequired)) return;
@@ -86,7 +89,8 @@ export class Allocator {
     );
     const [response] = containers;
     if (response === undefined) throw new Error("no containers return in allocation response");
-    // Before CDI had a field, plugins named its devices in annotations. containerd ignores all other annotations too.
+    // Older plugins list CDI devices in annotations instead of `cdiDevices`. Other annotations are ignored, as in
+    // containerd.
     const annotated = response.annotations.filter(({ key }) => key.startsWith("cdi.k8s.io/"));
     return {
       podUid: pod.metadata.uid,
@@ -102,7 +106,7 @@ export class Allocator {
     };
   }
 
-  /** Throws if there are fewer than `count`. */
+  /** Returns the devices that the container may be given. Throws if there are fewer than `count`. */
   #candidates(pod: Observed<Pod>, container: string, resource: string, plugin: DevicePlugin, count: number) {
     const { checkpoint, isActive } = this.#options;
     const healthy = healthyDevices(plugin).map(({ id }) => id);

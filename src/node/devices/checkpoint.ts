@@ -1,17 +1,17 @@
-/** The assignments of devices, and the names of the plugins' resources. They survive a restart and a power failure. */
+/** Persists device assignments and the plugins' resource names, so that they survive a restart or a power failure. */
 import { z } from "zod";
 import { describeError, type Log } from "../../env/log.ts";
 import type { PodFiles } from "../host.ts";
 
 const paths = { hostPath: z.string(), containerPath: z.string() };
 
-/** One container's devices of one resource, and the plugin's Allocate response for them. */
+/** The devices of one resource that are assigned to one container, and the plugin's Allocate response for them. */
 const Assignment = z.object({
   podUid: z.string(),
   container: z.string(),
   resource: z.string(),
   deviceIds: z.array(z.string()),
-  /** The plugin's response is valid only until the host reboots. */
+  /** The host's boot ID at allocation time. The plugin's response is valid only until the host reboots. */
   bootId: z.string(),
   preStartRequired: z.boolean(),
   env: z.array(z.object({ name: z.string(), value: z.string() })),
@@ -47,7 +47,7 @@ export class Checkpoint {
     return this.#state;
   }
 
-  /** Never rejects. */
+  /** Reads the checkpoint file. Never throws: a corrupt file is logged and ignored. */
   async load(): Promise<void> {
     try {
       if ((await this.#files.kindOf(this.#path)) === undefined) return;
@@ -61,7 +61,7 @@ export class Checkpoint {
     }
   }
 
-  /** Takes effect when it is on disk. If the write fails, it rejects and nothing changes. */
+  /** Writes a change to disk, then applies it in memory. If the write fails, throws and changes nothing. */
   add(change: (state: DeviceState) => DeviceState): Promise<void> {
     return this.#serialize(async () => {
       const state = change(this.#state);
@@ -70,7 +70,10 @@ export class Checkpoint {
     });
   }
 
-  /** Takes effect even if the disk is full, because a stale entry is removed again at the next start. */
+  /**
+   * Applies a removal in memory, then writes it to disk. A failed write is only logged, because a stale entry is
+   * removed again at the next start.
+   */
   remove(change: (state: DeviceState) => DeviceState): Promise<void> {
     return this.#serialize(async () => {
       this.#state = change(this.#state);

@@ -1,4 +1,4 @@
-/** Decides which devices a container may get, and what it is created with. Pure. */
+/** Chooses devices for a container, and adds them to its runtime configuration. Pure. */
 import type { PodSpec } from "../../kinds/core/pod/spec.ts";
 import { integerValue, parseQuantity } from "../../kinds/machinery/quantity.ts";
 import type { DeepReadonly } from "../../kinds/schema.ts";
@@ -6,7 +6,7 @@ import type { AnyContainer } from "../container/environment.ts";
 import type { ContainerConfig } from "../container/runtime.ts";
 import type { Assignment } from "./checkpoint.ts";
 
-/** How many devices of each of the plugins' `resources` the container requests. */
+/** Returns the number of devices that the container requests for each of the given device plugin `resources`. */
 export function requestedDevices(container: AnyContainer, resources: readonly string[]): [string, number][] {
   return Object.entries(container.resources?.limits ?? {})
     .filter(([name]) => resources.includes(name))
@@ -21,12 +21,18 @@ function neverOverlap({ initContainers = [] }: DeepReadonly<PodSpec>, a: string,
 }
 
 export interface Candidates {
-  /** Devices that the container already has, and then those of the pod's init containers. They are taken first. */
+  /**
+   * The devices to reuse before any free device: first those that the container already has, then those of the pod's
+   * init containers.
+   */
   readonly own: readonly string[];
   readonly free: readonly string[];
 }
 
-/** `assignments` must be all assignments of the resource. */
+/**
+ * Returns the healthy devices that the container may be given. `assignments` must include every assignment of the
+ * resource.
+ */
 export function candidatesFor(
   pod: { readonly uid: string; readonly spec: DeepReadonly<PodSpec> },
   container: string,
@@ -45,13 +51,19 @@ export function candidatesFor(
   };
 }
 
-/** A plugin's preference for a device that is not free is ignored. */
+/**
+ * Picks `count` devices: reusable devices first, then the plugin's preferred devices if they are free, then other free
+ * devices.
+ */
 export function chooseDevices({ own, free }: Candidates, preferred: readonly string[], count: number): string[] {
   const isFree = new Set(free);
   return [...new Set([...own, ...preferred.filter((id) => isFree.has(id)), ...free])].slice(0, count);
 }
 
-/** The container's own variables and mounts take precedence. Among plugins, the first one does. */
+/**
+ * Adds the plugins' variables, mounts and devices to a container's configuration. On a conflict, the container's own
+ * entry wins, and otherwise the first plugin's.
+ */
 export function withDevices(config: ContainerConfig, assignments: readonly Assignment[]): ContainerConfig {
   if (assignments.length === 0) return config;
   const merged = <T>(own: readonly T[], added: readonly T[], keyOf: (item: T) => string): T[] => {

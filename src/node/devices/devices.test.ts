@@ -103,7 +103,7 @@ test("the plugin's preference is honoured, and PreStartContainer is called befor
   await rig.stop();
 });
 
-test("an unhealthy device is not assigned, and one that is unplugged is replaced at the next restart", async () => {
+test("an unhealthy device is not assigned, and an unplugged device is replaced at the next restart", async () => {
   const rig = await withPlugin();
   rig.plugin.list({ a: "Unhealthy", b: "Healthy" });
   await rig.waitForCounts("2/1");
@@ -117,7 +117,7 @@ test("an unhealthy device is not assigned, and one that is unplugged is replaced
   await rig.stop();
 });
 
-test("if the plugin dies, an event reports it, its devices are withdrawn, and containers still restart", async () => {
+test("a dead plugin's devices are withdrawn, but existing containers still restart", async () => {
   const rig = await withPlugin();
   await rig.run("one", 1);
   rig.plugins.kill(socket);
@@ -207,7 +207,7 @@ test("the plugin watcher finds a device plugin", async () => {
   await rig.stop();
 });
 
-test("an administrator's extended resource becomes allocatable, is enforced, and causes no further writes", async () => {
+test("an extended resource added to the Node's capacity becomes allocatable and is enforced", async () => {
   const rig = await new Rig().startNode();
   const advertise = (amount: string | null) => {
     const patch = { status: { capacity: { [widget]: amount } } };

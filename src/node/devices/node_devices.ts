@@ -37,7 +37,7 @@ export interface NodeDevicesOptions {
 }
 
 export class NodeDevices {
-  /** Resolves when the checkpoint has been read. Nothing else may be called before that. */
+  /** Resolves when the checkpoint has been read. Await it before calling any method. */
   readonly loaded: Promise<void>;
   readonly #options: NodeDevicesOptions;
   readonly #log: Log;
@@ -65,7 +65,10 @@ export class NodeDevices {
     });
   }
 
-  /** Call it once the kubelet's directory exists. Never rejects; returns after `stopped`. */
+  /**
+   * Serves the registration and pod-resources sockets until `stopped` resolves. The kubelet's directory must exist.
+   * Never throws.
+   */
   async run(stopped: Promise<void>): Promise<void> {
     const { directory } = this.#options;
     await this.loaded;
@@ -79,7 +82,7 @@ export class NodeDevices {
     await Promise.all(servers.map((server) => server?.close()));
   }
 
-  /** Registers a plugin that the plugin watcher has found. If it rejects, the error message is sent to the plugin. */
+  /** Registers a plugin that the plugin watcher has found. If this throws, the error message is sent to the plugin. */
   async register(resource: string, socket: string, versions: readonly string[]): Promise<void> {
     await this.loaded;
     await this.#plugins.register(resource, socket, versions);
@@ -108,7 +111,10 @@ export class NodeDevices {
     );
   }
 
-  /** Assigns the devices of all containers. Rejects with DevicesPending if the pod should wait. */
+  /**
+   * Assigns devices to all of the pod's containers. Returns a rejection if that fails, or throws DevicesPending if the
+   * pod should wait.
+   */
   async admit(pod: Observed<Pod>): Promise<AdmissionRejection | undefined> {
     try {
       for (const container of [...(pod.spec.initContainers ?? []), ...pod.spec.containers])
@@ -123,7 +129,7 @@ export class NodeDevices {
     }
   }
 
-  /** The devices of a container that is about to be created. Rejects with ConfigError. */
+  /** Assigns and prepares the devices of a container that is about to be created. Throws ConfigError on failure. */
   async prepare(pod: Observed<Pod>, container: AnyContainer): Promise<Assignment[]> {
     const assignments: Assignment[] = [];
     try {
@@ -136,7 +142,7 @@ export class NodeDevices {
     return assignments;
   }
 
-  /** Frees the devices of the matching pods, whose containers must have stopped. Never rejects. */
+  /** Frees the devices of the matching pods, whose containers must have stopped. Never throws. */
   async release(matches: (podUid: string) => boolean): Promise<void> {
     if (!this.#checkpoint.state.assignments.some(({ podUid }) => matches(podUid))) return;
     await this.#checkpoint.remove((state) => ({
@@ -168,7 +174,10 @@ export class NodeDevices {
     return new Map([[register.path, { kind: "unary", handle }]]);
   }
 
-  /** Removes all sockets in the directory first, which makes the plugins register again. */
+  /**
+   * Serves `methods` on kubelet.sock in the directory. First removes all sockets there, which makes the plugins
+   * register again.
+   */
   async #listen(directory: string, methods: GrpcMethods) {
     const { plugins } = this.#options;
     const socket = `${directory}/kubelet.sock`;

@@ -33,11 +33,11 @@ export interface DevicePluginsOptions {
   report(type: "Normal" | "Warning", reason: string, message: string): void;
 }
 
-/** A plugin may register shortly before it listens. */
+/** How long to retry connecting to a plugin, because it may register shortly before it starts listening. */
 const connectTimeoutMs = 10_000;
 const connectRetryMs = 200;
 const reconnectMs = 5000;
-/** For this long, the devices of a disconnected plugin count towards the node's capacity. */
+/** How long the devices of a disconnected plugin still count towards the node's capacity. */
 export const disconnectedGraceMs = 300_000;
 
 export class DevicePlugins {
@@ -49,12 +49,15 @@ export class DevicePlugins {
     this.#options = options;
   }
 
-  /** Undefined if the resource is absent. */
+  /** Returns the plugin that provides the resource, or undefined if there is none. */
   find(resource: string): DevicePlugin | undefined {
     return this.#byResource.get(resource);
   }
 
-  /** Replaces an earlier plugin for the same resource. If it rejects, the error message is sent to the plugin. */
+  /**
+   * Registers a plugin, replacing any earlier plugin for the resource. If this throws, the error message is sent to the
+   * plugin.
+   */
   async register(resource: string, socket: string, versions: readonly string[]): Promise<void> {
     try {
       if (!versions.includes(apiVersion))
@@ -112,7 +115,7 @@ export class DevicePlugins {
     }
   }
 
-  /** Never rejects. */
+  /** Watches the plugin's devices, and reconnects until `disconnectedGraceMs` has passed. Never throws. */
   async #watchWithRetries(resource: string, plugin: DevicePlugin): Promise<void> {
     const { clock, changed, report } = this.#options;
     const { signal } = plugin.stop;
@@ -137,7 +140,7 @@ export class DevicePlugins {
     changed();
   }
 
-  /** Resolves with the cause when the stream has ended. */
+  /** Runs one ListAndWatch stream. When the stream ends, returns the reason. */
   #watch(resource: string, plugin: DevicePlugin): Promise<string> {
     const { path, request, response } = devicePlugin.listAndWatch;
     return new Promise((resolve) => {
@@ -179,7 +182,7 @@ export class DevicePlugins {
   }
 }
 
-/** The devices that a new container can get. */
+/** Returns the plugin's healthy devices, or none if the plugin is not connected. */
 export function healthyDevices(plugin: DevicePlugin | undefined): readonly Device[] {
   return plugin?.state === "connected" ? plugin.devices.filter(({ isHealthy }) => isHealthy) : [];
 }

@@ -14,7 +14,7 @@ export interface PodResourcesSources {
 }
 
 export function podResourcesMethods({ checkpoint, plugins, activePods }: PodResourcesSources): GrpcMethods {
-  /** As in Kubernetes, a device has one entry for each of its NUMA nodes. */
+  /** Builds the response entries for devices. As in Kubernetes, a device has one entry for each of its NUMA nodes. */
   const entries = (resourceName: string, ids: readonly string[]) => {
     const known = new Map(plugins.find(resourceName)?.devices.map(({ id, numaNodes }) => [id, numaNodes]));
     return ids.flatMap((id) => {

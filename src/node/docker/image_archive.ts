@@ -1,7 +1,7 @@
 /**
- * Builds container images in the archive format that `docker load` reads. Every Docker version accepts it, and no
- * registry is needed. Unlike `docker import`, it sets the complete image configuration, including the stop signal. The
- * same entries produce the same bytes, and therefore the same image ID.
+ * Builds container images in the archive format that `docker load` reads, which works with every Docker version and
+ * needs no registry. Unlike `docker import`, `docker load` sets the complete image configuration, including the stop
+ * signal. The same entries always produce the same bytes, and therefore the same image ID.
  */
 import { createHash } from "node:crypto";
 import { tarEnd, tarHeader, tarPadding } from "../../lib/tar.ts";

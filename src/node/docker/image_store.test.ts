@@ -7,7 +7,7 @@ test("the image store is read from Docker's driver status", () => {
   expect(imageStoreOf(null)).toBe("classic");
 });
 
-test("only an overlay at the root has the container's upper directory", () => {
+test("the upper directory is read only from an overlay mounted at /", () => {
   const mount = (point: string, type: string) =>
     `7 1 0:5 / ${point} rw shared:1 - ${type} overlay rw,lowerdir=/l,upperdir=/big\\040disk/7/fs,workdir=/w\n`;
   expect(upperDirectoryOf(mount("/data", "ext4") + mount("/", "overlay"))).toBe("/big disk/7/fs");

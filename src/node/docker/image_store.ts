@@ -1,4 +1,4 @@
-/** Docker's two image stores, and where each keeps a container's writable layer. Pure. */
+/** Detects which image store Docker uses (classic or containerd), and locates a container's writable layer. Pure. */
 
 export type ImageStore = "classic" | "containerd";
 

@@ -7,7 +7,7 @@ const stampBytes = 31;
 const newline = 10;
 
 interface Line {
-  /** Bytes left of the timestamp that is being read. */
+  /** The number of timestamp bytes that have not been read yet. */
   stampLeft: number;
   /** True if this piece continues a line, so its timestamp is dropped. */
   isContinuation: boolean;
@@ -15,7 +15,7 @@ interface Line {
   length: number;
 }
 
-/** Docker stores a long line in parts, each with a timestamp. This leaves one timestamp for each line. */
+/** Removes the extra timestamps from long lines. Docker splits such a line into pieces and timestamps each piece. */
 export async function* withOneTimestampPerLine(chunks: AsyncIterable<LogChunk>): AsyncGenerator<LogChunk> {
   const newPiece = (isContinuation: boolean): Line => ({ stampLeft: stampBytes, isContinuation, length: 0 });
   const lines = { stdout: newPiece(false), stderr: newPiece(false) };

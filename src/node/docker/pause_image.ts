@@ -1,12 +1,13 @@
 /**
- * The sandbox (pause) image: one static ELF binary of under 250 bytes, so that no registry is needed. As PID 1 of a pod
- * it blocks SIGTERM, SIGINT and SIGCHLD and waits for them. On SIGCHLD it reaps orphans, because a pod may share its
- * PID namespace. On the other two it exits with code 0.
+ * Builds the sandbox (pause) image locally, so that no registry is needed. It contains one static ELF binary of under
+ * 250 bytes, which runs as PID 1 of a pod and waits for signals. On SIGCHLD it reaps orphans, because the pod may share
+ * its PID namespace. On SIGTERM or SIGINT it exits with code 0.
  */
 import { imageArchive } from "./image_archive.ts";
 
 /**
- * Change the tag whenever the binary or its configuration changes, because running sandboxes still use the old image.
+ * The pause image's name. Change the tag whenever the binary or its configuration changes, because running sandboxes
+ * still use the old image.
  */
 export const pauseImage = "wherry/pause:1";
 

@@ -66,7 +66,7 @@ test("a read-only mount is recursive only on request, whatever Docker's default 
   });
 });
 
-test("a runtime can make mounts recursively read-only if it reports so and the kernel is new enough", () => {
+test('recursive read-only mounts require the runtime\'s "rro" option and Linux 5.12', () => {
   const runc = { status: { "org.opencontainers.runtime-spec.features": '{"mountOptions":["ro","rro"]}' } };
   const Runtimes = { runc, runsc: {}, "io.containerd.runc.v2": runc };
   const supported = (KernelVersion: string) =>

@@ -41,12 +41,12 @@ export interface DockerLimits {
 }
 
 /**
- * Pods have only IPv4 addresses, and must not get a route from a router advertisement. `default` applies to the veth
- * that is added later. IPv6 stays enabled on loopback for applications that listen on ::1.
+ * Sysctls that disable IPv6 except on loopback, where applications may listen on ::1. Pods have only IPv4 addresses,
+ * and must not learn a route from a router advertisement. The `default` setting covers the veth that is added later.
  */
 const ipv6OnLoopbackOnly = { "net.ipv6.conf.default.disable_ipv6": "1", "net.ipv6.conf.lo.disable_ipv6": "0" };
 
-/** `cgroupParent` is the pod's cgroup, if it has one. */
+/** Builds the create request for a sandbox. `cgroupParent` is the pod's cgroup, if it has one. */
 export function sandboxBody(
   config: SandboxConfig,
   clusterUid: string,
@@ -55,9 +55,9 @@ export function sandboxBody(
 ): Record<string, unknown> {
   return {
     Image: pauseImage,
-    // The pod's containers inherit this hostname. The kubelet configures the network namespace itself, so Docker's
-    // networking is disabled: it would start a process for each namespace, which takes a third of a pod's start time.
-    // Docker still creates the namespace.
+    // The pod's containers inherit this hostname. Docker's networking is disabled because the kubelet configures the
+    // network namespace itself; Docker still creates the namespace. With networking enabled, Docker would start a
+    // helper process per namespace, which takes a third of a pod's start time.
     ...(config.network === "pod" ? { Hostname: config.hostname, NetworkDisabled: true } : {}),
     Labels: {
       ...config.labels,
@@ -94,7 +94,7 @@ export interface SandboxNamespaces {
   readonly shareProcessNamespace: boolean;
   /** The pod-level cgroup, if the pod has one. */
   readonly cgroupParent?: string;
-  /** The shim that the pod shares with other pods; undefined if it has a dedicated one. */
+  /** The containerd shim that the pod shares with other pods; undefined if it has a dedicated shim. */
   readonly sharedShim?: string | undefined;
 }
 
@@ -104,7 +104,7 @@ function deviceBody({ hostPath, containerPath, permissions }: NonNullable<Contai
 
 function mountBody({ hostPath, containerPath, readOnly, recursiveReadOnly, defaultReadOnly, propagation }: Mount) {
   const options = {
-    // The default is rprivate, or what Docker needs for a directory that contains its own data.
+    // If propagation is unset, Docker uses rprivate, except for a directory that contains its data root.
     ...(propagation === undefined ? {} : { Propagation: propagation }),
     // Docker 25 and later make read-only mounts recursive where they can; Kubernetes does so only on request.
     ...(readOnly && !defaultReadOnly
@@ -149,8 +149,8 @@ function securityOptions(security: ContainerSecurity, seccomp: string | undefine
 }
 
 /**
- * A privileged container gets all of root's capabilities. If the host lacks one, as in some containers and VMs, Docker
- * fails to start containers with `Privileged: true`. The available privileges are then granted individually.
+ * Returns the HostConfig fields for a privileged container. If the host lacks a capability, as in some containers and
+ * VMs, `Privileged: true` would make the start fail, so the available privileges are granted individually.
  */
 function privileges(limits: DockerLimits, { devices = [], security }: ContainerConfig): Record<string, unknown> {
   if (limits.missingCapabilities.length === 0) return { Privileged: true };
@@ -172,7 +172,10 @@ function privileges(limits: DockerLimits, { devices = [], security }: ContainerC
   };
 }
 
-/** `seccomp` is "unconfined", the profile's JSON, or undefined for Docker's default profile. */
+/**
+ * Builds the create request for a container. `seccomp` is "unconfined", the profile's JSON, or undefined for Docker's
+ * default profile.
+ */
 export function containerBody(
   sandboxId: string,
   namespaces: SandboxNamespaces,
@@ -243,7 +246,8 @@ export function containerBody(
       CapDrop: security.dropCapabilities,
       GroupAdd: security.supplementalGroups.map(String),
       SecurityOpt: securityOptions(security, seccomp),
-      // As with containerd: node agents need the host's cgroups. Docker's default on cgroup v2 is a private namespace.
+      // Privileged containers use the host's cgroup namespace, as with containerd, because node agents need it.
+      // Docker's default on cgroup v2 is a private namespace.
       ...(security.privileged ? { CgroupnsMode: "host", ...privileges(limits, config) } : {}),
     },
   };

@@ -69,7 +69,10 @@ export const Inspected = z.object({
 });
 export type Inspected = z.infer<typeof Inspected>;
 
-/** Builds an inspection from the list entry of a created container. It lacks only the error of a failed start. */
+/**
+ * Builds an inspection result from the list entry of a container in the created state. Only the error message of a
+ * failed start is missing.
+ */
 export function inspectedFrom({ Id, State, Image, ImageID, Created: seconds, Labels }: Summary): Inspected {
   const never = "0001-01-01T00:00:00Z";
   return {
@@ -163,8 +166,8 @@ export function observedContainer(inspected: Inspected): ObservedContainer {
   const failedToStart = state.Status === "created" && state.Error !== "";
   const hasExited = failedToStart || stateOf(state.Status) === "exited";
   const startedAtMs = timeMs(state.StartedAt);
-  // containerd records the exit, but Docker records the start afterwards, so a short run can appear to finish before it
-  // started.
+  // A short-lived container can appear to finish before it started, because containerd records the exit time and Docker
+  // records the start time later.
   const endMs = timeMs(state.FinishedAt) ?? startedAtMs ?? createdAtMs;
   const finishedAtMs = hasExited ? Math.max(endMs, startedAtMs ?? endMs) : undefined;
   return {
@@ -185,7 +188,10 @@ export function observedContainer(inspected: Inspected): ObservedContainer {
   };
 }
 
-/** Older Docker versions list a missing name as "<none>", and the containerd store lists a digest among the tags. */
+/**
+ * Filters out entries that are not tags: "<none>" from older Docker versions, and digests from the containerd image
+ * store.
+ */
 const tagsOf = (names: readonly string[]) => names.filter((name) => !name.includes("<none>") && !name.includes("@"));
 
 export function listedImage({ Id, RepoTags, Size }: z.infer<typeof ImageSummaries>[number]): ObservedImage {

@@ -4,7 +4,10 @@ import type { RuntimeHandler } from "../container/runtime.ts";
 import type { Info } from "./responses.ts";
 
 const Features = z.object({ mountOptions: z.array(z.string()).default([]) });
-/** Docker 25 and later report this for runtimes that describe themselves. */
+/**
+ * The key of a runtime's OCI features document in `GET /info`. Docker 25 and later report it if the runtime provides
+ * one.
+ */
 const featuresKey = "org.opencontainers.runtime-spec.features";
 
 function mountOptionsOf(features: string | undefined): readonly string[] {
@@ -15,7 +18,7 @@ function mountOptionsOf(features: string | undefined): readonly string[] {
   }
 }
 
-/** The default runtime comes first, with the name "". */
+/** Lists the runtime handlers. The default runtime comes first, with the name "". */
 export function runtimeHandlers(info: z.infer<typeof Info>): RuntimeHandler[] {
   const [major = 0, minor = 0] = info.KernelVersion.split(".").map((part) => Number.parseInt(part, 10));
   // mount_setattr(2) is in Linux 5.12 and later.
@@ -25,7 +28,7 @@ export function runtimeHandlers(info: z.infer<typeof Info>): RuntimeHandler[] {
     name,
     recursiveReadOnly: hasMountSetattr && mountOptionsOf(runtimes[runtime]?.status?.[featuresKey]).includes("rro"),
   });
-  // A RuntimeClass can only name a DNS label, which "io.containerd.runc.v2" is not.
+  // Skip names such as "io.containerd.runc.v2", because a RuntimeClass handler must be a DNS label.
   const names = Object.keys(runtimes).filter((name) => /^[a-z0-9]([-a-z0-9]*[a-z0-9])?$/.test(name));
   return [handler("", info.DefaultRuntime), ...names.sort().map((name) => handler(name, name))];
 }

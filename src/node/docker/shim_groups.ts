@@ -1,11 +1,15 @@
 /**
- * Decides which containers share a containerd shim. Pure. A shim for each container would cost more memory than all of
- * Wherry. Docker 24 and later pass the annotation to containerd, and older versions ignore it. See ../DESIGN.md.
+ * Decides which containers share a containerd shim, because one shim per container would use more memory than Wherry
+ * itself. The group is set with an annotation, which Docker 24 and later pass to containerd and older versions ignore.
+ * Pure. See ../DESIGN.md.
  */
 import { isRecord } from "../../lib/record.ts";
 import type { SandboxConfig } from "../container/runtime.ts";
 
-/** If a shim dies, its containers are killed, so this many shims limit the damage to about an eighth of the pods. */
+/**
+ * The number of shared shims. A dying shim takes its containers with it, so using eight limits the damage to about an
+ * eighth of the pods.
+ */
 export const sharedShims = 8;
 
 /** FNV-1a, with the high bits folded in because only the low ones are used. */
@@ -16,14 +20,18 @@ function hashOf(text: string): number {
 }
 
 /**
- * The shim that a pod shares with others, or undefined if it gets a dedicated one. A shim holds a lock while it creates
- * a container, so a pod whose mounts can hang, or whose cgroup the fence can freeze, would block the other pods.
+ * Returns the name of the shared shim for a pod, or undefined if the pod needs a dedicated shim. A shim holds a lock
+ * while it creates a container, so a pod whose mounts can hang, or whose cgroup can be frozen, would block the shim's
+ * other pods.
  */
 export function sharedShimOf({ pod, hasStorage, limits }: Pick<SandboxConfig, "pod" | "hasStorage" | "limits">) {
   return hasStorage || limits !== undefined ? undefined : `shared${hashOf(pod.uid) % sharedShims}`;
 }
 
-/** The name includes containerd's build, so that new containers do not keep the shims of an older version alive. */
+/**
+ * Returns the shim's group name. It depends on containerd's commit, so that new containers do not join the shims of an
+ * older containerd and keep them alive.
+ */
 export function shimGroup(clusterUid: string, containerdCommit: string, shim: string): string {
   return `wherry-${hashOf(`${clusterUid} ${containerdCommit}`).toString(16)}-${shim}`;
 }

@@ -1,8 +1,8 @@
 import type { LogChunk } from "../container/runtime.ts";
 
 /**
- * Splits Docker's multiplexed stream. A frame is one byte of stream type, three zero bytes, a four-byte length and the
- * payload. Input is read only on demand, and a payload is passed on in the chunks in which it arrived.
+ * Splits Docker's multiplexed stream into stdout and stderr chunks. A frame is one byte of stream type, three zero
+ * bytes, a four-byte length and the payload. Input is read only on demand, and payloads are not buffered.
  */
 export async function* demultiplex(source: AsyncIterable<Uint8Array>): AsyncGenerator<LogChunk> {
   let header = new Uint8Array(8);
@@ -32,7 +32,7 @@ export async function* demultiplex(source: AsyncIterable<Uint8Array>): AsyncGene
   }
 }
 
-/** A terminal's output is not framed: all of it is stdout. */
+/** Labels all output as stdout. Used for containers with a TTY, whose output is not multiplexed. */
 export async function* asStdout(source: AsyncIterable<Uint8Array>): AsyncGenerator<LogChunk> {
   for await (const bytes of source) yield { stream: "stdout", bytes };
 }

@@ -31,7 +31,7 @@ async function startedWith(settings: Partial<NodeSettings>, ...pods: readonly Po
 
 const nodeCondition = (type: string) => node.node()?.status.conditions?.find((each) => each.type === type);
 
-test("low memory sets MemoryPressure and evicts one pod, and the condition clears after five minutes", async () => {
+test("low memory evicts one pod and sets MemoryPressure for five minutes", async () => {
   await started(["greedy", "10Mi"], ["modest", "1Gi"]);
   node.kernelFiles.use("greedy", { cores: 0, memoryBytes: 500 * 2 ** 20 });
   node.kernelFiles.use("modest", { cores: 0, memoryBytes: 900 * 2 ** 20 });
@@ -60,7 +60,7 @@ test("low memory sets MemoryPressure and evicts one pod, and the condition clear
   expect(node.isReady("modest")).toBe(true);
 });
 
-test("a full disk is reclaimed from exited containers and pulled images first, and other images stay", async () => {
+test("disk pressure first removes exited containers and unused pulled images", async () => {
   await started(["web"]);
   await node.createPod("done", {
     containers: [{ name: "main", image: "busybox", command: ["sim", "exit", "3"] }],
@@ -107,7 +107,7 @@ test("a pod is evicted if its emptyDir exceeds its sizeLimit, even if the disk h
   expect(node.pod("writer")?.status.conditions?.some(({ type }) => type === "DisruptionTarget")).toBe(false);
 });
 
-test("with a reservation, a pod is evicted when the pods' cgroup is nearly full, although the host has memory", async () => {
+test("with reserved memory, a pod is evicted when the pods' cgroup is nearly full", async () => {
   const reserved = { cpuMillis: 0, storageBytes: 0, memoryBytes: simHostInfo.memoryBytes - 500 * 2 ** 20 };
   await startedWith({ reserved, maxPods: 1 }, ["greedy"]);
   expect(node.node()?.status.allocatable).toMatchObject({ memory: "400Mi", pods: "1" });
@@ -131,7 +131,7 @@ test("a pod is evicted if its writable layer exceeds its limit", async () => {
   await node.until(() => node.pod("writer")?.status.reason === "Evicted", "the eviction");
 });
 
-test("a limit that cannot be enforced is reported on the pod, which keeps running", async () => {
+test("a pod gets a warning event if its storage usage cannot be measured", async () => {
   await started();
   node.diskStats.usedBytes = async () => new Map();
   await node.createPod("writer", limitedPod);
@@ -143,7 +143,7 @@ test("a limit that cannot be enforced is reported on the pod, which keeps runnin
   expect(node.isReady("writer")).toBe(true);
 });
 
-test("disk pressure follows the file system of the images, and is reported if that cannot be measured", async () => {
+test("the image file system is monitored for disk pressure, with a warning if it cannot be measured", async () => {
   await started(["web"]);
   const { stats } = node.diskStats;
   let images: typeof stats | undefined;

@@ -44,7 +44,7 @@ export interface EvictionOptions {
   readonly meters: KubeletMeters;
   readonly nodeName: string;
   readonly dataDir: string;
-  /** Empties the volume trash as far as the threshold requires. Never rejects. */
+  /** Purges deleted volumes from the trash until the threshold is no longer met. Never throws. */
   readonly emptyTrash?: ((threshold: Threshold) => Promise<void>) | undefined;
   pods(): readonly Observed<Pod>[];
   /** Terminates the pod permanently. */
@@ -67,7 +67,7 @@ export class Eviction {
   readonly #options: EvictionOptions;
   #state: PressureState = noPressure;
   #conditions: readonly PressureCondition[] = [];
-  /** True if the last shortage found no pod to evict. */
+  /** True if no pod could be evicted the last time that a threshold was met. */
   #hasNoCandidate = false;
   /** When each warning was last reported. */
   readonly #warned = new Map<string, number>();
@@ -80,7 +80,7 @@ export class Eviction {
     return this.#conditions;
   }
 
-  /** Runs until `signal` is aborted. Never rejects. */
+  /** Runs until `signal` is aborted. Never throws. */
   async run(signal: AbortSignal): Promise<void> {
     await Promise.all([this.#watch(signal), this.#collectImages(signal)]);
   }
@@ -134,7 +134,7 @@ export class Eviction {
     };
   }
 
-  /** Measures the image file system. Reports a warning if that fails while containers run. Never rejects. */
+  /** Measures the image file system. Reports a warning if that fails while containers are running. Never throws. */
   async #imageFileSystem(): Promise<FileSystemStats | undefined> {
     const { runtime, disks, observed } = this.#options;
     let why = "its directory is not visible to Wherry";
@@ -156,7 +156,10 @@ export class Eviction {
     this.#warn(this.#node, "InvalidDiskCapacity", message);
   }
 
-  /** Repeats a warning only as often as is needed to keep its event from expiring. */
+  /**
+   * Reports a warning event. An identical warning is repeated only after `repeatWarningMs`, which keeps the event from
+   * expiring.
+   */
   #warn(subject: EventSubject, reason: string, message: string): void {
     const { clock, events, log } = this.#options;
     const nowMs = clock.monotonicMs();
@@ -176,7 +179,7 @@ export class Eviction {
     );
   }
 
-  /** Updates the conditions and reclaims resources. Resolves to the UIDs of the pods that were evicted. */
+  /** Updates the pressure conditions and reclaims resources. Returns the UIDs of the evicted pods. */
   async #sync(observations: Observations): Promise<string[]> {
     const { settings, clock, changed } = this.#options;
     const evaluate = (observed: Observations) =>
@@ -199,7 +202,8 @@ export class Eviction {
       const still = evaluate(await this.#observe()).starved;
       if (still === undefined) return [];
       await this.#options.emptyTrash?.(still.threshold);
-      // If another threshold is met now, the next pass reclaims for that one first.
+      // If a different threshold is now the most urgent, leave it to the next pass, which tries to reclaim before it
+      // evicts.
       if (evaluate(await this.#observe()).starved?.threshold !== still.threshold) return [];
     }
     const candidates = ranked(await this.#candidates(), resource);

@@ -1,6 +1,6 @@
 /**
- * Image garbage collection. Removes unused images that were pulled for pods: by age and, when the disk is too full,
- * least recently used first.
+ * Image garbage collection. Removes unused images that Wherry pulled for pods, either because they exceed the maximum
+ * age or, least recently used first, because the disk is too full.
  */
 import type { Clock } from "../../env/clock.ts";
 import { describeError, type Log } from "../../env/log.ts";
@@ -67,8 +67,8 @@ export class ImageGc {
   }
 
   /**
-   * `disk` is the image file system. Resolves to the bytes that had to be freed and those that were. Rejects if Docker
-   * is unreachable.
+   * Runs one collection. `disk` is the image file system. Returns the number of bytes that needed to be freed, and the
+   * number actually freed. Throws if Docker is unreachable.
    */
   async collect(disk: FileSystemStats | undefined): Promise<{ readonly wanted: number; readonly freed: number }> {
     const { settings, clock } = this.#options;
@@ -77,7 +77,7 @@ export class ImageGc {
     return { wanted, freed: await this.#remove(selected) };
   }
 
-  /** Removes all unused images regardless of age, to avoid evicting pods. Resolves to the bytes freed. */
+  /** Removes all unused images regardless of age, to avoid evicting pods. Returns the number of bytes freed. */
   async removeUnused(): Promise<number> {
     return this.#remove(await this.#unused());
   }
@@ -122,14 +122,17 @@ export class ImageGc {
     return freed;
   }
 
-  /** Removing by ID would also remove a tag that a user has added since the image was listed. */
+  /**
+   * Removes an image tag by tag, and returns true if it is gone. Removing by ID would also remove a tag that a user has
+   * added since the image was listed.
+   */
   async #removeByNames(id: string): Promise<boolean> {
     const { runtime, origins } = this.#options;
     const image = await runtime.imageStatus(id);
     if (image === undefined || !(await origins.policy(image)).isRemovable) return false;
     for (const reference of image.tags.length > 0 ? image.tags : [id]) {
       if (await runtime.removeImage(reference)) continue;
-      // A container outside the cluster uses it.
+      // Docker rejected the removal, so a container outside the cluster uses the image. Exempt it from collection.
       await origins.retain(id);
       return false;
     }

@@ -20,7 +20,7 @@ test("usage above the high threshold is reduced to the low threshold", () => {
   expect(bytesToFree(settings, disk(90))).toBe(100);
 });
 
-test("the least recently used images are removed first, new ones stay, and those past the maximum age are always removed", () => {
+test("images are selected least recently used first, subject to the minimum and maximum age", () => {
   const images = [image("new", 950_000, 0), image("late", 0, 500_000), image("early", 0, 100_000)];
   const ids = (freeBytes: number, maxAgeMs = 0) =>
     imagesToRemove(images, { minAgeMs: 120_000, maxAgeMs }, freeBytes, 1_000_000).map(({ id }) => id);
@@ -30,7 +30,7 @@ test("the least recently used images are removed first, new ones stay, and those
   expect(ids(0, 600_000)).toEqual(["new", "early"]);
 });
 
-test("only images that a pull added, and that have no other tag, are collected, also after a restart", async () => {
+test("collects only images that Wherry pulled and no user has tagged, even after a restart", async () => {
   const clock = new VirtualClock();
   const files = new SimPodFiles();
   const docker = new SimDocker({ clock, random: new SeededRandom(1), images: ["built:1"] });
@@ -50,7 +50,7 @@ test("only images that a pull added, and that have no other tag, are collected, 
   expect(await clock.complete(gc.removeUnused(), 10_000)).toBe(2_000_000);
   const left = docker.images().map(({ tags }) => tags.join());
   expect(left.sort()).toEqual(["built:1", "db:1,db:known-good", "moved:1", "present:1", "shop-known-good:1", "shop:1"]);
-  // A user may load a collected image again because its registry has lost it.
+  // A user reloads a collected image by hand. It must not be collected again, because its registry may have lost it.
   docker.addImage("tool:1");
   expect(await clock.complete(gc.removeUnused(), 10_000)).toBe(0);
 });

@@ -13,7 +13,7 @@ const memory = (available: number): Observations => ({
 });
 
 describe("node pressure", () => {
-  test("at a hard threshold is acted on immediately, and its condition lasts for the transition period", () => {
+  test("a hard threshold triggers eviction immediately, and its condition lasts for the transition period", () => {
     const thresholds = parseThresholds({ ...none, hard: "memory.available<100Mi" });
     const short = assess(thresholds, memory(99), noPressure, 0, 300_000);
     expect(short.conditions).toEqual(["MemoryPressure"]);
@@ -24,7 +24,7 @@ describe("node pressure", () => {
     expect(assess(thresholds, memory(100), over.state, 300_001, 300_000).conditions).toEqual([]);
   });
 
-  test("at a soft threshold must last for the grace period, and ends after the minimum reclaim", () => {
+  test("a soft threshold triggers eviction after its grace period, until the minimum reclaim is free", () => {
     const soft = { soft: "memory.available<20%", softGracePeriod: "memory.available=1m30s" };
     const thresholds = parseThresholds({ ...none, ...soft, minimumReclaim: "memory.available=100Mi" });
     const first = assess(thresholds, memory(150), noPressure, 0, 0);
@@ -39,7 +39,7 @@ describe("node pressure", () => {
     expect(assess(thresholds, memory(300), nearly.state, 110_000, 0).starved).toBeUndefined();
   });
 
-  test("on memory is handled before pressure on the disk", () => {
+  test("memory pressure is handled before disk pressure", () => {
     const thresholds = parseThresholds({ ...none, hard: "nodefs.available<10%,memory.available<100Mi" });
     const both = { ...memory(1), "nodefs.available": { available: 0, capacity: 100 } };
     const { conditions, starved } = assess(thresholds, both, noPressure, 0, 0);
@@ -77,7 +77,7 @@ function candidate(name: string, usedMebibytes: number, requested?: string, prio
 }
 const namesOf = (candidates: readonly Candidate[]) => candidates.map(({ pod }) => pod.metadata.name);
 
-test("pods are ranked by whether they exceed their request, then by priority, then by the size of the excess", () => {
+test("pods are ranked by whether they exceed their request, then by priority, then by excess usage", () => {
   const candidates = [
     candidate("modest", 500, "600Mi"),
     candidate("vital", 300, "100Mi", 1000),

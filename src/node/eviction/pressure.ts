@@ -1,6 +1,6 @@
 /**
- * Derives the Node's pressure conditions, and whether to reclaim a resource, from what is available. Pure: the state is
- * passed in and returned.
+ * Evaluates the eviction thresholds against the available resources, to determine the Node's pressure conditions and
+ * which resource to reclaim. Pure: the state is passed in and returned.
  */
 import { amountOf, type Observation, type Observations, type Signal, type Threshold } from "./thresholds.ts";
 
@@ -23,7 +23,7 @@ export const resourceOf = (signal: Signal) => meanings[signal][1];
 export interface PressureState {
   /** The monotonic time since which each threshold has been met. */
   readonly since: ReadonlyMap<Threshold, number>;
-  /** The thresholds whose grace period has expired. They stay met until the minimum reclaim is free as well. */
+  /** The thresholds whose grace period has expired. Each stays met until its minimum reclaim amount is also free. */
   readonly due: ReadonlySet<Threshold>;
   /** When each condition was last true. */
   readonly seen: ReadonlyMap<PressureCondition, number>;

@@ -1,4 +1,4 @@
-/** The Docker volume operations that image volumes need. Calls reject with RuntimeError. */
+/** The Docker operations needed to manage the volumes of an image's VOLUME instructions. Methods throw RuntimeError. */
 import { z } from "zod";
 import { labels } from "../container/names.ts";
 import { dockerError, statusOf } from "../docker/errors.ts";
@@ -63,7 +63,7 @@ export async function volumesOfCluster(connection: Connection, clusterUid: strin
 }
 
 export function dockerVolumes(connection: Connection, clusterUid: string): DockerVolumes {
-  /** Resolves to undefined for 404 if `mayBeAbsent`. */
+  /** Sends a request to Docker. If `mayBeAbsent` is true, a 404 returns undefined instead of throwing. */
   const request = async (action: string, call: Parameters<Connection["request"]>, mayBeAbsent = false) => {
     try {
       return await connection.request(...call);

@@ -1,4 +1,8 @@
-/** Keeps the data under an image's VOLUME paths when a Compose service's container is re-created. See DESIGN.md. */
+/**
+ * Preserves the data under an image's VOLUME paths when a Compose service's container is re-created. Each such path
+ * gets a Docker volume, which is recorded as a PersistentVolume. A "slot" is the set of volumes that one replica uses.
+ * See DESIGN.md.
+ */
 
 import { composeSettingsOf } from "../../additions/wherry_api/deploy/compose_settings.ts";
 import {
@@ -48,9 +52,9 @@ interface Existing {
 }
 
 const retryMs = 5000;
-/** After a claim was rejected, the pod does not try again for this long, because each try writes a PersistentVolume. */
+/** How long a pod waits before retrying a rejected claim, because each attempt writes a PersistentVolume. */
 const rejectionMs = 15_000;
-/** Slots that were released within this time count as released together. */
+/** Slots that were released within this interval of each other are treated as equally recent. */
 const togetherMs = 5000;
 
 /** Normalises a path as Docker does when it compares mount points. */
@@ -63,13 +67,13 @@ const cleanPath = (path: string) =>
 export class ImageVolumes {
   readonly #options: ImageVolumesOptions;
   readonly #events: EventRecorder;
-  /** Containers that were found at startup. Their volumes may be anonymous, and must outlive them. */
+  /** The IDs of containers found at startup. Their volumes may be anonymous, and must not be removed with them. */
   readonly #adopted = new Set<string>();
-  /** Per service, so that two replicas never choose the same volumes. */
+  /** One lock per service, so that two replicas never choose the same volumes. */
   readonly #locks = new Map<string, Promise<unknown>>();
   /** The UIDs of the pods that have a slot. */
   readonly #users = new Set<string>();
-  /** By pod UID. */
+  /** Recent claim rejections, by pod UID. */
   readonly #rejections = new Map<string, { readonly error: RuntimeError; readonly untilMs: number }>();
   readonly #firstPass = Promise.withResolvers<void>();
   #isScanned = false;
@@ -84,7 +88,7 @@ export class ImageVolumes {
     });
   }
 
-  /** Marks the pod's slot as the most recently used, so that its replacement takes that one and no other. */
+  /** Marks the pod's slot as the most recently used, so that the replacement pod picks the same slot. */
   #release(pod: Observed<Pod>): void {
     const { client, clock, log, nodeName } = this.#options;
     const { uid } = pod.metadata;
@@ -153,8 +157,9 @@ export class ImageVolumes {
   }
 
   /**
-   * Finds the volumes of the pods' newest containers. Protects every container that mounts one of them, or a recorded
-   * one: an anonymous volume would be removed with the container that it was created for, which may be an older one.
+   * Finds the volumes of each pod's newest container. Also adds to `#adopted` every container that mounts one of these
+   * volumes or an already recorded volume. Docker removes an anonymous volume with the container that created it, which
+   * may not be the newest.
    */
   async #scan(pods: readonly Observed<Pod>[]): Promise<Existing[]> {
     const { client, docker, nodeName } = this.#options;
@@ -184,7 +189,8 @@ export class ImageVolumes {
     for (const { name, containerPath } of volumes)
       if (!known.some(({ dockerVolume }) => dockerVolume === name)) {
         const { volume, record } = await this.#record(pod, service, slot, containerPath, name);
-        // The container already has data in it. The next pod waits until the claim exists.
+        // Do not fail if the claim is rejected, because the volume already holds data. The next pod waits until the
+        // claim exists.
         await ensureClaim(client, volume, record).catch((error: unknown) => {
           const message = `${containerPath} is kept in the PersistentVolume ${volume.metadata.name}, but its claim cannot be created: ${describeError(error)}`;
           this.#events.report(pod, "Warning", "ImageVolumeUnclaimed", message);
@@ -203,13 +209,15 @@ export class ImageVolumes {
     const mounted = new Set(config.mounts.map(({ containerPath }) => cleanPath(containerPath)));
     const paths = [...new Set(declared.map(cleanPath))].filter((path) => !mounted.has(path));
     if (paths.length === 0) return [];
-    // A restart needs no API, so it works while the cluster has no quorum.
+    // On a restart, reuse the previous container's volumes without calling the API, so that restarts work without
+    // quorum.
     const previous = (await docker.newestContainer(config.pod.uid, config.name))?.volumes ?? [];
     const inherited = previous.filter(({ containerPath }) => paths.includes(containerPath));
     if (inherited.length === paths.length) return inherited;
     await this.#firstPass.promise;
     try {
-      // The volumes of a service that shares another's network belong to that service's slot, as "NAME:/PATH".
+      // A service that shares another service's network runs in that service's pod. Its volumes go in the same slot,
+      // with the key "NAME:/PATH".
       const prefix = isGuest ? `${config.name}:` : "";
       const keys = paths.map((path) => prefix + path);
       const assigned = await this.#locked(service, () => this.#assign(pod, service, keys));
@@ -228,7 +236,7 @@ export class ImageVolumes {
     const { uid } = pod.metadata;
     const rejection = this.#rejections.get(uid);
     if (rejection !== undefined && clock.monotonicMs() < rejection.untilMs) throw rejection.error;
-    // This is read first, so that a volume that becomes available in between is among the records.
+    // Read the unavailable slots before the records, so that a volume that becomes available in between is not missed.
     const unavailable = await unavailableSlots(client, service);
     const records = (await recordsOf(client, service, nodeName)).filter(({ isLive }) => isLive);
     const chosen = await this.#chooseSlot(records, uid);
@@ -274,7 +282,8 @@ export class ImageVolumes {
     const taken = new Set(records.flatMap(({ slot, lastPod = "" }) => (active.has(lastPod) ? slot : [])));
     const unused = records.filter(({ slot }) => !taken.has(slot));
     const lastUsedMs = Math.max(...unused.map((record) => record.lastUsedMs));
-    // If several replicas stopped together and fewer start, the oldest slots are the ones to keep.
+    // If several replicas stopped together and fewer start again, prefer the oldest slot. Slot names sort by creation
+    // time.
     const [slot] = unused.flatMap((record) => (lastUsedMs - record.lastUsedMs <= togetherMs ? record.slot : [])).sort();
     if (slot === undefined) return undefined;
     const volumes = unused.filter((record) => record.slot === slot);
@@ -314,7 +323,8 @@ export class ImageVolumes {
     try {
       await this.#claim(pod, volume, record);
     } catch (error) {
-      // After any other error the claim may exist, and the next try uses this volume.
+      // Clean up only if the claim was definitely rejected. After any other error the claim may exist, and the next
+      // attempt reuses this volume.
       if (error instanceof RuntimeError) {
         const { name, uid } = volume.metadata;
         await client.delete(persistentVolumeKind, { name }, { preconditions: { uid } });
@@ -325,7 +335,7 @@ export class ImageVolumes {
     return record.dockerVolume;
   }
 
-  /** Rejects with RuntimeError if admission denies the claim, for example because of a quota. */
+  /** Creates the volume's claim. Throws RuntimeError if admission denies it, for example because of a quota. */
   async #claim(pod: Observed<Pod>, volume: Observed<PersistentVolume>, record: ImageVolume): Promise<void> {
     const { client, clock } = this.#options;
     try {

@@ -16,9 +16,7 @@ export async function reclaimImageVolumes(options: ImageVolumesOptions, signal: 
   const queue = new WorkQueue(clock);
   const enqueue = ({ metadata }: { readonly metadata: { readonly name: string } }) => queue.add(metadata.name);
   volumes.on({ add: enqueue, update: enqueue });
-  /**
-   * Docker volumes that remain to be removed after their PersistentVolume was deleted, by the PersistentVolume's name.
-   */
+  /** Docker volumes that still have to be removed, keyed by the name of their deleted PersistentVolume. */
   const pendingRemoval = new Map<
     string,
     { readonly volume: Observed<PersistentVolume>; readonly dockerVolume: string }

@@ -1,4 +1,7 @@
-/** The PersistentVolumes and claims that record image volumes. */
+/**
+ * Reads and writes the PersistentVolumes and claims that track the Docker volumes behind an image's VOLUME paths. A
+ * "slot" is the set of volumes that one replica of a Compose service uses.
+ */
 
 import {
   type ComposeService,
@@ -25,17 +28,20 @@ import { describeHold, holdOf } from "../../kinds/storage/volume_hold.ts";
 export interface Recorded extends ImageVolume {
   readonly volume: Observed<PersistentVolume>;
   readonly lastPod: string | undefined;
-  /** 0 if it is not known. */
+  /** When a pod last used the volume, or 0 if unknown. */
   readonly lastUsedMs: number;
   /** False once the claim was deleted: the volume is not mounted again. */
   readonly isLive: boolean;
 }
 
-/** Docker volumes have no size, so a small nominal size is used to spare the namespace's quota. */
+/** The nominal size of each volume. Docker volumes have no size limit, so it is small to save the namespace's quota. */
 const nominalSize = { storage: "1Mi" };
 const mergePatch = "application/merge-patch+json";
 
-/** Reads from the API, because a stale cache could hand out deleted data, or an empty volume. */
+/**
+ * Lists a service's volumes on a node. Reads directly from the API, because a stale cache could give a pod deleted data
+ * or an empty volume.
+ */
 export async function recordsOf(client: Client, service: ComposeService, node: string): Promise<Recorded[]> {
   const labelSelector = `${imageVolumeKey},${composeProjectLabel}=${service.project}`;
   const { items } = await client.list(persistentVolumeKind, { labelSelector });
@@ -57,8 +63,9 @@ export async function recordsOf(client: Client, service: ComposeService, node: s
 }
 
 /**
- * The slots of a service, on any node, that must not be mounted now, each with the reason. A restore holds a volume
- * while it replaces its data, and creates a claim without a volume if it has no data for it.
+ * Returns the service's slots, on any node, that must not be mounted now, with the reason for each. Both cases come
+ * from restoring a backup: a volume is on hold while its data is replaced, or a claim has no volume because the backup
+ * had no data for it.
  */
 export async function unavailableSlots(client: Client, service: ComposeService): Promise<Map<string, string>> {
   const labelSelector = `${imageVolumeKey},${composeProjectLabel}=${service.project}`;
@@ -96,7 +103,10 @@ function claimNameOf({ service, path }: ImageVolume, id: string): string {
   return `${service}.${slug}.${id.slice(0, 5)}`;
 }
 
-/** `id` is random, and `hostPath` is the Docker volume's directory. */
+/**
+ * Creates the PersistentVolume for a Docker volume. `id` is a random suffix, and `hostPath` is the Docker volume's
+ * directory.
+ */
 export function createVolume(
   client: Client,
   record: ImageVolume,
@@ -160,7 +170,10 @@ export async function markUsed(client: Client, { volume }: Recorded, podUid: str
   await client.patch(persistentVolumeKind, volume.metadata, mergePatch, patch);
 }
 
-/** In a rolling update the new pod would start while the old one still has the volumes, and would get empty ones. */
+/**
+ * Sets the service's Deployment to the Recreate strategy. In a rolling update, the new pod would start while the old
+ * pod still has the volumes, and would get empty volumes.
+ */
 export async function ensureRecreateStrategy(
   client: Client,
   { namespace, project, service }: ComposeService,

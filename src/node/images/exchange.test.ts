@@ -12,7 +12,9 @@ const clock = new VirtualClock();
 const credentials: RegistryCredentials = { username: "me", password: "mine", serverAddress: "docker.io" };
 type Change = (offer: PeerOffer) => PeerOffer;
 
-/** A simulated Docker with a puller and an exchange. It fetches from `others`, and `change` can modify their offers. */
+/**
+ * Creates a simulated node with an image puller. It fetches images from `others`, and `change` can modify their offers.
+ */
 function node(
   name: string,
   others: readonly { offers(image: string): Promise<PeerOffer[]> }[] = [],
@@ -61,7 +63,7 @@ function node(
   };
 }
 
-test("an image that was built or pulled without credentials is fetched from its node, once for all pods", async () => {
+test("a locally built or public image is fetched from another node, once for all pods", async () => {
   const first = node("n1");
   first.docker.addImage("built:1");
   first.docker.addRegistryImage("open:1");
@@ -88,7 +90,7 @@ test("an image that needed credentials or was pulled manually is not served", as
   expect([await second.has("private:1"), await second.has("by-hand:1"), first.served]).toEqual([false, false, []]);
 });
 
-test("Always uses the registry even for a transferred image and after a restart, and Never fetches nothing", async () => {
+test("the pull policies Always and Never do not fetch from other nodes", async () => {
   const first = node("n1");
   first.docker.addRegistryImage("open:1");
   await first.has("open:1");
@@ -100,7 +102,7 @@ test("Always uses the registry even for a transferred image and after a restart,
   expect(await second.has("open:1", "Always")).toBe(false);
 });
 
-test("one image with a different ID in each node's store is fetched", async () => {
+test("an image is fetched even if its ID differs between the nodes' image stores", async () => {
   const others = [node("n1"), node("n2")];
   for (const { docker } of others) docker.addImage("shop:1");
   const third = node("n3", others, (offer) => ({ ...offer, id: offer.node, content: "same" }));
@@ -135,7 +137,7 @@ test.each([
   ["arm64", "arm64", true],
   [undefined, "amd64", true],
   ["386", "amd64", true],
-])("an image for %p is sent to an %s node: %p", async (architecture, own, isSent) => {
+])("offering an image for %p to an %s node results in a transfer: %p", async (architecture, own, isSent) => {
   const first = node("n1");
   first.docker.addImage("built:1");
   const second = node("n2", [first], (offer) => ({ ...offer, architecture }), own);
@@ -144,7 +146,7 @@ test.each([
   expect(second.events.some((event) => event.includes(`Build it with --platform linux/${own}`))).toBe(!isSent);
 });
 
-test("in a mixed cluster, an image comes from a node of the same architecture, or else from the registry", async () => {
+test("in a mixed cluster, an image is fetched only from a node with the same architecture", async () => {
   const [amd64, arm64] = [node("n1"), node("n2", [], undefined, "arm64")];
   for (const { docker } of [amd64, arm64]) docker.addImage("built:1");
   arm64.docker.moveTag("built:1");

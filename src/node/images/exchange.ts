@@ -35,14 +35,17 @@ const platformOf = ({ architecture = "amd64" }: ImageOffer): Platform => ({ os: 
 
 export class ImageExchange {
   readonly #options: ExchangeOptions;
-  /** The transfers in flight by image name, so that pods that need the same image share one. */
+  /** The transfers in flight, by image name. Pods that need the same image share a transfer. */
   readonly #inFlight = new Map<string, Promise<FetchedImage | undefined>>();
 
   constructor(options: ExchangeOptions) {
     this.#options = options;
   }
 
-  /** Returns undefined if this node does not have the image or must not share it. */
+  /**
+   * Describes this node's copy of an image to a peer. Returns undefined if this node does not have the image or must
+   * not share it.
+   */
   async offer(image: string): Promise<(ImageOffer & { readonly tag: string }) | undefined> {
     const name = normalizedTag(image);
     if (name === undefined) return undefined;
@@ -62,8 +65,8 @@ export class ImageExchange {
   }
 
   /**
-   * Fetches the image from another node. Resolves to undefined if no node served it. `failed` receives the reason if a
-   * node had the image but it could not be used.
+   * Fetches the image from another node. Returns undefined if no node served it. `failed` is called with the reason if
+   * a node had the image but it could not be used.
    */
   async fetch(image: string, signal: AbortSignal, failed: (why: string) => void): Promise<FetchedImage | undefined> {
     const name = normalizedTag(image);
@@ -82,7 +85,8 @@ export class ImageExchange {
     const { peers, architecture } = this.#options;
     const all = await peers.offers(image);
     const offers = all.filter((offer) => canRun(architecture, platformOf(offer)));
-    // A registry usually has a public image for every architecture, so only the other images deserve a warning.
+    // Warn about a wrong architecture only for a non-public image. A public image is usually in its registry for every
+    // architecture.
     const foreign = offers.length === 0 ? all.find(({ isPublic }) => !isPublic) : undefined;
     if (foreign !== undefined)
       failed(
@@ -109,7 +113,7 @@ export class ImageExchange {
     const { runtime, origins, clock } = this.#options;
     const before = await runtime.listImages();
     const { isPublic, digest } = offer;
-    // After a crash during the load, the image must not be mistaken for a local one.
+    // Record the origin first, so that a crash during the load does not leave the image looking locally built.
     if (isPublic) await origins.record(name, offer, { isPublic, digest, isAdded: false });
     const stop = new AbortController();
     const abort = () => stop.abort();

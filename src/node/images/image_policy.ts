@@ -1,4 +1,7 @@
-/** Decides what may be done with an image, from the node's record of its pulls. DESIGN.md has the rules. Pure. */
+/**
+ * Decides whether an image may be garbage-collected, shared with other nodes or left out of backups, based on the
+ * node's record of pulls. The rules are in DESIGN.md. Pure.
+ */
 import type { ObservedImage } from "../container/runtime.ts";
 import { repositoryOf } from "./pull_secrets.ts";
 import { normalizedName } from "./reference.ts";
@@ -8,13 +11,13 @@ export interface Pull {
   readonly id: string;
   readonly content?: string | undefined;
   /**
-   * The normalized name. Absent if a later pull got another image for the name, or if an earlier release did not record
-   * it.
+   * The normalized image name. Absent if a later pull of that name returned a different image, or if an earlier Wherry
+   * release did not record the name.
    */
   readonly name?: string | undefined;
   /** REPOSITORY@DIGEST in the registry. */
   readonly digest?: string | undefined;
-  /** The registry served it without credentials. */
+  /** True if the image was pulled without credentials. */
   readonly isPublic: boolean;
 }
 
@@ -29,7 +32,7 @@ export interface ImagePolicy {
   readonly followsRegistry: boolean;
   /** Other nodes may get the image, because no credentials were used for it. */
   readonly isShareable: boolean;
-  /** It was pulled under this name without credentials. */
+  /** True if the image was pulled under this name without credentials. */
   readonly isPublic: boolean;
   /** REPOSITORY@DIGEST, if the image came from this name's repository. */
   readonly digest: string | undefined;
@@ -42,14 +45,17 @@ export const isSameImage = (a: Pick<Pull, "id" | "content">, b: Pick<Pull, "id" 
 export const digestsIn = (name: string, { digests = [] }: PolicyImage): string[] =>
   digests.filter((one) => repositoryOf(one) === repositoryOf(name)).map(normalizedName);
 
-/** The containerd store records a source without its registry's port. */
+/**
+ * Returns true if `source` is the repository of `name`. Also matches without the registry's port, which the containerd
+ * image store omits.
+ */
 function isSourceOf(source: string, name: string): boolean {
   const repository = repositoryOf(name);
   const withoutPort = repository.replace(/:\d+\//, "/");
   return [repository, repositoryOf(withoutPort)].includes(repositoryOf(source));
 }
 
-/** `name` is the reference by which a pod uses the image. Only `isRemovable` does not depend on it. */
+/** Computes the policy for an image. `name` is the reference by which a pod uses the image. */
 export function imagePolicy(pulls: readonly Pull[], image: PolicyImage, name: string = image.id): ImagePolicy {
   const own = pulls.filter((pull) => isSameImage(pull, image));
   const pullOf = (reference: string) => {

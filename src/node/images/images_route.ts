@@ -6,7 +6,10 @@ import { imageNameProblem } from "./reference.ts";
 
 type Runtime = Pick<ContainerRuntime, "imageStatus" | "listImages">;
 
-/** GET lists all images, or the one that `name` refers to. POST records that `name` was just pulled, as `id`. */
+/**
+ * GET lists all images, or only the image that `name` refers to. POST records that `name` was just pulled and has the
+ * ID `id`.
+ */
 export async function handleImagesRequest(
   method: string,
   query: URLSearchParams,
@@ -32,7 +35,7 @@ async function inspect(name: string, runtime: Runtime): Promise<ObservedImage | 
 async function list(runtime: Runtime, origins: ImageOrigins) {
   const rows = [];
   for (const listed of await runtime.listImages()) {
-    // A list has no sources, which matter only for an image without tags.
+    // Inspect an untagged image to get its `sources`, which a list omits. Tagged images do not need them.
     const image = (listed.tags.length === 0 && (await runtime.imageStatus(listed.id))) || listed;
     const { id, tags, sizeBytes } = image;
     rows.push({ names: tags, sizeBytes, id, isRemovable: (await origins.policy(image)).isRemovable });

@@ -32,14 +32,14 @@ test.each([
 });
 
 test.each(["registry.example", "registry.example:5000"])(
-  "Always follows a manual pull recorded as from %s",
+  "imagePullPolicy: Always applies to an image that was pulled manually from %s",
   async (host) => {
     const pulled = image(["registry.example:5000/shop:1"], { sources: [`${host}/shop`] });
     expect(await allowed(open(), pulled)).toBe("followsRegistry");
   },
 );
 
-test("a recorded pull applies only to its own name, and only while the name has the same content", async () => {
+test("a recorded pull applies only to the same name and content", async () => {
   const origins = open();
   await origins.record("shop:1", { id: "sha256:1", content: "c" }, pull(true));
   const all = "isPullable isRemovable followsRegistry isShareable isPublic";
@@ -60,7 +60,7 @@ test("an image that needed credentials is not shared under any name", async () =
   expect(await allowed(origins, image(["mine:1"], { sources: [] }))).toBe("");
 });
 
-test("the lists of earlier releases are migrated, and they can still read the record", async () => {
+test("records from earlier releases are migrated to a backward-compatible format", async () => {
   const files = new SimPodFiles();
   const write = (name: string, images: unknown) =>
     files.writeFile(`/data/${name}.json`, Buffer.from(JSON.stringify({ version: 1, images })), 0o600);
@@ -89,7 +89,7 @@ test("the containerd store's digests do not prove that an image came from a regi
   expect(sources({ Descriptor: { annotations: { "io.containerd.image.name": "shop:1" } } })).toEqual([]);
 });
 
-test("an image's content depends on its layers and settings, but not on the store or Docker's version", () => {
+test("an image's content digest depends only on its layers and config", () => {
   const content = (Id: string, Config: object, Layers = ["a"]) =>
     contentOf(ImageInspection.parse({ Id, Architecture: "amd64", Config, RootFS: { Layers } }));
   const expected = content("1", { Cmd: ["sh"], Labels: { a: "1", b: "2" } });
@@ -99,7 +99,7 @@ test("an image's content depends on its layers and settings, but not on the stor
   expect(content("1", older, ["b"])).not.toBe(expected);
 });
 
-test("the node reports the digest of a pulled image that has lost its tag and Docker's digests", async () => {
+test("the images route reports a pulled image's digest even after the image has lost its tag", async () => {
   const origins = open();
   await origins.record("shop:1", { id: "sha256:1" }, { ...pull(true), digest: "shop@sha256:a" });
   await origins.record("shop:1", { id: "sha256:2" }, { ...pull(true), digest: "shop@sha256:b" });

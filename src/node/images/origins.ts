@@ -1,4 +1,7 @@
-/** The node's record of the images that Wherry pulled. If it is lost, no tagged image counts as pullable. */
+/**
+ * The node's on-disk record of the images that Wherry pulled. If the record is lost, every tagged image is treated as
+ * local: it is kept and backed up.
+ */
 import { z } from "zod";
 import type { ContainerRuntime, ObservedImage } from "../container/runtime.ts";
 import type { PodFiles } from "../host.ts";
@@ -6,19 +9,19 @@ import { type ImagePolicy, imagePolicy, isSameImage, type PolicyImage, type Pull
 import { normalizedName } from "./reference.ts";
 
 const optional = z.string().optional();
-/** Earlier releases read and write only `version` and `images`. */
+/** The format of pulled-images.json. Earlier releases read and write only `version` and `images`. */
 const Stored = z.object({
   version: z.literal(1),
-  /** The IDs that a pull added to the node. Garbage collection considers only these. */
+  /** The IDs of the images that a pull added to the node. Garbage collection considers only these images. */
   images: z.array(z.string()),
   pulls: z
     .array(z.object({ id: z.string(), content: optional, name: optional, digest: optional, isPublic: z.boolean() }))
     .optional(),
 });
-/** Earlier releases listed the pulls without credentials separately, as IDs by name. */
+/** The format of public-images.json, in which earlier releases mapped the name of each public image to its ID. */
 const EarlierPublic = z.object({ version: z.literal(1), images: z.record(z.string(), z.string()) });
 
-/** Keeps the file below the 1 MiB that earlier releases read. */
+/** The maximum number of recorded pulls. It keeps the file below 1 MiB, the most that earlier releases can read. */
 const maxPulls = 1500;
 const maxFileBytes = 4 << 20;
 
@@ -51,13 +54,14 @@ export class ImageOrigins {
     this.#runtime = runtime;
   }
 
-  /** Does not call Docker, so it uses only the sources that `image` already has. */
+  /** Returns the image's policy without calling Docker, using only the `sources` that `image` already has. */
   async policy(image: PolicyImage, name?: string): Promise<ImagePolicy> {
     return imagePolicy((await this.#load()).pulls, image, name);
   }
 
   /**
-   * Like `policy`, but looks up unknown sources if the record does not have the name. That can read the entire image.
+   * Like `policy`, but asks Docker for the image's sources if they are unknown and no pull of `name` is recorded. That
+   * may read the entire image.
    */
   async fullPolicy(image: ObservedImage, name: string): Promise<ImagePolicy> {
     const policy = await this.policy(image, name);
@@ -80,14 +84,16 @@ export class ImageOrigins {
     return (await this.#load()).added.has(id);
   }
 
-  /** Resolves when the record is on disk. If the write fails, the pull is still known until a restart. */
+  /**
+   * Records a pull, and waits until it is on disk. If the write fails, the pull is still remembered until a restart.
+   */
   record(reference: string, image: Pick<Pull, "id" | "content">, { isPublic, digest, isAdded }: NewPull) {
     const name = normalizedName(reference);
     const { id, content } = image;
     return this.#change((state) => {
       const isReplaced = (pull: Pull) => pull.name === name && isSameImage(pull, image);
       const earlier = state.pulls.find(isReplaced);
-      // The registry no longer serves the name's earlier images under it.
+      // Clear the name from earlier pulls, because it now refers to a different image in the registry.
       const others = state.pulls
         .filter((pull) => !isReplaced(pull))
         .map((pull) => (pull.name === name ? { ...pull, name: undefined } : pull));
@@ -102,7 +108,7 @@ export class ImageOrigins {
     return this.#change(({ added }) => void added.delete(id));
   }
 
-  /** Drops the record of a removed image. If a user loads the image again, the registry may no longer have it. */
+  /** Drops the record of a removed image, so that a copy that a user loads later is not assumed to be in a registry. */
   forget(id: string): Promise<void> {
     return this.#change((state) => {
       state.pulls = state.pulls.filter((pull) => pull.id !== id);

@@ -1,6 +1,8 @@
 /** The interface through which a node fetches images from other nodes. */
 export interface ImagePeers {
-  /** The offers of the nodes that respond and may share the image. Never rejects. */
+  /**
+   * Returns the offers of the nodes that have the image and may share it. Unresponsive nodes are skipped. Never throws.
+   */
   offers(image: string): Promise<readonly PeerOffer[]>;
 }
 
@@ -8,7 +10,7 @@ export interface ImageOffer {
   readonly id: string;
   /** Identifies the image across image stores. Earlier releases send neither this nor `digest`. */
   readonly content?: string | undefined;
-  /** It was pulled under this name without credentials. */
+  /** True if the image was pulled under this name without credentials. */
   readonly isPublic: boolean;
   /** The image's architecture. Releases that ran only on amd64 do not send it. */
   readonly architecture?: string | undefined;
@@ -24,5 +26,5 @@ export interface PeerOffer extends ImageOffer {
 
 export const noImagePeers: ImagePeers = { offers: async () => [] };
 
-/** The longest that an unreachable server delays a pull. */
+/** The timeout for a peer's offer, which bounds how long an unreachable node delays a pull. */
 export const offerTimeoutMs = 3000;

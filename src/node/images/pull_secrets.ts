@@ -47,7 +47,10 @@ function partMatches(pattern: string, part: string): boolean {
   return new RegExp(`^${[first, ...others].join(".*")}$`).test(part);
 }
 
-/** For example, the key "*.example.com/team" matches "eu.example.com/team/web", but not "a.b.example.com/team". */
+/**
+ * Returns true if a Docker config key covers the repository. For example, "*.example.com/team" matches
+ * "eu.example.com/team/web", but not "a.b.example.com/team".
+ */
 function keyMatches(key: string, repository: string): boolean {
   const [scope, target] = [locationOf(key), locationOf(repository)];
   const [patterns, parts] = [scope.host.split("."), target.host.split(".")];

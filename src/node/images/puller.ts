@@ -20,7 +20,9 @@ export type ImageEvent = (type: "Normal" | "Warning", reason: string, message: s
 
 export type ImageOutcome =
   | { readonly image: ObservedImage }
-  /** Retry after `retryMs`. If that is absent, only a change to the pod can help. */
+  /**
+   * The container must wait. Retry after `retryMs`; if that is absent, a retry cannot succeed until the pod changes.
+   */
   | { readonly waiting: Waiting; readonly retryMs?: number };
 
 const errorRetryMs = 2000;
@@ -41,7 +43,10 @@ export class ImagePuller {
     this.#clock = clock;
   }
 
-  /** Rejects only if Docker is unreachable. */
+  /**
+   * Makes the container's image available according to its pull policy, or returns why the container must wait. Throws
+   * only if Docker is unreachable.
+   */
   async ensure(
     podUid: string,
     container: AnyContainer,
@@ -90,7 +95,7 @@ export class ImagePuller {
     return (await this.#origins.policy(image, name)).digest;
   }
 
-  /** Fetches the image from another node. Resolves to undefined if no node serves it. */
+  /** Fetches the image from another node. Returns undefined if no node serves it. */
   async #fetchFromPeer(
     key: string,
     image: string,
@@ -130,11 +135,13 @@ export class ImagePuller {
       if (pulled === undefined)
         throw new RuntimeError("ImageNotFound", `the image "${image}" was removed right after it was pulled`);
       const digests = digestsIn(image, pulled);
-      // The classic store also lists the digests of earlier pulls that had the same content.
+      // Pick the digest that this pull added. The classic image store also lists digests from earlier pulls of the same
+      // content.
       const isNew = (digest: string) => present?.id !== pulled.id || !digestsIn(image, present).includes(digest);
       const digest = image.includes("@") ? normalizedName(image) : digests.find(isNew);
       const isAdded = !before.some(({ id }) => id === pulled.id);
-      // A full disk must not fail the pull. An image without a record is kept.
+      // Ignore a failed write, so that a full disk does not fail the pull. An unrecorded image is simply never
+      // garbage-collected.
       await this.#origins.record(image, pulled, { isPublic: known.length === 0, digest, isAdded }).catch(() => {});
       return this.#pulled(key, `"${image}"`, pulled, startedMs, event);
     } catch (error) {
@@ -162,9 +169,7 @@ export class ImagePuller {
     }
   }
 
-  /**
-   * Tries each set of credentials until one works, or pulls anonymously if there are none. Rejects with the last error.
-   */
+  /** Tries each set of credentials until one works, or pulls anonymously if there are none. Throws the last error. */
   async #pullWithCredentials(
     image: string,
     signal: AbortSignal,

@@ -6,12 +6,14 @@ import { statusOf } from "../errors.ts";
 import { Version } from "../responses.ts";
 
 /**
- * The newest API version that this code was checked against. With an older Docker, its own version is used. Since 1.53,
- * an image inspection reports the image's origin. The containerd store (the default in Docker 29) gives every image a
- * digest, so only that origin distinguishes a built image from a pulled one.
+ * The minor number of the newest Docker API version that this code was checked against. With an older Docker, the
+ * daemon's version is used.
+ *
+ * Version 1.53 or later is preferred, because its image inspection reports whether an image was pulled or built. A
+ * digest does not show that, because the containerd image store (the default in Docker 29) gives every image one.
  */
 const newestApiMinor = 54;
-/** Docker 20.10. */
+/** The minor number of the oldest supported API version, which is that of Docker 20.10. */
 const oldestApiMinor = 41;
 const defaultTimeoutMs = 30_000;
 
@@ -34,10 +36,10 @@ class Timeout extends Error {}
 
 const accepted = { 101: true, 200: true, 201: true, 204: true, 304: true };
 
-/** The timeout of a create or start, which is slow on an overloaded host. */
+/** The timeout for creating or starting a container, which is slow on an overloaded host. */
 export const slowRequestMs = 180_000;
 
-/** Sends requests to Docker, with timeouts. They reject with dockerode's errors, which ../errors.ts converts. */
+/** Sends requests to Docker, with timeouts. Methods throw dockerode's errors, which ../errors.ts converts. */
 export class DockerConnection {
   readonly #host: string;
   readonly #clock: Clock;
@@ -62,12 +64,15 @@ export class DockerConnection {
     return this.#minor >= 53;
   }
 
-  /** True for Docker 26 or later, whose containerd store writes an image's source repositories into its archive. */
+  /**
+   * True for Docker 26 or later, whose containerd image store records an image's source repositories in `docker save`
+   * archives.
+   */
   get exportsOrigins(): boolean {
     return this.#minor >= 45;
   }
 
-  /** True for Docker 23 or later, which detects the capabilities that this host lacks. */
+  /** True for Docker 23 or later, which detects the Linux capabilities that this host lacks. */
   get detectsMissingCapabilities(): boolean {
     return this.#minor >= 42;
   }

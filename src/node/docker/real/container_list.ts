@@ -29,13 +29,19 @@ const inspectTimeoutMs = 2000;
 
 export class ContainerList {
   readonly #options: ContainerListOptions;
-  /** Inspections by container and state. A container enters each state only once, so they stay valid. */
+  /**
+   * Cached inspection results, keyed by container ID and state. A container enters each state only once, so an entry
+   * never becomes stale.
+   */
   readonly #inspected = new Map<string, Inspected>();
   /** Containers whose inspection has timed out and is still in flight. */
   readonly #timedOut = new Set<string>();
   /** Containers that this process created and has not started. They need no inspection. */
   readonly #unstarted = new Set<string>();
-  /** Containers whose start is in flight. Docker blocks their inspection, which would delay every pod's list. */
+  /**
+   * Containers that are being started. They are not inspected, because Docker would block until the start finishes and
+   * delay the list for every pod.
+   */
   readonly #starting = new Set<string>();
 
   constructor(options: ContainerListOptions) {
@@ -51,7 +57,7 @@ export class ContainerList {
     this.#starting.add(id);
   }
 
-  /** Call it whether or not the start succeeded. */
+  /** Records that a start request has finished, whether or not it succeeded. */
   recordStartSettled(id: string): void {
     this.#starting.delete(id);
   }
@@ -74,7 +80,7 @@ export class ContainerList {
     return [...this.#inspected.values()].find((one) => isSandbox(one) && one.State.Pid > 0)?.State.Pid;
   }
 
-  /** Resolves to undefined if the container does not exist. */
+  /** Inspects a container. Returns undefined if it does not exist. */
   async inspect(idOrName: string): Promise<Inspected | undefined> {
     try {
       return Inspected.parse(await this.#options.connection.request("GET", `/containers/${idOrName}/json`));
@@ -97,15 +103,18 @@ export class ContainerList {
   }
 
   /**
-   * Docker looks up the image of every container that it lists. With the containerd image store that takes milliseconds
-   * each, so a pod's start or exit must not cost a list of the whole node.
+   * Lists the containers of the given pods, or of all pods. Filtering matters because Docker looks up the image of
+   * every listed container, which takes milliseconds each with the containerd image store.
    */
   async #summariesOf(podUids: readonly string[] | undefined): Promise<Summary[]> {
     if (podUids === undefined) return this.#options.accounts.withoutReaders(await this.summaries([]));
     return (await Promise.all(podUids.map((uid) => this.summaries([`${labels.podUid}=${uid}`])))).flat();
   }
 
-  /** Read before a list begins, so that a container that is created meanwhile does not seem hidden. */
+  /**
+   * Returns the IDs that a list should contain. Call it before listing, so that a container created during the list is
+   * not mistaken for one that Docker has lost.
+   */
   #expectedIds(podUids: readonly string[] | undefined): string[] {
     if (podUids === undefined) return this.#options.hidden?.tracked() ?? [];
     const known = [...this.#inspected.values()];
@@ -138,7 +147,10 @@ export class ContainerList {
     };
   }
 
-  /** Drops cached states that containers have left. A partial list does not affect the containers that it omits. */
+  /**
+   * Evicts cache entries for states that a container is no longer in. If the list is partial, unlisted containers are
+   * left alone.
+   */
   #forgetOtherStates(summaries: readonly Summary[], isComplete: boolean): void {
     const states = new Map(summaries.map(({ Id: id, State: state }) => [id, state]));
     const hasLeft = (id = "", state = "") => (isComplete || states.has(id)) && states.get(id) !== state;
@@ -147,8 +159,9 @@ export class ContainerList {
   }
 
   /**
-   * Docker blocks the inspection of a container while it starts, which can hang, for example on an NFS mount. So that
-   * other pods do not wait, the summary is used after a timeout. Omitting the container would get it replaced.
+   * Inspects a container in the created state, and falls back to its summary after a timeout. Docker blocks the
+   * inspection while the container starts, and a start can hang, for example on an NFS mount. Waiting would delay other
+   * pods, and omitting the container would make the kubelet replace it.
    */
   #inspectCreated(summary: Summary): Promise<Inspected | undefined> {
     const { Id: id } = summary;

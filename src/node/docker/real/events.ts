@@ -32,7 +32,7 @@ export async function* followEvents(options: EventOptions, signal: AbortSignal):
       for await (const value of jsonLines(stream)) {
         const event = DockerEvent.parse(value);
         const type = types[event.Action ?? event.status ?? ""];
-        // The kubelet needs no `exec` or `oom` events: `die` follows an `oom`.
+        // Other events, such as `exec` and `oom`, are not needed. A `die` event follows an `oom`.
         if (type !== undefined) {
           const { ID: containerId, Attributes } = event.Actor ?? {};
           yield { type, podUid: Attributes?.[labels.podUid] ?? "", ...(containerId ? { containerId } : {}) };

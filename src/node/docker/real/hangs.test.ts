@@ -152,7 +152,7 @@ test("SELinux options are rejected if Docker has no SELinux, unless they only di
   expect(await create("level:s0:c1,c2")).toBe("created");
 });
 
-test("a Docker that is too old is rejected before any other request, and accepted after its upgrade", async () => {
+test("an old Docker version is rejected until it is upgraded", async () => {
   apiVersion = "1.40";
   respond = () => [];
   const docker = runtime();
@@ -162,7 +162,7 @@ test("a Docker that is too old is rejected before any other request, and accepte
   expect(await docker.list()).toEqual({ sandboxes: [], containers: [] });
 });
 
-test("a layer whose directory is unknown is measured by Docker, and is never reported as empty", async () => {
+test("Docker measures a writable layer if its directory is unknown", async () => {
   let size: object = { SizeRw: 4096 };
   respond = ({ url }) => ({ State: { Pid: 0 }, GraphDriver: { Data: null }, ...(url?.includes("size=") && size) });
   expect(await runtime().writableLayer("c")).toEqual({ bytes: 4096 });

@@ -1,7 +1,7 @@
 /**
- * Terminates containers that Docker no longer tracks. With live-restore, Docker leaves its containers running when it
- * is restarted with another image store or data root, and then neither lists nor stops them. A replacement would be a
- * second writer on the pod's volumes.
+ * Terminates "hidden" containers: those that are still running although Docker no longer lists them. This happens with
+ * live-restore if Docker is restarted with a different image store or data root. If the kubelet started a replacement,
+ * both containers would write to the pod's volumes.
  *
  * Each container has an empty marker file from before its start until Docker confirms its removal. The markers are in
  * /run, because they are valid only for this boot, must be writable on a full disk, and must not be copied with the
@@ -30,7 +30,10 @@ interface ContainerProcess {
   readonly parent: number;
 }
 
-/** A container's cgroup is named after its ID, with either cgroup version and driver. Zombies are omitted. */
+/**
+ * Finds the processes of the given containers, excluding zombies. With any cgroup version and driver, a container's
+ * cgroup name contains its ID.
+ */
 async function processesOf(ids: readonly string[]): Promise<ContainerProcess[]> {
   const read = (pid: string, file: string) => readFile(`/proc/${pid}/${file}`, "utf8").catch(() => "");
   const found: ContainerProcess[] = [];
@@ -49,7 +52,7 @@ function signalAll(processes: readonly ContainerProcess[], signal: NodeJS.Signal
     try {
       process.kill(pid, signal);
     } catch {
-      // The process has exited, or the next scan finds it again.
+      // Either the process has already exited, or the next scan will find it again.
     }
   }
 }
@@ -91,13 +94,14 @@ export class HiddenContainers {
     }
   }
 
-  /** Call only if the container is known to have no processes. */
+  /** Removes the container's marker. Call this only if the container is known to have no processes. */
   forget(id: string): void {
     if (this.#ids.delete(id)) rmSync(join(this.#directory, id), { force: true });
   }
 
   /**
-   * Terminates the expected containers that are missing from a list, and tracks those that an earlier release started.
+   * Terminates the `expected` containers that are missing from `listed`. Also starts tracking running containers that
+   * have no marker, such as those started by an earlier Wherry release.
    */
   async reconcile(expected: readonly string[], listed: readonly Summary[]): Promise<void> {
     const ids = new Set(listed.map(({ Id }) => Id));
@@ -132,7 +136,10 @@ export class HiddenContainers {
     for (const id of ids) this.forget(id);
   }
 
-  /** Resolves with the processes that are left. */
+  /**
+   * Waits until the containers' processes exit or the timeout expires, sending `signal` on each poll. Returns the
+   * remaining processes.
+   */
   async #waitForExit(ids: readonly string[], timeoutMs: number, signal?: NodeJS.Signals): Promise<ContainerProcess[]> {
     const deadlineMs = this.#clock.monotonicMs() + timeoutMs;
     for (;;) {

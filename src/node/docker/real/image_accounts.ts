@@ -1,6 +1,7 @@
 /**
- * Reads files from images: /etc/passwd and /etc/group, all of them for an image volume, or a volume's first contents.
- * Docker can do that only through a container, which is never started.
+ * Reads files from images: /etc/passwd and /etc/group, the whole file system for an image volume, or the initial
+ * contents of a volume. Docker gives access to an image's files only through a container, so this module creates
+ * temporary "reader" containers that are never started.
  */
 
 import { posix } from "node:path";
@@ -15,7 +16,8 @@ import { Created, type Summary } from "../responses.ts";
 import { unpackExport } from "./unpack.ts";
 
 /**
- * The same timeout as for a container's start, because on a slow host Docker is also busy with other pods' sandboxes.
+ * The timeout for reading files. It is as long as for a container start, because on a slow host Docker is also busy
+ * with other pods' sandboxes.
  */
 const timeoutMs = 180_000;
 const unpackTimeoutMs = 3_600_000;
@@ -40,12 +42,12 @@ export interface DockerAccountsOptions {
 
 export class DockerAccounts {
   readonly #options: DockerAccountsOptions;
-  /** By image ID, oldest first. */
+  /** Cached accounts by image ID, oldest first. */
   readonly #cache = new Map<string, Promise<ImageAccounts>>();
-  /** Label values of the containers that are being read. */
+  /** The `imageReader` label values of the reader containers that are in use. */
   readonly #inFlight = new Set<string>();
   #readers = 0;
-  /** One copy at a time, because two services may share a volume. */
+  /** Serialises copies into the same directory, because two services may share a volume. */
   readonly #copies = new KeyedMutex();
 
   constructor(options: DockerAccountsOptions) {
@@ -65,7 +67,7 @@ export class DockerAccounts {
     return accounts;
   }
 
-  /** The listed containers that belong to pods. Removes the reader containers that a crash left behind. */
+  /** Filters reader containers out of a list, and removes any that a crash left behind. */
   async withoutReaders(summaries: readonly Summary[]): Promise<Summary[]> {
     for (const { Id: id, Labels: own } of summaries) {
       const reader = own[labels.imageReader];
@@ -75,8 +77,8 @@ export class DockerAccounts {
   }
 
   /**
-   * Copies the image's files into a directory if it is empty. Docker does the copy when it creates a container with a
-   * volume that is backed by the directory.
+   * Copies the image's files at `containerPath` into `hostPath`, if that directory is empty. To trigger Docker's own
+   * copy, this creates a container with a volume backed by the directory.
    */
   fill(image: string, { hostPath, containerPath }: Mount): Promise<void> {
     const { connection, clock, clusterUid, remove } = this.#options;
@@ -148,7 +150,7 @@ export class DockerAccounts {
     }
   }
 
-  /** Returns "" if the image has no such file. */
+  /** Reads a file from a reader container, following symlinks. Returns "" if the file does not exist. */
   async #file(id: string, path: string, signal: AbortSignal, links = 0): Promise<string> {
     const archive = await this.#options.connection
       .stream("GET", `/containers/${id}/archive`, { query: { path }, signal, timeoutMs })

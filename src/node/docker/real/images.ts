@@ -14,12 +14,15 @@ import { ImageSummaries, InspectedImage, listedImage, observedImage, Progress } 
 import { jsonLines } from "../streams.ts";
 import { type DockerConnection, slowRequestMs } from "./connection.ts";
 
-/** Docker responds only when it has the entire image, which may come over a slow link. */
+/**
+ * The timeout for loading an image. Docker responds only after it has received the entire archive, possibly over a slow
+ * link.
+ */
 const loadTimeoutMs = 3_600_000;
 
 export class DockerImages {
   readonly #connection: DockerConnection;
-  /** By image ID. */
+  /** Cached results of `sources`, by image ID. */
   readonly #sources = new Map<string, Promise<readonly string[]>>();
 
   constructor(connection: DockerConnection) {
@@ -36,7 +39,10 @@ export class DockerImages {
     }
   }
 
-  /** Before API 1.53, the containerd store reveals where an image was pulled from only in the index of an archive. */
+  /**
+   * Returns the repositories that an image was pulled from, by scanning its `docker save` archive. Before API 1.53, the
+   * containerd image store exposes them nowhere else.
+   */
   async sources(imageId: string): Promise<readonly string[] | undefined> {
     if (!this.#connection.exportsOrigins) return undefined;
     const reading = this.#sources.get(imageId) ?? this.#readSources(imageId);
@@ -106,7 +112,10 @@ export class DockerImages {
     }
   }
 
-  /** Rejects as soon as the archive fails, because Docker would keep waiting for the rest. */
+  /**
+   * Uploads an archive to Docker. Throws as soon as reading the archive fails, because Docker would keep waiting for
+   * more data.
+   */
   async #upload(
     archive: Iterable<Uint8Array> | AsyncIterable<Uint8Array>,
     limits: { readonly timeoutMs: number; readonly signal?: AbortSignal },

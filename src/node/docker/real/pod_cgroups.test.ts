@@ -7,7 +7,7 @@ import { join } from "node:path";
 test.each([
   ["systemctl", ""],
   ["nsenter", "--target 1 --mount systemctl "],
-])("a pod's slice is stopped, and its drop-ins are removed without a reload, through %s", (tool, prefix) => {
+])("removes a pod's systemd slice with %s, without reloading systemd", (tool, prefix) => {
   const bin = mkdtempSync(join(tmpdir(), "wherry-cgroups-"));
   try {
     writeFileSync(join(bin, tool), `#!/bin/sh\necho "$*" >>${bin}/calls\n`, { mode: 0o755 });

@@ -1,6 +1,6 @@
 /**
- * The cgroup of a pod that has pod-level limits, is fenced, or runs on a node with reservations. Docker creates it as
- * the parent of the containers' cgroups, but does not set limits on it.
+ * Manages pod-level cgroups. A pod gets one if it has pod-level limits, or if the node reserves resources for the
+ * system. Docker creates it as the parent of the containers' cgroups, but does not set limits on it.
  */
 import { execFile } from "node:child_process";
 import { existsSync } from "node:fs";
@@ -24,7 +24,8 @@ function ownCgroupDir(groups: string): string {
 }
 
 /**
- * Wherry's container image has no systemctl, so the fallback runs the host's systemctl in the host's mount namespace.
+ * Runs systemctl. Wherry's container image has none, so the fallback runs the host's binary in the host's mount
+ * namespace.
  */
 async function systemctl(...args: string[]): Promise<void> {
   const run = (program: string, all: readonly string[]) => promisify(execFile)(program, all, { timeout: 10_000 });
@@ -65,7 +66,10 @@ export async function limitPod(pid: number, parent: string, limits: PodLimits): 
   if (parent.endsWith(".slice")) await setSliceLimits(parent, limits);
 }
 
-/** As with the kubelet, nothing is enforced if the kernel has no hugetlb controller. `path` is the cgroups v2 path. */
+/**
+ * Sets the pod's hugetlb limits. As with the Kubernetes kubelet, nothing is enforced if the kernel has no hugetlb
+ * controller. `v1` is the cgroups v1 directory, if any, and `path` is the cgroups v2 path.
+ */
 async function limitHugePages(v1: string | undefined, path: string, pools: NonNullable<PodLimits["hugePages"]>) {
   let directory = v1 ?? (existsSync(`${root}/cgroup.controllers`) ? root : `${root}/unified`);
   if (v1 === undefined) {
@@ -86,7 +90,10 @@ async function limitHugePages(v1: string | undefined, path: string, pools: NonNu
   }
 }
 
-/** Also sets the limits in systemd, which would otherwise overwrite them at its next reload. */
+/**
+ * Sets the limits on the systemd slice too, because systemd would otherwise overwrite the cgroup files at its next
+ * reload.
+ */
 async function setSliceLimits(slice: string, { cpuQuotaMicros, memoryBytes }: PodLimits): Promise<void> {
   const properties = [
     ...(memoryBytes === undefined ? [] : [`MemoryMax=${memoryBytes}`]),
@@ -101,7 +108,10 @@ export interface PodsLimits {
   readonly cpuShares: number;
 }
 
-/** Limits the parent of all pod cgroups. Without `limits`, it removes those that an earlier run has set. */
+/**
+ * Sets the limits on the parent of all pod cgroups. If `limits` is undefined, clears any limits that an earlier run
+ * set.
+ */
 export async function limitAllPods(
   driver: RuntimeVersion["cgroupDriver"],
   limits: PodsLimits | undefined,

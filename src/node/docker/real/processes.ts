@@ -131,13 +131,13 @@ export class DockerProcesses {
     options: { readonly stdin: boolean; readonly tty: boolean },
   ): Promise<RuntimeStream> {
     try {
-      // Without StdinOnce, Docker closes a client's output when the client closes its input. EOF is therefore not
-      // forwarded.
+      // Do not forward EOF unless StdinOnce is set. Otherwise, Docker would close the client's output along with its
+      // input.
       const keepsStdinOpen = options.stdin && (await this.#options.inspect(containerId))?.Config.StdinOnce === false;
       const query = { stream: true, stdin: options.stdin, stdout: true, stderr: true };
       // Docker ignores the body. Without a body, the request headers would not be sent until the first byte of input.
       const socket = await this.#connection.hijack(`/containers/${containerId}/attach`, { stream: true }, query);
-      // Docker also attaches to an exited container, and would wait for its next start.
+      // Check the state, because Docker would accept an attach to an exited container and wait for its next start.
       if (!/^(created|running)$/.test((await this.#options.inspect(containerId))?.State.Status ?? "")) {
         socket.destroy();
         throw new RuntimeError("InvalidArgument", `Cannot attach to the container ${containerId}: it is not running`);

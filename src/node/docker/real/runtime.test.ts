@@ -129,7 +129,8 @@ const runtimeOf = (clusterUid: string, host = dockerHost) =>
 describe.skipIf(!isDockerAvailable)("a real runtime (needs Docker)", () => {
   const clusters: string[] = [];
   beforeAll(async () => {
-    // Building the images downloads a package, which is not possible in a network namespace.
+    // Build the test images only if they are missing. The build downloads a package, which fails in an isolated network
+    // namespace.
     if ((await docker.listImages({ filters: { reference: ["busybox:latest"] } })).length > 0) return;
     const script = join(import.meta.dirname, "..", "..", "..", "..", "scripts", "test_images.ts");
     const build = spawnSync(process.execPath, [script], { encoding: "utf8" });
@@ -160,7 +161,7 @@ describe.skipIf(!isDockerAvailable)("a real runtime (needs Docker)", () => {
     };
   });
 
-  test("an image's users and groups are read through a container that is removed, also after a crash", async () => {
+  test("reads an image's users and groups, and leaves no reader container behind", async () => {
     const cluster = uid();
     clusters.push(cluster);
     const runtime = runtimeOf(cluster);

@@ -52,7 +52,8 @@ export interface DockerOptions {
   /** The node's data directory. Without it, hidden containers and a switched image store are not detected. */
   readonly dataDir?: string;
   /**
-   * The limits of all pods together, or undefined if nothing is reserved. If absent, the limits are left as they are.
+   * Returns the combined limits for all pods, or undefined if the node reserves no resources. If this option is absent,
+   * existing limits are left unchanged.
    */
   readonly podsLimits?: () => Promise<PodsLimits | undefined>;
   readonly clock: Clock;
@@ -72,7 +73,7 @@ class DockerRuntime implements ContainerRuntime {
   #storeSwitch: string | undefined;
   #limits: DockerLimits | undefined;
   #driver: RuntimeVersion["cgroupDriver"] | undefined;
-  /** Identifies the build of containerd, as Docker last reported it. */
+  /** containerd's commit ID, as Docker last reported it. */
   #containerd: string | undefined;
   #podsLimited: Promise<boolean> | undefined;
   readonly #namespaces = new Map<string, SandboxNamespaces>();
@@ -110,7 +111,8 @@ class DockerRuntime implements ContainerRuntime {
   async version(signal?: AbortSignal): Promise<RuntimeVersion> {
     const info = await this.#info(signal);
     this.#driver = info.CgroupDriver === "systemd" ? "systemd" : "cgroupfs";
-    // Apply changed reservations to running pods too. A failure is reported again by each pod that cannot start.
+    // Apply the node's reservations now, so that they cover pods that are already running. On failure only warn,
+    // because each pod that cannot start reports the error again.
     await this.#limitPods().catch((error: unknown) => this.#options.log.warn(describeError(error)));
     return {
       name: "docker",
@@ -177,7 +179,7 @@ class DockerRuntime implements ContainerRuntime {
     return shimGroup(this.#options.clusterUid, this.#containerd ?? "", shim);
   }
 
-  /** Applies the reservations once, and resolves with whether there are any. */
+  /** Applies the node's resource reservations to the pods' parent cgroup, once. Returns true if there are any. */
   #limitPods(): Promise<boolean> {
     const apply = async () => {
       const { podsLimits } = this.#options;
@@ -208,7 +210,10 @@ class DockerRuntime implements ContainerRuntime {
     return isPlain ? limits : { ...limits, detectsMissingCapabilities, devices: await hostDevices() };
   }
 
-  /** Docker runs as root on this host, so it is assumed to have the same limits as this process. */
+  /**
+   * Detects the host's restrictions. Docker runs as root on this host, so it is assumed to have the same restrictions
+   * as this process.
+   */
   async #dockerLimits(): Promise<DockerLimits> {
     if (this.#limits) return this.#limits;
     let lowestOomScore = -1000;
@@ -226,8 +231,8 @@ class DockerRuntime implements ContainerRuntime {
   }
 
   /**
-   * If this cluster already has a container of that name, it is reused if it has `expectedLabels`. Otherwise it is left
-   * over from a failed attempt, and is replaced.
+   * Creates a container. If this cluster already has one with that name and `expectedLabels`, it is reused. One with
+   * other labels is left over from a failed attempt, and is replaced.
    */
   async #create(
     name: string,
@@ -271,7 +276,8 @@ class DockerRuntime implements ContainerRuntime {
     if (inspected?.State.Status === "running") this.#list.recordRunning(sandboxId, inspected);
     const limits = inspected?.Config.Labels[labels.podLimits];
     const parent = inspected?.HostConfig.CgroupParent ?? "";
-    // Without limits this only checks that the host's cgroups are visible, which the reservations need too.
+    // If the pod has no limits, this call only checks that the host's cgroups are visible, which node reservations also
+    // require.
     if (parent !== "") await limitPod(pid, parent, JSON.parse(limits ?? "{}"));
     return { pid };
   }
@@ -305,7 +311,7 @@ class DockerRuntime implements ContainerRuntime {
     this.#namespaces.delete(sandboxId);
     await this.removeContainer(sandboxId);
     if (!parent || !podUid) return;
-    // A newer sandbox of the same pod uses the same cgroup.
+    // Keep the cgroup if a newer sandbox of the same pod is using it.
     const others = await this.#list.summaries([`${labels.podUid}=${podUid}`]);
     if (others.every(({ State: state }) => state === "exited" || state === "created")) await removePodCgroup(parent);
   }
@@ -386,7 +392,7 @@ class DockerRuntime implements ContainerRuntime {
     try {
       await this.#connection.request("POST", `/containers/${containerId}/start`, { timeoutMs: slowRequestMs });
     } catch (error) {
-      // containerd may have been upgraded, and may be unable to use the previous version's shims.
+      // Look up containerd's version again, because it may have been upgraded and be unable to use the old shims.
       if (statusOf(error) !== undefined) this.#containerd = undefined;
       if (statusOf(error) === 404 && /no such container/i.test(describeError(error)))
         throw dockerError(`start the container ${containerId}`, error);
@@ -429,7 +435,8 @@ class DockerRuntime implements ContainerRuntime {
     const action = `update the resources of the container ${containerId}`;
     const limit = resources.memoryLimitBytes;
     try {
-      // With cgroups v2, the kernel would accept the limit and kill the container.
+      // Check the usage first, because with cgroups v2 the kernel would accept a lower limit and OOM-kill the
+      // container.
       const inUse = limit === undefined ? 0 : await this.#memoryInUse(containerId);
       if (limit !== undefined && inUse > limit)
         throw new RuntimeError(
@@ -444,8 +451,8 @@ class DockerRuntime implements ContainerRuntime {
   }
 
   /**
-   * Returns 0 if the usage cannot be read. Docker's own statistics are empty for a container whose network Wherry has
-   * set up.
+   * Returns the container's working set from its cgroup, or 0 if it cannot be read. `docker stats` cannot be used,
+   * because it is empty for a container whose network Wherry set up.
    */
   async #memoryInUse(containerId: string): Promise<number> {
     const pid = (await this.#list.inspect(containerId))?.State.Pid ?? 0;

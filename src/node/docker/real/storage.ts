@@ -28,7 +28,10 @@ const listPlugins = {
 } as const;
 const containerdTimeoutMs = 5000;
 
-/** Docker's directories are not visible if Wherry runs in a container, or if Docker is on another host. */
+/**
+ * Returns `path` if it exists here. Docker's directories are not visible if Wherry runs in a container, or if Docker is
+ * on another host.
+ */
 async function ifVisible(path: string | undefined): Promise<string | undefined> {
   if (!path) return undefined;
   return access(path).then(
@@ -48,7 +51,10 @@ export interface DockerStorageOptions {
 
 export class DockerStorage {
   readonly #options: DockerStorageOptions;
-  /** Undefined until Docker has been queried. `path` is undefined if the directory is unknown or not visible. */
+  /**
+   * The cached image directory; undefined until Docker has been queried. `path` is undefined if the directory is
+   * unknown or not visible.
+   */
   #images: { readonly path: string | undefined } | undefined;
 
   constructor(options: DockerStorageOptions) {
@@ -64,7 +70,8 @@ export class DockerStorage {
     const images = this.#images ?? { path: await this.#findImageDirectory() };
     this.#images = images;
     if (images.path !== undefined) return images.path;
-    // An overlay reports the statistics of the file system that holds its upper directory.
+    // Fall back to a sandbox's root directory: statfs on an overlay reports the file system that holds its upper
+    // directory.
     const pid = this.#options.sandboxPid();
     return pid === undefined ? undefined : ifVisible(`/proc/${pid}/root/`);
   }
@@ -76,7 +83,10 @@ export class DockerStorage {
     return socket === undefined ? undefined : ifVisible(await this.#snapshotterRoot(socket, Driver));
   }
 
-  /** Docker does not report containerd's root, which is outside Docker's own with the usual packages. */
+  /**
+   * Queries containerd for the snapshotter's root directory. Docker does not report it, and with the usual packages it
+   * is outside Docker's data root.
+   */
   async #snapshotterRoot(socket: string, snapshotter: string): Promise<string | undefined> {
     const { clock, log } = this.#options;
     const limits = { maxResponseBytes: 4 << 20, keepAliveMs: 600_000, keepAliveTimeoutMs: 600_000 };
@@ -101,7 +111,8 @@ export class DockerStorage {
         GraphDriver?.Data?.UpperDir ?? (await this.#upperDirectory(containerId, State.Pid)),
       );
       if (directory !== undefined) return { directory };
-      // Docker can measure the layer with any storage driver, but at its own priority and for one container at a time.
+      // As a last resort, have Docker measure the layer. That works with any storage driver, but Docker does not lower
+      // its I/O priority and measures one container at a time.
       const sized = await connection.request("GET", path, { query: { size: true }, timeoutMs: slowRequestMs });
       const size = Sized.safeParse(sized);
       if (size.success) return { bytes: size.data.SizeRw };

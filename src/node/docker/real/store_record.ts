@@ -10,7 +10,7 @@ const Store = z.enum(["classic", "containerd"]);
 const Stored = z.object({ store: Store, switched: z.object({ from: Store, atMs: z.number() }).optional() });
 type Stored = z.infer<typeof Stored>;
 
-/** How long a switch is offered as the explanation of a missing image. */
+/** How long after an image store switch the error for a missing image mentions the switch. */
 const relevantMs = 7 * 24 * 3_600_000;
 
 export class StoreRecord {
@@ -25,7 +25,9 @@ export class StoreRecord {
     this.#log = log;
   }
 
-  /** Records the current store, and resolves with the message about a recent switch. Never rejects. */
+  /**
+   * Records the current image store. Returns a message for the administrator if it was switched recently. Never throws.
+   */
   async observe(store: ImageStore): Promise<string | undefined> {
     const updated = (this.#stored ?? this.#read()).then((before) => this.#update(before, store));
     this.#stored = updated;

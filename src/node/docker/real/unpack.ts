@@ -1,14 +1,17 @@
-/** Unpacks the file system of a container that was never started, which is that of its image. */
+/** Extracts an image's files from the `docker export` archive of a container that was never started. */
 import { execFile, spawn } from "node:child_process";
 import { rmdir } from "node:fs/promises";
 import type { Readable } from "node:stream";
 import { pipeline } from "node:stream/promises";
 import { promisify } from "node:util";
 
-/** Docker adds these to every container, in place of the image's own. */
+/** The paths to skip, because Docker adds them to every container, hiding the image's own files. */
 const addedByDocker = [".dockerenv", "dev", "proc", "sys", "etc/hostname", "etc/hosts", "etc/mtab", "etc/resolv.conf"];
 
-/** When it resolves, the files are on disk. When it rejects, nothing writes to `directory` any more. */
+/**
+ * Extracts the archive into `directory` and syncs it to disk. Even on failure, it returns only after tar has stopped
+ * writing.
+ */
 export async function unpackExport(archive: Readable, directory: string, signal: AbortSignal): Promise<void> {
   const excluded = addedByDocker.map((path) => `--exclude=${path}`);
   const args = ["-xpf", "-", "--numeric-owner", "--ignore-zeros", "--anchored", ...excluded];
