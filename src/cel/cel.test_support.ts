@@ -17,7 +17,9 @@ export function evaluate(
   return compiled.program.run(variables);
 }
 
-/** The result as JSON, or "!TEXT" for a compile-time or run-time error. */
+/**
+ * Evaluates an expression. Returns the result as JSON, or "!" followed by the message of a compile or run-time error.
+ */
 export function shown(source: string, variables: Readonly<Record<string, Value>> = {}): unknown {
   try {
     const outcome = evaluate(source, variables);

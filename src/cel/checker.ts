@@ -25,15 +25,15 @@ import { Uint, type Value } from "./values.ts";
 /** A message type that `Name{field: value}` constructs. */
 export interface StructType {
   readonly type: Type;
-  /** Undefined if there is no such field. */
+  /** Returns the field's type, or undefined if there is no such field. */
   field(name: string): Type | undefined;
-  /** `fields` has only the fields that the expression sets. Returns a CelError if they are invalid. */
+  /** Builds a value from the fields that the expression sets. Returns a CelError if they are invalid. */
   build(fields: ReadonlyMap<string, Value>): Value;
 }
 
 export interface Declarations {
   readonly functions: Functions;
-  /** Names may contain dots: "authorizer.requestResource". */
+  /** Variable types by name. A name may contain dots, as in "authorizer.requestResource". */
   readonly variables: ReadonlyMap<string, Type>;
   struct?(name: string): StructType | undefined;
   /** Whether cel.bind is available. Kubernetes allows it only in device selectors. */
@@ -42,7 +42,7 @@ export interface Declarations {
 
 export interface Problem {
   readonly message: string;
-  /** Offset in the text. */
+  /** The offset of the problem in the source text. */
   readonly at: number;
 }
 
@@ -52,7 +52,8 @@ export interface Checked {
   readonly type: Type;
   typeOf(expr: Expr): Type;
   /**
-   * The variable or type that each name, or qualified name such as a.b.c, refers to. Excludes fold and let variables.
+   * The variable or type that each name (such as `a` or `a.b.c`) refers to. Excludes local variables, which
+   * comprehensions and `cel.bind` declare.
    */
   readonly references: ReadonlyMap<Expr, { readonly variable: string } | { readonly typeName: string }>;
   /** The matching overloads of each call. There are several if the argument types are known only at run time. */
@@ -93,7 +94,7 @@ class Checker {
   readonly #references = new Map<Expr, { readonly variable: string } | { readonly typeName: string }>();
   readonly #overloads = new Map<Expr, readonly Overload[]>();
   readonly #structs = new Map<Expr, StructType>();
-  /** Innermost last. */
+  /** The scopes of local variables, innermost last. */
   readonly #scopes: ReadonlyMap<string, Type>[] = [];
   /** True inside the arguments of `format`, where list literals may mix types. */
   #mixed = false;
@@ -124,7 +125,7 @@ class Checker {
     return type;
   }
 
-  /** The type of `expr`, with the type parameters resolved as far as possible. */
+  /** Type-checks `expr` and returns its type, with type parameters resolved as far as possible. */
   #known(expr: Expr): Type {
     return this.#unification.resolved(this.check(expr));
   }

@@ -1,8 +1,9 @@
 import { costSize, ListValue, MapValue, type Value } from "./values.ts";
 
 /**
- * Kubernetes' cost model for expressions, from cel-go. One unit is about 50 ns. An estimate is the cost of the worst
- * input, given the maximum size of each value. CRD rules are rejected if their estimate is too high.
+ * A range of costs or sizes in Kubernetes' CEL cost model, which comes from cel-go. One cost unit is about 50 ns. An
+ * estimate is the worst-case cost, given the maximum size of each value. CRD rules are rejected if their estimate is
+ * too high.
  */
 export interface Range {
   readonly min: number;
@@ -24,11 +25,11 @@ export interface CallEstimate {
 }
 
 /**
- * A function's estimated and actual cost, in Kubernetes' units. The two must be consistent: if the estimate is too low,
- * a rule is accepted that then exceeds its limit at run time.
+ * Computes a function's estimated and actual cost, in Kubernetes' units. The two must be consistent: if the estimate is
+ * too low, a rule can pass validation and then exceed its limit at run time.
  */
 export interface CostRule {
-  /** `sizes` in the order of `params`. */
+  /** Estimates the cost of a call from the sizes of its arguments, in parameter order. */
   estimate(sizes: readonly SizeEstimate[]): CallEstimate;
   actual(args: readonly Value[], result: Value): number;
 }
@@ -53,10 +54,10 @@ export const exactly = (value: number): Range => ({ min: value, max: value });
 export const unknownSize: SizeEstimate = { min: 0, max: ceiling };
 export const plus = (a: Range, b: Range): Range => ({ min: capped(a.min + b.min), max: capped(a.max + b.max) });
 export const union = (a: Range, b: Range): Range => ({ min: Math.min(a.min, b.min), max: Math.max(a.max, b.max) });
-/** 0 times unlimited is 0. */
+/** Multiplies two values, saturating at `ceiling`. Zero times an unlimited value is zero. */
 const product = (a: number, b: number) => (a === 0 || b === 0 ? 0 : capped(a * b));
 export const times = (a: Range, b: Range): Range => ({ min: product(a.min, b.min), max: product(a.max, b.max) });
-/** Rounded up. */
+/** Multiplies both bounds by `factor` and rounds them up. */
 export const scaled = (range: Range, factor: number): Range => ({
   min: Math.ceil(product(range.min, factor)),
   max: Math.ceil(product(range.max, factor)),
@@ -89,7 +90,9 @@ export const comparison: CostRule = {
   actual: (args) => Math.ceil(Math.min(actualAt(args, 0), actualAt(args, 1)) * costs.text),
 };
 
-/** Comparing addresses, quantities or versions has a constant cost. Formats and URLs are compared as strings. */
+/**
+ * The cost of `==`. It is constant for addresses, quantities and versions. Formats and URLs cost as much as strings.
+ */
 export const equality: CostRule = {
   estimate: (sizes) => {
     const [{ typeName } = unknownSize, { typeName: other, ...right } = unknownSize] = sizes;

@@ -55,7 +55,7 @@ export type Outcome =
 export interface RunOptions {
   /** Default: maxCallCost. */
   readonly limit?: number;
-  /** Shared by the expressions of one request. */
+  /** A cache of authorization decisions, shared by all expressions of one request. */
   readonly decisions?: AccessDecisionCache;
 }
 
@@ -76,7 +76,10 @@ export interface Program {
   settle(variables: Variables, options?: RunOptions): Promise<Outcome>;
 }
 
-/** `problems` is in cel-go's format: the position, the message, and the source line with a caret. */
+/**
+ * The result of compiling. `problems` uses cel-go's format: the position, the message, and the source line with a
+ * caret.
+ */
 export type Compiled = { readonly program: Program } | { readonly problems: string };
 
 export interface EnvironmentOptions extends Pick<Declarations, "variables" | "struct" | "bindings"> {

@@ -44,7 +44,8 @@ function maxCost(schema: RuleSchema, rule: string): number {
 }
 
 /**
- * Each row has a rule, a schema, the unbounded cost, a bound, and the bounded cost, as Kubernetes 1.35 computes them.
+ * Expected costs, as computed by Kubernetes 1.35. Each row is [rule, schema, cost without a size limit, size limit,
+ * cost with that limit].
  */
 const costs: readonly [string, Bounded, number, number, number][] = [
   ["self.all(x, true)", arrayOf("number"), 4_718_591, 10, 32],
@@ -146,7 +147,7 @@ describe("the estimated cost of a rule", () => {
       expect([maxCost(schema(), rule), maxCost(schema(max), rule)]).toEqual([unbounded, bounded]);
     });
 
-  test("a loop over a conditional choice of lists is bounded by their schemas (Istio's ServiceEntry)", () => {
+  test("bounds a loop over a ternary of lists by the lists' schemas (as in Istio's ServiceEntry)", () => {
     const schema: RuleSchema = { type: "object", properties: { names: array(text(64), 256) } };
     const rule = "(has(self.names) ? self.names : []).exists(k, k.contains('/'))";
     expect(maxCost(schema, rule)).toBeLessThan(10_000);

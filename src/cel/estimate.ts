@@ -193,7 +193,8 @@ class Estimator {
 }
 
 /**
- * Extends a value's path. A call's result has no path, so its contents get the size of the input's root, as in cel-go.
+ * Appends a step to a value's path. A call's result has no path, so the step is then resolved from the root of the
+ * input, as in cel-go.
  */
 const within = ({ path = [] }: Known, step: string): readonly string[] => [...path, step];
 

@@ -18,7 +18,7 @@ import {
 /** One overload of a function, with its implementation and cost. */
 export interface Overload {
   readonly name: string;
-  /** Called as `target.name(...)`; the target is the first of `params`. */
+  /** Whether the function is called as `target.name(...)`. If so, the target is the first entry of `params`. */
   readonly member: boolean;
   readonly params: readonly Type[];
   readonly result: Type;
@@ -29,7 +29,7 @@ export interface Overload {
 
 /** The part of the running evaluation that a function may use. */
 export interface Run extends Meter {
-  /** Authorization decisions that the expression requests (libraries/authorizer.ts). */
+  /** Makes and caches the expression's authorization checks (see libraries/authorizer.ts). */
   readonly checks: AccessChecker;
 }
 
@@ -46,7 +46,9 @@ export interface AccessDecision {
 }
 
 export type Functions = ReadonlyMap<string, readonly Overload[]>;
-/** Each implementation declares the parameter types that its signature guarantees. */
+/**
+ * A function's implementation. The `never` lets each implementation declare the parameter types of its own signature.
+ */
 type Implementation = (...args: never[]) => Value;
 
 /**
@@ -73,9 +75,12 @@ export class Library {
   }
 }
 
-/** Specialized for one and two arguments to avoid spreading, because every operator call goes through here. */
+/**
+ * Adapts an implementation to `Overload.call`. Every operator goes through here, so calls with one or two arguments
+ * avoid the spread for speed.
+ */
 function caller(count: number, implementation: Implementation): Overload["call"] {
-  // Sound: the evaluator calls an overload only with values that `accepts` has matched to its parameters.
+  // Safe cast: the evaluator calls an overload only with values that `accepts` has matched to its parameters.
   const call = implementation as (...args: unknown[]) => Value;
   if (count === 1) return ([a], run) => call(a, run);
   if (count === 2) return ([a, b], run) => call(a, b, run);

@@ -6,7 +6,7 @@ import type { Overload } from "./functions.ts";
 import { fromJson, toJson } from "./json.ts";
 import { dyn } from "./types.ts";
 
-/** Fragments whose random combinations are often almost valid expressions, and sometimes valid ones. */
+/** Expression fragments. Random combinations of them are often nearly valid, and sometimes valid. */
 const pieces = [
   ..."()[]{},.?:+-*/%!<>'\"\\ \n",
   ..."== != <= >= && || in has( .all(x, .map(x, .exists(i, x, .filter( .orValue( .?a [?0] .matches( .format( .split( .optMap(x,".split(
@@ -29,7 +29,7 @@ const environment = new Environment({
 const variables = { o: fromJson({ a: [1, "b", null, { a: 2.5 }] }), x: 1n };
 
 describe("arbitrary input", () => {
-  test("either compiles or gives an error with a position, and evaluates to a value or an error", () => {
+  test("compiles and runs without throwing, or reports a syntax error with a position", () => {
     fc.assert(
       fc.property(source, (text) => {
         const compiled = environment.compile(text);

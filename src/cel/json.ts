@@ -33,7 +33,7 @@ export function fromJson(data: unknown, type: Type = dyn): Value {
       return fromText(data, type);
     case "object":
       if (Array.isArray(data)) return new JsonList(data, type.kind === "list" ? type : anyList);
-      // Sound: JSON that is neither null nor a list is an object.
+      // Safe cast: JSON that is neither null nor a list is an object.
       return new JsonMap(data as Readonly<Record<string, unknown>>, type);
     default:
       return new CelError(`unsupported value of type ${typeof data}`);

@@ -206,7 +206,7 @@ describe("limits", () => {
     expect(outcome).toMatchObject({ error: "operation cancelled: actual cost limit exceeded", exceeded: true });
   });
 
-  test("traversals that Kubernetes treats as free are bounded too", () => {
+  test("limits the work of traversals that Kubernetes' cost model treats as free", () => {
     const text = "é".repeat(1_000_000);
     const outcome = evaluate("l.all(x, t.size() > 0)", { l: long, t: text });
     expect(outcome).toMatchObject({ exceeded: true });
@@ -252,7 +252,7 @@ describe("limits", () => {
       expect(shown(growth, { t })).toBe("!operation cancelled: actual cost limit exceeded");
   });
 
-  test("an expression may have 100,000 characters", () => {
+  test("rejects an expression longer than 100,000 characters", () => {
     expect(shown(`'${"a".repeat(100_000)}'`)).toBe(
       "!expression code point size exceeds limit: size: 100002, limit 100000",
     );

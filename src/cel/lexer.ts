@@ -108,7 +108,7 @@ const plainEscapes: Readonly<Record<string, string>> = {
 const escapes =
   /\\(?:([abfnrtv\\'"`?])|[xX]([0-9a-fA-F]{2})|u([0-9a-fA-F]{4})|U([0-9a-fA-F]{8})|([0-3][0-7]{2})|([\s\S]?))/g;
 
-/** `\xhh` and `\ooo` are code points in a string, and bytes in a byte string. */
+/** Resolves the escape sequences of a string literal. Here `\xhh` and `\ooo` denote code points, not bytes. */
 function unescaped(body: string, at: number): string {
   if (!body.includes("\\")) return body;
   return body.replace(escapes, (_, plain?: string, hex?: string, short?: string, long?: string, octal?: string) => {

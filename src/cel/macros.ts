@@ -102,7 +102,10 @@ function fold(
   }
 }
 
-/** Binds the target to a name, because duplicating it would make a chain of these macros grow exponentially. */
+/**
+ * Expands `optMap` and `optFlatMap`. The target is bound to a name instead of being duplicated, which would make a
+ * chain of these macros grow exponentially.
+ */
 function optionalMap(target: Expr, variableName: string, body: Expr, flat: boolean, at: number): Expr {
   const member = (text: string): Expr => ({ op: "call", at, name: text, target: name("@optional", at), args: [] });
   const inner: Expr = { op: "let", at, name: variableName, value: member("value"), body };
@@ -111,7 +114,7 @@ function optionalMap(target: Expr, variableName: string, body: Expr, flat: boole
   return { op: "let", at, name: "@optional", value: target, body: choice };
 }
 
-/** Each item's key is computed once. */
+/** Expands `sortBy`, so that each item's key is computed only once. */
 function sortBy(target: Expr, item: Expr, key: Expr, at: number): Expr {
   const input = name("@input", at);
   const keys = fold("map", input, [item], undefined, key, at) ?? input;

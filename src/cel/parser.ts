@@ -11,7 +11,9 @@ const reserved: ReadonlySet<string> = new Set(
   "as break const continue else for function if import let loop package namespace return var void while".split(" "),
 );
 
-/** Throws SyntaxProblem. Time and depth are bounded by the text's length. */
+/**
+ * Parses an expression. Throws SyntaxProblem. Parsing time and recursion depth are bounded by the length of the source.
+ */
 export function parse(source: string): Expr {
   if (source.length > maxLength && [...source].length > maxLength)
     throw new SyntaxProblem(
@@ -38,7 +40,7 @@ function checkDepth(root: Expr): void {
 }
 
 const relations: ReadonlySet<string> = new Set(["==", "!=", "<", "<=", ">", ">=", "in"]);
-/** Lowest precedence first. */
+/** The binary operators, grouped by precedence from lowest to highest. */
 const binary: readonly ReadonlySet<string>[] = [relations, new Set(["+", "-"]), new Set(["*", "/", "%"])];
 
 class Parser {
@@ -94,7 +96,10 @@ class Parser {
     return result;
   }
 
-  /** Builds a balanced tree, so that a long chain does not overflow the stack in the checker or the evaluator. */
+  /**
+   * Parses a chain of `&&` or `||` into a balanced tree, so that a long chain does not overflow the stack in the
+   * checker or the evaluator.
+   */
   #logical(operator: "&&" | "||", operand: () => Expr): Expr {
     const terms = [operand()];
     const offsets: number[] = [];

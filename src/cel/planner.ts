@@ -163,7 +163,10 @@ class Planner {
     };
   }
 
-  /** Calls that short-circuit, or that modify a fold's accumulator in place. Returns undefined for ordinary calls. */
+  /**
+   * Compiles a call that short-circuits or modifies a fold's accumulator in place. Returns undefined for ordinary
+   * calls.
+   */
   #special(name: string, args: readonly Expr[]): Step | undefined {
     const [first, second, third] = args;
     if (first === undefined) return undefined;
@@ -281,7 +284,8 @@ class Planner {
         if (!visitsAll && condition(run) === false) return false;
         const value = step(run);
         locals[slots.accumulator] = value;
-        // In a fold that does not short-circuit, an error is final.
+        // Stop at the first error, unless the fold short-circuits (`all`, `exists`): there, a later item can override
+        // it.
         return !(visitsAll && isError(value));
       };
       if (items instanceof ListValue) {
@@ -337,7 +341,7 @@ function either(left: Step, right: Step, decisive: boolean): Step {
   };
 }
 
-/** Indexing a value that is not a container gives "no such key", as field selection does. */
+/** Implements `container[index]`. Indexing a non-container gives a "no such key" error, as field selection does. */
 const indexing =
   (container: Step, index: Step): Step =>
   (run) => {
@@ -351,7 +355,7 @@ const indexing =
     return (base instanceof MapValue ? base.get(key) : undefined) ?? noSuchKey(key);
   };
 
-/** `accumulator + [item]`, which only macros generate. */
+/** Implements `accumulator + [item]`, which only macros generate. */
 function appending(list: Step, item: Step): Step {
   return (run) => {
     const growing = list(run);

@@ -17,7 +17,7 @@ export class PatternProblem extends Error {
   override readonly name = "PatternProblem";
 }
 
-/** Throws PatternProblem. */
+/** Compiles a pattern, or returns it from the cache. Throws PatternProblem if the pattern is invalid. */
 export function compilePattern(pattern: string): RE2JS {
   const known = compiled.get(pattern);
   if (known !== undefined) {

@@ -40,7 +40,8 @@ interface SchemaContext {
   /** How many times the value can occur in an object. Undefined if an enclosing list or map has no size limit. */
   readonly count: number | undefined;
   /**
-   * The path of the enclosing list, if its old and new items cannot be correlated. Rules below it cannot use oldSelf.
+   * The path of an enclosing list whose old and new items cannot be correlated, if there is one. Rules inside such a
+   * list cannot use oldSelf.
    */
   readonly uncomparable: string | undefined;
 }
@@ -139,7 +140,7 @@ function childCount(schema: RuleSchema, count: number): number | undefined {
   return maxEntries === undefined ? undefined : count * Math.max(0, maxEntries);
 }
 
-/** How many minimal values, each with a comma, fit in a request of the maximum size. */
+/** The maximum count of values in an unbounded list: how many of the smallest values, plus commas, fit in a request. */
 function unboundedCount(type: SchemaType): number {
   return Math.floor((3 * 1024 * 1024) / (type.minJsonBytes + 1));
 }
@@ -174,7 +175,9 @@ function formProblems(rule: SchemaRule, path: string, type: SchemaType | undefin
   return errors;
 }
 
-/** A fieldPath such as ".spec.replicas" or ".labels['a/b']" may go through fields and maps, but not through lists. */
+/**
+ * Checks a fieldPath such as ".spec.replicas" or ".labels['a/b']". It may go through fields and maps, but not lists.
+ */
 function isValidFieldPath(fieldPath: string, type: SchemaType | undefined): boolean {
   const steps = [...fieldPath.matchAll(/\.([^.[\]']+)|\['((?:[^'\\]|\\.)*)'\]/gy)];
   if (steps.reduce((length, [step]) => length + step.length, 0) !== fieldPath.length) return false;

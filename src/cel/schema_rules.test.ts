@@ -11,7 +11,7 @@ const object = (properties: Readonly<Record<string, RuleSchema>>, ...rules: Sche
   ...(rules.length === 0 ? {} : { "x-kubernetes-validations": rules }),
 });
 
-/** "field: message" of each error, and "warning: ..." of each warning. */
+/** Validates a value. Returns "field: message" for each error, and "warning: ..." for each warning. */
 function verdict(schema: RuleSchema, value: unknown, old?: unknown): string[] {
   const { errors = [], warnings = [] } = compileRules(schema)?.validate(value, old) ?? {};
   return [...errors.map(({ field, message }) => `${field}: ${message}`), ...warnings.map((text) => `warning: ${text}`)];
@@ -40,7 +40,7 @@ describe("rules of a custom resource", () => {
     ]);
   });
 
-  test("reason, field path and message expression shape the error", () => {
+  test("the error uses the rule's reason, fieldPath and messageExpression", () => {
     const rule = {
       rule: "self.n < 3",
       reason: "FieldValueForbidden",
@@ -53,7 +53,7 @@ describe("rules of a custom resource", () => {
     expect(verdict(broken, { spec: { n: 4 } })).toEqual(["spec.n: Forbidden: failed rule: self.n < 3"]);
   });
 
-  test("rules at the root see the name, and nothing else of the metadata", () => {
+  test("a root rule can read metadata.name but not metadata.labels", () => {
     const schema = object({}, { rule: "self.metadata.name.startsWith('x')" });
     expect(verdict(schema, { metadata: { name: "y" } })).toEqual([
       "<nil>: Invalid value: \"object\": failed rule: self.metadata.name.startsWith('x')",
@@ -110,7 +110,7 @@ describe("rules of a custom resource", () => {
     ).toEqual(['disks[0]: Invalid value: "object": shrinks']);
   });
 
-  test("a failure in a value that an update did not change is only a warning", () => {
+  test("a failure in an unchanged value is only a warning on update", () => {
     const old = { spec: { min: 3, max: 2, name: "a" }, other: 1 };
     expect(verdict(scaled, { ...old, other: 2 }, old)).toEqual([
       'warning: spec: Invalid value: "object": min is above max',

@@ -22,13 +22,13 @@ import { Optional, type Value } from "./values.ts";
  */
 export interface SchemaRules {
   /**
-   * `old` is absent on create. On update, a failure in an unchanged value is only a warning (validation ratcheting),
-   * unless the rule reads oldSelf.
+   * Validates an object. `old` is absent on create. On update, a failure in an unchanged value is only a warning
+   * (validation ratcheting), unless the rule reads oldSelf.
    */
   validate(object: unknown, old?: unknown): { readonly errors: FieldError[]; readonly warnings: string[] };
 }
 
-/** Returns undefined if the schema has no rules, so that most CRDs have no overhead. */
+/** Compiles a schema's rules. Returns undefined if it has none, so that most CRDs have no overhead. */
 export function compileRules(schema: RuleSchema): SchemaRules | undefined {
   const root = compileNode(schema, schema, true, "self");
   if (root === undefined) return undefined;
@@ -48,7 +48,7 @@ export function compileRules(schema: RuleSchema): SchemaRules | undefined {
 
 export interface CompiledRule {
   readonly rule: SchemaRule;
-  /** A string is the compile error. */
+  /** The compiled rule, or the compile error as a string. */
   readonly program: Program | string;
   readonly message: Program | string | undefined;
   readonly readsOldSelf: boolean;
@@ -64,7 +64,10 @@ interface RuleNode {
   readonly allOf: readonly RuleNode[];
 }
 
-/** `rules` provides the rules and `schema` the types. They are different schemas only for the branches of an allOf. */
+/**
+ * Compiles the rules in `rules` against the types in `schema`. The two schemas differ only for the branches of an
+ * allOf.
+ */
 function compileNode(rules: RuleSchema, schema: RuleSchema, root: boolean, name: string): RuleNode | undefined {
   if (!hasRules(rules)) return undefined;
   const type = schemaType(schema, root, name);
@@ -136,7 +139,8 @@ interface Before {
   readonly value: unknown;
   readonly known: boolean;
   /**
-   * Whether the value is unchanged. If it cannot be correlated, the nearest enclosing value that can be is compared.
+   * Whether the update left the value unchanged. For a value that cannot be correlated, compares its nearest ancestor
+   * that can.
    */
   same(): boolean;
 }

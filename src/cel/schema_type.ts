@@ -23,7 +23,7 @@ export interface RuleSchema {
   readonly "x-kubernetes-validations"?: readonly SchemaRule[];
 }
 
-/** One of x-kubernetes-validations. */
+/** One entry of x-kubernetes-validations. */
 export interface SchemaRule {
   readonly rule: string;
   readonly message?: string | undefined;
@@ -51,8 +51,11 @@ const scalar = (type: Type, minJsonBytes: number, max = 0): SchemaType => ({ typ
 const plainText = scalar(string, 2, 0);
 
 /**
- * Returns undefined for schemas that are not visible to expressions: those without a type, and lists and maps of them.
- * `root` marks a resource's schema, which implicitly has a kind and a name. `name` distinguishes object types.
+ * Converts a schema to a CEL type. Returns undefined if expressions cannot access the value, because the schema (or its
+ * item or value schema) has no type.
+ *
+ * `root` is true for the schema of a resource, which implicitly has a kind and a name. `name` distinguishes object
+ * types.
  */
 export function schemaType(written: RuleSchema, root: boolean, name = "self"): SchemaType | undefined {
   if (written["x-kubernetes-int-or-string"] === true) return scalar(dyn, 1, textLimit(written));
@@ -76,7 +79,7 @@ export function schemaType(written: RuleSchema, root: boolean, name = "self"): S
 }
 
 export function itemsOf({ items }: RuleSchema): RuleSchema | undefined {
-  // Sound: Array.isArray does not narrow readonly arrays for the compiler.
+  // Safe cast: Array.isArray has excluded arrays, but TypeScript does not narrow readonly arrays.
   return Array.isArray(items) ? undefined : (items as RuleSchema | undefined);
 }
 
@@ -155,7 +158,7 @@ function textType(schema: RuleSchema): SchemaType {
 }
 
 const text: RuleSchema = { type: "string" };
-/** Kubernetes' limit for names. */
+/** The schema of metadata.name, with Kubernetes' length limit. */
 const nameText: RuleSchema = { type: "string", maxLength: 253 };
 
 function withTypeAndName(schema: RuleSchema): RuleSchema {
@@ -186,7 +189,7 @@ export function escapeName(name: string): string | undefined {
   return keywords.has(name) ? `__${name}__` : name.replace(/__|[./-]/g, (found) => escapes[found] ?? found);
 }
 
-/** Bounds for cost estimates of expressions whose variables (self, oldSelf) all have this type. */
+/** Returns the size bounds for estimating the cost of an expression whose `self` and `oldSelf` have the type `root`. */
 export function sizesOf(root: SchemaType): Sizes {
   return ([, ...path]): SizeEstimate | undefined => {
     let node: SchemaType | undefined = root;

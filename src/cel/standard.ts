@@ -57,7 +57,7 @@ const joined: CostRule = {
   actual: () => 1,
 };
 
-/** Deeper chains of concatenations are copied into one flat list, and the copy is metered. */
+/** The maximum depth of nested list concatenations. A deeper chain is copied into a flat list, which counts as work. */
 const maxJoins = 32;
 
 function join(a: ListValue, b: ListValue, run: Meter): ListValue {
@@ -144,7 +144,7 @@ for (const [operator, holds] of orders) {
   ordering.add([`${operator}(string, string) -> bool`, `${operator}(bytes, bytes) -> bool`], test, comparison);
 }
 
-/** An index must be an int. With dyn operands, any number with an integer value is accepted. */
+/** Returns `list[index]`. The index must be an int, or, if its type is dyn, any number with an integer value. */
 export function itemAt(list: ListValue, index: Value): Value {
   const position = index instanceof Uint ? Number(index.value) : Number(index);
   if (!Number.isInteger(position)) return new CelError(`unsupported index type '${typeName(index)}' in list`);
@@ -265,7 +265,10 @@ const text = new Library()
   .add("string.startsWith(string) -> bool", (whole: string, part: string) => whole.startsWith(part), affix())
   .add("string.endsWith(string) -> bool", (whole: string, part: string) => whole.endsWith(part), affix());
 
-/** As in cel-go, the estimate depends on the prefix or suffix, but the actual cost depends on the whole string. */
+/**
+ * The cost of startsWith and endsWith. As in cel-go, the estimate depends on the length of the prefix or suffix, but
+ * the actual cost depends on the length of the whole string.
+ */
 function affix(): CostRule {
   return { estimate: walk(1).estimate, actual: walk(0).actual };
 }

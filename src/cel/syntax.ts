@@ -3,7 +3,7 @@ import type { Uint } from "./values.ts";
 /** A constant in an expression's text. */
 export type Literal = null | boolean | bigint | number | string | Uint | Uint8Array;
 
-/** A parsed expression, its macros expanded. `at` is the offset in the text that errors point to. */
+/** A parsed expression with its macros expanded. `at` is the source offset to use in error messages. */
 export type Expr =
   | { readonly op: "literal"; readonly at: number; readonly value: Literal }
   | { readonly op: "name"; readonly at: number; readonly name: string }
@@ -31,7 +31,7 @@ export interface Select {
   readonly at: number;
   readonly operand: Expr;
   readonly field: string;
-  /** "test": has(a.b). "optional": a.?b. */
+  /** "value" is `a.b`, "test" is `has(a.b)`, and "optional" is `a.?b`. */
   readonly mode: "value" | "test" | "optional";
 }
 
@@ -73,7 +73,10 @@ export interface Fold {
   readonly op: "fold";
   readonly at: number;
   readonly range: Expr;
-  /** One variable is a list's item or a map's key. Two variables are the index and item, or the key and value. */
+  /**
+   * The names of the loop variables. A single variable is bound to each list item or map key. Two variables are bound
+   * to the index and item, or to the key and value.
+   */
   readonly variables: readonly string[];
   readonly init: Expr;
   readonly condition: Expr;
@@ -104,7 +107,7 @@ export function children(expr: Expr): readonly Expr[] {
   }
 }
 
-/** The accumulator of the innermost fold; no expression can name it. */
+/** The name of the variable that holds the innermost fold's accumulator. It is not a valid identifier in user code. */
 export const accumulator = "@result";
 
 /** An expression that cannot be compiled. `at` is the offset in the text. */

@@ -2,7 +2,7 @@ import { goDuration } from "../kinds/meta/timestamp.ts";
 import { CelError, Duration, maxInt, minInt, Timestamp } from "./values.ts";
 
 const second = 1_000_000_000n;
-/** 0001-01-01T00:00:00Z, and the last nanosecond of 9999. */
+/** The range of valid timestamps: from 0001-01-01T00:00:00Z to the last nanosecond of the year 9999. */
 const first = -62_135_596_800n * second;
 const last = 253_402_300_800n * second - 1n;
 
@@ -69,14 +69,14 @@ function fractionText(nanos: bigint): string {
 /** Converts nanoseconds to seconds, rounding towards negative infinity. */
 export const floorSeconds = (nanos: bigint) => (nanos - (((nanos % second) + second) % second)) / second;
 
-/** RFC 3339, without trailing zeros in the fraction. */
+/** Formats a timestamp as RFC 3339, without trailing zeros in the fraction. */
 export function timestampText({ nanos }: Timestamp): string {
   const seconds = floorSeconds(nanos);
   const date = new Date(Number(seconds) * 1000).toISOString().slice(0, 19);
   return `${date}${fractionText(nanos - seconds * second)}Z`;
 }
 
-/** "3600s", "1.5s". */
+/** Formats a duration in seconds, such as "3600s" or "1.5s". */
 export function durationText({ nanos }: Duration): string {
   const magnitude = nanos < 0n ? -nanos : nanos;
   return `${nanos < 0n ? "-" : ""}${magnitude / second}${fractionText(magnitude % second)}s`;

@@ -1,4 +1,4 @@
-/** CEL's types as the checker sees them. Print them with `typeText`. */
+/** A CEL type, as used by the type checker. Format it with `typeText`. */
 export type Type =
   | { readonly kind: SimpleKind }
   | ListType
@@ -35,7 +35,7 @@ export interface ListType {
 export interface ObjectType {
   readonly kind: "object";
   readonly name: string;
-  /** By the name used in expressions. Selecting any other field is a compile error. */
+  /** The fields, keyed by the name used in expressions. Selecting any other field is a compile error. */
   readonly fields: ReadonlyMap<string, ObjectField>;
 }
 
@@ -75,7 +75,7 @@ export function optionalValue(type: Type): Type | undefined {
   return type.kind === "opaque" && type.name === "optional_type" ? type.params[0] : undefined;
 }
 
-/** As cel-go's messages print it: "map(string, list(int))". */
+/** Formats a type as in cel-go's messages, such as "map(string, list(int))". */
 export function typeText(type: Type): string {
   switch (type.kind) {
     case "list":

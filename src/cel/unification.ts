@@ -1,8 +1,8 @@
 import { dyn, type Type, typeText } from "./types.ts";
 
 /**
- * Infers the type parameters of signatures by matching. In `[1].indexOf(x)`, the A of `list(A).indexOf(A)` is int. Each
- * function call gets fresh parameters.
+ * Infers the type parameters of function signatures by unification. For example, in `[1].indexOf(x)`, the A in
+ * `list(A).indexOf(A)` is int. Each function call gets fresh parameters.
  */
 export class Unification {
   readonly #bound = new Map<string, Type>();
@@ -40,7 +40,7 @@ export class Unification {
     return fits;
   }
 
-  /** Substitutes the bound parameters. If `free` is given, it replaces the unbound ones. */
+  /** Replaces the bound type parameters with their types. Unbound parameters are replaced with `free`, if given. */
   resolved(type: Type, free?: Type): Type {
     return mapParams(type, (name) => {
       const bound = this.#bound.get(name);
@@ -121,7 +121,10 @@ function mapParams(type: Type, replace: (name: string) => Type): Type {
   }
 }
 
-/** The more general of two compatible types, which is dyn wherever either is. Returns `a` itself if nothing changes. */
+/**
+ * Returns the more general of two compatible types: a part is dyn if it is dyn in either type. Returns `a` itself if it
+ * is already general enough.
+ */
 export function general(a: Type, b: Type): Type {
   if (a.kind === "dyn" || b.kind === "param") return a;
   if (b.kind === "dyn" || a.kind === "null") return b;

@@ -32,7 +32,7 @@ export class Uint {
   }
 }
 
-/** Nanoseconds, in 64 bits. */
+/** A duration, as a 64-bit count of nanoseconds. */
 export class Duration {
   readonly nanos: bigint;
   constructor(nanos: bigint) {
@@ -40,7 +40,7 @@ export class Duration {
   }
 }
 
-/** Nanoseconds since the epoch; from year 1 to 9999. */
+/** A timestamp between the years 1 and 9999, in nanoseconds since the Unix epoch. */
 export class Timestamp {
   readonly nanos: bigint;
   constructor(nanos: bigint) {
@@ -50,7 +50,7 @@ export class Timestamp {
 
 export abstract class ListValue {
   abstract readonly size: number;
-  /** `index` is in range. */
+  /** Returns the item at `index`, which must be in range. */
   abstract at(index: number): Value;
   /** From x-kubernetes-list-type. If set, equality ignores the order and `+` merges items. */
   get merge(): "set" | { readonly keys: readonly string[] } | undefined {
@@ -62,7 +62,7 @@ export abstract class ListValue {
 export abstract class MapValue {
   abstract readonly size: number;
   readonly typeName: string = "map";
-  /** Undefined if there is no such key. */
+  /** Returns the value for `key`, or undefined if there is no such key. */
   abstract get(key: Value): Value | undefined;
   abstract keys(): Iterable<Value>;
 }
@@ -200,7 +200,8 @@ export function typeName(value: Value): string {
 }
 
 /**
- * Counts the items and characters touched, which Kubernetes' cost model does not. Throws when the limit is exceeded.
+ * Counts the work of an evaluation (items and characters processed), including work that Kubernetes' cost model treats
+ * as free. `work` throws if the limit is exceeded.
  */
 export interface Meter {
   work(steps: number): void;
@@ -291,7 +292,7 @@ export function compare(a: Value, b: Value, meter: Meter): number | undefined {
   const left = numeric(a);
   const right = numeric(b);
   if (left !== undefined && right !== undefined)
-    // biome-ignore lint/suspicious/noDoubleEquals: exact, across bigint and number.
+    // biome-ignore lint/suspicious/noDoubleEquals: == compares a bigint with a number by value, exactly.
     return left < right ? -1 : left > right ? 1 : left == right ? 0 : Number.NaN;
   if (typeof a === "string" && typeof b === "string") {
     meter.work(Math.min(a.length, b.length) / 8);

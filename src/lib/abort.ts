@@ -1,7 +1,7 @@
 /**
- * Returns a controller that is also aborted when `signal` is. Use it instead of `AbortSignal.any` for long-lived
- * signals. On Bun, such a signal retains all its listeners until it is aborted, which never happens in a simulated
- * process that was killed.
+ * Returns a child controller that is aborted when `signal` is aborted. Use it instead of `AbortSignal.any` for
+ * long-lived signals. On Bun, a signal from `AbortSignal.any` retains all its listeners until it is aborted, so it
+ * leaks if a simulated process is killed without aborting it.
  */
 export function abortedWith(signal: AbortSignal): AbortController {
   const own = new AbortController();

@@ -6,12 +6,12 @@ test("formatBytes chooses a decimal unit, up to terabytes", () => {
   expect(sizes.map(formatBytes)).toEqual(["0 B", "999 B", "1.0 kB", "1.5 kB", "37 MB", "2.0 GB", "5000 TB"]);
 });
 
-test("a file is shown as at least 0.1 MB, but a plain amount may be 0.0", () => {
+test("formatFileSize shows at least 0.1 MB, while megabytes can round to 0.0", () => {
   expect([1, 12.34e6, 2e9].map(formatFileSize)).toEqual(["0.1 MB", "12.3 MB", "2000.0 MB"]);
   expect([1, 12.34e6].map(megabytes)).toEqual(["0.0", "12.3"]);
 });
 
-test("capacity is shown in gigabytes from 100 MB", () => {
+test("formatCapacity switches to gigabytes at 100 MB", () => {
   expect([0, 99e6, 1e8, 7.96e9].map(formatCapacity)).toEqual(["0 MB", "99 MB", "0.1 GB", "8.0 GB"]);
 });
 

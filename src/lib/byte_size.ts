@@ -1,6 +1,6 @@
-/** Formats byte counts for people. Units are decimal (1 MB is 1,000,000 bytes), except in `wholeMebibytes`. */
+/** Human-readable byte counts. Units are decimal (1 MB is 1,000,000 bytes), except in `wholeMebibytes`. */
 
-/** Chooses the unit, and shows one decimal below 10: "512 B", "1.5 kB", "37 MB". */
+/** Formats a size in the best-fitting unit, with one decimal for values below 10: "512 B", "1.5 kB", "37 MB". */
 export function formatBytes(bytes: number): string {
   const units = ["B", "kB", "MB", "GB", "TB"];
   let value = bytes;

@@ -1,4 +1,4 @@
-/** The part of ASN.1's Distinguished Encoding Rules (X.690) that certificate requests need: single-byte tags. */
+/** The subset of ASN.1 DER (X.690) that certificate requests need. Only single-byte tags are supported. */
 
 export const derTags = {
   integer: 0x02,
@@ -32,7 +32,7 @@ export function readDer(bytes: Uint8Array): DerElement[] | undefined {
   return elements;
 }
 
-/** The members of the one SEQUENCE that fills `bytes`, or undefined. */
+/** Parses `bytes` as exactly one SEQUENCE and returns its members. Returns undefined for any other input. */
 export function readDerSequence(bytes: Uint8Array): DerElement[] | undefined {
   const [only, ...more] = readDer(bytes) ?? [];
   return only?.tag === derTags.sequence && more.length === 0 ? readDer(only.content) : undefined;

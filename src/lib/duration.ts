@@ -1,4 +1,7 @@
-/** Kubernetes' duration.HumanDuration: at most two units, coarser with age. "5s", "2m5s", "3h", "4d2h", "2y35d". */
+/**
+ * Formats a duration like Kubernetes' duration.HumanDuration, with at most two units and less precision for longer
+ * durations: "5s", "2m5s", "3h", "4d2h", "2y35d".
+ */
 export function humanDuration(milliseconds: number): string {
   const seconds = Math.trunc(milliseconds / 1000);
   if (seconds < -1) return "<invalid>";
@@ -22,7 +25,7 @@ function pair(coarse: number, coarseUnit: string, fine: number, fineUnit: string
   return fine === 0 ? `${coarse}${coarseUnit}` : `${coarse}${coarseUnit}${fine}${fineUnit}`;
 }
 
-/** How long ago an RFC 3339 time was, or "<unknown>" for none. */
+/** Formats the time since an RFC 3339 timestamp. Returns "<unknown>" if the timestamp is missing or invalid. */
 export function ageOf(timestamp: string | undefined, nowMs: number): string {
   if (timestamp === undefined || timestamp === "") return "<unknown>";
   const then = Date.parse(timestamp);

@@ -1,7 +1,7 @@
 import { expect, test } from "bun:test";
 import { formatGoFloat } from "./go_number.ts";
 
-test("exponents below -4 and above 5 are written out, with at least two digits", () => {
+test("uses exponent notation for exponents below -4 or above 5", () => {
   const values = [1.5, 999999, 1e6, 1234567, 0.0001, 0.00001, 1e100];
   expect(values.map(formatGoFloat)).toEqual(["1.5", "999999", "1e+06", "1.234567e+06", "0.0001", "1e-05", "1e+100"]);
 });

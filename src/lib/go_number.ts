@@ -1,4 +1,4 @@
-/** Go's %g: "1.5", "1e+06", "+Inf". */
+/** Formats a number like Go's %g: "1.5", "1e+06", "+Inf". */
 export function formatGoFloat(value: number): string {
   if (Number.isNaN(value)) return "NaN";
   if (!Number.isFinite(value)) return value > 0 ? "+Inf" : "-Inf";

@@ -12,7 +12,7 @@ export class InFlightMap<Item> {
     return this.#items.length;
   }
 
-  /** `number` must not be in the map yet. */
+  /** Adds an item. `number` must not be in the map yet. */
   add(number: number, item: Item): void {
     const index = this.#indexOf(number);
     this.#numbers.splice(index, 0, number);

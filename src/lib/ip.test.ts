@@ -55,7 +55,7 @@ describe("addresses", () => {
 });
 
 describe("networks", () => {
-  test("can be tested for being a strict subnet", () => {
+  test("isStrictSubnet accepts only a smaller network inside the other", () => {
     const inside = (inner: string, outer: string) => {
       const [a, b] = [parseCidr(inner), parseCidr(outer)];
       return a !== undefined && b !== undefined && isStrictSubnet(a, b);

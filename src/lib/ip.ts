@@ -60,7 +60,10 @@ function joined(parts: readonly number[], bits: bigint): bigint {
   return parts.reduce((value, part) => (value << bits) | BigInt(part), 0n);
 }
 
-/** IPv6 follows RFC 5952: lower case, no leading zeros, and "::" for the longest run of two or more zero groups. */
+/**
+ * Formats an address. IPv6 follows RFC 5952: lower case, no leading zeros, and "::" for the longest run of two or more
+ * zero groups.
+ */
 export function formatIp({ family, value }: IpNumber): string {
   const part = (index: number, bits: number) => Number((value >> BigInt(index * bits)) & ((1n << BigInt(bits)) - 1n));
   if (family === "IPv4") return [3, 2, 1, 0].map((index) => part(index, 8)).join(".");
@@ -101,7 +104,7 @@ function isMapped({ family, value }: IpNumber): boolean {
   return family === "IPv6" && value >> 32n === 0xffffn;
 }
 
-/** The problems of an address that can be parsed, but that programs interpret in different ways. */
+/** Returns validation errors for an address that parses but is ambiguous, because programs interpret it differently. */
 export function ambiguousIpProblems(text: string): string[] {
   const ip = text.includes(":") ? parseIp(text) : undefined;
   return ip !== undefined && isMapped(ip) ? ["must not be an IPv4-mapped IPv6 address"] : [];

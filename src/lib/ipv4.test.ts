@@ -25,7 +25,7 @@ test("malformed addresses are rejected", () => {
   }
 });
 
-test("leading zeros are rejected unless they are allowed, and are then decimal", () => {
+test("rejects leading zeros by default, and reads them as decimal with allowLeadingZeros", () => {
   expect(parseIpv4("010.0.0.1")).toBeUndefined();
   expect(parseIpv4("010.0.0.1", { allowLeadingZeros: true })).toBe(0x0a000001);
 });

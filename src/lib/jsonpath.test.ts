@@ -51,7 +51,7 @@ describe("kubectl's JSONPath", () => {
       expect(render(template)).toBe(text);
     });
 
-  test("a filter compares integers that no double can hold", () => {
+  test("a filter compares integers above 2^53 exactly", () => {
     const value = { ids: [9007199254740993n, 9007199254740992n, 5] };
     expect(render("{.ids[?(@==9007199254740993)]}", value)).toBe("9007199254740993");
     expect(render("{.ids[?(@>6)]}", value)).toBe("9007199254740993 9007199254740992");

@@ -49,7 +49,9 @@ export function jsonPath(
   return (value) => render(nodes, value, value, allowMissingKeys);
 }
 
-/** Compiles a template into a function that lists its paths' matches, without its text (-o jsonpath-as-json). */
+/**
+ * Compiles a template into a function that returns the matched values and ignores literal text (-o jsonpath-as-json).
+ */
 export function jsonPathList(template: string): (value: unknown) => unknown[] {
   const nodes = new Parser(relaxed(template)).template(false);
   const list = (inside: readonly Node[], value: unknown, root: unknown): unknown[] =>
@@ -72,7 +74,7 @@ export function jsonPathValues(path: string, value: unknown): unknown[] {
   return jsonPathFinder(path)(value);
 }
 
-/** Braces may be left out around a whole path, and so may the first dot. */
+/** Adds the braces and the leading dot if they were omitted: "status.phase" becomes "{.status.phase}". */
 function relaxed(template: string): string {
   if (template.includes("{")) return template;
   if (template === "") throw new JsonPathError("the template is empty: write a path such as {.metadata.name}");
@@ -282,7 +284,7 @@ function render(nodes: readonly Node[], value: unknown, root: unknown, allowMiss
   return text;
 }
 
-/** If the path matched one array, iterate over its items. Otherwise iterate over the matches. */
+/** Returns the values that a {range} iterates over: the items if the path matched one array, otherwise the matches. */
 function rangeItems(found: readonly unknown[]): readonly unknown[] {
   const [only] = found;
   return found.length === 1 && Array.isArray(only) ? only : found;
@@ -301,7 +303,10 @@ function childrenOf(value: unknown): unknown[] {
     .map((key) => value[key]);
 }
 
-/** "..*..*..*" matches each value many times. A printer column with such a path must not block the server. */
+/**
+ * The maximum number of values that a path may match. A path such as "..*..*..*" matches each value many times, and
+ * would block the server if it were used in a printer column.
+ */
 const maxMatches = 1_000_000;
 
 function walk(steps: readonly Step[], values: readonly unknown[], root: unknown, allowMissing: boolean): unknown[] {

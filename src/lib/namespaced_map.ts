@@ -1,8 +1,8 @@
 /** Operations on maps whose keys are "NAMESPACE/...". */
 
 /**
- * Shrinks the map to `limit` entries. It deletes the first entries of the namespace that
- * has the most, so that one namespace cannot push out the entries of the others.
+ * Shrinks the map to `limit` entries by repeatedly deleting the oldest entry of the largest namespace, so that one
+ * namespace cannot evict the entries of other namespaces.
  */
 export function evictFairly(entries: Map<string, unknown>, limit: number): void {
   if (entries.size <= limit) return;

@@ -4,7 +4,7 @@ export interface PemBlock {
   /** For example, "CERTIFICATE". */
   readonly type: string;
   readonly hasHeaders: boolean;
-  /** Without white space, so that equal contents give equal strings. */
+  /** The block's content in base64. Whitespace is removed, so that equal contents give equal strings. */
   readonly base64: string;
 }
 

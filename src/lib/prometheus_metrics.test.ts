@@ -1,7 +1,7 @@
 import { expect, test } from "bun:test";
 import { Counter, Histogram } from "./prometheus_metrics.ts";
 
-test("a counter has one series per label set, until the series is forgotten", () => {
+test("a counter keeps one series per label set, and forget() deletes a series", () => {
   const counter = new Counter("requests_total", "Requests.");
   counter.add({ pod: "a" });
   counter.add({ pod: "b" });

@@ -39,7 +39,7 @@ export class Histogram {
   readonly #buckets: readonly number[];
   readonly #series = new Map<string, { readonly labels: Labels; readonly counts: number[]; sum: number }>();
 
-  /** `buckets`: upper bounds in seconds, the smallest first. */
+  /** `buckets` are the upper bounds in seconds, in ascending order. */
   constructor(name: string, help: string, buckets: readonly number[] = commonBuckets) {
     this.#descriptor = { name, help };
     this.#buckets = buckets;

@@ -6,7 +6,7 @@ export interface Sample {
   readonly value: number;
   /** Milliseconds since the epoch. Defaults to the time of the scrape. */
   readonly atMs?: number;
-  /** Appended to the family's name: "_bucket". */
+  /** A suffix for the family's metric name, such as "_bucket". */
   readonly suffix?: string;
 }
 
@@ -17,7 +17,7 @@ export interface Family {
   readonly samples: readonly Sample[];
 }
 
-/** Families without samples are left out, as Kubernetes does. */
+/** Formats metric families in the Prometheus text format. Like Kubernetes, omits families without samples. */
 export function exposition(families: Iterable<Family>): string {
   let text = "";
   for (const { name, type, help, samples } of families) {

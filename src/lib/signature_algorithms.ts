@@ -1,4 +1,4 @@
-/** Signature algorithms by the hexadecimal DER content of their object identifiers (RFC 4055, 5758 and 8410). */
+/** The supported signature algorithms. `oid` is the DER content of the OID, in hex (RFC 4055, 5758 and 8410). */
 export const signatureAlgorithms = {
   ecdsaSha256: { oid: "2a8648ce3d040302", keyType: "ec", hash: "sha256" },
   ecdsaSha384: { oid: "2a8648ce3d040303", keyType: "ec", hash: "sha384" },

@@ -1,2 +1,2 @@
-/** On a host with this little memory, Wherry prefers settings that save memory. */
+/** Whether a host has at most 2 GiB of memory. On such hosts, Wherry prefers settings that save memory. */
 export const isSmallHost = (memoryBytes: number): boolean => memoryBytes <= 2 ** 31;

@@ -61,7 +61,7 @@ test("a truncated or invalid archive is an error", async () => {
   await expect(read(bytes("no archive at all ".repeat(100)))).rejects.toThrow("not a tar archive");
 });
 
-test("the system's tar reads it", async () => {
+test("the system's tar command can list a written archive", async () => {
   const { stdout, exitCode } = Bun.spawnSync(["tar", "tf", "-"], { stdin: archiveOf(entries) });
   expect(exitCode).toBe(0);
   expect(stdout.toString()).toBe(

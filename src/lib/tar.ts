@@ -4,11 +4,11 @@ export interface TarHeader {
   readonly path: string;
   readonly type: "file" | "directory" | "symlink";
   readonly mode: number;
-  /** Bytes of content that follow; 0 unless it is a file. */
+  /** The size of the entry's content in bytes. 0 for directories and symlinks. */
   readonly size: number;
   /** Where a symlink points. */
   readonly target?: string;
-  /** Seconds since 1970; 0 when absent. */
+  /** The modification time in seconds since the Unix epoch. Defaults to 0. */
   readonly modifiedAt?: number;
 }
 
@@ -93,20 +93,20 @@ function joined(parts: readonly Uint8Array[]): Uint8Array {
 }
 
 export interface ReadEntry extends TarHeader {
-  /** A hard link to the earlier entry `target`. It has no content. */
+  /** Set if the entry is a hard link to the earlier entry `target`. A hard link has no content. */
   readonly isHardLink?: true;
-  /** Can be read only until the next entry is requested. */
+  /** The entry's content. It can be read only until the next entry is requested. */
   readonly content: AsyncIterable<Uint8Array>;
 }
 
-/** The archive ends in the middle of an entry. The process that wrote it usually has the real error. */
+/** Thrown if an archive ends in the middle of an entry. The cause is usually a failure of the process that wrote it. */
 export class TruncatedArchive extends Error {
   override readonly name = "TruncatedArchive";
 }
 
 /**
- * Yields entries as they arrive, skipping types other than files, directories and symlinks. Rejects with
- * TruncatedArchive if the archive is incomplete.
+ * Yields entries as they arrive, skipping types other than files, directories and symlinks. Throws TruncatedArchive if
+ * the archive is incomplete.
  */
 export async function* readTar(
   archive: AsyncIterable<Uint8Array>,
@@ -114,7 +114,9 @@ export async function* readTar(
 ): AsyncGenerator<ReadEntry> {
   const chunks = archive[Symbol.asyncIterator]();
   let rest: Uint8Array = new Uint8Array();
-  /** Yields the next `part.left` bytes and counts them down, so that a later call continues from there. */
+  /**
+   * Yields the next `part.left` bytes. Decrements `part.left` as it goes, so that a later call can read the remainder.
+   */
   async function* take(part: { left: number }): AsyncGenerator<Uint8Array> {
     while (part.left > 0) {
       if (rest.length === 0) {

@@ -29,6 +29,7 @@ export class TokenBucket {
     return true;
   }
 
+  /** Adds tokens to the bucket, up to the burst size. */
   earn(tokens: number): void {
     this.#tokens = Math.min(this.#burst, this.#tokens + tokens);
   }

@@ -2,8 +2,9 @@ import { expect, test } from "bun:test";
 import { readdirSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 
-/** Functions this short need no citation. `head` matches functions, methods and accessors as Biome formats them. */
+/** Functions with a body this short need no citation. */
 const trivialLines = 2;
+/** Matches the first line of a function, method or accessor as Biome formats it. */
 const head = /^(?:export )?(?:async )?function (\w+)|^ {2}(?:async )?(?:get )?(#?\w+)\((?:.*\{)?$/;
 
 /** Returns the functions that cite no section of the Raft thesis in their comment or body. */

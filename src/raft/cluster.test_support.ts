@@ -22,7 +22,7 @@ import {
 
 /** Injected bugs that the checks must catch. They wrap Raft rather than modify it. */
 export interface Mutations {
-  /** Does not persist the vote or its term, so a restart has only the log's term. */
+  /** Does not persist the vote or the term, so a restarted member falls back to the term of its last log entry. */
   readonly forgetsVotes?: boolean;
   /** Acknowledges entries that it never wrote. */
   readonly skipsWrites?: boolean;
@@ -32,7 +32,7 @@ export interface Mutations {
   readonly votesTwice?: boolean;
   /** The leader commits an entry of an earlier term by counting replicas (§3.6.2). */
   readonly commitsEarlierTerms?: boolean;
-  /** The witness's record keeps its old mark. */
+  /** The witness does not update its mark (the last log position that it acknowledged). */
   readonly witnessForgetsMark?: boolean;
   /** The leader's lease never expires. */
   readonly leaseForEver?: boolean;
@@ -42,7 +42,7 @@ export interface Mutations {
   readonly appliesOutOfOrder?: boolean;
   /** The leader serves reads without consulting a quorum. */
   readonly readsWithoutQuorum?: boolean;
-  /** A starting member skips recovery, as if every response had been empty. */
+  /** A starting member skips startup recovery, as if no other member knew anything about it. */
   readonly skipsRecovery?: boolean;
 }
 
@@ -52,7 +52,10 @@ export interface ClusterOptions {
   readonly conf: ConfState;
   readonly random: () => number;
   readonly reads?: "readIndex" | "lease";
-  /** The IDs that are or may become witnesses. `witnessOn` selects a process or a shared register. */
+  /**
+   * The IDs that are or may become witnesses. `witnessOn` selects whether they run as a process or as a shared
+   * register.
+   */
   readonly witnesses?: readonly MemberId[];
   readonly witnessOn?: "process" | "register";
   /** Sends one entry per message, and one message at a time. */
@@ -89,7 +92,8 @@ class Member {
 }
 
 /**
- * A witness and its pending operations. A process runs them in order, and members run them on a register in any order.
+ * A witness and its pending operations. A witness process runs them in order. With a shared register, the members run
+ * them, in any order.
  */
 class Witness {
   record: WitnessRecord = emptyWitnessRecord;
@@ -408,7 +412,8 @@ export class Cluster {
     const index = Math.min(member.appliedIndex, durable.entries[durable.entries.length - 1]?.index ?? 0);
     const term = durable.entries.find((entry) => entry.index === index)?.term;
     if (term === undefined || index <= durable.snapshot.index) return;
-    // raft.conf is that of the last applied entry; for a snapshot before it the conf may differ.
+    // `raft.conf` is the membership as of the last applied entry, so it may be wrong for a snapshot at an earlier
+    // index.
     if (index !== member.appliedIndex) return;
     durable.snapshot = { index, term, conf: raft.conf };
     durable.entries = durable.entries.filter((entry) => entry.index > index);

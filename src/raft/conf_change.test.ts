@@ -46,7 +46,7 @@ describe("A simple change", () => {
 });
 
 describe("A joint change", () => {
-  test("keeps both halves until it is left, and only then demotes voters to learners", () => {
+  test("keeps the old and new voters, and demotes voters only when it ends", () => {
     const steps = [step("addVoter", 4n), step("addLearner", 1n), step("remove", 2n), step("addLearner", 5n)];
     const joint = changeConf(three, { type: "joint", steps, autoLeave: true });
     expect(joint).toEqual({
@@ -61,7 +61,7 @@ describe("A joint change", () => {
     expect(changeConf(joint, { type: "leave" })).toEqual(leaveJoint(joint));
   });
 
-  test("replaces a witness by another", () => {
+  test("replaces one witness with another", () => {
     const steps = [step("remove", 9n), step("addWitness", 8n)];
     const joint = changeConf(withWitness, { type: "joint", steps, autoLeave: false });
     expect(joint.witnesses).toEqual([9n, 8n]);

@@ -16,7 +16,7 @@ export interface RaftConfig {
   /** The election timeout before randomization. Must be the same on all members. */
   readonly electionTicks: number;
   readonly heartbeatTicks: number;
-  /** Uniform in [0, 1). Randomizes the election timeouts (§3.4). */
+  /** Returns a uniform random number in [0, 1). Used to randomize the election timeouts (§3.4). */
   readonly random: () => number;
   readonly maxMessageBytes: number;
   readonly maxInflightMessages: number;
@@ -24,16 +24,16 @@ export interface RaftConfig {
   /** Proposals are rejected while the leader's uncommitted entries hold more data than this. */
   readonly maxUncommittedBytes: number;
   /**
-   * How reads are made linearizable. "readIndex" (the default, §6.4) consults a quorum and trusts no clock. "lease"
-   * (§6.4.1) responds immediately if a quorum has responded recently. Before a lease read, the driver must have ticked
-   * for all elapsed time or called `forgetLease`. Members may differ, because each heartbeat states whether its sender
-   * uses leases.
+   * How reads are made linearizable. "readIndex" (the default, §6.4) consults a quorum and does not rely on clocks.
+   * "lease" (§6.4.1) responds immediately if a quorum has responded recently. Before a lease read, the driver must have
+   * ticked for all elapsed time or called `forgetLease`. Members may use different settings, because each heartbeat
+   * states whether the leader uses leases.
    */
   readonly reads?: "readIndex" | "lease";
   /**
-   * How much shorter a lease is than `electionTicks`. At least 1, because a tick may immediately follow a message. The
-   * default is a third. Clock rates may differ by a factor of (electionTicks - 1) / (electionTicks - leaseMarginTicks),
-   * which is 9/6 for 10 ticks.
+   * How many ticks shorter a lease is than `electionTicks`. Must be at least 1, because a tick may immediately follow a
+   * message. Defaults to a third of `electionTicks`. Leases are safe if the members' clock rates differ by at most a
+   * factor of (electionTicks - 1) / (electionTicks - leaseMarginTicks), which is 1.5 for 10 election ticks.
    */
   readonly leaseMarginTicks?: number;
   /** Returns the membership after these pending confChange entries are applied in order. Used only with a witness. */

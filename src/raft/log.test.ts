@@ -13,7 +13,7 @@ test("keepAtMost limits entries and bytes, but keeps all unapplied entries", () 
 
   log.keepAtMost(25, 10_000);
   expect(log.firstIndex).toBe(16);
-  // 36 to 40 have 190 bytes, 31 to 40 have 355.
+  // Entries 36 to 40 total 190 bytes, and entries 31 to 40 total 355.
   log.keepAtMost(100, 356 + 30);
   expect(log.firstIndex).toBe(30);
   log.keepAtMost(0, 0);

@@ -4,9 +4,10 @@ import type { Entry, SnapshotMeta } from "./types.ts";
 const gone: Entry = { index: 0, term: 0, type: "normal", data: new Uint8Array(0) };
 
 /**
- * The in-memory part of the replicated log (§3.3, §3.5): the entries after the last compaction. Invariants: compacted
- * <= applied <= min(commit, stable), and stable <= last. `stable` is the last index that the driver has reported as
- * durable.
+ * The in-memory part of the replicated log (§3.3, §3.5): the entries after the last compaction. `stable` is the last
+ * index that the driver has reported as durable.
+ *
+ * Invariants: compacted <= applied <= min(commit, stable), and stable <= last.
  */
 export class RaftLog {
   /** The entries from `#compactedIndex + 1` on, preceded by `#dropped` compacted slots. */
@@ -102,7 +103,7 @@ export class RaftLog {
     return false;
   }
 
-  /** A leader only ever appends (§3.4, Leader Append-Only). */
+  /** Appends an entry, which must directly follow the last one (§3.4, Leader Append-Only). */
   push(entry: Entry): void {
     if (entry.index !== this.lastIndex + 1) throw new Error(`Entry ${entry.index} does not follow ${this.lastIndex}`);
     this.#entries.push(entry);

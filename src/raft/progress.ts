@@ -18,7 +18,9 @@ export class Progress {
   sentCommit = 0;
   /** Whether the follower has been heard from since the last quorum check (§6.2). */
   recentActive = false;
-  /** The heartbeat round in which the follower was last unreachable. Responses up to this round may be stale. */
+  /**
+   * The heartbeat round in which the follower was last unreachable. Responses to rounds up to this one may be stale.
+   */
   staleRound = 0;
   /** The newest heartbeat round that the follower has acknowledged (§6.4). */
   ackedRound = 0;

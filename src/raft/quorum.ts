@@ -22,8 +22,8 @@ export function majority(voters: readonly MemberId[]): number {
 }
 
 /**
- * The highest value that a majority has reached (§3.5). It runs on every write, so it avoids sorting for up to three
- * voters.
+ * Returns the highest value that a majority of the voters has reached (§3.5). This runs on every write, so it avoids
+ * sorting if there are at most three voters.
  */
 function reached(voters: readonly MemberId[], of: (id: MemberId) => number): number {
   const [a, b, c] = voters;

@@ -26,7 +26,7 @@ type Of<T extends Message["type"]> = Message extends infer M
       : never
     : never
   : never;
-/** A message's own fields; the envelope is added when it is sent. */
+/** A message without its envelope (`from`, `to` and `term`), which is added when it is sent. */
 type Body = Message extends infer M ? (M extends Message ? Omit<M, "from" | "to" | "term"> : never) : never;
 type Proposal = Pick<Entry, "type" | "data">;
 type Campaign = "preElection" | "election" | "transfer";
@@ -76,18 +76,21 @@ export class Raft {
   /** Whether the leader has announced that it uses lease reads. */
   #leaderLeases = false;
   /**
-   * Ticks since a leader was last heard from, in any term. This times the lease that a voter honours (§4.2.3, §6.4.1).
+   * Ticks since a leader of any term was last heard from. A voter rejects candidates until this reaches `electionTicks`
+   * (§4.2.3, §6.4.1).
    */
   #sinceLeader: number;
   #electionElapsed = 0;
   #heartbeatElapsed = 0;
   #electionTimeout = 0;
   #votes = new Map<MemberId, boolean>();
-  /** The leader whose silence caused this member to campaign. Cleared when a message from it arrives. */
+  /** The former leader whose timeout made this member campaign. Cleared when a message from that leader arrives. */
   #silentLeader: MemberId = noMember;
   /** The index up to which the log has been verified against this term's leader since startup (§3.5). */
   #verifiedIndex = 0;
-  /** The index that this term's leader says this member has acknowledged, possibly before a restart. */
+  /**
+   * The highest index that, according to this term's leader, this member has acknowledged, possibly before a restart.
+   */
   #reportedMatch = 0;
   #hasForgotten = false;
   readonly #recovery: Recovery;
@@ -161,7 +164,8 @@ export class Raft {
     this.#durableTerm = this.#term;
     this.log = new RaftLog(config.snapshot, config.entries);
     this.log.commit = Math.max(this.log.commit, Math.min(config.hardState.commit, this.log.lastIndex));
-    // It may have confirmed a leader's lease just before the restart, unless it has never been in a term.
+    // Assume recent contact with a leader, because this member may have confirmed a lease just before it restarted.
+    // That is impossible only in term 0.
     this.#sinceLeader = this.#term === 0 ? config.electionTicks : 0;
     this.#forwardedReads = new ForwardedReads(config.random);
     this.#recovery = new Recovery(config.random, config.electionTicks, this.#term > 0);
@@ -189,8 +193,8 @@ export class Raft {
   }
 
   /**
-   * Whether this member's log lacks entries that it acknowledged, because its disk was rolled back. Other promises may
-   * be lost too, so it no longer sends or processes messages. It needs a new ID and the others' data (§3.8).
+   * Whether this member has lost log entries that it had acknowledged, because its disk was rolled back. It may have
+   * lost its vote too, so it no longer sends or processes messages. It must rejoin with a new ID (§3.8).
    */
   get hasForgotten(): boolean {
     return this.#hasForgotten;
@@ -207,8 +211,8 @@ export class Raft {
   }
 
   /**
-   * On the leader: whether the member has responded within an election timeout (§6.2). An open connection does not
-   * prove that, because the member may have lost its data and be requesting a new ID.
+   * On the leader: whether the member has responded within an election timeout (§6.2). An open connection is not
+   * enough, because the member may have lost its data and be connected only to request a new ID.
    */
   isResponsive(id: MemberId): boolean {
     return id === this.id || this.#progress.get(id)?.isResponsive(this.#config.electionTicks) === true;
@@ -308,7 +312,8 @@ export class Raft {
   }
 
   /**
-   * Requires startup recovery to be complete (§3.8), and no unapplied membership change that may remove this member.
+   * Whether this member may campaign. Startup recovery must be complete (§3.8), and there must be no unapplied
+   * membership change, because that change may remove this member.
    */
   #mayCampaign(): boolean {
     this.#considerRecovery();
@@ -426,10 +431,12 @@ export class Raft {
   }
 
   /**
-   * Reports that the connection to the leader has closed. Its process has probably exited, because a stalled leader
-   * only goes silent. This member stops supporting it (§4.2.3) and campaigns within a few ticks. That is safe if the
-   * leader is still alive: its next message restores it, and a pre-vote (§9.6) needs a quorum that has lost it too.
-   * Does nothing if the leader uses lease reads (§6.4.1), because the lease must expire first.
+   * Reports that the connection to the leader has closed. The leader's process has probably exited, because a stalled
+   * leader keeps its connections open. This member drops the leader (§4.2.3) and campaigns within a few ticks.
+   *
+   * This is safe if the leader is still alive: its next message makes it the leader again, and a pre-vote (§9.6)
+   * succeeds only if a quorum has lost contact too. Does nothing if the leader uses lease reads (§6.4.1), because the
+   * lease must expire first.
    */
   leaderGone(id: MemberId): void {
     if (this.#role !== "follower" || this.#leader !== id || this.#leaderLeases) return;
@@ -461,9 +468,10 @@ export class Raft {
   }
 
   /**
-   * Reports the outcome of a snapshot transfer (§5). `delivered` means that `id` has stepped the snapshot. The driver
-   * must report every snapshot that a Ready asked it to send, because `id` gets no entries until then. It reports
-   * nothing while it is resuming the same transfer (`progressOf(id).pendingSnapshot`).
+   * Reports the outcome of a snapshot transfer (§5). `delivered` means that member `id` has passed the snapshot to
+   * `step`. The driver must report every snapshot that a Ready asked it to send, because the member gets no entries
+   * until then. The driver does not report a failure while it is still resuming the same transfer (see
+   * `progressOf(id).pendingSnapshot`).
    */
   reportSnapshot(id: MemberId, delivered: boolean): void {
     const progress = this.#progress.get(id);
@@ -491,7 +499,7 @@ export class Raft {
     return this.#appliable > this.log.applied;
   }
 
-  /** Nothing can be applied while a snapshot is waiting to be installed. */
+  /** The highest index that can be applied. Nothing can be applied while a snapshot is waiting to be installed. */
   get #appliable(): number {
     return this.#snapshotToInstall !== undefined ? this.log.applied : Math.min(this.log.commit, this.log.stable);
   }
@@ -762,8 +770,8 @@ export class Raft {
   }
 
   /**
-   * Responds to a recovery query (§3.8). The response promises nothing, so it is sent even during this member's own
-   * recovery, and does not wait for the disk.
+   * Responds to a recovery query (§3.8). The response is only informational, so it is sent even during this member's
+   * own recovery, and does not wait for the disk.
    */
   #onRecoveryQuery({ from, context }: Of<"recovery">): void {
     const progress = this.#progress.get(from);
@@ -785,8 +793,9 @@ export class Raft {
   }
 
   /**
-   * Whether this member and `id` are the only voters. Each then has every committed entry (§3.5), so lost data is
-   * simply resent. Replacing the member is not an option, because that change could not commit without it.
+   * Whether this member and `id` are the only two voters. In that case both have every committed entry (§3.5), so if
+   * one loses data, the other simply resends it. Replacing the member would not work, because the membership change
+   * could not commit without its vote.
    */
   #isPairWith(id: MemberId): boolean {
     return votersOf(this.#conf).length === 2 && isVoter(this.#conf, this.id) && isVoter(this.#conf, id);
@@ -800,8 +809,8 @@ export class Raft {
       return;
     }
     this.#recovery.heard(message, this.#now);
-    // Do not learn commits from a witness. The leader may not know yet that the marked entry is committed, so applying
-    // it could make the leader's reads stale (§6.4).
+    // Do not take the commit index from a witness. The leader may not know yet that the witness's last acknowledged
+    // entry is committed, so applying that entry here could make the leader's reads stale (§6.4).
     if (votersOf(this.#conf).includes(message.from) && !this.#isWitness(message.from)) this.#learnCommit(message);
     this.#considerRecovery();
   }
@@ -819,8 +828,8 @@ export class Raft {
   // Elections
 
   /**
-   * The leader may come from either half of a joint configuration (§4.3). A witness cannot lead, because it has no
-   * data.
+   * Whether a member may be the leader. It may be a voter of either half of a joint configuration (§4.3), but not a
+   * witness, because a witness has no data.
    */
   #mayLead(id: MemberId): boolean {
     return isVoter(this.#conf, id) && !this.#isWitness(id);
@@ -869,7 +878,7 @@ export class Raft {
     this.#retryReads(0);
   }
 
-  /** §3.3, §3.4. */
+  /** Becomes a follower in the given term (§3.3, §3.4). */
   #becomeFollower(term: number, leader: MemberId): void {
     this.#reset(term);
     this.#role = "follower";
@@ -892,7 +901,7 @@ export class Raft {
       this.#vote = this.id;
       this.#hardStateDirty = true;
       term = this.#term;
-      // Its own vote counts once it is durable.
+      // The candidate's own vote counts only once it is durable.
       this.#sendAfterAppend(this.id, { type: "requestVoteResponse", reject: false, ...this.#commitPoint() });
     }
     const { lastIndex, lastTerm } = this.log;
@@ -926,8 +935,8 @@ export class Raft {
       type: pre ? "requestPreVoteResponse" : "requestVoteResponse",
       from: this.id,
       to: message.from,
-      // A pre-candidate ignores terms older than its own. Reject in at least that term, so that it learns the commit
-      // index.
+      // A pre-candidate ignores messages from terms older than its own. So send a rejection in at least its term, to
+      // let it learn the commit index.
       term: grant ? message.term : Math.max(this.#term, message.term - (pre ? 1 : 0)),
       reject: !grant,
       ...this.#commitPoint(),
@@ -940,8 +949,9 @@ export class Raft {
   }
 
   /**
-   * Adopts another member's commit index if the logs match there (§3.5, Log Matching). Otherwise two members could get
-   * stuck after one is removed: the removed member knows that it cannot vote, while the other still waits for its vote.
+   * Adopts another member's commit index if the logs match at that index (§3.5, Log Matching). Otherwise a two-member
+   * cluster could get stuck after one member is removed: only the removed member knows that the removal is committed,
+   * and the remaining member still waits for its vote.
    */
   #learnCommit({ commit, commitTerm }: { readonly commit: number; readonly commitTerm: number }): void {
     if (this.#role === "leader" || commit <= this.log.commit || this.log.term(commit) !== commitTerm) return;
@@ -951,7 +961,7 @@ export class Raft {
     if (this.#role !== "follower" && this.log.hasConfChange(before, commit)) this.#becomeFollower(this.#term, noMember);
   }
 
-  /** §3.4, §9.6. */
+  /** Counts a vote or pre-vote, and acts on the result once it is decided (§3.4, §9.6). */
   #onVoteResponse(message: Of<"requestVoteResponse"> | Of<"requestPreVoteResponse">): void {
     const wanted = message.type === "requestVoteResponse" ? "candidate" : "preCandidate";
     if (this.#role !== wanted || this.#votes.has(message.from)) return;
@@ -980,7 +990,7 @@ export class Raft {
     this.#pingWitness();
     this.#uncommittedBytes = this.log.bytesBetween(this.log.commit, this.log.lastIndex);
     this.#push("normal", noData);
-    // The unapplied entries may include a membership change, and none may start before this term's first commit.
+    // Block membership changes until this term's first entry is applied, because earlier entries may include one.
     this.#pendingConfIndex = this.log.lastIndex;
     for (const context of this.#forwardedReads.takeAll()) this.#leaderRead(this.id, context);
   }
@@ -1025,7 +1035,7 @@ export class Raft {
     this.#replicateWanted = true;
   }
 
-  /** Whether the leader should propose leaving the joint configuration, which it does once that is applied (§4.3). */
+  /** Whether the leader should now propose leaving the joint configuration, because it has been applied (§4.3). */
   #leaveIsDue(): boolean {
     if (!this.#conf.autoLeave || !isJoint(this.#conf)) return false;
     return this.#transferee === noMember && this.#pendingConfIndex <= this.log.applied;
@@ -1063,7 +1073,10 @@ export class Raft {
     return progress.state === "replicate" && entries.length > 0;
   }
 
-  /** A leader's log only grows (§3.4), so the cached batch is valid if the start and the last index are unchanged. */
+  /**
+   * Returns the batch of entries from `low`. A leader's log only grows (§3.4), so the cached batch is still valid if
+   * `low` and the last index are unchanged.
+   */
   #batchFrom(low: number): Batch {
     const { lastIndex } = this.log;
     if (this.#lastBatch.low === low && this.#lastBatch.lastIndex === lastIndex) return this.#lastBatch;
@@ -1084,7 +1097,7 @@ export class Raft {
     this.#send(to, { type: "installSnapshot", snapshot });
   }
 
-  /** §3.5: the follower's consistency check. */
+  /** Runs the follower's consistency check, then appends the leader's entries (§3.5). */
   #onAppend(message: Of<"appendEntries">): void {
     const { prevIndex, prevTerm, entries, from } = message;
     if (this.#conf.voters.length === 0) {
@@ -1142,21 +1155,24 @@ export class Raft {
     this.#sendAfterAppend(to, { type: "appendEntriesResponse", reject: false, index, hintIndex: 0, hintTerm: 0 });
   }
 
-  /** §3.4, §6.4. */
+  /** Handles a heartbeat from the leader, and acknowledges it if it belongs to a round (§3.4, §6.4). */
   #onHeartbeat(message: Of<"heartbeat">): void {
     if (message.lease) this.#leaderLeases = true;
     this.#learnHeld(message);
     if (message.context === 0 || this.#hasForgotten) return;
     const response: Body = { type: "heartbeatResponse", context: message.context };
-    // The response promises only the term. If the term is durable, it need not wait for a slow disk.
+    // The response vouches only for the term. If the term is already durable, the response need not wait for a slow
+    // disk.
     if (this.#durableTerm === this.#term) this.#send(message.from, response);
     else this.#sendAfterAppend(message.from, response);
   }
 
   /**
-   * Handles a heartbeat's commit index, which never exceeds what this member has acknowledged in this term. A log loses
-   * no such entries within the term (§3.5), so a shorter log proves data loss. Entries from before startup are
-   * committed only if an entry of this term, or an accepted append, shows that they match the leader's.
+   * Handles a heartbeat's commit index. The leader caps it at the index that this member has acknowledged in this term.
+   * Such entries are never truncated within the term (§3.5), so if the log is shorter, this member has lost data.
+   *
+   * Entries written before startup are committed only if they are known to match the leader's log: the entry is from
+   * this term, or an append has verified it.
    */
   #learnHeld({ commit, from }: Of<"heartbeat">): void {
     if (!this.#recovery.isResending(from)) this.#reportedMatch = Math.max(this.#reportedMatch, commit);
@@ -1173,8 +1189,8 @@ export class Raft {
   }
 
   /**
-   * Handles a snapshot (§5, figure 5.3). It is ignored if already committed, and only advances the commit index if the
-   * log contains its last entry.
+   * Handles a snapshot (§5, figure 5.3). If its last entry is already committed, the snapshot is ignored. If the log
+   * contains that entry, only the commit index advances. Otherwise the snapshot replaces the log.
    */
   #onSnapshot(message: Of<"installSnapshot">): void {
     const { snapshot, from } = message;
@@ -1208,7 +1224,7 @@ export class Raft {
       // Skip the leader's entries whose term is later than the follower's term at the hint (§3.5).
       let hint = Math.min(message.hintIndex, this.log.lastIndex);
       if (message.hintTerm > 0) while (hint > 0 && (this.log.term(hint) ?? 0) > message.hintTerm) hint--;
-      // `match` came from an acknowledgement that the follower sent before it restarted.
+      // The follower has restarted and lost entries that it had acknowledged, so `match` is too high.
       if (hint < progress.match && this.#isPairWith(message.from)) progress.reset(hint + 1);
       else progress.reject(message.index, hint);
       return;
@@ -1242,7 +1258,7 @@ export class Raft {
     const needed = needsWitness(this.#conf, (id) => this.#progress.get(id)?.inSync === true);
     if (needed && !this.#witnessNeeded) {
       this.#replicateWanted = true;
-      // Pending reads now need its heartbeat response too.
+      // Pending reads now need a heartbeat response from the witness too.
       this.#roundWanted = true;
     }
     this.#witnessNeeded = needed;
@@ -1258,9 +1274,10 @@ export class Raft {
   }
 
   /**
-   * Replicates to a witness, without data (§3.5). The mark is set only on an entry that the witness's acknowledgement
-   * then commits: an entry of this term (§3.6.2) that is durable on all other required members. Any of those members
-   * can therefore be elected, even if the leader crashes before the response arrives.
+   * Replicates to a witness by sending it only a log position, called the mark (§3.5). The leader marks an entry only
+   * if the witness's acknowledgement will commit it: the entry is from this term (§3.6.2), and is durable on all other
+   * required members. Any of those members can therefore be elected, even if the leader crashes before the response
+   * arrives.
    */
   #sendMark(id: MemberId, progress: Progress): void {
     if (!this.#witnessNeeded || progress.probeSent) return;
@@ -1279,7 +1296,7 @@ export class Raft {
 
   // Reads
 
-  /** §3.4, §6.4. */
+  /** Starts a new heartbeat round (§3.4, §6.4). */
   #broadcastHeartbeat(): void {
     this.#roundWanted = false;
     this.#round = roundAfter(this.#round, this.#now);
@@ -1296,7 +1313,7 @@ export class Raft {
     this.#send(to, { type: "heartbeat", commit, context: this.#round, lease: this.#leases });
   }
 
-  /** §6.4. */
+  /** Records a heartbeat response, and completes the reads that it confirms (§6.4). */
   #onHeartbeatResponse(message: Of<"heartbeatResponse">): void {
     const progress = this.#progress.get(message.from);
     if (progress === undefined) return;
@@ -1339,9 +1356,9 @@ export class Raft {
 
   /**
    * Whether the leader holds a lease (§6.4.1): a quorum has acknowledged a heartbeat sent within `electionTicks` minus
-   * a margin. Those members do not vote until that time is over (`#supportsLeader`), so no other leader can exist. A
-   * witness has no clock and does not count. A transfer (§3.10) ends leases for this term, because its election
-   * bypasses that rule.
+   * a margin. Those members do not vote during that time (`#supportsLeader`), so no other leader can exist. A witness
+   * has no clock, so it does not count. A leadership transfer (§3.10) disables leases for the rest of the term, because
+   * members vote in a transfer election immediately.
    */
   #holdsLease(): boolean {
     if (!this.#leases || this.#leaseForfeited || this.#transferee !== noMember) return false;
@@ -1379,13 +1396,13 @@ export class Raft {
     this.#messages.push({ ...body, from: this.id, to, term: this.#term });
   }
 
-  /** Sends a message after the next write, because it makes a promise about this member's disk. */
+  /** Sends a message after the next write completes. Use it for messages that vouch for this member's durable state. */
   #sendAfterAppend(to: MemberId, body: Body): void {
     this.#messagesAfterAppend.push({ ...body, from: this.id, to, term: this.#term });
   }
 }
 
-/** Forwarded client requests, whose term is ignored. */
+/** Whether the message is a forwarded client request. The term of such a message is ignored. */
 function isRequest(message: Message): boolean {
   return message.type === "propose" || message.type === "readIndex";
 }

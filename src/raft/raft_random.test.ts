@@ -13,7 +13,7 @@ function seedRange(range: string | undefined): readonly [number, number] {
   return last === undefined ? [1, Number(first)] : [Number(first), Number(last)];
 }
 
-/** Runs `of` for each seed, and returns the mean result. */
+/** Calls the function once for each seed, and returns the mean result. */
 function tryAll(of: (seed: number) => number): number {
   let sum = 0;
   for (let seed = from; seed <= to; seed++) {
@@ -30,7 +30,9 @@ const steps = ({ lease }: { readonly lease?: boolean }) => (lease ? 6000 : 3000)
 const committed = (trial: Omit<Trial, "seed" | "steps">) =>
   tryAll((seed) => runTrial({ ...trial, seed, steps: steps(trial) }).committed.length);
 
-/** Messages and writes take as long as elections, so leaders are usually replaced with work in progress. */
+/**
+ * A fault mix in which messages and writes take as long as elections, so leaders are usually replaced in mid-operation.
+ */
 const restless = {
   slow: true,
   often: { deliver: 25, tick: 60, write: 30, crash: 2, restart: 4, cut: 0, hang: 0, propose: 3, read: 0 },
@@ -40,12 +42,16 @@ const timeoutMs = 3_600_000;
 
 describe("Under message loss, duplication, reordering, crashes, hung disks and partitions, members", () => {
   for (const members of [1, 2, 3, 5])
-    test(`agree and make progress: ${members}`, () => expect(committed({ members })).toBeGreaterThan(10), timeoutMs);
+    test(
+      `agree and make progress in a cluster of ${members}`,
+      () => expect(committed({ members })).toBeGreaterThan(10),
+      timeoutMs,
+    );
 
   for (const witness of ["process", "register"] as const)
     for (const members of [2, 4])
       test(
-        `agree and make progress: ${members} and a witness that is a ${witness}`,
+        `agree and make progress in a cluster of ${members} plus a ${witness} witness`,
         () => expect(committed({ members, witness })).toBeGreaterThan(10),
         timeoutMs,
       );
@@ -143,7 +149,7 @@ describe("A cluster with one rolled-back disk", () => {
   });
 });
 
-describe("An implementation", () => {
+describe("The invariant checks", () => {
   // These fault mixes expose particular bugs quickly. They were found by random search.
   const crashing = {
     often: { deliver: 80, tick: 200, write: 40, crash: 6, restart: 12, cut: 1, heal: 3, hang: 0, read: 0 },
@@ -170,47 +176,47 @@ describe("An implementation", () => {
   };
   const diverges = /applied before|committed up to|log was lost/;
 
-  test("that commits without a quorum is caught", () => {
+  test("catch a leader that commits without a quorum", () => {
     expect(caught({ commitsWithoutQuorum: true })).toMatch(/do not go on|applied before|committed up to|log was lost/);
   }, 120_000);
 
-  test("that votes twice in a term is caught", () => {
+  test("catch a member that votes twice in a term", () => {
     expect(caught({ votesTwice: true })).toContain("Two leaders of term");
   }, 120_000);
 
   // Startup recovery usually hides a forgotten vote, so it is disabled here.
-  test("that does not persist its vote and skips recovery is caught", () => {
+  test("catch a member that does not persist its vote", () => {
     const mutations = { forgetsVotes: true, skipsRecovery: true };
     expect(caught(mutations, { members: 3, cuts: "member", ...crashing })).toContain("Two leaders of term");
   }, 120_000);
 
-  test("that acknowledges what it did not write is caught", () => {
+  test("catch a member that acknowledges entries without writing them", () => {
     expect(caught({ skipsWrites: true })).toMatch(/applied before|applies|go on|Raft log|Two leaders|committed up to/);
   }, 120_000);
 
-  test("that commits an entry of an earlier term by counting is caught", () => {
+  test("catch a leader that commits an earlier term's entry by counting replicas", () => {
     expect(caught({ commitsEarlierTerms: true }, { members: 3, cuts: "member", ...rivals })).toMatch(diverges);
   }, 120_000);
 
-  test("whose witness forgets its mark is caught", () => {
+  test("catch a witness that forgets its last acknowledged entry", () => {
     expect(caught({ witnessForgetsMark: true }, { members: 2, witness: "process" })).toMatch(diverges);
   }, 120_000);
 
-  test("whose lease never expires is caught", () => {
+  test("catch a lease that never expires", () => {
     expect(caught({ leaseForEver: true }, { members: 3, lease: true })).toContain("was applied before it began");
   }, 120_000);
 
-  test("whose voters do not honour a lease is caught", () => {
+  test("catch voters that ignore the leader's lease", () => {
     expect(caught({ votersIgnoreLease: true }, { members: 3, lease: true, cuts: "pair", ...parted })).toContain(
       "was applied before it began",
     );
   }, 120_000);
 
-  test("that applies out of order is caught", () => {
+  test("catch a member that applies entries out of order", () => {
     expect(caught({ appliesOutOfOrder: true })).toMatch(/applies \d+ after/);
   }, 120_000);
 
-  test("whose leader serves reads without a quorum is caught", () => {
+  test("catch a leader that serves reads without a quorum", () => {
     expect(caught({ readsWithoutQuorum: true })).toContain("was applied before it began");
   }, 120_000);
 });

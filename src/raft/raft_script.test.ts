@@ -95,7 +95,7 @@ function parseChange(words: readonly string[]): ConfChange {
 class Script {
   #cluster = new Cluster({ ids: [], conf: noConf, random: () => 0.5 });
   readonly #mutations: Mutations;
-  /** The cut members ("1") and links ("1-2"). */
+  /** The partitioned members ("1") and links ("1-2"). */
   readonly #cut = new Set<string>();
 
   constructor(mutations: Mutations) {
@@ -301,7 +301,7 @@ describe("The script", () => {
     expect(() => runScript(source, { commitsEarlierTerms: true })).toThrow("was applied before");
   });
 
-  test("witness.txt catches a witness that forgets its mark", () => {
+  test("witness.txt catches a witness that forgets its last acknowledged entry", () => {
     const source = readFileSync(join(directory, "witness.txt"), "utf8");
     expect(() => runScript(source, { witnessForgetsMark: true })).toThrow("was applied before");
   });

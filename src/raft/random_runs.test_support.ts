@@ -13,13 +13,15 @@ export interface Trial {
   readonly witness?: "process" | "register";
   /** Enables single-step membership changes, or joint ones too. The cluster then starts with three data members. */
   readonly changes?: "simple" | "joint";
-  /** Enables lease reads. Clock rates then differ by at most about a third. Otherwise members tick independently. */
+  /**
+   * Enables lease reads, and limits the difference in clock rates to about a third. Without it, members tick at random.
+   */
   readonly lease?: boolean;
   /** Sends one entry per message, and one message at a time. */
   readonly slow?: boolean;
   /** Overrides the weights of actions. */
   readonly often?: Partial<Record<Action, number>>;
-  /** Which links are cut. */
+  /** Which kind of network partition to inject. Random by default. */
   readonly cuts?: CutKind;
   readonly mutations?: Mutations;
 }
@@ -274,8 +276,8 @@ export interface Loss {
 }
 
 /**
- * Loses some members of a healthy cluster under load. The others must commit new entries. Returns how many ticks that
- * took.
+ * Permanently fails some members of a healthy cluster under load, and checks that the remaining members commit new
+ * entries. Returns how many ticks that took.
  */
 export function runLoss({ seed, members, witness, lost, how }: Loss): number {
   const dice = new Dice(seed);
@@ -339,9 +341,9 @@ export interface Rollback {
 }
 
 /**
- * Rolls back one member's disk, often the leader's, just after another member was partitioned. The entries that the
- * second member lacks may thus have been on the rolled-back disk. No committed entry may be lost, and the cluster must
- * make progress. Returns how many ticks that took.
+ * Partitions one member so that it falls behind, then rolls back the disk of another member (often the leader). Some
+ * committed entries may then be missing from both. Checks that no committed entry is lost and that the cluster makes
+ * progress. Returns how many ticks that took.
  */
 export function runRollback({ seed, members, witness, powerCut, mutations }: Rollback): number {
   const dice = new Dice(seed);
@@ -368,7 +370,7 @@ export function runRollback({ seed, members, witness, powerCut, mutations }: Rol
     for (let tick = 0; tick < ticks; tick++) {
       clocks.pass(cluster);
       work(60);
-      // Skip images from term 0, which look like a new member that has promised nothing (§3.4).
+      // Do not save disk images from term 0, because a member restored to one looks like a new member (§3.4).
       for (const id of ids)
         if (dice.chance(0.02) && cluster.image(id).hardState.term > 0) old.set(id, cluster.image(id));
     }

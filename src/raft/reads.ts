@@ -5,7 +5,7 @@ export interface PendingRead {
   readonly from: MemberId;
   readonly context: number;
   readonly index: number;
-  /** Heartbeat responses from this round or a later one confirm it. */
+  /** The read is confirmed once a quorum has responded to this heartbeat round or a later one. */
   readonly round: number;
 }
 

@@ -27,7 +27,7 @@ function startMember(witnesses: readonly bigint[] = []): Raft {
 
 type Response = Partial<Extract<Message, { readonly type: "recoveryResponse" }>>;
 
-/** Responds to the recovery query to `from`. Omitted fields match the starting member's own state. */
+/** Delivers a recovery response from member `from`. Omitted fields match the starting member's own state. */
 function respond(raft: Raft, from: bigint, response: Response = {}): void {
   raft.reportReachable(from);
   const query = raft.ready().messages.find(({ type, to }) => type === "recovery" && to === from);
@@ -50,7 +50,7 @@ function votes(raft: Raft, term: number, lastIndex = 3, lastTerm = 1): boolean {
   return false;
 }
 
-test("a starting member votes only after all others have responded, and not in a term in which it may have voted", () => {
+test("a starting member votes only after recovery, and only in a later term", () => {
   const raft = startMember();
   respond(raft, 1n, { term: 5 });
   expect([raft.isRecovering, votes(raft, 6)]).toEqual([true, false]);
@@ -74,7 +74,7 @@ test("recovery waits one election timeout for a silent member, counted from the 
   expect(raft.isRecovering).toBe(false);
 });
 
-test("an acknowledgement or a candidacy that is missing from the disk proves data loss", () => {
+test("detects data loss if a peer reports an acknowledgement or candidacy that is not on disk", () => {
   const proofs: readonly Response[] = [
     { match: 4, matchTerm: 1 },
     { match: 3, matchTerm: 2 },
@@ -94,7 +94,7 @@ test("an acknowledgement or a candidacy that is missing from the disk proves dat
   }
 });
 
-test("a candidate never gets a vote without the reported commits, and only after a delay without the longest log", () => {
+test("a vote requires all reported commits, and for a while also the longest reported log", () => {
   const raft = startMember();
   respond(raft, 1n, { lastIndex: 6, lastTerm: 3, commit: 5, commitTerm: 3 });
   respond(raft, 3n);
@@ -103,7 +103,7 @@ test("a candidate never gets a vote without the reported commits, and only after
   expect([votes(raft, 50), votes(raft, 51, 5, 3)]).toEqual([false, true]);
 });
 
-test("a witness's mark does not advance the commit index, but still restricts votes", () => {
+test("a witness's reported position restricts votes without advancing the commit index", () => {
   const raft = startMember([3n]);
   raft.ready();
   respond(raft, 3n, { commit: 3, commitTerm: 1 });

@@ -16,7 +16,10 @@ function reaches(end: LogPoint, point: LogPoint): boolean {
   return end.term > point.term || (end.term === point.term && end.index >= point.index);
 }
 
-/** Whether a response proves that the member campaigned or acknowledged entries without its disk showing it (§3.8). */
+/**
+ * Whether a recovery response proves that `member` has lost writes: the peer has seen it campaign or acknowledge
+ * entries, but its disk has no record of that (§3.8).
+ */
 export function provesLostWrites(
   { term, vote, match, matchTerm }: Extract<Message, { readonly type: "recoveryResponse" }>,
   member: { readonly id: MemberId; readonly term: number; readonly log: RaftLog },
@@ -28,8 +31,8 @@ export function provesLostWrites(
 }
 
 /**
- * Collects the other members' responses after startup, which substitute for anything that this member's disk may have
- * lost (§3.8; DESIGN.md, "Startup recovery").
+ * Collects the other members' terms and log positions after startup. This member uses them in place of any state that
+ * its disk may have lost (§3.8; see "Startup recovery" in DESIGN.md).
  */
 export class Recovery {
   /** Identifies this startup, so that responses to an earlier one are ignored. */
@@ -46,7 +49,8 @@ export class Recovery {
   #held: Message[] = [];
 
   /**
-   * A live member responds within `electionTicks`. `hasPromised` is false for a member that is still in term 0 (§3.4).
+   * `electionTicks` is how long to wait for responses. `hasPromised` is false if this member is still in term 0. Such a
+   * member has never voted or acknowledged anything (§3.4), so it needs no recovery.
    */
   constructor(random: () => number, electionTicks: number, hasPromised: boolean) {
     this.context = hasPromised ? 1 + Math.floor(random() * 2 ** 48) : 0;
@@ -64,8 +68,8 @@ export class Recovery {
   }
 
   /**
-   * Whether `id` is the other member of a pair. Its heartbeats may count acknowledgements from before this restart
-   * (§3.8).
+   * Whether `id` is the only other voter, and so resends any entries that this member has lost. Its heartbeats may
+   * still reflect acknowledgements from before this restart (§3.8).
    */
   isResending(id: MemberId): boolean {
     return this.#resending.has(id);
@@ -82,7 +86,9 @@ export class Recovery {
     return this.#held.splice(0);
   }
 
-  /** Records a response (§3.8). A witness reports its mark in place of a log (witness.ts). */
+  /**
+   * Records a response (§3.8). A witness has no log, so it reports the last entry that it acknowledged (witness.ts).
+   */
   heard(response: Extract<Message, { readonly type: "recoveryResponse" }>, now: number): void {
     this.#firstMessageAt ??= now;
     this.#responded.add(response.from);
@@ -107,9 +113,10 @@ export class Recovery {
   }
 
   /**
-   * Whether this member may support a candidate whose log ends here (§3.6.1), whatever its own log has lost. The
-   * reported commits are always required, because every valid leader has them. The tail of the longest reported log may
-   * exist on only one disk, so it is required only for four election timeouts.
+   * Whether this member may vote for a candidate with this last log position (§3.6.1), even if its own log has lost
+   * entries. The candidate must have all reported commits, as every valid leader does. For the first four election
+   * timeouts, it must also match the longest reported log. That requirement expires, because the tail of that log may
+   * exist on only one disk.
    */
   allows(lastTerm: number, lastIndex: number, now: number): boolean {
     const end = { term: lastTerm, index: lastIndex };

@@ -111,7 +111,9 @@ export type Message = Envelope &
          * The heartbeat round (§6.4), which the response echoes. 0 marks a commit notification, which gets no response.
          */
         readonly context: number;
-        /** The sender uses lease reads (§6.4.1), so the receiver must support it for the full election timeout. */
+        /**
+         * Whether the leader uses lease reads (§6.4.1). If so, the receiver must not vote for a full election timeout.
+         */
         readonly lease: boolean;
       }
     | { readonly type: "heartbeatResponse"; readonly context: number }
@@ -130,7 +132,10 @@ export type Message = Envelope &
     | {
         readonly type: "recoveryResponse";
         readonly context: number;
-        /** The sender's vote in its term. For a witness, `lastIndex` and `commit` are its mark. */
+        /**
+         * The sender's vote in its current term. A witness reports its last acknowledged entry as `lastIndex` and
+         * `commit`.
+         */
         readonly vote: MemberId;
         readonly lastIndex: number;
         readonly lastTerm: number;
@@ -141,7 +146,7 @@ export type Message = Envelope &
          * leader.
          */
         readonly match: number;
-        /** 0 if the term is no longer known. */
+        /** The term of the entry at `match`, or 0 if it is no longer known. */
         readonly matchTerm: number;
         /** The sender and receiver are the only voters, so any data that the receiver has lost is resent. */
         readonly pair: boolean;

@@ -45,7 +45,7 @@ describe("A witness", () => {
     expect(after(vote(1n, 3, 0, 0), vote(2n, 2, 5, 50)).reply).toMatchObject({ reject: true, term: 3 });
   });
 
-  test("votes only for a log that reaches its mark", () => {
+  test("votes only for a candidate that has its last acknowledged entry (the mark)", () => {
     const acknowledged = [vote(1n, 3, 0, 0), append(1n, 3, 8)];
     expect(after(...acknowledged)).toMatchObject({
       record: { term: 3, lastTerm: 3, lastIndex: 8 },
@@ -57,7 +57,7 @@ describe("A witness", () => {
     expect(after(...acknowledged, vote(2n, 5, 4, 1)).reply).toMatchObject({ reject: false });
   });
 
-  test("rejects a leader of an earlier term, and does not vote against the leader of its term", () => {
+  test("rejects stale leaders, and rival candidates in the current leader's term", () => {
     expect(after(vote(1n, 4, 0, 0), append(2n, 3, 8))).toMatchObject({
       record: { lastIndex: 0 },
       reply: { reject: true, term: 4 },
@@ -139,7 +139,7 @@ class FlakyRegister implements WitnessRegister<number> {
 }
 
 describe("A witness's register", () => {
-  test("under concurrent access grants one vote per term, and only to a log that reaches the mark", async () => {
+  test("upholds the voting rules under concurrent access", async () => {
     let votes = 0;
     let acknowledgements = 0;
     for (let seed = 1; seed <= 300; seed++) {

@@ -14,7 +14,7 @@ export interface WitnessRecord {
 export const emptyWitnessRecord: WitnessRecord = { term: 0, vote: noMember, lastTerm: 0, lastIndex: 0 };
 
 export interface WitnessStep {
-  /** The same object if nothing changed. Otherwise it must be durable before the reply is sent. */
+  /** The next record, or the input object if nothing changed. A new record must be durable before the reply is sent. */
   readonly record: WitnessRecord;
   readonly reply: Message | undefined;
 }
@@ -27,12 +27,12 @@ export function stepWitness(id: MemberId, record: WitnessRecord, message: Messag
   const envelope = { from: id, to: message.from };
   switch (message.type) {
     case "requestVote": {
-      // Grant one vote per term (§3.4), and only to a log that reaches the mark (§3.6.1).
+      // Grant one vote per term (§3.4), and only to a candidate that has the marked entry (§3.6.1).
       const free = message.term > record.term || (message.term === record.term && isFreeFor(record, message.from));
       const grant = free && reachesMark(record, message);
       const voted = { ...record, term: message.term, vote: message.from };
       return {
-        // A rejection promises nothing, so it needs no write.
+        // A rejection does not change the record, so it needs no write.
         record: grant && !(record.term === voted.term && record.vote === voted.vote) ? voted : record,
         reply: {
           ...envelope,
@@ -86,7 +86,8 @@ export function stepWitness(id: MemberId, record: WitnessRecord, message: Messag
       };
     }
     case "heartbeat":
-      // Confirm leadership unless the record has a later term (§6.4). This promises nothing, so it needs no write.
+      // Confirm leadership unless the record has a later term (§6.4). The record does not change, so no write is
+      // needed.
       if (message.term < record.term) return { record, reply: outdated(id, record, message) };
       if (message.context === 0) return { record, reply: undefined };
       return {
@@ -122,12 +123,12 @@ function isFreeFor(record: WitnessRecord, candidate: MemberId): boolean {
   return record.vote === noMember || record.vote === candidate;
 }
 
-/** §3.6.1, with the mark in place of a log. */
+/** Whether a candidate's log is at least as up to date as the witness's mark (§3.6.1). */
 function reachesMark(record: WitnessRecord, log: { readonly lastTerm: number; readonly lastIndex: number }): boolean {
   return log.lastTerm > record.lastTerm || (log.lastTerm === record.lastTerm && log.lastIndex >= record.lastIndex);
 }
 
-/** The rejection of a message from an earlier term (§3.3). */
+/** Builds the rejection for a message from an earlier term (§3.3). */
 function outdated(id: MemberId, record: WitnessRecord, message: Message): Message {
   return {
     from: id,
@@ -156,9 +157,9 @@ export interface WitnessRegister<Version> {
 }
 
 /**
- * Steps the witness on a register. Any number of members may do so concurrently. The reply is returned only after the
- * record that it depends on has been read or stored (§3.8). If the register fails, this rejects, and the message can be
- * treated as lost.
+ * Processes a witness message against a shared register. Any number of members may do so concurrently. The reply is
+ * returned only after the record that it depends on has been read or stored (§3.8). Throws if the register fails, in
+ * which case the message can be treated as lost.
  */
 export async function stepWitnessOn<Version>(
   register: WitnessRegister<Version>,

@@ -1,11 +1,15 @@
-/** When the leader needs the witness, and how far it may set the witness's mark (DESIGN.md, "The witness"). */
+/**
+ * Decides when the leader needs the witness, and which entry it may ask the witness to acknowledge. The witness's last
+ * acknowledged entry is called its mark (see "The witness" in DESIGN.md).
+ */
 import type { RaftLog } from "./log.ts";
 import { majority, quorumValue, votersOf } from "./quorum.ts";
 import type { ConfState, Entry, MemberId } from "./types.ts";
 
 /**
- * The witness takes part in commits (§3.5) only while the in-sync data voters are not a quorum. Otherwise its mark
- * could be ahead of the follower's log when the leader fails, and that single failure would stop the cluster.
+ * Whether commits need the witness (§3.5), which is only the case while the in-sync data voters are not a quorum. If
+ * the witness always took part, its mark could be ahead of the follower's log when the leader fails. The follower could
+ * then not be elected, so a single failure would stop the cluster.
  */
 export function needsWitness(conf: ConfState, keepsUp: (id: MemberId) => boolean): boolean {
   const lacks = (voters: readonly MemberId[]): boolean => {
@@ -27,9 +31,12 @@ export interface Marking {
 }
 
 /**
- * The highest index that may be marked: it must be durable on all other members that a commit needs (§3.5). A
- * membership change must also be on a data member that remains. Otherwise the witness could be the only member that the
- * old and new majorities share (§4.1), and the departing member could take the only copy of the data with it.
+ * Returns the highest index that the leader may mark. The entry must be durable on all other members that a commit
+ * needs (§3.5).
+ *
+ * A membership change must also be durable on a data member of the new configuration. Otherwise the witness could be
+ * the only member in both the old and the new majority (§4.1), and the removed member could have the only copy of the
+ * data.
  */
 export function markable({ conf: current, log, pendingConfIndex, match, confAfter }: Marking): number {
   let index = quorumValue(current, (id) => (current.witnesses.includes(id) ? Number.POSITIVE_INFINITY : match(id)));

@@ -56,7 +56,7 @@ export class ByteWriter {
     this.length += 8;
   }
 
-  /** A non-negative safe integer, 1 to 8 bytes. */
+  /** Writes a non-negative safe integer as LEB128, in 1 to 8 bytes. */
   varint(value: number): void {
     if (!Number.isSafeInteger(value) || value < 0) throw new RangeError(`${value} is not a non-negative safe integer`);
     this.#reserve(8);
@@ -175,7 +175,7 @@ export class ByteReader {
     return items;
   }
 
-  /** Returns a copy, so that the result does not keep the entire buffer alive. */
+  /** Reads a length-prefixed byte string. Returns a copy, so that the result does not keep the entire buffer alive. */
   bytes(): Uint8Array {
     const from = this.#skip();
     return this.#bytes.slice(from, this.at);
@@ -197,7 +197,7 @@ export class ByteReader {
   }
 }
 
-/** Decodes an enumeration from its index. Throws RangeError. */
+/** Returns the enum value at a decoded index. Throws RangeError if the index is unknown. */
 export function pick<T>(from: readonly T[], at: number): T {
   const value = from[at];
   if (value === undefined) throw new RangeError(`${at} is not one of the ${from.length} known kinds`);

@@ -1,6 +1,8 @@
 import { crc32 as native } from "node:zlib";
 
-/** CRC-32 (IEEE 802.3), continued from `seed`. Bun and Deno implement it natively, at gigabytes per second. */
+/**
+ * Computes a CRC-32 (IEEE 802.3), continuing from `seed`. Bun and Deno implement it natively, at gigabytes per second.
+ */
 export function crc32(bytes: Uint8Array, seed = 0): number {
   return native(bytes, seed);
 }

@@ -3,7 +3,7 @@ import type { Store } from "./store.ts";
 
 /** A member of the store's Raft cluster. The member list is replicated to every member. */
 export interface Member {
-  /** Never reused. A host that lost its log rejoins with a new ID. */
+  /** The member's ID. IDs are never reused: a host that lost its log rejoins with a new one. */
   readonly id: bigint;
   /** The node's name; empty until the member has started. */
   readonly name: string;
@@ -14,17 +14,18 @@ export interface Member {
   /** The API URL ("https://192.0.2.7:6443"), then the etcd client port if there is one ("etcd://192.0.2.7:2379"). */
   readonly clientUrls: readonly string[];
   /**
-   * Base64 SHA-256 of the subject public key info. A peer that holds the private key is this member, at any address.
+   * The base64 SHA-256 of the subject public key info. Any peer that holds the private key is authenticated as this
+   * member, regardless of its address.
    */
   readonly publicKey: string;
-  /** A learner receives everything and has no vote; a witness votes and holds no data. */
+  /** A learner receives all data but does not vote. A witness votes but stores no data. */
   readonly role: "voter" | "learner" | "witness";
 }
 
 /** The fields that a member reports about itself. */
 export type MemberDetails = Pick<Member, "name" | "peerAddresses" | "clientUrls">;
 
-/** The URL of a server's API. A witness has none, even if an earlier release has stored one for it. */
+/** Returns a member's API URL. Returns undefined for a witness, even if an earlier release stored a URL for it. */
 export function apiUrlOf({ role, clientUrls: [url] }: Member): string | undefined {
   return role !== "witness" && url?.startsWith("https://") ? url : undefined;
 }
@@ -38,9 +39,9 @@ export interface MemberConnection {
   /** The remote address. */
   readonly address: string | undefined;
   readonly roundTripMs: number | undefined;
-  /** Set if it rejects this member because another process with this member's key is connected to it. */
+  /** Set if the peer rejects this member because another process with this member's key is already connected to it. */
   readonly hasOurKey?: true;
-  /** The address from which a second process with this peer's key was last rejected, and how long ago. */
+  /** The last time a second process with this peer's key was rejected: its address, and how long ago. */
   readonly clone?: { readonly address: string; readonly agoMs: number };
   /** How long the peer has been disconnected. `wasThere` is false if it has not connected since this member started. */
   readonly missing?: { readonly forMs: number; readonly wasThere: boolean } | undefined;
@@ -66,7 +67,8 @@ export interface ClusterStore extends Store {
   members(): readonly Member[];
   /**
    * Whether this member has applied its own removal, or most other voters reject its connections. The second condition
-   * can be temporary while they start. A member whose key has a new ID was replaced, not removed.
+   * can be temporary while those voters start. If this member's key is listed under a new ID, it does not count as
+   * removed.
    */
   wasRemoved(): boolean;
   /** Whether this member has applied its own removal. Unlike `wasRemoved`, this is final. */
@@ -78,13 +80,15 @@ export interface ClusterStore extends Store {
   /** Explains why there is no leader: which members are unreachable, for how long, and what to do. */
   noLeaderReason(): string;
   /**
-   * Adds a member. An existing member with the same key is removed in the same step: a member only joins again if it
-   * has no data, so it may have forgotten votes and acknowledgements. This also makes a join safe to retry.
+   * Adds a member. An existing member with the same key is removed in the same step, because a host joins again only if
+   * it has lost its data, including its votes and acknowledgements. This also makes a join safe to retry.
    */
   memberAdd(member: NewMember): Promise<Member>;
   /** Promotes a learner to a voter. Fails with InvalidArgument if the member lags or is not a learner. */
   memberPromote(id: bigint): Promise<void>;
-  /** Fails with InvalidArgument for the last voter, or if the remaining members could not form a quorum. */
+  /**
+   * Removes a member. Fails with InvalidArgument for the last voter, or if the remaining members would lack a quorum.
+   */
   memberRemove(id: bigint): Promise<void>;
   /** Updates a member's name, peer addresses or client URLs. */
   memberUpdate(id: bigint, change: Partial<MemberDetails>): Promise<void>;
@@ -100,8 +104,8 @@ export interface ClusterStore extends Store {
   /** The active alarms as applied on this member, oldest first. A full disk on one member is not an alarm. */
   alarms(): readonly Alarm[];
   /**
-   * Any member accepts the call, and clearing an inactive alarm succeeds. If the cause remains, the alarm is raised
-   * again: NOSPACE immediately, CORRUPT at the next corruption check.
+   * Clears an alarm. Any member accepts the call, and clearing an inactive alarm succeeds. If the cause remains, the
+   * alarm is raised again: NOSPACE immediately, and CORRUPT at the next corruption check.
    */
   clearAlarm(alarm: Alarm): Promise<void>;
   /** Streams the full state at one revision in the checksummed snapshot format (snapshot.ts), for a later restore. */

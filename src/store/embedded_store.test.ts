@@ -41,7 +41,7 @@ storeContract("The embedded store on a real disk", () => {
   return storeOn(realDisk, join(directory, "data"), () => rmSync(directory, { recursive: true }));
 });
 
-test("a put and a delete in one revision are both delivered, even at the compaction revision", async () => {
+test("a watch at the compaction revision gets both a put and a delete from that revision", async () => {
   const subject = await storeOn(new SimulatedDisk({ random: new SeededRandom(7) }), "/data", () => {});
   let { store } = subject;
   const key = new TextEncoder().encode("a");

@@ -54,7 +54,7 @@ export interface EmbeddedStoreOptions {
   readonly directory: string;
   /** The size of a WAL segment. At least two exist on disk. Default 4 MiB. */
   readonly segmentBytes?: number;
-  /** The minimum growth of the log between two snapshots. Large states raise it (snapshotter.ts). Default 8 MiB. */
+  /** How much the log must grow between two snapshots. A large state needs more (snapshotter.ts). Default 8 MiB. */
   readonly snapshotBytes?: number;
   /** The maximum encoded size of a request. Default 1.5 MiB, as in etcd. */
   readonly maxRequestBytes?: number;
@@ -82,7 +82,10 @@ export interface EmbeddedStoreOptions {
   readonly versions?: EntryVersions;
   /** If absent, the store has a single member and uses no network. */
   readonly cluster?: ClusterOptions;
-  /** The slot with which an empty directory joins an existing cluster. If absent, a new cluster is bootstrapped. */
+  /**
+   * The IDs and member list with which to join an existing cluster if the directory is empty. If absent, a new cluster
+   * is bootstrapped.
+   */
   readonly slot?: MemberSlot;
   /**
    * With "snapshot", a corrupt single-member store is rebuilt from its newest intact snapshot and the intact part of
@@ -95,7 +98,7 @@ export interface EmbeddedStoreOptions {
 
 /**
  * Opens or creates the store in `directory`. Resolves when the store can serve reads and writes, which requires a
- * quorum. If the files cannot be trusted, rejects with a Corrupt StoreError that names the file and offset.
+ * quorum. If the files are damaged, throws a Corrupt StoreError that names the file and offset.
  */
 export async function openEmbeddedStore(options: EmbeddedStoreOptions): Promise<ClusterStore> {
   const store = await startEmbeddedStore(options);
@@ -173,12 +176,12 @@ async function startFromDisk(options: EmbeddedStoreOptions): Promise<ClusterStor
     identity: () => ({ clusterId, memberId }),
     snapshot: snapshot.state,
   });
-  // The member ID comes from the log and is not compared, because the snapshot may have been received from a peer.
+  // Compare only the cluster IDs. The member IDs may differ, because the snapshot may have come from a peer.
   if (contents.clusterId !== clusterId) {
     await contents.wal.close();
     throw new StoreError("Corrupt", `The log in ${walDirectory} and the snapshot belong to different clusters`);
   }
-  // A joining member that stopped before it received a snapshot knows its peers only from the list it got when joining.
+  // If a joining member stopped before it received a snapshot, the member list from its join is its only list of peers.
   const knownMembers = options.slot ?? (await readMembersFile(disk, directory));
   return EmbeddedStore.start(options, snapshot, contents, knownMembers?.members ?? []);
 }
@@ -415,7 +418,8 @@ class EmbeddedStore implements ClusterStore {
   }
 
   wasRemoved(): boolean {
-    // A member that was offline, or was disconnected before it applied the removal, only sees its peers reject it.
+    // A member that was offline or disconnected never applies its removal. It can only tell from being rejected by
+    // peers.
     return this.hasAppliedRemoval() || this.#replica.peers?.isShutOut === true;
   }
 
@@ -463,7 +467,7 @@ class EmbeddedStore implements ClusterStore {
 
   // Leader-only requests
 
-  /** Handles requests that need the leader, because its clock times the leases and it knows each member's progress. */
+  /** Handles requests that only the leader can serve, because it times the leases and tracks each member's progress. */
   async #handleLeaderRequest(publicKey: string, call: LeaderRequest): Promise<PeerResponse> {
     const { state } = this.#replica;
     switch (call.type) {
@@ -549,7 +553,10 @@ class EmbeddedStore implements ClusterStore {
     };
   }
 
-  /** The leader checks the quota and raises the alarm through the log, so that all members reject the same writes. */
+  /**
+   * Raises or clears the NOSPACE alarm. The leader does this through the log, so that all members reject the same
+   * writes.
+   */
   #checkQuota(): void {
     const { state, memberId, isLeader } = this.#replica;
     const quotaBytes = this.#options.quotaBytes ?? 1024 * 1024 * 1024;

@@ -13,7 +13,7 @@ import { parseTimestamp } from "../time.ts";
 import { ObjectValue, Optional, PlainList, type Value } from "../values.ts";
 import { UrlValue, urlOf } from "./urls.ts";
 
-/** Named formats: format.dns1123Label().validate(x) returns the list of errors in x, or none. */
+/** A named format. For example, `format.dns1123Label().validate(x)` returns the errors in x, or `optional.none()`. */
 class FormatValue extends ObjectValue {
   readonly typeName = "kubernetes.NamedFormat";
   readonly name: string;

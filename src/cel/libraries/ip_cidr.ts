@@ -3,7 +3,7 @@ import { type CostRule, costs, exactly, walk } from "../cost.ts";
 import { Library } from "../functions.ts";
 import { CelError, compareBytes, ObjectValue, type Value } from "../values.ts";
 
-/** IP addresses and networks. */
+/** An IP address (`net.IP`). */
 export class IpValue extends ObjectValue {
   readonly typeName = "net.IP";
   /** 4 bytes for IPv4, or 16 for IPv6. */
@@ -15,7 +15,7 @@ export class IpValue extends ObjectValue {
   equals(other: ObjectValue): boolean {
     return other instanceof IpValue && sameOctets(this.octets, other.octets);
   }
-  /** RFC 5952. */
+  /** Formats the address. IPv6 addresses use the canonical form of RFC 5952. */
   override toString(): string {
     return this.octets.length === 4 ? this.octets.join(".") : ipv6Text(this.octets);
   }
@@ -54,7 +54,9 @@ function ipv6Text(octets: Uint8Array): string {
   return `${text.slice(0, run.index).replace(/:$/, "")}::${text.slice(run.index + run[0].length).replace(/^:/, "")}`;
 }
 
-/** Returns undefined for an invalid address, and for an IPv4-mapped IPv6 address, which Kubernetes rejects. */
+/**
+ * Parses an IP address. Returns undefined if it is invalid or an IPv4-mapped IPv6 address, which Kubernetes rejects.
+ */
 function parseOctets(text: string): Uint8Array | undefined {
   const family = text.length > 50 ? undefined : ipFamily(text);
   if (family === undefined) return undefined;
@@ -128,7 +130,10 @@ const isGlobalUnicast = (ip: IpValue) =>
   !isMulticast(ip) &&
   !isLinkLocalUnicast(ip);
 
-/** Kubernetes' cost: two traversals of at most 16 bytes. `more` is 1 if the inner network must be masked too. */
+/**
+ * The cost of containsIP and containsCIDR in Kubernetes: two traversals of at most 16 bytes. `more` is 1 for
+ * containsCIDR, which also masks its argument. `parsed` is true if the argument is a string to parse.
+ */
 function containment(more: number, parsed: boolean): CostRule {
   return {
     estimate: ([, text = exactly(0)]) => ({

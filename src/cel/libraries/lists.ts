@@ -59,7 +59,7 @@ const extreme = (name: "min" | "max") => (list: ListValue, run: Meter) => {
   return best;
 };
 
-/** The overload determines `zero`, which is the sum of an empty list. */
+/** Creates an implementation of `sum`. `zero` is the sum of an empty list, and its type depends on the overload. */
 const sum = (zero: Value) => (list: ListValue, run: Meter) => {
   let total = zero;
   for (const item of itemsOf(list, run)) {
@@ -146,6 +146,7 @@ const ordered = (index: number): CostRule => ({
   },
   actual: ([list]) => 1 + costSize(list ?? null),
 });
+/** The cost of `slice`. */
 const part: CostRule = {
   estimate: ([list = unknownSize, from, to]) =>
     allocated(exactly(Math.max(0, (to?.literal ?? list.max) - (from?.literal ?? 0)))),

@@ -14,7 +14,7 @@ import { CelError, fitsInt, ObjectValue, type Value } from "../values.ts";
 
 const unit = 1_000_000_000n;
 
-/** resource.Quantity: "1.5Gi". */
+/** A Kubernetes resource.Quantity, such as "1.5Gi". */
 export class QuantityValue extends ObjectValue {
   readonly typeName = "kubernetes.Quantity";
   readonly quantity: Quantity;

@@ -2,7 +2,7 @@ import { walk } from "../cost.ts";
 import { Library } from "../functions.ts";
 import { CelError, ObjectValue } from "../values.ts";
 
-/** Semantic versions: semver("1.2.3-rc.1"). */
+/** A semantic version, such as `semver("1.2.3-rc.1")`. */
 export class VersionValue extends ObjectValue {
   readonly typeName = "kubernetes.Semver";
   readonly numbers: readonly [bigint, bigint, bigint];
@@ -20,7 +20,7 @@ export class VersionValue extends ObjectValue {
 const strict =
   /^(0|[1-9]\d{0,18})\.(0|[1-9]\d{0,18})\.(0|[1-9]\d{0,18})(?:-((?:0|[1-9]\d*|\d*[A-Za-z-][0-9A-Za-z-]*)(?:\.(?:0|[1-9]\d*|\d*[A-Za-z-][0-9A-Za-z-]*))*))?(?:\+[0-9A-Za-z-]+(?:\.[0-9A-Za-z-]+)*)?$/;
 
-/** "v1.02" becomes "1.2.0". */
+/** Normalizes a loosely written version. For example, "v1.02" becomes "1.2.0". */
 function normalized(text: string): string {
   const match = /^v?(\d+)(?:\.(\d+))?(?:\.(\d+))?([-+][\s\S]*)?$/.exec(text);
   if (match === null) return text;
@@ -38,7 +38,7 @@ function versionOf(text: string, normalize: boolean): VersionValue | CelError {
   return new VersionValue([BigInt(major), BigInt(minor), BigInt(patch)], pre === "" ? [] : pre.split("."));
 }
 
-/** Precedence as in section 11 of semver.org. Build metadata is ignored. */
+/** Compares two versions by the precedence rules in section 11 of semver.org. Build metadata is ignored. */
 function compareVersions(a: VersionValue, b: VersionValue): number {
   for (const [at, number] of a.numbers.entries()) {
     const other = b.numbers[at] ?? 0n;

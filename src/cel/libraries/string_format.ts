@@ -13,7 +13,7 @@ import {
   type Value,
 } from "../values.ts";
 
-/** Thrown inside this file only. */
+/** An invalid format string or argument. `formatText` catches it and returns a CelError. */
 class FormatProblem extends Error {
   override readonly name = "FormatProblem";
 }
@@ -81,7 +81,7 @@ function clause(verb: string, value: Value, digits: number, run: Meter): string 
   }
 }
 
-/** Like toFixed, but without its exponent notation from 1e21 upwards. */
+/** Like toFixed, but never uses exponent notation (toFixed does from 1e21 upwards). */
 function fixed(value: number, digits: number): string {
   if (Math.abs(value) < 1e21) return value.toFixed(digits);
   return `${BigInt(value)}${digits === 0 ? "" : `.${"0".repeat(digits)}`}`;

@@ -43,7 +43,9 @@ function substring(text: string, from: bigint, to: bigint | undefined, run: Mete
   return typeof part === "string" ? part : part.join("");
 }
 
-/** A negative limit means no limit. The size of the result is bounded by `run.work`. */
+/**
+ * Replaces up to `limit` occurrences, or all of them if `limit` is negative. `run.work` bounds the size of the result.
+ */
 function replace(text: string, old: string, fresh: string, limit: bigint, run: Meter): string {
   if (limit === 0n) return text;
   const pieces = old === "" ? ["", ...text, ""] : text.split(old);
@@ -79,10 +81,10 @@ function join(list: ListValue, separator: string, run: Meter): string | CelError
   return pieces.join(separator);
 }
 
-/** Unicode's spaces, as Go's strings.TrimSpace sees them. */
+/** Matches Unicode whitespace, like Go's strings.TrimSpace. */
 const space = /[\s\x85]/;
 
-/** Uses a loop, because a regex for trailing spaces takes quadratic time on long strings. */
+/** Trims whitespace. Uses loops, because a regex for trailing spaces takes quadratic time on long strings. */
 function trimmed(text: string): string {
   let [from, to] = [0, text.length];
   while (from < to && space.test(text.charAt(from))) from++;
@@ -92,6 +94,7 @@ function trimmed(text: string): string {
 
 const ascii = (text: string, from: RegExp, convert: (char: string) => string) => text.replace(from, convert);
 
+/** The cost of a function that traverses a string once and returns a string that is no longer than the input. */
 const kept: CostRule = walk(0, costs.text, ([text = unknownSize]) => text);
 const twice = 2 * costs.text;
 

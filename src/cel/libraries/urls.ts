@@ -6,7 +6,7 @@ import { CelError, type Meter, ObjectValue, PlainList, PlainMap, type Value } fr
 export class UrlValue extends ObjectValue {
   readonly typeName = "kubernetes.URL";
   readonly scheme: string;
-  /** With the port. */
+  /** The host, including the port. */
   readonly host: string;
   readonly path: string;
   readonly query: string;
@@ -62,7 +62,9 @@ function decoded(text: string): string | undefined {
   }
 }
 
-/** As in Go, pairs that cannot be decoded or that contain a semicolon are skipped. */
+/**
+ * Parses the query string into a map. As in Go, pairs that cannot be decoded or that contain a semicolon are skipped.
+ */
 function queryMap({ query }: UrlValue, run: Meter): Value {
   run.work(query.length);
   const found = new Map<string, [Value, string[]]>();

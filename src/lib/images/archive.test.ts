@@ -28,7 +28,7 @@ test.each(formats)("a complete %s archive is copied with all of its files", asyn
 });
 
 test.each(formats)(
-  "Docker gets no image names from a %s archive without a layer or configuration",
+  "withholds the image names from Docker if a %s archive lacks a layer or its configuration",
   async (_, filesFor) => {
     const needed = ["low", "top", configOf("amd64", ["low", "top"])];
     for (const text of needed) {
@@ -47,7 +47,7 @@ test.each(formats)("a %s archive for another architecture is rejected", async (_
   expect(bytes.includes("shop:1")).toBe(false);
 });
 
-test("a damaged blob, a truncated archive and other files are rejected", async () => {
+test("rejects a corrupt blob, a truncated archive and input that is not an image archive", async () => {
   const files = ociFiles("shop:1", { amd64: ["low"] });
   expect((await copy(tarOf(new Map(files).set(blobOf("low"), "lox")))).error).toMatchObject({ reason: "incomplete" });
   expect((await copy(tarOf(files).subarray(0, 700))).error).toMatchObject({ reason: "incomplete" });
@@ -55,7 +55,7 @@ test("a damaged blob, a truncated archive and other files are rejected", async (
     expect((await copy(other)).error).toMatchObject({ reason: "invalid" });
 });
 
-test("the classic store gets its own platform from a multi-platform archive", async () => {
+test("selects the node's platform from a multi-platform archive for Docker's classic image store", async () => {
   const archive = tarOf(ociFiles("shop:1", { arm64: ["a"], "386": ["b"], amd64: ["c"] }));
   for (const [architecture, layer] of Object.entries({ amd64: "c", arm64: "a" })) {
     const contents = await scanArchive(chunksOf((await copy(archive, architecture)).bytes));
@@ -90,7 +90,7 @@ test("a node runs Linux images of its own architecture and of its 32-bit predece
   expect(canRun("amd64", { os: "windows", architecture: "amd64" })).toBe(false);
 });
 
-test("a failed unpack is found in the output of a load", () => {
+test("detects a failed unpack in the output of docker load", () => {
   expect(unpackFailure("Loaded image: a:1\n")).toBeUndefined();
   expect(unpackFailure("Loaded image: a:1\nError unpacking image a:1: no space left\n")?.image).toBe("a:1");
 });

@@ -1,4 +1,4 @@
-/** Builds the archives that the image stores write. */
+/** Builds test archives in the formats that `docker save` writes. */
 import { createHash } from "node:crypto";
 import { tarEnd, tarHeader, tarPadding } from "../tar.ts";
 

@@ -1,9 +1,9 @@
 /**
  * Verifies the archives that `docker save` writes and `docker load` reads. With the containerd image store, both
- * succeed although blobs are missing, and no store checks the architecture.
+ * commands succeed even if blobs are missing. Neither image store checks the architecture.
  *
- * An archive describes its images up to twice. The classic store reads `manifest.json`, which has one platform for each
- * image. The containerd store prefers the OCI layout's `index.json`, which can have several.
+ * An archive can describe its images in two files. The classic store reads `manifest.json`, which lists one platform
+ * per image. The containerd store prefers the OCI layout's `index.json`, which can list several.
  */
 import { createHash } from "node:crypto";
 import { posix } from "node:path";
@@ -33,7 +33,7 @@ export interface ArchiveContents {
 export interface ArchivedImage {
   readonly names: readonly string[];
   readonly platform: Platform;
-  /** Paths in the archive. Layers are listed from the base layer up. */
+  /** The path of the image configuration in the archive. `layers` holds the layers' paths, base layer first. */
   readonly config: string;
   readonly layers: readonly string[];
   /** The digests of the uncompressed layers, as `docker image inspect` lists them. */
@@ -52,7 +52,7 @@ const Config = z.object({
   rootfs: z.object({ diff_ids: z.array(z.string()).nullish() }),
 });
 
-/** Docker loads no image from an archive that lacks these files. */
+/** The top-level files that name an archive's images. Without them, Docker loads nothing. */
 const entryPoints = ["oci-layout", "index.json", "repositories", "manifest.json"];
 const maxDocumentBytes = 4 << 20;
 const maxTotalDocumentBytes = 64 << 20;
@@ -128,7 +128,10 @@ function documentAt<T>({ documents, links }: ArchiveContents, path: string, sche
   }
 }
 
-/** An image as the archive describes it. A variant is absent if its manifest or configuration is. */
+/**
+ * An image as the archive describes it, with one variant per platform. A variant is omitted if its manifest or
+ * configuration is missing.
+ */
 interface Described {
   readonly names: readonly string[];
   readonly variants: readonly Omit<ArchivedImage, "names">[];
@@ -193,8 +196,8 @@ function selectVariant({ sizes, links }: ArchiveContents, image: Described, arch
 }
 
 /**
- * The images that a node with this architecture gets from the archive. Throws an ArchiveError unless every image is
- * complete and runs there. Without an architecture, any complete platform is accepted.
+ * Returns the images that a node with this architecture would load from the archive. Throws an ArchiveError unless
+ * every image is complete and can run on the node. Without an architecture, any complete platform is accepted.
  */
 export function archivedImages(contents: ArchiveContents, architecture?: string): ArchivedImage[] {
   const oci = ociImages(contents);
@@ -228,8 +231,8 @@ export interface VerifyOptions {
 }
 
 /**
- * Copies an archive while verifying it, and fails with an ArchiveError where `archivedImages` does. The files that name
- * the images are written last, so Docker changes no tag if the copy fails.
+ * Copies an archive while verifying it. Throws an ArchiveError in the same cases as `archivedImages`. The files that
+ * name the images are written last, so Docker does not change any tags if the copy fails.
  */
 export async function* verifiedArchive(
   archive: AsyncIterable<Uint8Array>,
@@ -260,7 +263,7 @@ export async function* verifiedArchive(
   yield Buffer.concat([...last, tarEnd]);
 }
 
-/** The repositories from which the containerd store had pulled the images when it wrote the archive. */
+/** Returns the repositories that the images were pulled from, as recorded in the archive by the containerd store. */
 export function archivedSources(contents: ArchiveContents): string[] {
   const annotations = documentAt(contents, "index.json", Index)?.manifests.map((one) => one.annotations ?? {}) ?? [];
   return annotations.flatMap(Object.entries<string>).flatMap(([key, paths]) => {
@@ -269,7 +272,10 @@ export function archivedSources(contents: ArchiveContents): string[] {
   });
 }
 
-/** The containerd store reports a failed unpack in the ordinary output of a successful load, and keeps the tag. */
+/**
+ * Finds an unpack error in the output of `docker load`. With the containerd store, the load still succeeds and keeps
+ * the tag, so the output is the only sign of failure.
+ */
 export function unpackFailure(output: string): { readonly image: string; readonly message: string } | undefined {
   const [message, image] = /^Error unpacking image (\S+): .*/m.exec(output) ?? [];
   return message === undefined || image === undefined ? undefined : { image, message };

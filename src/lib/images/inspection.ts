@@ -9,7 +9,10 @@ const strings = z
   .transform((list) => list ?? []);
 
 export const ImageInspection = z.object({
-  /** The digest of the configuration in the classic store, and of the manifest or index in the containerd store. */
+  /**
+   * The image ID: the configuration's digest in the classic store, or the manifest's or index's in the containerd
+   * store.
+   */
   Id: z.string(),
   RepoTags: strings,
   RepoDigests: strings,
@@ -26,7 +29,9 @@ export const ImageInspection = z.object({
 });
 export type ImageInspection = z.infer<typeof ImageInspection>;
 
-/** The settings that affect a container. Docker versions differ in which others they report. */
+/**
+ * The `Config` fields that affect a container. The other fields are ignored, because they vary between Docker versions.
+ */
 const settings = [
   ...["User", "Env", "Entrypoint", "Cmd", "WorkingDir", "ExposedPorts", "Volumes"],
   ...["Labels", "StopSignal", "Healthcheck", "Shell"],
@@ -38,7 +43,10 @@ function canonical(value: unknown): unknown {
   return !sorted || (Array.isArray(sorted) && sorted.length === 0) ? null : sorted;
 }
 
-/** A digest of the image's platform, layers and settings. Unlike the ID, it ignores the store and attestations. */
+/**
+ * Returns a digest of the image's platform, layers and settings. Unlike the image ID, it does not depend on the image
+ * store or on attestations.
+ */
 export function contentOf({ Os, Architecture, RootFS, Config }: ImageInspection): string | undefined {
   if (!RootFS?.Layers.length) return undefined;
   const content = [Os, Architecture, RootFS.Layers, settings.map((name) => canonical(Config?.[name]))];
@@ -46,15 +54,15 @@ export function contentOf({ Os, Architecture, RootFS, Config }: ImageInspection)
 }
 
 /**
- * The repositories from which Docker pulled the image, or to which it pushed it. Empty if the image was built or
- * loaded. Undefined if the inspection does not show the origin. `reportsIdentity` is true for API 1.53 and later.
+ * Returns the repositories that Docker pulled the image from or pushed it to. Returns an empty list if the image was
+ * built or loaded, and undefined if the origin is unknown. `reportsIdentity` is true for Docker API 1.53 and later.
  */
 export function sourcesOf(image: ImageInspection, reportsIdentity: boolean): readonly string[] | undefined {
   const { Id, RepoDigests, Descriptor, Identity, Parent } = image;
   // The containerd store derives a RepoDigests entry from every name and the ID, so those entries prove nothing.
   const isContainerd = Descriptor || Identity || RepoDigests.some((reference) => reference.endsWith(`@${Id}`));
   if (!isContainerd) return RepoDigests.map((reference) => reference.replace(/@.*/, ""));
-  // A registry's response has no annotations, but an archive's index and BuildKit's result do.
+  // A pulled image's descriptor has no annotations, so an image with annotations was loaded or built by BuildKit.
   if (Object.keys(Descriptor?.annotations ?? {}).length > 0) return [];
   if (reportsIdentity) return (Identity?.Pull ?? []).map(({ Repository }) => Repository);
   return Parent ? [] : undefined;

@@ -1,6 +1,6 @@
 /** Determines which container images a node can run. */
 
-/** Uses GOOS and GOARCH values, like image configurations and Node labels. An empty field is unspecified. */
+/** An OS and architecture as GOOS and GOARCH values, as in image configurations. An empty string means unspecified. */
 export interface Platform {
   readonly os: string;
   readonly architecture: string;
@@ -21,7 +21,7 @@ export function canRun(architecture: string, image: Platform): boolean {
   return ["", "linux"].includes(image.os) && ["", node, compatible[node]].includes(wanted);
 }
 
-/** Explains why a node cannot run an image that exists for these platforms. Undefined if it can. */
+/** Returns an error message if the node cannot run any of the image's platforms, or undefined if it can run one. */
 export function platformProblem(image: string, platforms: readonly Platform[], architecture: string) {
   if (platforms.some((platform) => canRun(architecture, platform))) return undefined;
   const needed = `linux/${goArchitecture(architecture)}`;

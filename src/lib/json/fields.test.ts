@@ -16,7 +16,7 @@ test("__proto__ is an ordinary field, and inherited properties are not fields", 
   expect(ownField(copy, "constructor")).toBeUndefined();
 });
 
-test("values are equal exactly if their canonical texts are", () => {
+test("equalJson and canonicalJson agree on which values are equal", () => {
   const pairs: [unknown, unknown, boolean][] = [
     [{ a: 1, b: 2 }, { b: 2, a: 1, c: undefined }, true],
     [{ a: null }, {}, false],

@@ -11,7 +11,7 @@ export type Fields = { [field: string]: unknown };
 
 /** A deep copy of JSON, leaving out undefined members. */
 export function copyJson<T>(value: T): T {
-  return copied(value) as T; // The copy has the same shape, without undefined members.
+  return copied(value) as T; // Safe cast: the copy has the same shape, without undefined members.
 }
 
 function copied(value: unknown): unknown {
@@ -32,14 +32,14 @@ export function setField(target: Fields, key: string, value: unknown): void {
   else target[key] = value;
 }
 
-/** Equality of JSON; an undefined member equals an absent one. */
+/** Compares two JSON values deeply. An undefined member equals an absent one. */
 export function equalJson(a: unknown, b: unknown): boolean {
   if (a === b) return true;
   if (Array.isArray(a)) {
     if (!Array.isArray(b) || a.length !== b.length) return false;
     return a.every((item, at) => equalJson(item, b[at]));
   }
-  // A whole float above 2^53 is parsed back as a bigint, so compare the texts.
+  // An integer-valued float above 2^53 becomes a bigint after a JSON round trip, so compare the serialized forms.
   if (typeof a === "bigint" || typeof b === "bigint") return stringifyJson(a) === stringifyJson(b);
   if (!isRecord(a) || !isRecord(b)) return false;
   for (const key of Object.keys(a)) if (!equalJson(a[key], ownField(b, key))) return false;
@@ -47,7 +47,7 @@ export function equalJson(a: unknown, b: unknown): boolean {
   return true;
 }
 
-/** Returns the same text for two values exactly if `equalJson` considers them equal. Use it as a lookup key. */
+/** Serializes a value for use as a lookup key. Two values get the same text if and only if `equalJson` is true. */
 export function canonicalJson(value: unknown): string {
   if (Array.isArray(value)) return `[${value.map(canonicalJson).join(",")}]`;
   if (!isRecord(value)) return stringifyJson(value) ?? "undefined";

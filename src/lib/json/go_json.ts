@@ -12,7 +12,7 @@ export function sortedKeys(value: unknown): unknown {
   );
 }
 
-/** JSON byte for byte as kubectl writes it: sorted keys, and <, >, & and U+2028/9 escaped. */
+/** Serializes JSON exactly as kubectl does: with sorted keys, and with <, >, &, U+2028 and U+2029 escaped. */
 export function goJson(value: unknown, indent?: string): string {
   return stringifyJson(sortedKeys(value), indent).replace(
     /[<>&\u2028\u2029]/g,

@@ -17,14 +17,14 @@ const json: SourceText = JSON as typeof JSON & SourceText;
 
 /** Only texts with this many consecutive digits need the slower parser. */
 const manyDigits = /\d{16}/;
-/** Excludes digits inside a hash. This pattern is slower, so it is tested second. */
+/** Matches the digits only where a JSON number can start, not inside a hash. It is slower, so it is tested second. */
 const longNumber = /(?:^|[\s:,[])-?\d{16}/;
 
 function mayHoldLongIntegers(text: string): boolean {
   return manyDigits.test(text) && longNumber.test(text);
 }
 
-/** Throws SyntaxError, as JSON.parse does. */
+/** Like JSON.parse, but returns large integers as bigints. Throws SyntaxError for invalid JSON. */
 export function parseJson(text: string): unknown {
   if (!mayHoldLongIntegers(text)) return JSON.parse(text);
   return json.parse(text, (_, value, { source = "" }) =>
@@ -39,7 +39,7 @@ export function stringifyJson(value: unknown, indent?: string): string {
   try {
     return JSON.stringify(value, null, indent);
   } catch {
-    // A circular structure throws here too.
+    // Retry with bigint support. If the cause was a circular structure instead, this call throws too.
     return JSON.stringify(
       value,
       (_, member: unknown) => (typeof member === "bigint" ? json.rawJSON(String(member)) : member),
@@ -48,7 +48,7 @@ export function stringifyJson(value: unknown, indent?: string): string {
   }
 }
 
-/** Returns a number if that is exact, or if the value is outside int64, where Go also uses a float. */
+/** Converts a bigint to a number if no precision is lost, or if it is outside int64 (where Go also uses a float). */
 export function narrowInteger(integer: bigint): bigint | number {
   const number = Number(integer);
   return Number.isSafeInteger(number) || BigInt.asIntN(64, integer) !== integer ? number : integer;

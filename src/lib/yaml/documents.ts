@@ -9,7 +9,7 @@ export type YamlDocument = { readonly value: unknown } | { readonly problem: str
 export async function yamlDocuments(text: string): Promise<YamlDocument[]> {
   const { LineCounter, parseAllDocuments, visit } = await import("yaml");
   const lines = new LineCounter();
-  // YAML 1.1 types (yes, on, 0755) as kubectl reads them; merge keys too.
+  // Use YAML 1.1 scalars (yes, on, 0755) and merge keys, as kubectl does.
   const documents: YamlDocument[] = [];
   const options = { version: "1.1", merge: true, customTags: kubernetesTags, lineCounter: lines } as const;
   for (const document of parseAllDocuments(withLineFeeds(text), options)) {
@@ -28,7 +28,7 @@ export async function yamlDocuments(text: string): Promise<YamlDocument[]> {
   return documents;
 }
 
-/** A likely cause if the text is invalid: a Markdown fence or a no-break space that was copied from a web page. */
+/** Explains a likely copy-and-paste error in invalid YAML: a Markdown fence or a no-break space from a web page. */
 export function pasteMistake(text: string): string | undefined {
   const lines = withLineFeeds(text).split("\n");
   return fence(text) ?? lines.map((line, at) => oddSpace(line.trimStart(), at + 1)).find(Boolean);

@@ -72,7 +72,7 @@ describe("goYaml", () => {
     expect(parse(text, { version: "1.1", customTags: kubernetesTags })).toEqual({ k: value });
   });
 
-  test("lists are not indented under their key, may be nested, and are inline if empty", () => {
+  test("writes lists unindented under their key, and empty lists inline", () => {
     const value = { b: [{ z: 1, a: [[1, 2], []] }, "x"], a: {}, c: null, d: 1.5, e: 1e30, f: 2n ** 60n, g: undefined };
     expect(goYaml(value)).toBe(
       "a: {}\nb:\n- a:\n  - - 1\n    - 2\n  - []\n  z: 1\n- x\nc: null\nd: 1.5\ne: 1e+30\nf: 1152921504606846976\n",

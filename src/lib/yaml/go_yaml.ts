@@ -12,13 +12,13 @@ export function goYaml(value: unknown, layout: Layout = kubectlLayout): string {
 }
 
 export interface Layout {
-  /** Columns after which a line is folded at its next space. */
+  /** The line width. A longer line is folded at its next space. */
   readonly width: number;
   readonly sortsKeys: boolean;
 }
 
 const kubectlLayout: Layout = { width: 80, sortsKeys: true };
-/** Longer keys are written as "? key". */
+/** The maximum length in bytes of a plain key. Longer keys are written as "? key". */
 const keyLimit = 128;
 
 type NodeContext = "document" | "value" | "item";
@@ -112,7 +112,7 @@ class Writer {
       this.#put(breaks.has(line) ? line : `${" ".repeat(indent)}${line}`);
   }
 
-  /** Plain, or between single quotes. */
+  /** Writes a plain or single-quoted string. */
   #flowing(chars: readonly string[], indent: number, mayFold: boolean, quote: "" | "'"): void {
     this.#put(quote);
     let wasSpace = false;
@@ -182,7 +182,7 @@ function styleOf(text: string, traits: Traits, isKey: boolean): "plain" | "singl
   return traits.single ? "single" : "double";
 }
 
-/** go-yaml also escapes characters outside the Basic Multilingual Plane. */
+/** Whether the text needs no escapes. As in go-yaml, characters outside the Basic Multilingual Plane do need them. */
 function isPrintable(text: string): boolean {
   return /^[\n\u0020-\u007e\u00a0-\ud7ff\ue000-\ufefe\uff00-\ufffd]*$/u.test(text);
 }

@@ -2,8 +2,8 @@ import type { ScalarTag, Tags } from "yaml";
 import { narrowInteger } from "../json/text.ts";
 
 /**
- * Tags that make the yaml package read YAML 1.1 scalars (`yes`, `0755`) as Kubernetes does. Dates, times and 1:30 are
- * strings in every Kubernetes object. The package's own number syntax also differs: it accepts `.` and `e5`.
+ * Adjusts the yaml package's tags so that it reads YAML 1.1 scalars (`yes`, `0755`) as Kubernetes does. The timestamp
+ * and number tags are replaced, because Kubernetes reads dates, times, `1:30`, `.` and `e5` as strings.
  */
 export function kubernetesTags(tags: Tags): Tags {
   const kept = tags.filter((tag) => typeof tag === "string" || !replaced.has(tag.tag) || isInfinite(tag));
@@ -12,7 +12,7 @@ export function kubernetesTags(tags: Tags): Tags {
 
 const replaced = new Set(["int", "float", "timestamp"].map((name) => `tag:yaml.org,2002:${name}`));
 
-/** The library's tag for `.inf` and `.nan` is kept. */
+/** Whether this is the yaml package's tag for `.inf` and `.nan`, which is not replaced. */
 function isInfinite(tag: object): boolean {
   return "test" in tag && tag.test instanceof RegExp && tag.test.test(".inf");
 }

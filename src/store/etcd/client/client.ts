@@ -25,7 +25,7 @@ interface UnaryCall<Input, Response> {
 }
 
 export interface CallOptions {
-  /** The operation, for error messages: "read the keys". */
+  /** A description of the operation for error messages, such as "read the keys". */
   readonly what: string;
   /** Whether the request is read-only or idempotent. */
   readonly repeatable: boolean;
@@ -47,7 +47,7 @@ export interface EtcdClientOptions {
 
 const initialBackoffMs = 20;
 const maxBackoffMs = 500;
-/** A repeatable request moves to another member after this time. */
+/** The timeout of one attempt of a repeatable request, after which the client tries another etcd member. */
 const attemptMs = 3000;
 /** The minimum interval between switches to another member. */
 const leaveEveryMs = 1000;
@@ -72,8 +72,8 @@ export class EtcdClient {
   }
 
   /**
-   * Retries until the deadline if the request is repeatable or etcd certainly did not apply it. After an Unavailable
-   * error, the outcome is unknown.
+   * Calls an etcd method. Retries until the deadline if the request is repeatable, or if etcd certainly did not apply
+   * it. After an Unavailable error, the outcome is unknown.
    */
   async call<Input, Response extends { readonly header: Header | undefined }>(
     method: UnaryCall<Input, Response>,
@@ -137,7 +137,7 @@ export class EtcdClient {
     const { clock, log } = this.#options;
     const now = clock.monotonicMs();
     this.#outageSinceMs ??= now;
-    // Until etcd's first response (cluster ID 0), the code that opens the store reports the wait.
+    // Do not warn before etcd's first response (cluster ID 0), because the code that opens the store logs that wait.
     if (this.#isOutageLogged || this.clusterId === 0n || now - this.#outageSinceMs < outageWarningMs) return;
     this.#isOutageLogged = true;
     log.warn("etcd is not responding; requests wait for it and fail if they time out", { reason: error.message });
@@ -174,12 +174,12 @@ export class EtcdClient {
   }
 }
 
-/** No server rejects a request of this size as too large. */
+/** The request size that every etcd server accepts. */
 const safeRequestBytes = 256 * 1024;
 
 /**
- * Turns a size error on a small request into an unknown outcome. It was the response that was too large, so etcd may
- * have applied the request.
+ * Converts a "too large" error for a small request into an unknown outcome. In that case the response was too large,
+ * not the request, so etcd may have applied the request.
  */
 function inDoubt(error: unknown, requestBytes: number): unknown {
   if (!(error instanceof GrpcError) || error.code !== grpcCodes.resourceExhausted) return error;

@@ -12,8 +12,9 @@ export interface EtcdCompactionOptions {
 }
 
 /**
- * The key with which Kubernetes API servers coordinate compaction. Its version counts the rounds, and its value is the
- * last compacted revision. With a different key, Wherry and those servers would shorten each other's history.
+ * The key that Kubernetes API servers use to coordinate compaction. Its version counts the rounds, and its value is the
+ * last compacted revision. Wherry uses the same key, so that it and any kube-apiserver on the same etcd do not compact
+ * history that the other still needs.
  */
 const key = keyOf("compact_rev_key");
 

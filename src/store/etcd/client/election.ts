@@ -45,7 +45,7 @@ export class Election {
     return () => this.#listeners.delete(own);
   }
 
-  /** Resigns, so that the next leader does not have to wait for the lease to expire. */
+  /** Stops campaigning and resigns, so that the next leader does not have to wait for the lease to expire. */
   async close(): Promise<void> {
     this.#shutdown.abort();
     await this.#running;
@@ -84,7 +84,7 @@ export class Election {
     }
   }
 
-  /** Resolves when leadership changes or `lost` is aborted. */
+  /** Tries to create the election key, then waits until leadership changes or `lost` is aborted. */
   async #campaign(lease: bigint, lost: AbortSignal): Promise<void> {
     const { store, name } = this.#options;
     const response = await store.txn({
@@ -159,7 +159,9 @@ class HeldLease {
     this.#shutdown.abort();
   }
 
-  /** Moves the deadline. etcd restarted the TTL no earlier than `requestedAtMs`, when the request was sent. */
+  /**
+   * Extends the deadline after a renewal. Counts from when the request was sent, because etcd reset the TTL after that.
+   */
   #renewed(requestedAtMs: number): void {
     const { clock, ttlSeconds } = this.#options;
     this.#deadline?.cancel();

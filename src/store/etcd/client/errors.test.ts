@@ -6,7 +6,7 @@ import { failureOf } from "./errors.ts";
 
 const serverError = (code: GrpcCode, message: string) => new GrpcCallError(code, message, { sent: true });
 
-test("a write with an unknown outcome on Wherry's etcd port is not retried, with or without a leader", () => {
+test("does not retry a write if Wherry's etcd server reports an unknown outcome", () => {
   for (const hasLeader of [true, false]) {
     // The store's error for a proposal that was in flight when the leader was lost.
     const { code, message } = toEtcdError(new StoreError("Unavailable", "the leader was lost"), () => hasLeader);

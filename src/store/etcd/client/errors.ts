@@ -34,7 +34,8 @@ const byText: readonly (readonly [GrpcCode, string, StoreErrorCode])[] = [
 ];
 
 /**
- * Errors for requests that were never proposed. "no leader" is not one, because the lost leader may have applied it.
+ * Error texts that mean etcd never proposed the request. "no leader" is not listed, because the previous leader may
+ * have applied the request.
  */
 const notProposed = ["too many requests", "not leader", "not capable"];
 
