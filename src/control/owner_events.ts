@@ -16,8 +16,9 @@ export interface OwnerEvents<Owner extends KubeObject, Owned extends KubeObject>
 }
 
 /**
- * Enqueues an owner when it changes, or when an object changes that it controls, controlled before the change, or may
- * adopt. Returns the function that enqueues the owners of one object.
+ * Registers event handlers that enqueue an owner when the owner or a related object changes. An object is related if
+ * the owner controls it, controlled it before the change, or may adopt it. Returns the function that enqueues the
+ * owners of one object.
  */
 export function enqueueOwners<Owner extends KubeObject, Owned extends KubeObject>(
   options: OwnerEvents<Owner, Owned>,

@@ -11,7 +11,7 @@ export function controllerOf(object: AnyObserved): DeepReadonly<OwnerReference> 
   return object.metadata.ownerReferences?.find((owner) => owner.controller === true);
 }
 
-/** The name of the informer index by the controlling owner's UID. */
+/** The name of the informer index that is keyed by the UID of each object's controller. */
 export const byControllerUid = "controllerUid";
 export function controllerUids(object: AnyObserved): string[] {
   const owner = controllerOf(object);
@@ -80,9 +80,9 @@ export function claim<T extends AnyObserved>(
 }
 
 /**
- * Adopts and releases objects. Returns false if there was nothing to do. Otherwise the caller should stop, because the
- * resulting watch events trigger another reconcile. The owner is read again before adopting, because a stale cache may
- * hide its deletion. `finalizer` is added on adoption and removed on release.
+ * Performs the adoptions and releases in `claims`. Returns false if there was nothing to do. If it returns true, the
+ * caller should stop, because the resulting watch events trigger another reconcile. The owner is read again before
+ * adopting, because a stale cache may hide its deletion. `finalizer` is added on adoption and removed on release.
  */
 export async function enforceClaims<Owner extends KubeObject, T extends KubeObject>(
   client: Client,
@@ -94,7 +94,7 @@ export async function enforceClaims<Owner extends KubeObject, T extends KubeObje
 ): Promise<boolean> {
   if (claims.adopt.length + claims.release.length === 0) return false;
   if (claims.adopt.length > 0) {
-    // Sound: objects of every kind have metadata.
+    // Safe cast: objects of every kind have metadata.
     const fresh = (await client.get(ownerKind, owner.metadata)) as AnyObserved;
     if (fresh.metadata.uid !== owner.metadata.uid || fresh.metadata.deletionTimestamp !== undefined) return true;
   }

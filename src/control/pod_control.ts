@@ -18,8 +18,8 @@ const maxNameLength = 63;
 
 /**
  * Creates and deletes the pods of a workload. Each write is tracked in `pending` until the cache shows it, and is
- * reported as an event with Kubernetes' message. Pod names are generated here, so that a pod can be looked up if its
- * create request gets no response. This prevents duplicates.
+ * reported as an event with Kubernetes' message. Pod names are generated here rather than by the API server. If a
+ * create request gets no response, the pod can then be looked up by name instead of being created twice.
  */
 export class PodControl {
   readonly #client: Client;
@@ -61,8 +61,8 @@ export class PodControl {
   }
 
   /**
-   * Creates the pods in batches of 1, 2, 4 ... (slow start), so that an invalid pod is not tried 500 times. Never
-   * rejects: returns the number created, and the error that stopped the rest.
+   * Creates the pods in batches of 1, 2, 4 ... (slow start), so that an invalid pod is not tried 500 times. Stops at
+   * the first batch with an error. Never throws: returns the number of pods created, and the error if there was one.
    */
   async create(
     owner: AnyObserved,
@@ -111,7 +111,7 @@ export class PodControl {
     this.#events.report(owner, "Normal", "SuccessfulDelete", `Deleted pod: ${metadata.name}`);
   }
 
-  /** Deletes the pods concurrently. Rejects with the first failure after all requests have finished. */
+  /** Deletes the pods concurrently. Waits for all requests, then throws the first error, if any. */
   async deleteAll(owner: AnyObserved, pods: readonly ObservedPod[]): Promise<void> {
     const results = await Promise.allSettled(pods.map((pod) => this.delete(owner, pod)));
     const failed = results.find((result) => result.status === "rejected");

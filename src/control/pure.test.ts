@@ -256,7 +256,7 @@ test("terminated and terminating pods are replaced, and do not count as replicas
   });
 });
 
-test("a persistent failure keeps its first message, so that status updates do not trigger immediate retries", () => {
+test("a persistent ReplicaFailure condition keeps its first message", () => {
   const failed = (name: string) => ({ reason: "FailedCreate" as const, message: `pods "${name}" is forbidden` });
   const first = replicaSetStatus(replicaSet("rs"), [], failed("rs-abcde"), nowMs);
   const set = replicaSet("rs");
@@ -384,7 +384,7 @@ test("namespace conditions report that no content remains, or that a deletion fa
   );
 });
 
-test("pod garbage collection selects pods of deleted nodes, terminating pods without a kubelet, and excess terminated pods", () => {
+test("pod garbage collection selects orphaned, stuck and excess terminated pods", () => {
   const pods = [
     pod("fine"),
     pod("lost", { node: "gone" }),
@@ -404,7 +404,7 @@ test("pod garbage collection selects pods of deleted nodes, terminating pods wit
   ]);
 });
 
-test("a template that an older release stored with zero values equals one without them, so an upgrade restarts no pods", () => {
+test("a template stored with zero values by an older release equals the same template without them", () => {
   const container = { name: "x", image: "y", env: [{ name: "A" }], readinessProbe: { tcpSocket: { port: 80 } } };
   const now = { metadata: { labels: { a: "1" } }, spec: { containers: [container] } };
   const readinessProbe = { ...container.readinessProbe, initialDelaySeconds: 0 };

@@ -7,7 +7,7 @@ export function same(a: unknown, b: unknown): boolean {
     for (let at = 0; at < a.length; at++) if (!same(a[at], b[at])) return false;
     return true;
   }
-  // Sound: JSON objects.
+  // Safe cast: both values are JSON objects.
   const [first, second] = [a as Readonly<Record<string, unknown>>, b as Readonly<Record<string, unknown>>];
   for (const key in first) if (!same(first[key], second[key])) return false;
   for (const key in second) if (second[key] !== undefined && first[key] === undefined) return false;

@@ -32,7 +32,8 @@ export class HostReleases {
  * Stores each namespace's hostname ownership record in an annotation on the Namespace. Tries every namespace, and then
  * throws if any write failed.
  * Nodes may observe only some of the writes, so the order matters. Namespaces that gain a host are written after those
- * that do not. The first record of `markerNamespace`, which tells nodes that the records are complete, is written last.
+ * that do not. The first record of `markerNamespace` is written last, because it signals that the hosts shared under an
+ * earlier release have all been recorded.
  */
 export async function writeHostRecords(
   client: Client,

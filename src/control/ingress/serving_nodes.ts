@@ -26,9 +26,9 @@ export function servingAddresses(nodes: readonly Observed<Node>[]): string[] {
 }
 
 /**
- * The nodes that serve Gateways but do not support TCP, UDP and TLS listeners, client certificates or
- * BackendTLSPolicies, sorted. These features were added together with Kubernetes 1.37, so that version identifies them
- * even in development builds.
+ * Returns the sorted names of the nodes that serve Gateways but are too old to support TCP, UDP and TLS listeners,
+ * client certificates or BackendTLSPolicies. Wherry added these features when it moved to Kubernetes 1.37, so the
+ * kubelet version identifies such nodes, even in development builds.
  */
 export function outdatedNodes(nodes: readonly Observed<Node>[]): string[] {
   const isOutdated = ({ status: { nodeInfo, conditions } }: Observed<Node>) =>
@@ -37,7 +37,10 @@ export function outdatedNodes(nodes: readonly Observed<Node>[]): string[] {
   return nodes.flatMap((node) => (isOutdated(node) ? node.metadata.name : [])).sort();
 }
 
-/** Describes the Ingress ports (80 and 443) that are forwarded to a LoadBalancer Service that held them first. */
+/**
+ * Returns a message for each Ingress port (80 or 443) whose traffic goes to a LoadBalancer Service instead, because the
+ * Service claimed the port first.
+ */
 export function shadowedPorts(services: readonly Observed<Service>[], addresses: readonly string[]): string[] {
   return services.flatMap((service) => {
     const { metadata, status } = service;

@@ -7,12 +7,18 @@ import type { IngressFinding } from "../../ingress/ingress_routes.ts";
  */
 const settleMs = 5_000;
 
-/** Reports each finding once. A rejection is repeated, because events expire and `wherry why` reads them. */
+/**
+ * Debounces the problems found in Ingresses, so that each is reported once. Rejections are reported periodically
+ * instead, because `wherry why` reads their events and events expire.
+ */
 export class StableFindings {
   /** When each finding is reported next. */
   readonly #dueMs = new Map<string, number>();
 
-  /** `ready` lists the findings to report now. `againAfterMs` is the time until the next one is due. */
+  /**
+   * Takes the current findings. Returns those to report now (`ready`), and the time until the next one is due
+   * (`againAfterMs`).
+   */
   settled(
     findings: readonly IngressFinding[],
     nowMs: number,

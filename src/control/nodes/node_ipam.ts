@@ -8,7 +8,10 @@ import { type ControlContext, eventRecorder } from "../context.ts";
 
 const nodePrefix = 24;
 
-/** The first /24 of `clusterCidr` ("10.42.0.0/16") that is not in `taken`; undefined when all are. */
+/**
+ * Returns the first /24 of `clusterCidr` (such as "10.42.0.0/16") that is not in `taken`, or undefined if all are
+ * taken.
+ */
 export function freePodCidr(clusterCidr: string, taken: ReadonlySet<string>): string | undefined {
   const [address = "", length = ""] = clusterCidr.split("/");
   const prefix = Number(length);

@@ -6,7 +6,7 @@ import { testCluster } from "../cluster.test_support.ts";
 import { isPodReady } from "../pod_state.ts";
 import { runNodeLifecycleController } from "./node_lifecycle.ts";
 
-/** The seconds from a server's disconnection until its pods are marked not ready. */
+/** Disconnects a server, and measures the seconds until its pods are marked not ready. */
 const secondsUntilUnready = (isSilent: boolean) =>
   simulate(1, async (sim) => {
     const cluster = testCluster(sim);
@@ -41,7 +41,7 @@ const secondsUntilUnready = (isSilent: boolean) =>
     return seconds;
   });
 
-test("pods become unready immediately if their host is unresponsive, but only after a grace period if just the server is down", async () => {
+test("a lost server's pods become unready after a grace period, or immediately if its host is unresponsive", async () => {
   expect((await secondsUntilUnready(true)).value).toBeLessThanOrEqual(2);
   const { value } = await secondsUntilUnready(false);
   expect(value).toBeGreaterThanOrEqual(6);

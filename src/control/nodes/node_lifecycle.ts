@@ -21,13 +21,16 @@ const graceMs = 50_000;
  */
 const lostGraceMs = 7_000;
 /**
- * The grace period for an agent that is not connected to any server. It covers a restart of the agent or its only
- * server.
+ * The grace period for an agent that is not connected to any server. It is long enough for a restart of the agent, or
+ * of the server in a single-server cluster.
  */
 const agentGraceMs = 20_000;
 const agentPollMs = 5000;
 const leasePollMs = 10_000;
-/** Short, because Service traffic goes to a failed server's pods until the failure is detected. */
+/**
+ * How often to check that a server is reachable. The interval is short, because Service traffic goes to a failed
+ * server's pods until the failure is detected.
+ */
 const serverPollMs = 250;
 const lostServerPollMs = 1000;
 const leaseNamespace = "kube-node-lease";
@@ -47,7 +50,8 @@ const ownKeys: ReadonlySet<string> = new Set([notReady, unreachable, unschedulab
 const conditionOf = (node: Observed<Node>, type: string) => node.status.conditions?.find((each) => each.type === type);
 
 /**
- * The taints that follow from a node's conditions and spec. Taints that this controller does not manage are preserved.
+ * Returns the taints that the node should have, given its conditions and spec. Taints that this controller does not
+ * manage are preserved.
  */
 export function wantedTaints(node: Observed<Node>, nowMs: number): DeepReadonly<Taint>[] {
   const present = node.spec.taints ?? [];
@@ -85,9 +89,10 @@ export function unknownConditions(node: Observed<Node>, nowMs: number): DeepRead
 }
 
 /**
- * Monitors node health. A node that stops renewing its Lease becomes Unknown, and its pods are marked not ready, which
- * removes them from endpoints. Taints follow the conditions. Heartbeats are timed with this process's clock, so clock
- * skew on a node cannot make it appear lost. Evictions are in taint_eviction.ts.
+ * Monitors node health. If a node stops renewing its Lease, its conditions become Unknown and its pods are marked not
+ * ready, which removes them from endpoints. The node's taints are kept in sync with its conditions. Heartbeats are
+ * timed with this process's clock, so clock skew on a node cannot make it appear lost. Evictions are in
+ * taint_eviction.ts.
  */
 export function runNodeLifecycleController(
   context: ControlContext & {
@@ -114,7 +119,7 @@ export function runNodeLifecycleController(
   /** The monotonic time of each node's last heartbeat. */
   const lastHeartbeatMs = new Map<string, number>();
   const renewals = new Map<string, string>();
-  /** The servers that are no longer members. Their Nodes stay until a user deletes them. */
+  /** The servers that were removed from the cluster. Their Node objects remain until a user deletes them. */
   const removed = new Set<string>();
   const recordHeartbeat = (name: string) => lastHeartbeatMs.set(name, clock.monotonicMs());
 
@@ -181,7 +186,8 @@ export function runNodeLifecycleController(
       const body = { metadata: { uid, resourceVersion }, spec: { taints: taints.length > 0 ? taints : null } };
       await client.patch(nodeKind, { name }, "application/merge-patch+json", body);
     }
-    // Only for Unknown: a kubelet that reports NotReady is still running, and maintains its pods' readiness itself.
+    // Do this only if Ready is Unknown. A kubelet that reports NotReady is still running, and updates its pods'
+    // readiness itself.
     if (conditionOf(node, "Ready")?.status === "Unknown") await markPodsNotReady(name);
     if (connected !== undefined) return { requeueAfterMs: agentPollMs };
     if (reachable === undefined || name === context.leaderName) return { requeueAfterMs: leasePollMs };

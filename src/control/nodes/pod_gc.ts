@@ -9,7 +9,7 @@ import { type DisruptionCause, disruptPod } from "../disruption/disrupt_pod.ts";
 import { isPodTerminal, type ObservedPod } from "../pod_state.ts";
 
 const intervalMs = 20_000;
-/** A deleted node must stay absent for this long, in case it registers again. */
+/** How long a Node must be absent before its pods are deleted. The delay allows the node to register again. */
 const quarantineMs = 40_000;
 const [minPullAgeMs, maxPullAgeMs] = [40_000, 20 * 60_000];
 const maxTerminated = 12_500;
@@ -50,7 +50,10 @@ export function planPodGarbage(pods: readonly ObservedPod[], nodes: NodeState, k
   return [...garbage.values()];
 }
 
-/** A deploy deletes its pull pod as soon as the pod has finished, unless the deploy was interrupted. */
+/**
+ * Whether the pod is a leftover image pull pod. A Wherry deploy creates such pods to pull images in advance, and
+ * normally deletes them as soon as they finish. They are left behind if the deploy is interrupted.
+ */
 export function isAbandonedPull(pod: ObservedPod, nowMs: number): boolean {
   const { labels, creationTimestamp = "" } = pod.metadata;
   if (labels?.[imagePullLabel] === undefined) return false;

@@ -11,7 +11,8 @@ import { disruptPod } from "../disruption/disrupt_pod.ts";
 import { isPodActive, isPodTerminal, type ObservedPod } from "../pod_state.ts";
 
 /**
- * The taints that mark a node as lost. They evict no pods while no node is ready, because the fault is then elsewhere.
+ * The taints that mark a node as lost. If no node at all is ready, these taints do not evict pods, because the fault is
+ * then probably not in the nodes.
  */
 const lossKeys: ReadonlySet<string> = new Set(["node.kubernetes.io/unreachable", "node.kubernetes.io/not-ready"]);
 

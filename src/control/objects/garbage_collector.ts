@@ -60,7 +60,7 @@ export function runGarbageCollector(
   const { client, informers, clock } = context;
   const queue = new WorkQueue(clock);
   const locations = new Map<string, ObjectLocation>();
-  /** By apiVersion and plural. */
+  /** The watched kinds, keyed by apiVersion and plural. */
   const watched = new Map<string, { readonly kind: AnyKind; readonly informer: Informer<KubeObject> }>();
 
   const watchKind = (kind: AnyKind) => {
@@ -205,8 +205,8 @@ export function runGarbageCollector(
   };
 
   /**
-   * Orphans the owner's dependents. Lists them from the API, because a dependent missing from a cache would be deleted
-   * later.
+   * Removes the owner's references from its dependents. The dependents are listed from the API, because one that a
+   * stale cache missed would keep its reference and be deleted later.
    */
   const orphanDependents = async (kind: AnyKind, owner: AnyObserved) => {
     const { uid, namespace } = owner.metadata;
@@ -254,8 +254,8 @@ function isDeletingDependents({ metadata }: AnyObserved): boolean {
 }
 
 /**
- * Events are skipped because they are numerous and have no owners or dependents. Other kinds must support list and
- * watch.
+ * Whether the garbage collector watches a kind. The kind must support list and watch. Events are skipped because they
+ * are numerous and have no owners or dependents.
  */
 function isCollected({ kind, verbs }: AnyKind): boolean {
   return kind !== "Event" && (verbs === undefined || (verbs.includes("list") && verbs.includes("watch")));

@@ -13,12 +13,12 @@ import { same } from "../same.ts";
 
 const finalizer = "kubernetes";
 
-/** The objects of one kind that remain in a terminating namespace after all were deleted. */
+/** The objects of one kind that still exist in a terminating namespace after their deletion was requested. */
 export interface RemainingObjects {
-  /** "pods." or "deployments.apps". */
+  /** The plural and the group, such as "pods." or "deployments.apps". */
   readonly resource: string;
   readonly count: number;
-  /** How many objects wait for each finalizer. */
+  /** The number of objects that have each finalizer. */
   readonly finalizers: ReadonlyMap<string, number>;
   readonly error?: string;
 }
@@ -77,7 +77,9 @@ export function namespaceConditions(
   });
 }
 
-/** Empties terminating namespaces, pods first and then all other kinds, and then removes their finalizer. */
+/**
+ * Deletes the contents of terminating namespaces, starting with the pods, and then removes the namespace's finalizer.
+ */
 export function runNamespaceController(
   context: ControlContext & { readonly kinds: KindRegistry },
   signal: AbortSignal,
@@ -115,7 +117,7 @@ export function runNamespaceController(
     if (namespace?.metadata.deletionTimestamp === undefined) return;
     if (!namespace.spec.finalizers?.includes(finalizer)) return;
     const kinds = context.kinds.kinds.filter((kind) => kind.namespaced && isStoredVersion(kind) && canBeEmptied(kind));
-    // If the namespace has conditions, objects were already removed, so it is too late to save them.
+    // If the namespace has conditions, an earlier pass has already deleted objects, so it is too late to save them.
     if (!saved.has(namespace.metadata.uid) && !namespace.status.conditions?.length) {
       await context.deletions?.keepNamespace(namespace, kinds);
       saved.add(namespace.metadata.uid);

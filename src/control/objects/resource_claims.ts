@@ -34,7 +34,10 @@ export function runResourceClaims(context: ControlContext, signal: AbortSignal):
     },
   });
 
-  /** Resolves with the claim's name. An earlier attempt may have created the claim without recording it. */
+  /**
+   * Creates the claim if needed, and returns its name. An earlier attempt may have created the claim without recording
+   * it in the pod's status.
+   */
   const ensureClaim = async (pod: ObservedPod, name: string, template: string) => {
     const { namespace = "", uid } = pod.metadata;
     const existing = (await client.list(resourceClaimKind, { namespace })).items.find(
@@ -61,7 +64,7 @@ export function runResourceClaims(context: ControlContext, signal: AbortSignal):
       const resourceClaimName = await ensureClaim(pod, name, template).catch((error: unknown) => {
         const message = `PodResourceClaim ${name}: ${describeError(error)}`;
         events.report(pod, "Warning", "FailedResourceClaimCreation", message);
-        // Not the original error, because NotFound is not retried, and the template may be created later.
+        // Throw a new error, because a NotFound error would not be retried, and the template may be created later.
         throw new Error(message);
       });
       resourceClaimStatuses.push({ name, resourceClaimName });

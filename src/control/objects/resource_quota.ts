@@ -13,13 +13,14 @@ import { same } from "../same.ts";
 
 /** The interval of a full recount, which corrects any wrong usage. */
 const recountMs = 300_000;
-/** Pods are deleted in bursts. This delay lets one recount cover a whole burst. */
+/** The delay between a pod's deletion and the recount. Pods are deleted in bursts, so one recount can cover many. */
 const settleMs = 1000;
 
 /**
- * Recounts a quota's usage when the quota is created or changed. After that, the API server updates `status.used` with
- * each write. If an object is created or deleted during a recount, the status update therefore conflicts and the
- * recount is repeated. This controller also releases the usage of terminating pods whose grace period has expired.
+ * Recounts a quota's usage when the quota is created or changed. Between recounts, the API server updates `status.used`
+ * with each write. If an object is created or deleted during a recount, the recount's status update therefore
+ * conflicts, and the recount is repeated. This controller also releases the usage of terminating pods whose grace
+ * period has expired.
  */
 export function runResourceQuotaController(
   context: ControlContext & { readonly kinds: KindRegistry },
@@ -42,8 +43,8 @@ export function runResourceQuotaController(
       if (pod.metadata.deletionTimestamp !== old.metadata.deletionTimestamp)
         recountAfter(pod, overdueAtMs(pod) - clock.now());
     },
-    // The API server does not release the usage of a pod that outlived its grace period, because a recount may already
-    // have done so.
+    // Recount after a deletion. The API server does not subtract a pod that outlived its grace period, because an
+    // earlier recount may already have subtracted it.
     delete: (pod) => recountAfter(pod, settleMs),
   });
 

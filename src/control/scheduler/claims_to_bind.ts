@@ -4,7 +4,7 @@ import type { PersistentVolumeClaim } from "../../kinds/core/persistent_volume_c
 import { volumeAnnotations } from "../../kinds/storage/volume_annotations.ts";
 import { type Claim, has } from "../storage/volume_match.ts";
 
-/** The same binding timeout as in kube-scheduler. */
+/** How long to wait for claims to be bound. Matches kube-scheduler. */
 const timeoutMs = 600_000;
 
 export interface ClaimsToBindOptions {
@@ -26,9 +26,9 @@ export class ClaimsToBind {
   }
 
   /**
-   * Resolves when all claims are bound. Rejects on timeout, if a claim is deleted, or if provisioning fails on the
-   * selected node, which the provisioner signals by removing the selected-node annotation. Pass the claims as they were
-   * last written.
+   * Waits until all claims are bound. Throws on timeout, if a claim is deleted, or if provisioning fails on the
+   * selected node. The provisioner signals such a failure by removing the selected-node annotation. `claims` must be
+   * the versions that the scheduler last wrote.
    */
   bound(claims: readonly Claim[], signal: AbortSignal): Promise<void> {
     return new Promise((resolve, reject) => {
@@ -63,7 +63,10 @@ export class ClaimsToBind {
   }
 }
 
-/** Since Kubernetes 1.35, the resourceVersions of one resource can be compared as numbers. */
+/**
+ * Whether the first claim is a later version than the second. Since Kubernetes 1.35, the resourceVersions of one
+ * resource can be compared as numbers.
+ */
 function isNewer(one: Claim, other: Claim): boolean {
   return BigInt(one.metadata.resourceVersion) > BigInt(other.metadata.resourceVersion);
 }

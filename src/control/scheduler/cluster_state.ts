@@ -9,7 +9,7 @@ import { type NodeView, nodeView, withoutPods, withPod } from "./node_view.ts";
  */
 export class ClusterState {
   readonly #views = new Map<string, NodeView>();
-  /** By pod UID: the version of the pod that was counted, and its node. */
+  /** The version of each pod that was counted, and its node, keyed by pod UID. */
   readonly #placed = new Map<string, { readonly pod: ObservedPod; readonly nodeName: string }>();
   /** Caches of the sorted node names and their views. Undefined means that the cache must be rebuilt. */
   #names: readonly string[] | undefined;

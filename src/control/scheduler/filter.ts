@@ -7,10 +7,11 @@ export interface Unschedulable {
   /** Kubernetes' message: "0/3 nodes are available: 1 Insufficient cpu, 2 node(s) were unschedulable." */
   readonly message: string;
   /**
-   * The names of the plugins that rejected a node. Only changes relevant to them can help. Empty if there are no nodes.
+   * The names of the plugins that rejected a node. The pod is retried only after a change that is relevant to one of
+   * these plugins. Empty if there are no nodes.
    */
   readonly by: ReadonlySet<string>;
-  /** By node name. Empty if a plugin rejected the pod before looking at any node. */
+  /** The failure of each node, keyed by node name. Empty if a plugin rejected the pod before checking any node. */
   readonly filterFailures: ReadonlyMap<string, FilterFailure>;
 }
 
@@ -101,12 +102,12 @@ export function filterFailureOn(
     : filterFailureOf(rules, view)?.filterFailure;
 }
 
-/** "0/3 nodes are available" */
+/** Returns the start of the unschedulable message, such as "0/3 nodes are available". */
 export function unavailablePrefix(nodes: readonly unknown[]): string {
   return `0/${nodes.length} nodes are available`;
 }
 
-/** "1 Insufficient cpu, 2 node(s) were unschedulable" */
+/** Counts identical reasons and formats them, as in "1 Insufficient cpu, 2 node(s) were unschedulable". */
 export function reasonCounts(texts: readonly string[]): string {
   const counts = new Map<string, number>();
   for (const text of texts) counts.set(text, (counts.get(text) ?? 0) + 1);

@@ -9,7 +9,10 @@ import { namespaceKind } from "../../kinds/core/namespace.ts";
 import { persistentVolumeKind } from "../../kinds/core/persistent_volume.ts";
 import type { PluginHost, SchedulerPlugin } from "./plugin.ts";
 
-/** Schedules a pod of a Compose service to the node where a previous pod left its image volumes, if there is one. */
+/**
+ * Schedules a pod of a Compose service to the node where a previous pod of the service left its image volumes, if there
+ * is such a node. Image volumes hold the data of the paths that an image declares with VOLUME.
+ */
 export function imageVolumes(host: PluginHost): SchedulerPlugin {
   const volumes = host.informers.of(persistentVolumeKind);
   const namespaces = host.informers.of(namespaceKind);

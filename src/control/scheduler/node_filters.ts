@@ -59,7 +59,10 @@ function namesOf({ matchFields = [] }: DeepReadonly<NodeSelectorTerm>): readonly
   return first?.filter((name) => others.every((names) => names.includes(name)));
 }
 
-/** Runs before all other filters, so that this is the only reason reported for nodes that the pod does not name. */
+/**
+ * Rejects the nodes that the pod's affinity excludes by name. Runs before all other filters, so that no other reason is
+ * reported for those nodes.
+ */
 const nodeNames: SchedulerPlugin = {
   name: "NodeAffinity",
   prepare(pod) {

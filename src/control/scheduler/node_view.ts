@@ -51,7 +51,10 @@ export function withoutPods(view: NodeView, gone: (pod: ObservedPod) => boolean)
   );
 }
 
-/** `times` is 1 if the pods in `difference` were added, and -1 if they were removed. */
+/**
+ * Returns a view with the given pods and updated totals. `times` is 1 if the pods in `difference` were added, and -1 if
+ * they were removed.
+ */
 function changedView(
   view: NodeView,
   pods: readonly ObservedPod[],

@@ -4,7 +4,7 @@ import { type NodeView, withPod } from "./node_view.ts";
 
 /** Nodes that are reserved for pods while their preemption victims terminate. */
 export class Nominations {
-  /** By pod UID. */
+  /** The nominations, keyed by pod UID. */
   readonly #byUid = new Map<string, { readonly pod: ObservedPod; readonly nodeName: string }>();
 
   set(pod: ObservedPod, nodeName: string): void {
@@ -32,7 +32,7 @@ export class Nominations {
     return nominated;
   }
 
-  /** The nodes with those nominated pods added. */
+  /** Returns the node views with the nominated pods that `pod` must leave resources for added to them. */
   applied(views: readonly NodeView[], pod: ObservedPod): readonly NodeView[] {
     const nominated = this.besides(pod);
     if (nominated.size === 0) return views;

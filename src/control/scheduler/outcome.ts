@@ -16,13 +16,13 @@ export interface Reserved {
   readonly reservation: Reservation;
 }
 
-/** Applies scheduling decisions and reports them. None of these functions rejects. */
+/** Returns functions that apply scheduling decisions and report them. None of the functions throws. */
 export function outcomes(context: ControlContext, signal: AbortSignal) {
   const { client, clock } = context;
   const log = context.log.with({ area: "scheduler" });
   const events = eventRecorder(context, schedulerName);
 
-  /** Resolves to whether the pod was bound. On failure, the reservations are released. */
+  /** Binds the pod, and returns whether that succeeded. On failure, the reservations are released. */
   const bind = async (pod: ObservedPod, nodeName: string, reserved: readonly Reserved[]): Promise<boolean> => {
     const { namespace = "", name, uid } = pod.metadata;
     let step = "";
@@ -85,7 +85,7 @@ export function outcomes(context: ControlContext, signal: AbortSignal) {
     }
   };
 
-  /** Resolves to whether all victims are now terminating. */
+  /** Deletes the preemption victims. Returns whether all of them are now terminating. */
   const preempt = async (pod: ObservedPod, { nodeName, victims }: Preemption): Promise<boolean> => {
     const results = await Promise.allSettled(
       victims.map(async (victim) => {

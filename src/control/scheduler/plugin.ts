@@ -5,13 +5,13 @@ import type { ObservedPod } from "../pod_state.ts";
 import type { NodeView } from "./node_view.ts";
 
 export interface FilterFailure {
-  /** Kubernetes' reason texts, which are counted in the message that users see. */
+  /** The reasons, worded as in Kubernetes. The FailedScheduling message shows how many nodes failed for each reason. */
   readonly reasons: readonly string[];
-  /** Removing pods from the node could help. */
+  /** Whether removing pods from the node could resolve the failure. */
   readonly resolvable: boolean;
 }
 
-/** Returns why this plugin rejects the node for the pod that it was prepared for, or undefined if the node passes. */
+/** Checks one node for the pod that was passed to `prepare`. Returns the failure, or undefined if the node passes. */
 export type NodeCheck = (view: NodeView) => FilterFailure | undefined;
 
 /**
@@ -51,11 +51,11 @@ export interface SchedulerPlugin {
 
 export interface Reservation {
   /**
-   * Makes the API changes that must precede binding, while other pods are being scheduled. If it rejects, the error is
-   * reported in an event and the pod is retried later.
+   * Makes the API changes that must precede binding. Runs concurrently with the scheduling of other pods. If it throws,
+   * the error is reported in an event and the pod is retried later.
    */
   preBind?(signal: AbortSignal): Promise<void>;
-  /** Called if `preBind` or the binding fails. */
+  /** Releases the reserved resources. Called if `preBind` or the binding fails. */
   release(): void;
 }
 

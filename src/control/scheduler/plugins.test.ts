@@ -99,7 +99,7 @@ test("a term's namespaces and namespaceSelector determine which pods it matches"
   expect(choose(ofTeam("default-team"), elsewhere)).toBe("a");
 });
 
-test("preferred affinity terms are weighted, and those of existing pods count too", () => {
+test("scoring sums the weighted affinity preferences of both the new pod and existing pods", () => {
   const preference = (weight: number, labels: Record<string, string>, topologyKey = "host") => ({
     weight,
     podAffinityTerm: { topologyKey, labelSelector: { matchLabels: labels } },
@@ -131,7 +131,7 @@ test("a pod that is pinned to nodes by name gets no taint reasons for other node
   );
 });
 
-test("a pod with affinity follows its peers, and the first pod of a group can go anywhere", () => {
+test("a pod with affinity joins its peers, unless it is the first of its group", () => {
   const follower = aPod("new", { app: "web" }, together(term("zone")));
   expect(choose(follower, { c: [aPod("x", db)] })).toBe("c");
   expect(choose(follower, {})).toStartWith(none("3 node(s) didn't match pod affinity rules"));

@@ -15,7 +15,9 @@ export interface Chosen {
   readonly preemption?: Preemption;
 }
 
-/** The scheduler's decision for the pod, using only the plugins that depend on pods and nodes alone. */
+/**
+ * Returns the scheduler's decision for the pod. Runs only the plugins that need no objects other than pods and nodes.
+ */
 export function chooseNode(
   pod: ObservedPod,
   nodes: readonly NodeView[],

@@ -119,7 +119,7 @@ interface PodGroup {
   readonly counts: number[];
 }
 
-/** Cached by node list, because one scheduling attempt scans the same list several times. */
+/** The results of `groupsOn`, cached because one scheduling attempt scans the same node list several times. */
 const groupCache = new WeakMap<readonly NodeView[], ReadonlyMap<string, PodGroup>>();
 
 /** Groups of equivalent pods, with the nodes that they are on. */
@@ -181,7 +181,7 @@ function termMatcher(labelsOf: NamespaceLabels) {
   };
 }
 
-/** Sums by topology domain. A domain is a topology key and one of its values. */
+/** Accumulates a sum for each topology domain. A domain is a topology key and one of its values. */
 class Domains {
   readonly #sums = new Map<string, Map<string, number>>();
 

@@ -57,7 +57,7 @@ function preempt(
   return `${preemption.nodeName}: ${preemption.victims.map(({ metadata }) => metadata.name).join(" ")}`;
 }
 
-test("only as many pods as necessary are preempted: lowest priority first, then the newest", () => {
+test("preempts as few pods as possible, starting with the lowest priority and the newest", () => {
   const existing = [aPod("base", 5, 1), aPod("old", 1, 1), aPod("new", 1, 1, { started: "2026-01-02T00:00:00Z" })];
   expect(preempt(aPod("high", 10, 2), { n: [...existing, aPod("top", 20, 1)] })).toBe("n: old new");
   expect(preempt(aPod("high", 10, 1), { n: [...existing, aPod("top", 20, 1)] })).toBe("n: new");
@@ -72,7 +72,7 @@ test("if preempting all lower-priority pods is not enough, the missing resource 
   );
 });
 
-test("a pod with preemptionPolicy Never waits", () => {
+test("a pod with preemptionPolicy Never does not preempt other pods", () => {
   const pod = aPod("high", 10, 3);
   const never = { ...pod, spec: { ...pod.spec, preemptionPolicy: "Never" } };
   expect(preempt(never, { n: [aPod("low", 1, 2)] })).toBe(
@@ -91,7 +91,7 @@ test("disruption budgets are respected if possible, and violated otherwise", () 
   expect(preempt(aPod("high", 10, 4), { a: [guarded], b: [aPod("many", 5, 1), free] }, budgets)).toBe("b: many free");
 });
 
-test("the node with the lowest-priority victims is chosen, then the one with the fewest, then the newest", () => {
+test("picks the node by victim priority, then victim count, then victim age", () => {
   const high = aPod("high", 10, 4);
   expect(preempt(high, { a: [aPod("x", 3, 1)], b: [aPod("y", 1, 1), aPod("z", 2, 1)] })).toBe("b: z y");
   expect(preempt(high, { a: [aPod("x", 1, 1), aPod("y", 1, 1)], b: [aPod("z", 1, 1)] })).toBe("b: z");

@@ -84,8 +84,9 @@ function isTerminatingVictim(pod: ObservedPod): (other: ObservedPod) => boolean 
 }
 
 /**
- * Simulates removing all lower-priority pods, then adds back those that still fit. Pods that a budget protects are
- * added first, then the others, each in order of priority.
+ * Selects the victims on one node. Simulates removing all lower-priority pods, then adds back each pod that still
+ * leaves room for the preemptor. Pods that a disruption budget protects are added back first, and each group is tried
+ * in order of priority.
  */
 function candidateOn(
   view: NodeView,

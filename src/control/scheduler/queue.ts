@@ -30,7 +30,7 @@ const maxUnschedulableMs = 300_000;
  */
 export class SchedulingQueue {
   readonly #clock: Clock;
-  /** By priority, each in FIFO order. */
+  /** The pods that are ready to be scheduled, grouped by priority. Each group is in FIFO order. */
   readonly #active = new Map<number, Map<string, Entry>>();
   readonly #unschedulable = new Map<string, Timed>();
   readonly #backingOff = new Map<string, Timed>();
@@ -60,7 +60,7 @@ export class SchedulingQueue {
     if (this.#taken?.key === key) this.#taken = undefined;
   }
 
-  /** Resolves to undefined when the queue is closed. */
+  /** Waits for the next pod and returns its key, or undefined once the queue is closed. */
   next(): Promise<string | undefined> {
     this.#taken = undefined;
     if (this.#closed) return Promise.resolve(undefined);

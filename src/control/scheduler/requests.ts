@@ -18,8 +18,9 @@ export function amountsOf(quantities: Readonly<Record<string, string>> | undefin
 const known = new WeakMap<ObservedPod, Amounts>();
 
 /**
- * A pod's effective requests: the larger of the sum of its containers and sidecars, and of any init container plus the
- * sidecars that start before it. The pod overhead is added.
+ * Returns a pod's effective requests. For each resource, this is the pod overhead plus the larger of two amounts:
+ * - the sum of all containers and sidecars
+ * - the highest sum of one init container and the sidecars that start before it
  */
 export function podRequests(pod: ObservedPod): Amounts {
   const before = known.get(pod);
@@ -51,8 +52,9 @@ export function podRequests(pod: ObservedPod): Amounts {
 }
 
 /**
- * Returns a function that gives a container's effective requests. If a resize is Infeasible, the allocated resources in
- * the pod's status count. If it is Deferred, the larger of the allocated and the desired resources counts.
+ * Returns a function that gives a container's effective requests. If a resize is Infeasible, the function uses the
+ * allocated resources from the pod's status. If the resize is Deferred, it uses the larger of the allocated and the
+ * desired resources.
  */
 function needsOf(pod: ObservedPod): (container: DeepReadonly<Container>) => Amounts {
   const pending = podCondition(pod, "PodResizePending")?.reason;
@@ -68,7 +70,7 @@ function needsOf(pod: ObservedPod): (container: DeepReadonly<Container>) => Amou
   };
 }
 
-/** A missing request defaults to the limit, as in the API's defaulting. */
+/** Returns a container's requests. A missing request defaults to the limit, as in the API's defaulting. */
 function requestsOf({ resources }: Pick<DeepReadonly<Container>, "resources">): Amounts {
   return amountsOf({ ...resources?.limits, ...resources?.requests });
 }

@@ -49,7 +49,7 @@ const requesting = (cpu: string, memory = "1Mi"): Partial<Live<Pod>["spec"]> => 
   containers: [{ name: "main", resources: { requests: { cpu, memory } } }],
 });
 
-test("a pod's requests are the larger of its containers plus sidecars, and any init container plus earlier sidecars", () => {
+test("a pod's effective requests account for init containers, sidecars and overhead", () => {
   const cpu = (amount: string) => ({ resources: { requests: { cpu: amount } } });
   const sidecar = { name: "s", restartPolicy: "Always", ...cpu("300m") };
   const containers = [
@@ -65,7 +65,7 @@ test("a pod's requests are the larger of its containers plus sidecars, and any i
   expect(requests({ overhead: { cpu: "50m" } })).toBe(350);
 });
 
-test("a pod with an infeasible resize counts with its allocated resources", () => {
+test("a pod with an infeasible resize is counted by its allocated resources", () => {
   const status = (reason: string) => ({
     conditions: [{ type: "PodResizePending", status: "True", reason }],
     containerStatuses: [
@@ -210,7 +210,7 @@ for (const [name, pod, node, existing, why, hint] of cases) {
   });
 }
 
-test("reasons are counted across nodes, and a cluster without nodes has its own message", () => {
+test("the unschedulable message counts the nodes for each reason", () => {
   const views = [aNode("a", { unschedulable: true }), aNode("b", { unschedulable: true }), aNode("c")].map((node) =>
     nodeView(node, []),
   );
@@ -252,7 +252,7 @@ test("no node is ever overcommitted, for any mix of pods", () => {
 const cpu: ReadonlySet<string> = new Set(["NodeResourcesFit"]);
 const always = () => true;
 
-test("the queue returns the highest priority first, backs off unschedulable pods, and requeues them on relevant changes", () =>
+test("the queue orders pods by priority and retries unschedulable pods after a back-off", () =>
   simulate(1, async ({ clock }) => {
     const queue = new SchedulingQueue(clock);
     queue.add("low", "1", 0);
@@ -284,7 +284,7 @@ test("the queue returns the highest priority first, backs off unschedulable pods
     expect(await queue.next()).toBeUndefined();
   }));
 
-test("waking with atOnce skips the back-off, and returns the highest priority first", () =>
+test("waking with atOnce skips the back-off", () =>
   simulate(1, async ({ clock }) => {
     const queue = new SchedulingQueue(clock);
     queue.add("low", "1", 0);

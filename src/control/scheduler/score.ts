@@ -56,8 +56,8 @@ function resourceScore(pod: ObservedPod, { allocatable, load }: NodeView): numbe
 }
 
 /**
- * Images below the first size pull quickly anywhere and score nothing. The score is capped at the second size per
- * container.
+ * The size range for image locality scoring. Images below `smallImage` pull quickly on any node, so they score nothing.
+ * The score reaches its maximum at `largeImage` bytes per container.
  */
 const smallImage = 23 * 1024 * 1024;
 const largeImage = 1000 * 1024 * 1024;

@@ -103,7 +103,10 @@ function countDomains(
   return counts;
 }
 
-/** Terminating pods do not count, because they will be gone soon. */
+/**
+ * Whether the constraint counts `other` when scheduling `pod`. Terminating pods do not count, because they will be gone
+ * soon.
+ */
 function isCounted({ labelSelector, matchLabelKeys = [] }: Constraint, pod: ObservedPod, other: ObservedPod): boolean {
   const { labels, namespace, deletionTimestamp } = other.metadata;
   return (

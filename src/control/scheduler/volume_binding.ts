@@ -28,7 +28,7 @@ const filterFailure = (reason: string): FilterFailure => ({ reasons: [reason], r
 
 /**
  * Restricts a pod to nodes that can access its volumes. Each WaitForFirstConsumer claim is matched to an available
- * volume, or provisioned for the chosen node. The pod is bound only after all of its claims are.
+ * volume, or provisioned for the chosen node. The pod is bound only after all of its claims are bound.
  */
 export function volumeBinding(host: PluginHost): SchedulerPlugin {
   const { client, informers, clock } = host;
@@ -37,7 +37,10 @@ export function volumeBinding(host: PluginHost): SchedulerPlugin {
   const classes = informers.of(storageClassKind);
   const awaited = new ClaimsToBind({ claims, clock });
   const capacity = new StorageCapacity(informers, () => host.retry(usesClaims));
-  /** Volumes reserved for assumed pods, which the caches do not show yet. Maps the volume name to the pod UID. */
+  /**
+   * The volumes that are reserved for assumed pods, because the caches do not show these bindings yet. Maps the volume
+   * name to the pod UID.
+   */
   const chosen = new Map<string, string>();
   let plans: { readonly uid: string; readonly on: (nodeName: string) => Plan | undefined } | undefined;
 
@@ -57,14 +60,17 @@ export function volumeBinding(host: PluginHost): SchedulerPlugin {
       if (isRelocating(old) && !isRelocating(volume)) host.retry(usesClaims);
       const recordOf = ({ metadata }: StoredVolume) => metadata.annotations?.[replicaAnnotation];
       if (volume.status.phase === old.status.phase && recordOf(volume) === recordOf(old)) return;
-      // The pod was rejected at each step of a volume failover. The back-off from those attempts would prolong the
-      // outage.
+      // Skip the back-off when a replicated volume becomes usable again. The pod was rejected at each step of the
+      // failover, so its back-off has grown and would prolong the outage.
       host.retry(usesClaims, { atOnce: isReplicaUsable(volume) && !isReplicaUsable(old) });
     },
   });
   classes.on({ add: () => host.retry(usesClaims), update: () => host.retry(usesClaims) });
 
-  /** The smallest claims are matched first, so that they take the smallest volumes that fit. */
+  /**
+   * Plans how to bind or provision each unbound claim on one node. `unbound` is sorted smallest first, so that small
+   * claims take the smallest volumes that fit.
+   */
   const planFor = (unbound: readonly Claim[], view: NodeView): Plan | FilterFailure => {
     const taken = new Set(chosen.keys());
     const bind: { claim: Claim; volume: StoredVolume }[] = [];
@@ -185,7 +191,10 @@ export function volumeBinding(host: PluginHost): SchedulerPlugin {
   return { name: "VolumeBinding", prepare, reserve };
 }
 
-/** A replicated volume has no node affinity. Its replica record names the node instead. */
+/**
+ * Returns why the node cannot mount a replicated volume, or undefined if it can. A replicated volume has no node
+ * affinity: its replica record names the node instead.
+ */
 function whyReplicaIsUnusable(volume: StoredVolume, node: Observed<Node>): string | undefined {
   return isReplicated(volume) ? whyNotMountable(replicaRecordOf(volume), node.metadata.name) : undefined;
 }

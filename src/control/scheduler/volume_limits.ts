@@ -28,7 +28,8 @@ export function volumeLimits({ informers, retry }: PluginHost): SchedulerPlugin 
   attachments.on({ delete: () => retry(usesClaims) });
 
   /**
-   * Maps each of the pod's volumes to its driver. A shared volume counts once, and an unprovisioned volume counts too.
+   * Maps each of the pod's volumes to its driver. Includes volumes that are not provisioned yet. A volume that several
+   * pods share has a single entry.
    */
   const volumesOf = (pod: ObservedPod, into = new Map<string, string>()) => {
     const { namespace } = pod.metadata;

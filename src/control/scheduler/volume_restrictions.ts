@@ -3,7 +3,7 @@ import { isPodTerminal } from "../pod_state.ts";
 import { claimsOf } from "../storage/pod_claims.ts";
 import type { PluginHost, SchedulerPlugin } from "./plugin.ts";
 
-/** If a ReadWriteOncePod claim is in use, a second pod waits until the first has terminated. */
+/** Enforces ReadWriteOncePod: while one pod uses such a claim, other pods that use it are unschedulable. */
 export function volumeRestrictions({ informers }: PluginHost): SchedulerPlugin {
   const claims = informers.of(persistentVolumeClaimKind);
   return {

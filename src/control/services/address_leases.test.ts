@@ -39,7 +39,7 @@ test("with externalTrafficPolicy Local, an address is assigned to a node with a 
   expect([at("b", "c"), at("c"), at()]).toEqual([["1 b c"], ["1 c -"], ["1 a b"]]);
 });
 
-test("a lost node's addresses move to the standby, and deleting the Service deletes the Lease", () =>
+test("a lost node's address moves to the standby node", () =>
   simulate(1, async (sim) => {
     const cluster = testCluster(sim);
     const unreachable = new Set<string>();

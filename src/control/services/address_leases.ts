@@ -30,9 +30,10 @@ export interface AddressLeasesView {
 }
 
 /**
- * Chooses the node that announces each address: the current holder while it is eligible, then the standby, then the
- * node with the fewest addresses. Without live nodes, no lease is returned. If an address's Services have no pods on
- * any node, the address is still announced, so that connections are refused instead of timing out.
+ * Chooses the node that announces each address, and a standby node. The current holder is preferred while it is
+ * eligible, then the current standby, then the node with the fewest addresses. If there are no live nodes, no lease is
+ * returned. If an address's Services have no pods on any node, the address is still announced, so that connections are
+ * refused instead of timing out.
  */
 export function planAddressLeases({ addresses, nodes, present }: AddressLeasesView): AddressLease[] {
   const before = new Map(present.map((assignment) => [assignment.address, assignment]));
@@ -65,8 +66,8 @@ function isWithin(address: string, cidr: string): boolean {
 
 const serverPollMs = 500;
 /**
- * How long a node may be unreachable before it loses its addresses. A server restart takes less time than this, and the
- * standby takes over without waiting for this controller.
+ * How long a node may be unreachable before its addresses are reassigned. This is long enough for a server restart. It
+ * does not delay failover, because the standby takes over without waiting for this controller.
  */
 const lostMs = 2000;
 
@@ -75,7 +76,7 @@ export async function runAddressLeases(
   context: ControlContext & {
     /** If undefined, the Leases of an earlier pool are deleted. */
     readonly pool: AddressPool | undefined;
-    /** See node_lifecycle.ts. */
+    /** Whether the node, if it is a server, is connected to this server. See node_lifecycle.ts. */
     readonly isServerReachable?: ((nodeName: string) => boolean | undefined) | undefined;
   },
   signal: AbortSignal,

@@ -12,7 +12,10 @@ import { hasManagedEndpoints, type ObservedService } from "./service_pods.ts";
 
 const namespace = "kube-system";
 const name = "kube-dns";
-/** If you delete the Service to give its address to another Service, you have this long to create the new one. */
+/**
+ * The delay before a deleted DNS Service is re-created. It gives a user time to assign the DNS address to another
+ * Service.
+ */
 const recreateDelayMs = 60_000;
 const ports = [
   { name: "dns", port: 53, protocol: "UDP" },
@@ -32,7 +35,7 @@ function dnsService(address: string): Service {
   };
 }
 
-/** Each ready node serves DNS on the first address of its pod CIDR. */
+/** Returns the DNS Service's Endpoints. Each ready node serves DNS on the first address of its pod CIDR. */
 export function dnsEndpoints(service: ObservedService, nodes: readonly Observed<Node>[]): Endpoints {
   const addresses: EndpointAddress[] = [];
   for (const { metadata, spec, status } of nodes)

@@ -71,7 +71,9 @@ export function runEndpointSliceController(context: ControlContext, signal: Abor
   return runController({ ...context, name: "endpointslice-controller", queue, synced, workers: 5, reconcile }, signal);
 }
 
-/** Updates existing slices first, because a terminating pod must stop receiving traffic immediately. */
+/**
+ * Applies a plan. Existing slices are updated first, because a terminating pod must stop receiving traffic immediately.
+ */
 export async function writeSlices(
   client: Client,
   pending: Expectations<EndpointSlice>,

@@ -39,13 +39,17 @@ export interface EndpointGroup {
   readonly endpoints: Map<string, Endpoint>;
 }
 
-/** Each pod appears in one slice per address family. Pods with different port numbers are in different slices. */
+/**
+ * Plans the changes to a Service's EndpointSlices. Each pod appears in one slice per address family. Pods with
+ * different port numbers are in different slices.
+ */
 export function planEndpointSlices(view: EndpointSliceView): EndpointSlicePlan {
   return arrangeEndpoints(groupsOf(view), view.slices, (group, endpoints) => sliceOf(view.service, group, endpoints));
 }
 
 /**
- * Existing endpoints stay in their slice, new endpoints fill slices with free capacity, and emptied slices are deleted.
+ * Distributes endpoints over slices. Existing endpoints stay in their slice, new endpoints fill slices with free
+ * capacity, and slices that become empty are deleted.
  */
 export function arrangeEndpoints(
   groups: readonly EndpointGroup[],

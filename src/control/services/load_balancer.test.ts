@@ -21,7 +21,7 @@ const service = (name: string, spec: Service["spec"] = {}): Service => ({
   spec: { type: "LoadBalancer", ports: [{ port: 80, protocol: "TCP" }], ...spec },
 });
 
-test("a Service gets an address within a second or reports why not, and releases it on deletion", () =>
+test("a Service waits for a pool address until another Service releases it", () =>
   simulate(1, async (sim) => {
     const cluster = testCluster(sim);
     const pool = AddressPool.parse(["192.0.2.100"]);
@@ -58,7 +58,7 @@ test("a Service gets an address within a second or reports why not, and releases
     await clock.runUntil(() => hasAddress("second") && reason() === "", 1000, "the address that is free again");
   }));
 
-test("changing a Service's type removes its condition, and Services of other classes are not modified", () =>
+test("removes its condition when a Service stops being a LoadBalancer", () =>
   simulate(2, async (sim) => {
     const cluster = testCluster(sim);
     cluster.run((context, signal) =>
@@ -100,7 +100,7 @@ test("no two Services get the same address, even if requests fail", async () => 
     });
 });
 
-test("a Service cannot switch to a port that the host uses, but keeps a port that it had first", () =>
+test("a Service cannot switch to a port that the host already uses", () =>
   simulate(1, async (sim) => {
     const cluster = testCluster(sim);
     cluster.run((context, signal) =>

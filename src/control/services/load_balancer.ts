@@ -39,13 +39,16 @@ interface LoadBalancerContext extends ControlContext {
   readonly httpPorts?: HttpPorts | undefined;
 }
 
-/** A Service has this condition, set to False, while it has no address or not the requested one. */
+/** A Service has this condition, set to False, while it has no address or lacks the address that it requested. */
 const conditionType = "AddressAssigned";
 
 const ownConditions = [conditionType, heldPortsCondition, portConflictCondition];
-/** A Service can have thousands of ports. */
+/** The maximum number of conflicts to list in a message, because a Service can have thousands of ports. */
 const maxReportedConflicts = 3;
-/** Members join and move without an event, so external IPs are checked this often. */
+/**
+ * How often to check external IPs against the peer addresses. Servers and witnesses join and change address without a
+ * watch event.
+ */
 const peerCheckMs = 30_000;
 
 function conflictMessage({ conflicts }: ServicePlan): string | undefined {
@@ -58,7 +61,8 @@ function wantedStatus(plan: ServicePlan, nowMs: number): ServiceStatus | undefin
   const { service, addresses, problem, held } = plan;
   const { status, metadata } = service;
   const conflict = conflictMessage(plan);
-  // An empty record tells the nodes that this load balancer's addresses do not entitle it to any port.
+  // The PortsHeld condition records the ports that nodes may forward to the Service. A load balancer with addresses
+  // gets the condition even if it is empty, so that nodes forward none of its ports.
   const hasRecord = held.size > 0 || addresses.length > 0 || isApiService(service);
   const wanted = [
     ...(problem ? [{ type: conditionType, status: "False", ...problem }] : []),
@@ -126,7 +130,8 @@ export function runLoadBalancerController(context: LoadBalancerContext, signal: 
     let isStale = false;
     for (const plan of plans) {
       const status = wantedStatus(plan, clock.now());
-      // Write the record of default/kubernetes last, because it signals that all other records exist.
+      // Write the PortsHeld condition of the Service default/kubernetes last, because it signals to the nodes that all
+      // other Services have theirs.
       if (status === undefined || (isApiService(plan.service) && (isStale || !failures.isEmpty))) continue;
       await failures.attempt(async () => {
         try {

@@ -89,7 +89,7 @@ describe("without a pool", () => {
     expect(plan([ours, ...others])).toEqual(["ours 192.0.2.11 192.0.2.12"]);
   });
 
-  test("a port stays with its holder, and the other Service's error names the holder", () => {
+  test("a second Service on the same port gets an error that names the first Service", () => {
     const [first, second] = [service("first"), service("second", { ports: [443, 80] })];
     const both = "192.0.2.11 192.0.2.12";
     expect(plan([second, first])).toEqual([
@@ -123,7 +123,7 @@ describe("without a pool", () => {
     ]);
   });
 
-  test("a port that a host process uses is not taken, unless the process is one of the Service's pods", () => {
+  test("a Service cannot take a host process's port, unless the process is one of its pods", () => {
     const selector = { app: "git" };
     const git = (has?: string) =>
       service("git", { ...(has ? { has } : {}), spec: { selector, ports: [{ port: 22 }] } });
@@ -169,7 +169,7 @@ describe("with a pool", () => {
     expect(plan([service("old", { annotations: old })], { pool })).toEqual(["old 192.0.2.101"]);
   });
 
-  test("a request for an unavailable address is reported, and no Service loses its address", () => {
+  test("reports a request for an unavailable address without changing any assignment", () => {
     const elsewhere = service("far", {
       has: "192.0.2.100",
       spec: { loadBalancerIP: "198.51.100.1", ports: [{ port: 80 }] },
@@ -210,7 +210,7 @@ describe("with a pool", () => {
     ]);
   });
 
-  test("two Services that request each other's address keep their own", () => {
+  test("two Services that request each other's address keep their current addresses", () => {
     const wants = (name: string, has: string, requested: string) =>
       service(name, { has, annotations: { "metallb.io/loadBalancerIPs": requested } });
     const given = plan([wants("a", "192.0.2.100", "192.0.2.101"), wants("b", "192.0.2.101", "192.0.2.100")], { pool });

@@ -1,6 +1,6 @@
 /**
- * Assigns addresses to LoadBalancer Services. A Service never loses its address to a later one. Pure. DESIGN.md has the
- * rules.
+ * Pure functions that assign addresses to LoadBalancer Services. A Service never loses its address to a newer Service.
+ * DESIGN.md has the rules.
  */
 
 import { hostReportOf, isTunnelPort } from "../../additions/wherry_api/node/host_report.ts";
@@ -32,15 +32,18 @@ export interface LoadBalancerView {
   readonly pool?: AddressPool | undefined;
   /** The TCP ports on which every server listens. */
   readonly serverPorts: readonly number[];
-  /** The TCP ports on which nodes serve Ingresses and Gateways. A Service cannot newly claim them. */
+  /**
+   * The TCP ports on which nodes serve Ingresses and Gateways. A Service can use such a port only if it already holds
+   * it.
+   */
   readonly httpPorts?: readonly number[];
 }
 
 export interface AddressResult {
   readonly service: ObservedService;
-  /** Sorted. */
+  /** The assigned addresses, sorted. */
   readonly addresses: readonly string[];
-  /** Why the Service has no address, or not the requested one. */
+  /** Why the Service has no address, or lacks the address that it requested. */
   readonly problem?: { readonly reason: string; readonly message: string } | undefined;
 }
 
@@ -61,7 +64,8 @@ export function planAddresses(
   const has = (service: ObservedService) => addressesOf(service).length > 0;
   const holdsAll = (service: ObservedService) =>
     addressesOf(service).some((address) => portsOf(service).every((port) => owners.holds(service, address, port)));
-  // On a shared pool address, a Service that asks for nothing new goes first, so that it cannot be displaced.
+  // Services that already hold all of their ports are planned first. Otherwise a Service that shares their pool address
+  // could displace them.
   const ranks = new Map(ours.map((service) => [service, Number(has(service)) + Number(holdsAll(service))]));
   ours.sort((a, b) => (ranks.get(b) ?? 0) - (ranks.get(a) ?? 0) || olderFirst(a, b));
   return view.pool === undefined ? planNodeAddresses(ours, view, owners) : planPool(ours, view, view.pool, owners);
@@ -84,7 +88,8 @@ function planNodeAddresses(
       if (holder !== undefined)
         return rejected(service, "PortTaken", `port ${port} of the nodes is taken by ${holder}`);
     }
-    // Checked last, because `httpPorts` includes the listeners that did not get their port.
+    // Check the Ingress and Gateway ports last, because `httpPorts` also includes listeners that failed to get their
+    // port.
     const ofHttp = view.httpPorts?.find((port) => added.includes(`${port}/TCP`));
     if (ofHttp !== undefined) {
       const isOfHosts = nodes.length > 0 && nodes.every((node) => unavailablePorts(node).has(ofHttp));
@@ -128,7 +133,8 @@ function planNodeAddresses(
     const result = decide(service, portsOf(service));
     const kept = portsOf(service).filter((port) => owners.holds(service, undefined, port));
     if (result.problem?.reason !== "PortTaken" || kept.length === 0) return result;
-    // A refused port must not take down the ports that the Service holds. Nodes forward only those.
+    // If one port is rejected, keep the addresses for the ports that the Service already holds. Nodes forward only the
+    // held ports.
     return { ...result, addresses: decide(service, kept).addresses };
   });
 }
@@ -264,8 +270,8 @@ function requestedAddressOf(service: ObservedService): string | undefined {
 const sharingKeyOf = (service: ObservedService) => annotationOf(service, sharingAnnotations);
 
 /**
- * MetalLB's rules: the Services have the same sharing key and no port in common. If either uses externalTrafficPolicy
- * Local, they must also have the same selector.
+ * Whether two Services may share an address. As in MetalLB, they must have the same sharing key and no port in common.
+ * If either uses externalTrafficPolicy Local, they must also have the same selector.
  */
 function mayShare(one: ObservedService, other: ObservedService): boolean {
   const key = sharingKeyOf(one);

@@ -1,4 +1,4 @@
-/** The IPv4 addresses of `--load-balancer-pool`, which are assigned to LoadBalancer Services. Pure. */
+/** The IPv4 addresses of `--load-balancer-pool`, which are assigned to LoadBalancer Services. */
 import { cidrFamily, formatIp, ipFamily, parseCidr, parseIp } from "../../lib/ip.ts";
 
 interface AddressRange {

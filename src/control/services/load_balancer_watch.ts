@@ -10,9 +10,9 @@ export interface LoadBalancerWatch {
   readonly nodes: Informer<Node>;
   readonly endpointNodes: EndpointNodes;
   readonly synced: readonly Promise<unknown>[];
-  /** Has a single key. One worker plans all Services together, because they compete for addresses and ports. */
+  /** A queue with a single key. All Services are planned together, because they compete for addresses and ports. */
   readonly queue: WorkQueue;
-  /** Enqueues that key. Every change of a Service, node or EndpointSlice calls this. */
+  /** Enqueues the queue's single key. Called on every change of a Service, node or EndpointSlice. */
   enqueue(): void;
 }
 

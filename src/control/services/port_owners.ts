@@ -1,4 +1,7 @@
-/** Decides which Service holds each port of the nodes and of external addresses. Pure. DESIGN.md has the rules. */
+/**
+ * Decides which Service holds each port on the nodes' addresses and on external addresses. A Service "holds" a port if
+ * it has the exclusive right to the port's traffic. DESIGN.md has the rules.
+ */
 
 import { frontendName, heldPortsOf, isApiService, portName } from "../../additions/wherry_api/networking/held_ports.ts";
 import type { Node } from "../../kinds/core/node.ts";
@@ -16,9 +19,9 @@ export interface PortView {
 
 interface Holding {
   readonly service: ObservedService;
-  /** Undefined: the addresses of all nodes. */
+  /** The address on which the port is held, or undefined for the addresses of all nodes. */
   readonly address: string | undefined;
-  /** The API allocates node ports, so they need no record. */
+  /** True for a node port. The API server allocates node ports, so they are not recorded in the PortsHeld condition. */
   readonly isNodePort?: true;
 }
 
@@ -51,7 +54,10 @@ export function describeHolder(
     : `a ${kind} in namespace "${namespace}"`;
 }
 
-/** Starts with what Services hold already. The plans then add what they grant. */
+/**
+ * Tracks which Service holds each port. It is initialized from the Services' statuses, and the planners then add the
+ * ports that they grant.
+ */
 export class PortOwners {
   readonly #byPort = new Map<string, Holding[]>();
   readonly #held = new Map<ObservedService, Set<string>>();
@@ -75,7 +81,8 @@ export class PortOwners {
     }
     for (const service of inOrder)
       for (const port of nodePortsOf(service)) this.#add(port, { service, address: undefined, isNodePort: true });
-    // An earlier release gave these Services their addresses.
+    // A Service with addresses but no PortsHeld condition got them from an earlier release, so it holds all of its
+    // ports.
     for (const service of inOrder)
       if (heldPortsOf(service) === undefined && addressesOf(service).length > 0)
         for (const address of balancerAddresses(service))
@@ -90,7 +97,10 @@ export class PortOwners {
     return this.#serverPorts.has(port);
   }
 
-  /** Describes the port's other holder, for a message to `service`. Undefined if the Service may have the port. */
+  /**
+   * Returns a description of the port's holder, for a message about `service`. Returns undefined if the port is free or
+   * `service` holds it.
+   */
   holderOf(service: ObservedService, address: string | undefined, port: string): string | undefined {
     if (this.isNodeAddress(address) && this.isServerPort(port)) return "the Wherry server";
     const overlaps = (other: string | undefined) =>
@@ -98,13 +108,13 @@ export class PortOwners {
       (other === undefined ? this.isNodeAddress(address) : address === undefined && this.isNodeAddress(other));
     const isRelevant = (one: Holding) =>
       one.service === service ? !one.isNodePort && one.address === address : overlaps(one.address);
-    // The earliest holding decides: a later node port does not displace it.
+    // The first holder wins, even against a node port that was allocated later.
     const first = this.#byPort.get(port)?.find(isRelevant);
     if (first === undefined || first.service === service) return undefined;
     return `${first.isNodePort ? "the node port of " : ""}${describeHolder("Service", first.service.metadata, service)}`;
   }
 
-  /** Does nothing if the port has another holder. */
+  /** Records that the Service holds the port. Does nothing if the port has another holder. */
   hold(service: ObservedService, address: string | undefined, port: string): void {
     if (this.holds(service, address, port) || this.holderOf(service, address, port) !== undefined) return;
     this.#add(port, { service, address });

@@ -14,7 +14,7 @@ import { AddressPool } from "./load_balancer_pool.ts";
 import { type PortPlanView, planPorts } from "./port_plan.ts";
 
 const [a, b, outside] = ["192.0.2.1", "192.0.2.2", "198.51.100.1"];
-/** Another address of the host b. */
+/** A second address of host b. */
 const second = "203.0.113.2";
 const metadataOf = (namespace: string, name: string, year = 2026) => ({
   namespace,
@@ -45,7 +45,10 @@ const balancer = (...ports: number[]): Spec => ({ type: "LoadBalancer", ports: p
 const external = (address: string, port: number): Spec => ({ externalIPs: [address], ports: [{ port }] });
 const nodePort = (port: number): Spec => ({ type: "NodePort", ports: [{ port: 1, nodePort: port }] });
 
-/** Keeps only the statuses between passes, as after a leader change. */
+/**
+ * A fake cluster with one Service per namespace. Only the statuses carry over between planning passes, as after a
+ * leader change.
+ */
 class Cluster {
   readonly #services = new Map<string, Observed<Service>>();
   view: Partial<PortPlanView> = {};
@@ -55,7 +58,7 @@ class Cluster {
     if (!isUpgrade) this.plan();
   }
 
-  /** The Service in the namespace "thief" is always the oldest. */
+  /** Creates or updates the namespace's Service. The Service in the namespace "thief" is always the oldest. */
   put(namespace: string, spec: Spec, annotations: Record<string, string> = {}): this {
     const name = namespace === "default" ? "kubernetes" : "web";
     const metadata = { ...metadataOf(namespace, name, namespace === "thief" ? 2000 : 2026), annotations };
@@ -80,7 +83,7 @@ class Cluster {
   }
 }
 
-describe("the holder keeps a port against an older Service", () => {
+describe("an older Service cannot take a port from its holder", () => {
   const exposures = { balancer: balancer(30080), "external IP": external(a, 30080), "node port": nodePort(30080) };
   // The API server itself rejects a node port that is already allocated.
   for (const [holds, held] of Object.entries(exposures))
@@ -117,7 +120,7 @@ test.each([
   ]);
 });
 
-test("a load balancer holds its port on a host's other address only if it listens there", () => {
+test("a load balancer holds its port on a host's secondary address only with wherry.io/all-addresses", () => {
   const held = (annotations: Record<string, string>) =>
     new Cluster().put("shop", balancer(81), annotations).put("thief", external(second, 81)).plan().thief?.held;
   expect([held({}), held({ "wherry.io/all-addresses": "true" })]).toEqual([[`${second}:81/TCP`], []]);
@@ -131,13 +134,13 @@ test.each([82, 80, 22, 6443])("a load balancer that adds the taken port %d keeps
     expect(shop).toEqual({ addresses: [a, b], held: ["81/TCP"], rejection: expect.stringContaining(`${port}/TCP`) });
 });
 
-test("an upgrade keeps the external IPs that were forwarded, except on the servers' ports", () => {
+test("an upgrade keeps existing external IPs, except on the servers' ports", () => {
   const cluster = new Cluster(true).put("shop", external(a, 80)).put("thief", external(b, 6443));
   for (const plan of [cluster.plan(), cluster.plan()])
     expect([plan.shop?.held, plan.thief?.held]).toEqual([[`${a}:80/TCP`], []]);
 });
 
-test("Services can have one port on different addresses, and neither can then take it on all nodes", () => {
+test("a Service cannot take a port on all nodes if another Service holds it on one node", () => {
   const cluster = new Cluster()
     .put("shop", external(a, 81))
     .put("thief", external(b, 81))
@@ -146,7 +149,7 @@ test("Services can have one port on different addresses, and neither can then ta
   expect(cluster.put("thief", { ...balancer(81), externalIPs: [b] }).plan().thief?.addresses).toEqual([]);
 });
 
-test("a load balancer keeps its port while it has no ready pod, and against another namespace's host port", () => {
+test("a load balancer keeps its port despite a conflicting host port or a lack of ready pods", () => {
   const cluster = new Cluster().put("shop", balancer(81));
   cluster.plan();
   const spec = { nodeName: a, containers: [{ name: "c", image: "x", ports: [{ containerPort: 1, hostPort: 81 }] }] };
@@ -158,7 +161,7 @@ test("a load balancer keeps its port while it has no ready pod, and against anot
     expect([plan.shop?.held, plan.thief?.held]).toEqual([["81/TCP"], []]);
 });
 
-test("a pool address's port stays with its holder against a sharing Service and an external IP", () => {
+test("another Service cannot take a port on a pool address by sharing it or through an external IP", () => {
   const cluster = new Cluster();
   cluster.view = { pool: AddressPool.parse([outside]) };
   const sharing = { "metallb.io/allow-shared-ip": "key" };
@@ -168,7 +171,7 @@ test("a pool address's port stays with its holder against a sharing Service and 
   for (const port of [82, 83]) expect(cluster.put("thief", external(outside, port)).plan().thief?.held).toEqual([]);
 });
 
-test("Ingresses and Gateways keep a port against a later node port, but not against an earlier one", () => {
+test("Ingresses and Gateways take precedence only over node ports that are allocated later", () => {
   const cluster = new Cluster().put("shop", nodePort(30081));
   cluster.view = { httpPorts: [30080, 30081] };
   cluster.plan();
@@ -180,7 +183,7 @@ test("Ingresses and Gateways keep a port against a later node port, but not agai
   expect(api?.held).toEqual(["6443/TCP", "http:30080/TCP", "http:30081/TCP", "http:30081/TCP@shop"]);
 });
 
-test("an external IP cannot have a witness's own peer port", () => {
+test("an external IP cannot use a witness's peer port", () => {
   const cluster = new Cluster().put("thief", external(outside, 7000)).put("shop", external(a, 7000));
   cluster.plan();
   cluster.view = { peerAddresses: [`${outside}:7000`] };
@@ -205,7 +208,7 @@ test.each([4789, 51_820])("a Service loses the UDP port %d of a node when a tunn
   }
 });
 
-test("a listener that did not get its port is not named as the holder", () => {
+test("a conflict message names the port's real holder, not a Gateway listener that also failed to get it", () => {
   const cluster = new Cluster().put("shop", balancer(7000));
   cluster.plan();
   const taken = { type: ingressReady, status: "True", reason: "PortTaken", message: "port 22 is in use by sshd" };
@@ -225,7 +228,7 @@ test("a listener that did not get its port is not named as the holder", () => {
   ]);
 });
 
-test("the record of the API's Service shows the nodes whether there is an address pool", () => {
+test("the status of the kubernetes Service records whether there is an address pool", () => {
   const cluster = new Cluster();
   expect(cluster.plan().default?.held).not.toContain(addressPoolEntry);
   cluster.view = { pool: AddressPool.parse([outside]) };

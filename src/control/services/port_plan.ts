@@ -1,4 +1,7 @@
-/** Plans everything that Services hold outside the cluster: load balancers first, then external IPs. Pure. */
+/**
+ * Pure functions that plan the externally reachable addresses and ports of all Services. Load balancers are planned
+ * first, then external IPs.
+ */
 
 import {
   addressPoolEntry,
@@ -29,7 +32,7 @@ export interface PortPlanView extends LoadBalancerView {
   readonly assignsAddresses: boolean;
   /** "HOST:PORT" of every server and witness. */
   readonly peerAddresses?: readonly string[];
-  /** Default: every namespace exists. */
+  /** Whether a namespace exists. By default, every namespace does. */
   hasNamespace?(name: string): boolean;
 }
 
@@ -40,13 +43,16 @@ export interface ServicePlan extends AddressResult {
   readonly conflicts: readonly string[];
 }
 
-/** The product of a Service's external IPs and ports. Each pair is a kernel rule on every node. */
+/** The limit on a Service's external IPs multiplied by its ports. Each pair needs a kernel rule on every node. */
 const maxExternalPorts = 10_000;
 
 const isExposed = ({ spec: { type, externalIPs }, status }: ObservedService) =>
   type === "LoadBalancer" || type === "NodePort" || Boolean(externalIPs?.length || status.conditions?.length);
 
-/** One plan for each Service that has or had a port outside the cluster. The API's own Service comes last. */
+/**
+ * Returns a plan for each Service that has or had an externally reachable port. The Service default/kubernetes comes
+ * last.
+ */
 export function planPorts(view: PortPlanView): ServicePlan[] {
   const { pool, assignsAddresses, serverPorts } = view;
   const usesNodes = (service: ObservedService) => assignsAddresses && pool === undefined && isOurs(service);
@@ -82,7 +88,10 @@ export function planPorts(view: PortPlanView): ServicePlan[] {
   return [...plans, { ...resultOf(api), held, conflicts: [] }];
 }
 
-/** The ports of Ingresses and Gateways, each with the namespaces that used it when it was first recorded. */
+/**
+ * Returns the PortsHeld entries for the ports of Ingresses and Gateways. Each port also lists the namespaces that
+ * already used it when it was first recorded, because they may keep using it.
+ */
 function httpRecord(
   { httpPorts = [], hostPods, hasNamespace = () => true }: PortPlanView,
   services: readonly ObservedService[],
@@ -120,7 +129,7 @@ class ExternalIps {
     this.#clusterIps = new Set(view.services.map(({ spec }) => spec.clusterIP));
   }
 
-  /** Gives the Service the free ports of its external IPs, and returns why it cannot have the others. */
+  /** Grants the Service the free ports on its external IPs. Returns a message for each port that is taken. */
   grant(service: ObservedService): string[] {
     const addresses = [...new Set(service.spec.externalIPs)].filter((address) => parseIpv4(address) !== undefined);
     const ports = portsOf(service);
@@ -136,10 +145,14 @@ class ExternalIps {
     );
   }
 
-  /** Describes what the port is reserved for. A reservation applies even if the Service is the recorded holder. */
+  /**
+   * Returns what the port is reserved for, or undefined if it is not reserved. A reservation overrides a Service that
+   * is recorded as the holder.
+   */
   #reservation(service: ObservedService, address: string, port: string): string | undefined {
     if (addressesOf(service).includes(address) && this.#owners.holds(service, address, port)) return undefined;
-    // On every address, because witnesses, joining nodes and the floating API address are not in a Node.
+    // Server ports are reserved on every address, because no Node object lists the addresses of witnesses, joining
+    // nodes or the floating API address.
     if (this.#owners.isServerPort(port)) return "the Wherry server";
     const isPeer = this.#view.peerAddresses?.some((peer) => {
       const [, host = "", peerPort] = /^(.*):(\d+)$/.exec(peer) ?? [];
@@ -160,14 +173,15 @@ class ExternalIps {
   #holder(service: ObservedService, address: string, port: string): string | undefined {
     const { nodes, hostPods, httpPorts = [], pool } = this.#view;
     const holder = this.#owners.holderOf(service, address, port);
-    // Before the first records, a Service keeps what an earlier release forwarded to it.
+    // Right after an upgrade, no PortsHeld conditions exist yet. A Service then keeps the ports that the earlier
+    // release forwarded to it.
     if (holder !== undefined || !this.#hasRecords || this.#owners.holds(service, address, port)) return holder;
     if (pool?.has(address)) return "the load balancer pool";
     const node =
       nodes.find(({ status }) => status.addresses?.some((one) => one.address === address)) ??
       nodes.find((one) => hostReportOf(one)?.otherAddresses?.includes(address));
     if (node === undefined || this.#owners.holds(service, undefined, port)) return undefined;
-    // Only these load balancers also listen on a host's other addresses.
+    // Only load balancers with the wherry.io/all-addresses annotation also listen on a host's secondary addresses.
     const balancer = this.#onAllAddresses.find((one) => this.#owners.holds(one, undefined, port));
     if (balancer !== undefined) return describeHolder("Service", balancer.metadata, service);
     if (httpPorts.some((one) => portName({ port: one }) === port)) return "Ingresses or Gateways";

@@ -1,4 +1,4 @@
-/** Reports whether additional ServiceCIDRs are ready, and keeps each one until its addresses are no longer needed. */
+/** Sets the Ready condition of additional ServiceCIDRs, and blocks their deletion while their addresses are in use. */
 import { type ControllerOptions, runController } from "../../client/controller.ts";
 import { WorkQueue } from "../../client/workqueue.ts";
 import { rfc3339 } from "../../env/clock.ts";
@@ -9,9 +9,11 @@ import { cidrsOverlap } from "../../lib/ipv4.ts";
 import type { ControlContext } from "../context.ts";
 
 const finalizer = "networking.k8s.io/service-cidr-finalizer";
-/** It mirrors --service-cidr, and the API server maintains it. */
+/** The default ServiceCIDR, which mirrors --service-cidr. The API server maintains it, so this controller skips it. */
 const defaultName = "kubernetes";
-/** Polling while a range terminates saves a permanent cache of all IPAddresses. */
+/**
+ * How often to check whether a terminating range is still in use. Polling avoids a permanent cache of all IPAddresses.
+ */
 const recheckMs = 5000;
 const serviceAddressSelector = "ipaddress.kubernetes.io/managed-by=ipallocator.k8s.io";
 
@@ -38,7 +40,10 @@ export function runServiceCidrController(
     copy.metadata.finalizers = finalizers;
     return client.update(serviceCidrKind, copy);
   };
-  /** The allocator's transaction fails once the range is terminating, so this list cannot miss an address. */
+  /**
+   * Whether an allocated address is in this range and in no other. The list cannot miss an address, because the
+   * allocator's transaction fails once the range is terminating.
+   */
   const isNeeded = async (range: Observed<ServiceCIDR>) => {
     const others = ranges.list().filter(({ metadata }) => metadata.deletionTimestamp === undefined);
     const { items } = await client.listAll(ipAddressKind, { labelSelector: serviceAddressSelector });

@@ -20,7 +20,10 @@ export function isHeadless(service: ObservedService): boolean {
   return service.spec.clusterIP === "None";
 }
 
-/** Indexes pods by each label, and Services by one label of their selector, which all of their pods have. */
+/**
+ * The name of the label index. Pods are indexed by each of their labels. A Service is indexed by just one label of its
+ * selector, because every matching pod has that label.
+ */
 const byLabel = "label";
 
 function labelKeys(namespace: string | undefined, labels: Readonly<Record<string, string>> | undefined): string[] {
@@ -30,7 +33,10 @@ function labelKeys(namespace: string | undefined, labels: Readonly<Record<string
 const podKeys = ({ metadata }: ObservedPod) => labelKeys(metadata.namespace, metadata.labels);
 const serviceKeys = ({ metadata, spec }: ObservedService) => labelKeys(metadata.namespace, spec.selector).slice(0, 1);
 
-/** The Service's pods, sorted by name; none if it has no selector. Call `queueServicesOfPods` first. */
+/**
+ * Returns the Service's pods sorted by name, or none if it has no selector. Requires the index that
+ * `queueServicesOfPods` adds.
+ */
 export function podsOf(service: ObservedService, pods: Informer<Pod>): ObservedPod[] {
   return serviceKeys(service)
     .flatMap((key) => pods.byIndex(byLabel, key))
@@ -70,7 +76,9 @@ export function targetPort(pod: ObservedPod, port: DeepReadonly<ServicePort>): n
     ?.containerPort;
 }
 
-/** A pod's own DNS name under a headless Service. */
+/**
+ * Returns the pod's hostname if its subdomain is this Service, which gives the pod a DNS name under a headless Service.
+ */
 export function hostnameIn(service: ObservedService, pod: ObservedPod): string | undefined {
   return pod.spec.hostname && pod.spec.subdomain === service.metadata.name ? pod.spec.hostname : undefined;
 }

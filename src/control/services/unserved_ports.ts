@@ -10,7 +10,10 @@ import { type ControlContext, eventRecorder } from "../context.ts";
 const conditionType = "PortsServed";
 const reason = "UnsupportedProtocol";
 
-/** Returns undefined if every port is served. Services without a ClusterIP use only DNS, so any protocol works. */
+/**
+ * Returns a message about the ports that are not forwarded, or undefined if there are none. A Service without a
+ * ClusterIP uses only DNS, so any protocol works for it.
+ */
 export function unservedPorts({ spec }: Observed<Service>): string | undefined {
   if (spec.type === "ExternalName" || spec.clusterIP === "None") return undefined;
   const ports = (spec.ports ?? []).filter(({ protocol }) => protocol === "SCTP").map(({ port }) => `${port}/SCTP`);

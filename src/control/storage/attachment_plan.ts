@@ -1,4 +1,4 @@
-/** Decides which volumes to attach to one node, and which to detach. Pure. */
+/** Pure functions that decide which volumes to attach to one node, and which to detach. */
 import type { Node } from "../../kinds/core/node.ts";
 import type { PersistentVolume } from "../../kinds/core/persistent_volume.ts";
 import type { Observed } from "../../kinds/kind.ts";

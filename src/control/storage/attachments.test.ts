@@ -141,7 +141,7 @@ test("a volume is detached even if its PersistentVolume was deleted while the no
     await fixture.until(() => fixture.attachments().length === 0, "the detachment");
   }));
 
-test("a ReadWriteOnce volume moves only after the first node releases it, and the waiting pod gets a Multi-Attach event", () =>
+test("a ReadWriteOnce volume moves to another node only after the first node releases it", () =>
   withFixture(2, async (fixture) => {
     await fixture.build();
     await fixture.pod("one", "east");
@@ -186,7 +186,7 @@ test("an attach error or timeout is reported on the pod", () =>
     await fixture.until(() => fixture.events("one").includes(`${failed}no such quay`), "the driver's error");
   }));
 
-test("a volume is force-detached from an unreachable node after six minutes, or immediately if the node is out of service", () =>
+test("a volume is force-detached from an unreachable or out-of-service node", () =>
   withFixture(6, async (fixture) => {
     const { client, clock } = fixture.cluster;
     await fixture.build();

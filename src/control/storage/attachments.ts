@@ -19,7 +19,10 @@ import { byClaim, claimKeysOf, claimsOf } from "./pod_claims.ts";
 
 const byNode = "node";
 const byVolume = "volume";
-/** Matches the attachments that this controller creates. Other clients may create their own. */
+/**
+ * Matches the names of the VolumeAttachments that this controller creates. Other clients may create VolumeAttachments
+ * too.
+ */
 const ourName = /^csi-[0-9a-f]{64}$/;
 /** How long the external-attacher may take before a timeout is reported on the pods. */
 const attachTimeoutMs = 120_000;
@@ -43,7 +46,7 @@ export function runAttachments(context: ControlContext, signal: AbortSignal): Pr
   const events = eventRecorder(context, "attachdetach-controller");
   /** The keys are node names. */
   const queue = new WorkQueue(clock);
-  /** By attachment name: the monotonic time since which it has not been needed. */
+  /** The monotonic time at which each attachment stopped being needed, keyed by attachment name. */
   const unwantedSince = new Map<string, number>();
   pods.addIndex(byNode, ({ spec }) => (spec.nodeName ? [spec.nodeName] : []));
   pods.addIndex(byClaim, claimKeysOf);

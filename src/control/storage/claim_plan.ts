@@ -1,4 +1,4 @@
-/** Decides the next action for a claim. Pure; volume_binder.ts executes it. */
+/** Pure functions that decide the next action for a claim. volume_binder.ts executes the action. */
 
 import type { Observed } from "../../kinds/kind.ts";
 import { isDefaultClass, type StorageClass } from "../../kinds/storage/storage_class.ts";
@@ -101,7 +101,7 @@ function awaitedPod(pods: readonly string[]): ClaimEvent {
   );
 }
 
-/** If there are several default classes, the newest wins, as in admission. */
+/** Returns the default StorageClass. If there are several, the newest wins, as in admission. */
 function defaultClass(classes: readonly Observed<StorageClass>[]): Observed<StorageClass> | undefined {
   const [first] = classes
     .filter(isDefaultClass)

@@ -22,7 +22,8 @@ export function runEphemeralVolumes(context: ControlContext, signal: AbortSignal
     if (isWanted && pod.spec.volumes?.some(({ ephemeral }) => ephemeral !== undefined)) queue.add(keyOf(pod));
   };
   pods.on({ add: enqueue });
-  // Retry when a claim is deleted: it may have had a conflicting name, or the pod may still need it.
+  // When a claim is deleted, reconcile the pods that refer to it. Either it was an unrelated claim that blocked the
+  // name, or it was the pod's claim and must be re-created.
   claims.on({
     delete: (claim) => {
       for (const pod of pods.byIndex(byClaim, keyOf(claim))) enqueue(pod);

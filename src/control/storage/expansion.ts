@@ -9,7 +9,9 @@ import { volumeAnnotations } from "../../kinds/storage/volume_annotations.ts";
 import { type ControlContext, eventRecorder } from "../context.ts";
 import { type Claim, requestOf } from "./volume_match.ts";
 
-/** Reports that a claim that requests more than its capacity is waiting for its provisioner to expand the volume. */
+/**
+ * Emits an ExternalExpanding event when a claim requests more than its capacity and must wait for an external resizer.
+ */
 export function runExpansionController(context: ControlContext, signal: AbortSignal): Promise<void> {
   const claims = context.informers.of(persistentVolumeClaimKind);
   const events = eventRecorder(context, "volume_expand");

@@ -20,7 +20,8 @@ import { type ControlContext, eventRecorder } from "../context.ts";
 import { type Claim, classOf, type StoredVolume } from "./volume_match.ts";
 
 /**
- * A marker on the kube-system namespace that the class was created once. If you delete the class, it is not re-created.
+ * An annotation on the kube-system namespace which records that the class has been created. It ensures that the class
+ * is not re-created if a user deletes it.
  */
 const classCreatedAnnotation = "wherry.io/local-path-class";
 const system = { name: "kube-system" };
@@ -32,7 +33,7 @@ const classKey = "";
  * - Creates the default StorageClass.
  * - Selects a node for claims with immediate binding.
  * - Clears the selection if that node fails before it has provisioned the volume.
- * - Lets volumes be deleted whose node was removed from the cluster.
+ * - Unblocks the deletion of a volume if its node was removed from the cluster.
  */
 export function runLocalPathController(context: ControlContext, signal: AbortSignal): Promise<void> {
   const { client, informers, clock } = context;

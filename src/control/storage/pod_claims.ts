@@ -15,7 +15,7 @@ export function claimsOf({ metadata, spec }: ObservedPod): string[] {
   return (spec.volumes ?? []).flatMap((volume) => claimOf(metadata.name, volume) ?? []);
 }
 
-/** The name of the pod index by "NAMESPACE/CLAIM". */
+/** The name of the pod index that is keyed by "NAMESPACE/CLAIM". */
 export const byClaim = "claim";
 export function claimKeysOf(pod: ObservedPod): string[] {
   return claimsOf(pod).map((name) => `${pod.metadata.namespace}/${name}`);

@@ -8,8 +8,8 @@ import type { ControlContext } from "../context.ts";
 import { type Claim, classOf } from "./volume_match.ts";
 
 /**
- * The delay before creating a class. A manifest may define a class of the same name after the claim, and classes are
- * immutable.
+ * The delay before creating a built-in class. It gives a manifest time to create a custom class of the same name after
+ * the claim, which would otherwise fail because classes are immutable.
  */
 const graceMs = 3000;
 
