@@ -83,7 +83,7 @@ describe("a pod that is bound to the node", () => {
     expect(after).toMatchObject({ status: "True", lastTransitionTime: transition });
   });
 
-  test("gets its network before its containers start, even if the kubelet was killed before attaching it", async () => {
+  test("gets its network attached after a kubelet crash, before its containers restart", async () => {
     await started();
     await node.createPod("web", { containers: [web] });
     await node.until(() => node.isReady("web"), "a ready pod");
@@ -112,7 +112,7 @@ describe("a pod that is bound to the node", () => {
     expect(node.containers()).toEqual(["web/0 running"]);
   });
 
-  test("has an exited container restarted immediately, then with exponential back-off", async () => {
+  test("restarts an exited container immediately, then with exponential back-off", async () => {
     await started();
     await node.createPod("crash", { containers: [scripted("sleep", "1000", "exit", "3")] });
     const starts: number[] = [];
@@ -148,7 +148,7 @@ describe("a pod that is bound to the node", () => {
     expect(node.containers()).toEqual(["main/3 exited", "main/4 exited"]);
   });
 
-  test("in CrashLoopBackOff is not reported as ContainerCreating after a kubelet restart", async () => {
+  test("is not reported as ContainerCreating if the kubelet restarts during CrashLoopBackOff", async () => {
     await started();
     await node.createPod("crash", { containers: [scripted("sleep", "1000", "exit", "3")] });
     const state = () => node.pod("crash")?.status.containerStatuses?.[0]?.state;
@@ -163,7 +163,7 @@ describe("a pod that is bound to the node", () => {
     expect([...reasons]).not.toContain("ContainerCreating");
   });
 
-  test("never has a terminal phase with PodReadyToStartContainers true, even if its sandbox is slow to stop", async () => {
+  test("has PodReadyToStartContainers=False as soon as it reaches a terminal phase", async () => {
     await started();
     node.network.detach = () => new Promise((resolve) => node.clock.schedule(10_000, resolve));
     for (const [name, code, phase] of [
@@ -230,7 +230,7 @@ describe("a pod that is bound to the node", () => {
     expect(node.containers()).toEqual(["first/0 exited"]);
   });
 
-  test("has its sidecar restarted without affecting the main container", async () => {
+  test("restarts a sidecar without affecting the main container", async () => {
     await started();
     await node.createPod("side", {
       initContainers: [{ name: "helper", image: "busybox", restartPolicy: "Always" }],
@@ -242,7 +242,7 @@ describe("a pod that is bound to the node", () => {
     expect(node.containers()).toContain("web/0 running");
   });
 
-  test("succeeds only after its sidecars have stopped, which they do last and in reverse order", async () => {
+  test("stops its sidecars last and in reverse order before it succeeds", async () => {
     await started();
     const sidecar = (name: string) => ({
       name,
@@ -270,7 +270,7 @@ describe("a pod that is bound to the node", () => {
     expect(node.containers().filter((container) => container.endsWith("running"))).toEqual([]);
   });
 
-  test("is resized in place, keeps its resources if a resize is infeasible, and reports Docker's errors", async () => {
+  test("is resized in place, and reports infeasible or failed resizes", async () => {
     await started();
     const sized = (cpu: string, memory: string) => ({ requests: { cpu, memory }, limits: { memory } });
     await node.createPod("web", {
@@ -308,7 +308,7 @@ describe("a pod that is bound to the node", () => {
     expect(applied()).toMatchObject({ memoryLimitBytes: 64 * 2 ** 20 });
   });
 
-  test("has its resize deferred until other pods release resources", async () => {
+  test("defers a resize until other pods release resources", async () => {
     await started();
     const { cpus } = simHostInfo;
     const cpuRequest = (cpu: number) => ({ requests: { cpu: String(cpu) } });
@@ -421,7 +421,7 @@ describe("a pod that is bound to the node", () => {
     await node.until(() => node.isReady("web"), "a ready pod");
   });
 
-  test("has its container restarted when the liveness probe fails", async () => {
+  test("restarts a container whose liveness probe fails", async () => {
     await started();
     node.dialer.open.add("10.42.0.2:80");
     const probe = { tcpSocket: { port: 80 }, periodSeconds: 2, failureThreshold: 3 };
@@ -475,7 +475,7 @@ describe("a pod that is bound to the node", () => {
     expect(container?.config.env).toContainEqual({ name: "COLOUR", value: "blue" });
   });
 
-  test("that an earlier version started still gets volume updates at the old path", async () => {
+  test("gets volume updates at the legacy path if an earlier Wherry version started it", async () => {
     await started();
     const settings = { namespace: "default", name: "settings" };
     await node.clock.complete(node.client.create(configMapKind, { metadata: settings, data: { a: "old" } }), 1000);

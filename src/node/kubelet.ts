@@ -38,7 +38,7 @@ import { nfsStorage } from "./volumes/nfs_storage.ts";
 import { createWorkerContext } from "./worker_services.ts";
 
 export interface Kubelet {
-  /** Runs until `signal` is aborted, and leaves all containers running. Never rejects. */
+  /** Runs until `signal` is aborted, and leaves all containers running. Never throws. */
   run(signal: AbortSignal): Promise<void>;
   /** Serves the API server's logs, exec, attach and port-forward requests. */
   readonly link: PodLink;
@@ -50,7 +50,7 @@ export interface Kubelet {
   readonly forgetUsage: (namespace: string) => void;
 }
 
-/** The parts refer to each other through callbacks, none of which is called before `run`. */
+/** Creates the kubelet. Its components refer to each other through callbacks, which are not called before `run`. */
 export function createKubelet(options: KubeletOptions): Kubelet {
   const { client, clock, files, hostInfo, settings, nodeName, policies = noPolicyGate } = options;
   const log = options.log.with({ area: "kubelet" });
@@ -158,7 +158,7 @@ export function createKubelet(options: KubeletOptions): Kubelet {
     changed();
   }
 
-  /** Never rejects. */
+  /** Creates the kubelet root directory. Logs a failure instead of throwing. */
   async function createDirectory(): Promise<void> {
     try {
       await directory.create(files);

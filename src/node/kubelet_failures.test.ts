@@ -15,7 +15,7 @@ async function started(seed = 1): Promise<NodeInTest> {
 describe("after a failure on the host, the kubelet", () => {
   const idOf = (name: string) => [...node.docker.containers].find(([, { config }]) => config.name === name)?.[0] ?? "";
 
-  test("fails a run-once pod whose container was removed, and does not run it again", async () => {
+  test("fails a pod with restartPolicy: Never if its container is removed", async () => {
     await started();
     await node.createPod("once", { containers: [scripted("ignore-sigterm")], restartPolicy: "Never" });
     await node.until(() => node.isReady("once"), "a ready pod");
@@ -62,7 +62,7 @@ describe("after a failure on the host, the kubelet", () => {
       expect(node.pod(pod)?.status.containerStatuses?.[at]?.state?.terminated).toMatchObject({ reason: "Completed" });
   });
 
-  test("kills containers whose sandbox was removed, so that nothing runs twice", async () => {
+  test("kills containers whose sandbox was removed, so that they do not run twice", async () => {
     await started();
     await node.createPod("web", { containers: [web] });
     await node.until(() => node.isReady("web"), "a ready pod");
@@ -117,7 +117,7 @@ describe("after a failure on the host, the kubelet", () => {
     expect([...node.docker.sandboxes.values()].filter(({ state }) => state === "created")).toEqual([]);
   });
 
-  test("retries a failing sandbox with exponential back-off, despite the Docker events that each attempt causes", async () => {
+  test("retries a failing sandbox with exponential back-off", async () => {
     await started();
     // The containers are created while the sandbox starts.
     node.docker.fail("start", 1, "StartFailed", 200);
@@ -152,7 +152,7 @@ describe("after a failure on the host, the kubelet", () => {
     }
   });
 
-  test("reports the right IP if a second sandbox starts before the failed first one was listed", async () => {
+  test("reports the new sandbox's IP even if Docker's list missed a failed first sandbox", async () => {
     await started();
     node.docker.fail("list", 1);
     node.docker.fail("start", 1);
@@ -186,7 +186,7 @@ describe("after a failure on the host, the kubelet", () => {
     expect(node.containers()).toEqual(["web/0 running", "web/0 running"]);
   });
 
-  test("logs a repair of the pod network once, and sets NetworkProblem while a repair fails", async () => {
+  test("logs a pod network repair once, and sets NetworkProblem while a repair fails", async () => {
     await started();
     const warnings = () => node.warnings.filter((text) => text.includes("pod network"));
     for (let round = 0; round < 3; round++) {

@@ -89,7 +89,10 @@ export class PodLink {
     return badRequest(waitingText(container, pod.name, reason));
   }
 
-  /** The instance in the status's `lastState`. While a container waits to restart, that is its newest instance. */
+  /**
+   * Finds the instance that the status's `lastState` refers to. While a container waits to restart, that is its newest
+   * instance.
+   */
   #previous(
     pod: PodIdentity,
     container: string,
@@ -170,7 +173,7 @@ export class PodLink {
     const timeout = abortAfter(clock, dialTimeoutMs);
     try {
       return await dialer.connect(podIP, port, timeout.signal).catch((error: unknown) => {
-        // The application may listen only on the loopback address, as databases and admin pages often do.
+        // Try the pod's loopback address next, because databases and admin pages often listen only there.
         const sandbox = runningSandbox(observed.of(pod.uid));
         if (!sandbox?.pid || timeout.signal.aborted) throw error;
         return dialer.connectInside(sandbox.pid, port, timeout.signal);

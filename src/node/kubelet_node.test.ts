@@ -31,14 +31,14 @@ describe("the node", () => {
     }
   });
 
-  test("lists its pods through the informer that it shares with the proxy", async () => {
+  test("lists its pods only once, because the kubelet and the proxy share an informer", async () => {
     await started();
     await node.createPod("web", { containers: [web] });
     await node.until(() => node.isReady("web"), "a ready pod");
     expect(node.api.calls.filter((call) => call.startsWith("list pods"))).toHaveLength(1);
   });
 
-  test("registers itself, renews its lease, and writes little else", async () => {
+  test("registers itself and renews its Lease, with few other API writes", async () => {
     await started();
     expect(node.node()).toMatchObject({
       metadata: { name: "boat", labels: { "kubernetes.io/hostname": "boat", "kubernetes.io/arch": "amd64" } },
@@ -120,7 +120,7 @@ describe("the node", () => {
     expect(waiting()?.message).toBe("unable to find target container nobody");
   });
 
-  test("serves the logs of the current and previous instance, and explains why there are none", async () => {
+  test("serves the logs of a container's current and previous instances", async () => {
     await started();
     const uid = await node.createPod("web", { containers: [scripted("print", "hello", "sleep", "5000", "exit", "1")] });
     const link = node.kubelet?.link;

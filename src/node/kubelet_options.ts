@@ -29,12 +29,15 @@ import type { StoragePlugin } from "./volumes/storage_plugin.ts";
 export interface KubeletOptions {
   readonly emptyTrash?: EvictionOptions["emptyTrash"];
   readonly client: Client;
-  /** Only on a server: an administrator's client, which may set the Node's role and any label or taint. */
+  /** Set only on a server node: an admin client, which is allowed to set the Node's role and any label or taint. */
   readonly serverClient?: Client | undefined;
   /** An informer for this node's pods. The caller must run it. */
   readonly pods: Informer<Pod>;
   readonly runtime: ContainerRuntime;
-  /** The last monotonic time at which the fence had the pod frozen. Probes do not kill a frozen pod. */
+  /**
+   * Returns the last monotonic time at which volume fencing had the pod frozen, because this node's lease on one of its
+   * volumes had expired. Failed probes do not kill a frozen pod.
+   */
   readonly lastFrozenMs?: (podUid: string) => number | undefined;
   readonly paused?: PausedContainers | undefined;
   readonly podNetwork: PodNetwork;
@@ -58,10 +61,11 @@ export interface KubeletOptions {
   readonly policies?: PolicyGate;
   /** Absent if there are no other nodes to fetch images from. */
   readonly imagePeers?: ImagePeers;
-  /** Shared with backups. */
+  /** The record of pulled images, which the backup code also uses. */
   readonly imageOrigins?: ImageOrigins;
   /**
-   * A client that may watch all Nodes, which the node's own client may not. It is used for the routes to their pods.
+   * A client for watching all Nodes, to set up routes to their pods. The node's own client is not authorized to do
+   * that.
    */
   readonly networkClient: Client;
   readonly nodeName: string;
@@ -73,7 +77,7 @@ export interface KubeletOptions {
   readonly clusterCidr: string;
   readonly serviceCidr: string;
   readonly podNetworkMode: PodNetworkMode;
-  /** True on an agent, which may be behind NAT. */
+  /** True on an agent node, whose address may change or be behind NAT. */
   readonly mayRoam?: boolean;
   readonly mtu?: number;
   /** The IP of the cluster DNS, if there is one. */

@@ -2,7 +2,7 @@ import { expect, test } from "bun:test";
 import { SimPodFiles } from "../sim/devices/host.ts";
 import { KubeletRoot } from "./kubelet_root.ts";
 
-test("paths below /var/lib/kubelet map to the node's kubelet root directory, and back for drivers", () => {
+test("paths are translated between /var/lib/kubelet and the node's kubelet root directory", () => {
   const directory = new KubeletRoot("/data");
   expect(directory.onHost("/var/lib/kubelet")).toBe("/data/kubelet");
   expect(directory.onHost("/var/lib/kubelet/plugins/x.example/")).toBe("/data/kubelet/plugins/x.example/");

@@ -1,6 +1,6 @@
 /**
- * The kubelet root directory, DATA-DIR/kubelet, which CSI drivers and logging agents know as /var/lib/kubelet. A pod
- * that mounts that path gets this node's directory. Charts therefore work unchanged, even with several nodes on one
+ * The kubelet root directory, DATA-DIR/kubelet. CSI drivers and logging agents expect it at /var/lib/kubelet, so a
+ * hostPath mount of that path is redirected here. Helm charts therefore work unchanged, even with several nodes on one
  * host or next to another kubelet.
  */
 import type { PodFiles } from "./host.ts";
@@ -19,7 +19,7 @@ export class KubeletRoot {
   readonly podResources: string;
   /** The contents of image volumes. */
   readonly images: string;
-  /** One tmpfs for all pods' volumes with content from the API, including Secrets. */
+  /** A shared tmpfs for all volumes whose content comes from the API, such as Secrets and ConfigMaps. */
   readonly #memory: string;
   readonly #dataDir: string;
 
@@ -43,7 +43,7 @@ export class KubeletRoot {
     await files.makeDirectory(this.path, 0o755);
     // Migrate the pod directories from their location in earlier versions.
     await files.moveDirectory(`${this.#dataDir}/pods`, this.pods);
-    // Secret files below have the modes that pods request, so the directory itself must keep other host users out.
+    // Restrict the directory to root, because the Secret files inside may be world-readable if a pod requests that.
     await files.makeDirectory(this.pods, 0o700);
     for (const directory of [this.plugins, this.registry, this.devicePlugins, this.podResources])
       await files.makeDirectory(directory, 0o750);

@@ -16,7 +16,7 @@ describe("pod termination", () => {
   const remove = (name: string, options = {}) =>
     node.clock.complete(node.client.delete(podKind, { namespace: "default", name }, options), 1000);
 
-  test("waits until the proxy has withdrawn the pod's IP, and ends with the object's deletion", async () => {
+  test("waits for the proxy to withdraw the pod's IP before stopping containers", async () => {
     await started();
     const withdrawn = Promise.withResolvers<void>();
     const addresses: string[] = [];
@@ -76,7 +76,7 @@ describe("pod termination", () => {
     await node.until(() => node.docker.sandboxes.size === 0 && node.containers().length === 0, "nothing", 4000);
   });
 
-  test("applies to a pod that was deleted while the kubelet was down", async () => {
+  test("cleans up a pod that was deleted while the kubelet was down", async () => {
     await started();
     await node.createPod("web", { containers: [web] });
     await node.until(() => node.isReady("web"), "a ready pod");
@@ -87,7 +87,7 @@ describe("pod termination", () => {
     await node.until(() => node.docker.sandboxes.size === 0, "no sandboxes");
   });
 
-  test("uses the deletion's grace period, even if a failed probe is already stopping the container with a longer one", async () => {
+  test("shortens the grace period of a container that a failed probe is already stopping", async () => {
     await started();
     const livenessProbe = { exec: { command: ["false"] }, periodSeconds: 1, failureThreshold: 1 };
     await node.createPod("slow", {
@@ -100,7 +100,7 @@ describe("pod termination", () => {
     await node.until(() => node.pod("slow") === undefined, "the pod's deletion", 20_000);
   });
 
-  test("preserves the stop order of sidecars that are already stopping, unless the grace period is shortened", async () => {
+  test("preserves the stop order of sidecars if the pod is deleted while they are stopping", async () => {
     await started();
     const sidecar = (name: string, ...script: string[]) => ({
       name,

@@ -2,14 +2,17 @@ import type { DeclaredTaint } from "../additions/wherry_api/node/declared_taints
 import { defaultEvictionSettings, type EvictionSettings } from "./eviction/settings.ts";
 import type { ShutdownSettings } from "./graceful_shutdown.ts";
 
-/** What is withheld from pods: the sum of `--system-reserved` and `--kube-reserved`. */
+/**
+ * The resources that are reserved for the system and unavailable to pods: the sum of `--system-reserved` and
+ * `--kube-reserved`.
+ */
 export interface Reserved {
   readonly cpuMillis: number;
   readonly memoryBytes: number;
   readonly storageBytes: number;
 }
 
-/** Pod settings of one node, from the flags of `wherry up` that the Kubernetes kubelet also has. */
+/** The kubelet settings of one node. They come from the `wherry up` flags that mirror Kubernetes kubelet flags. */
 export interface NodeSettings {
   /** Sysctls that pods may set in addition to the safe ones. A trailing "*" matches a prefix, as in "net.core.*". */
   readonly allowedUnsafeSysctls: readonly string[];

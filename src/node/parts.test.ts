@@ -54,7 +54,7 @@ describe("a Docker error", () => {
     Object.assign(new Error(message), statusCode === undefined ? {} : { statusCode });
   const codeOf = (error: unknown) => (error instanceof RuntimeError ? error.code : "");
 
-  test("is classified by how the kubelet can react to it", () => {
+  test("is mapped to a RuntimeError code", () => {
     expect(codeOf(dockerError("x", failure(undefined, "connect ENOENT /var/run/docker.sock")))).toBe("Unavailable");
     expect(codeOf(dockerError("x", failure(404, "(HTTP code 404) no such container - No such container: a ")))).toBe(
       "NotFound",
@@ -168,7 +168,7 @@ describe("the back-off", () => {
 });
 
 describe("the pause binary", () => {
-  test("is a small static ELF file for amd64 and arm64, and other architectures are rejected", () => {
+  test("is a small static ELF file, built only for amd64 and arm64", () => {
     for (const [architecture, machine] of [
       ["amd64", 62],
       ["arm64", 183],

@@ -1,18 +1,19 @@
 /**
- * What the LoadBalancer IP announcer needs from the host. The real implementation is in
+ * The host operations that the LoadBalancer IP announcer uses. The real implementation is in
  * env/real/net/load_balancer_addresses.ts, and the simulated one is in sim/.
  */
 export interface AddressLink {
   /**
-   * Makes this host respond for exactly these IPs, and sends gratuitous ARP for each new one. Idempotent. IPs that an
-   * earlier run of the process held are adopted or released.
+   * Configures exactly these IPs on this host, and sends gratuitous ARP for each new IP. Idempotent. IPs left over from
+   * an earlier run of the process are adopted or released.
    */
   hold(addresses: readonly HeldAddress[]): Promise<void>;
   /** Sends gratuitous ARP again, because a neighbour that missed it would still send to the previous holder. */
   announce(address: string): void;
   /**
-   * Returns the ARP traffic seen since the last call, then sends a new probe for each IP in `probe`. If `neighbours` is
-   * given, they and the routers are probed too: a reply from them shows that this host is still on the network.
+   * Returns the ARP traffic seen since the last call, then sends an ARP probe for each IP in `probe`. If `neighbours`
+   * is given, those hosts and the routers are probed too, because any reply shows that this host is still on the
+   * network.
    */
   poll(probe: readonly string[], neighbours?: readonly string[]): Promise<ArpObservations>;
   /** Stops listening for ARP. The IPs stay configured. */
@@ -29,7 +30,7 @@ export interface HeldAddress {
 }
 
 export interface ArpObservations {
-  /** The IPs that other hosts have responded for. */
+  /** The IPs for which another host sent an ARP reply. */
   readonly addresses: ReadonlySet<string>;
   /**
    * The IPs for which a probe was sent. An IP is missing if it is on none of this host's networks, or if ARP cannot be

@@ -14,7 +14,7 @@ import { type AnnouncerState, mayHold, runAddressAnnouncer } from "./announcer.t
 
 const address = "192.0.2.100";
 
-test("mayHold decides from the role, the quorum and ARP responses", () => {
+test("mayHold depends on the node's role, quorum and ARP replies", () => {
   const healthy: AnnouncerState = {
     role: "holder",
     isHolding: true,
@@ -24,7 +24,7 @@ test("mayHold decides from the role, the quorum and ARP responses", () => {
   };
   const mayHoldWith = (change: Partial<AnnouncerState>) => mayHold({ ...healthy, ...change });
   expect(mayHoldWith({ isHolding: false, silentMs: 0 })).toBe(true);
-  // Without a quorum, the holder keeps an IP that no other host responds for, provided that it is still on the network.
+  // Without a quorum, the holder keeps the IP if it is still on the network and no other host replies for that IP.
   expect(mayHoldWith({ isConnected: false })).toBe(true);
   expect(mayHoldWith({ isConnected: false, silentMs: 0 })).toBe(false);
   expect(mayHoldWith({ isConnected: false, isOnNetwork: false })).toBe(false);
@@ -121,13 +121,13 @@ test("with two servers, the standby takes over without a quorum", () =>
     connected.clear();
     unplugged.add("a");
     await waitForHolders("b", 2500);
-    // The quorum returns with the first node, so the last Lease applies again.
+    // When node a returns, quorum is restored and the Lease, which names a as the holder, applies again.
     unplugged.delete("a");
     connected.add("a").add("b");
     await waitForHolders("a", 1500);
   }));
 
-test("a planned handover leaves no gap, and a clean shutdown releases only IPs that have a standby", () =>
+test("a planned handover leaves no gap, and a shutdown releases only IPs with a standby", () =>
   simulate(4, async (sim) => {
     const { hosts, writeLease, waitForHolders } = fleet(sim, ["a", "b"]);
     await writeLease({ holder: "a", standby: "b" });

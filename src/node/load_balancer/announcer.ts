@@ -1,4 +1,7 @@
-/** Announces LoadBalancer IPs from this node by ARP, and takes them over when their holder fails. See ../DESIGN.md. */
+/**
+ * Announces LoadBalancer IPs from this node by ARP. A Lease assigns each IP to a holder node and optionally a standby
+ * node, which takes the IP over if the holder fails. See ../DESIGN.md.
+ */
 
 import {
   type AddressLease,
@@ -21,7 +24,7 @@ export interface AddressAnnouncerOptions {
   readonly random: Random;
   readonly log: Log;
   readonly nodeName: string;
-  /** Resolves when a quorum of servers has confirmed this one's membership. It may hang or reject. */
+  /** Resolves when a quorum of servers has confirmed that this server is a member. It may hang or throw. */
   readonly checkQuorum: () => Promise<unknown>;
   /** The IPs of the other servers. An ARP reply from any of them shows that this host is still on the network. */
   readonly neighbours: () => readonly string[];
@@ -30,11 +33,11 @@ export interface AddressAnnouncerOptions {
 /** The interval between ARP probes. */
 const tickMs = 200;
 /**
- * If no host responds for an IP for this long, its holder is considered down. The roles use different delays, because
- * two nodes that took an IP at the same moment would both release it again.
+ * How long an IP must go without an ARP reply before this node takes it, by role. The delays differ because two nodes
+ * that took an IP at the same moment would both release it again.
  */
 const silentMs = { holder: 600, standby: 800 };
-/** Each quorum check costs a round of messages between the servers. */
+/** The interval between quorum checks. Each costs a round of messages between the servers. */
 const quorumCheckIntervalMs = 800;
 /** After this long without a quorum, the neighbours are probed to check this host's own connectivity. */
 const probeNeighboursAfterMs = 1200;
@@ -45,7 +48,7 @@ const probeNeighboursAfterMs = 1200;
 const cutOffMs = { cluster: 1600, network: 1000 };
 /** A quorum check that hangs is repeated after this long. */
 const retryMs = 1000;
-/** Gratuitous ARP is repeated at these ticks after taking an IP, because a neighbour may have missed it. */
+/** The ticks after taking an IP at which gratuitous ARP is repeated, in case a neighbour missed it. */
 const announceAgainAt: ReadonlySet<number> = new Set([1, 5, 25]);
 
 export interface AnnouncerState {
@@ -55,14 +58,14 @@ export interface AnnouncerState {
   readonly isConnected: boolean;
   /** True if another host has recently responded to ARP. */
   readonly isOnNetwork: boolean;
-  /** How long no other host has responded for the IP; 0 if one is responding. */
+  /** The time since another host last sent an ARP reply for the IP; 0 if a host is replying now. */
   readonly silentMs: number;
 }
 
 /**
- * Whether this node should respond for an IP that has a standby. The holder does while it can reach a quorum. Otherwise
- * ARP decides: a node that is on the network may take an IP that no other host responds for, and must release it if one
- * does.
+ * Decides whether this node should hold an IP that has a standby. The holder always does while it can reach a quorum.
+ * In all other cases ARP decides: a node that is still on the network takes the IP if no other host replies for it, and
+ * releases the IP if another host does.
  */
 export function mayHold(state: AnnouncerState): boolean {
   const { role, isHolding, isConnected, isOnNetwork } = state;
@@ -72,8 +75,8 @@ export function mayHold(state: AnnouncerState): boolean {
 }
 
 /**
- * Announces the LoadBalancer IPs that Leases assign to this node, and acts as the standby for others. Never rejects. On
- * shutdown it releases the IPs that have a standby; the others outlive this process.
+ * Announces the LoadBalancer IPs that Leases assign to this node, and monitors those for which it is the standby. Never
+ * throws. On shutdown it releases the IPs that have a standby, and leaves the others configured.
  */
 export async function runAddressAnnouncer(options: AddressAnnouncerOptions, signal: AbortSignal): Promise<void> {
   const { clock, link, nodeName } = options;
@@ -107,9 +110,9 @@ export async function runAddressAnnouncer(options: AddressAnnouncerOptions, sign
 
 class AddressWatch {
   readonly #options: AddressAnnouncerOptions;
-  /** By IP: when another host last responded for it, or when it was first probed. */
+  /** For each IP, when another host last replied for it, or when it was first probed. */
   readonly #lastReplyMs = new Map<string, number>();
-  /** By IP that this host holds: the number of ticks since it took the IP. */
+  /** For each IP that this host holds, the number of ticks since it took the IP. */
   readonly #held = new Map<string, number>();
   #isShared = false;
   #clusterMs = Number.NEGATIVE_INFINITY;
@@ -130,7 +133,8 @@ class AddressWatch {
   async sync(assigned: readonly AddressLease[]): Promise<void> {
     const { clock, nodeName, link } = this.#options;
     const shared = assigned.filter(({ standby }) => standby !== undefined);
-    // No quorum checks ran before the first shared IP. Receiving its Lease shows that the cluster is reachable.
+    // Quorum checks start only with the first IP that has a standby. Count the arrival of its Lease as proof of a
+    // quorum.
     if (shared.length > 0 && !this.#isShared) this.#clusterMs = clock.monotonicMs();
     this.#isShared = shared.length > 0;
     if (this.#isShared) this.#checkQuorum();
@@ -151,7 +155,7 @@ class AddressWatch {
   }
 
   /**
-   * Records the ARP replies, and probes again for the IPs that this node may have to take or release. Resolves to the
+   * Records ARP replies, and sends new probes for the IPs that this node may have to take or release. Returns the
    * current time.
    */
   async #pollArp(shared: readonly AddressLease[], isConnected: boolean): Promise<number> {
@@ -166,7 +170,7 @@ class AddressWatch {
     if (observed.addresses.size > 0) this.#networkMs = nowMs;
     for (const address of known) {
       const hasReply = observed.addresses.has(address);
-      // An IP that cannot be probed never counts as silent.
+      // Reset the timer for an IP that could not be probed too, because a missing reply then proves nothing.
       if (hasReply || !observed.probed.has(address) || !this.#lastReplyMs.has(address))
         this.#lastReplyMs.set(address, nowMs);
       // Another host still responds for an IP that this node holds, so restart the gratuitous ARP.

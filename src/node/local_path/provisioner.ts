@@ -50,15 +50,19 @@ type Volume = Observed<PersistentVolume>;
 /** The queue key for reporting free space. No claim or volume has an empty name. */
 const capacityKey = "";
 const capacityIntervalMs = 3_600_000;
-/** The delay is short because a terminated pod is cleaned up quickly. */
+/**
+ * How soon to recheck a released volume that is still in use. It is short because a terminated pod is cleaned up
+ * quickly.
+ */
 const inUseRetryMs = 500;
 /** The StorageClass parameter for the base directory, as in k3s's local-path provisioner. */
 const directoryParameter = "nodePath";
 
 /**
- * Creates and deletes this node's local volumes. The directory is created before its PersistentVolume, and deleted
- * before it. An interrupted step is repeated, and an empty orphaned directory is removed at the next start. Data is
- * deleted only if the volume is released, its reclaim policy is Delete at that moment, and no pod uses it.
+ * Runs the local-path provisioner, which creates and deletes this node's local volumes. A volume's directory is created
+ * before its PersistentVolume is created, and deleted before the PersistentVolume is deleted. Interrupted steps are
+ * retried, and empty orphaned directories are removed at the next start. Data is deleted only if the volume is
+ * released, its reclaim policy is Delete at that moment, and no pod uses it.
  */
 export async function runLocalPathProvisioner(options: LocalPathOptions, signal: AbortSignal): Promise<void> {
   const { client, clock, directories, nodeName, baseDirectory } = options;

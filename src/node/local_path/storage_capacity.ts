@@ -5,7 +5,9 @@ import { isNotFound } from "../../kinds/meta/status_error.ts";
 import { csiStorageCapacityKind } from "../../kinds/storage/csi_storage_capacity.ts";
 
 const namespace = "kube-system";
-/** Changes of up to this fraction are not published, to avoid constant writes. */
+/**
+ * The relative change in free space that must be exceeded before a new value is published, to avoid constant writes.
+ */
 const minRelativeChange = 0.1;
 const mebibyte = 2 ** 20;
 

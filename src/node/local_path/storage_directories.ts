@@ -1,6 +1,6 @@
 /**
- * What the local-path provisioner needs from the node's disk. The real implementation is in env/real/, and the
- * simulated one is in sim/.
+ * The disk operations that the local-path provisioner uses. The real implementation is in env/real/, and the simulated
+ * one is in sim/.
  */
 export interface StorageDirectories {
   /**
@@ -9,19 +9,19 @@ export interface StorageDirectories {
    */
   create(path: string): Promise<void>;
   /**
-   * Removes the directory recursively. A missing directory is not an error. Rejects, and removes nothing, while
-   * something is mounted at or below it.
+   * Removes the directory recursively. A missing directory is not an error. Throws, and removes nothing, if something
+   * is mounted at or below it.
    */
   remove(path: string): Promise<void>;
-  /** Renames a directory within its file system, durably. Rejects while something is mounted at or below it. */
+  /** Durably renames a directory within its file system. Throws if something is mounted at or below it. */
   move(from: string, to: string): Promise<void>;
-  /** Removes the directory if it is empty. Resolves to true if it no longer exists. */
+  /** Removes the directory if it is empty. Returns true if it no longer exists. */
   removeEmpty(path: string): Promise<boolean>;
   /** Lists the names in a directory. Empty if the directory does not exist. */
   list(path: string): Promise<readonly string[]>;
   /**
-   * Limits the directory's size with a project quota. Resolves to false if the file system has no project quotas, and
-   * rejects if setting the quota fails.
+   * Limits the directory's size with a project quota. Returns false if the file system has no project quotas. Throws if
+   * setting the quota fails.
    */
   limit(path: string, bytes: number): Promise<boolean>;
   /** The bytes available to unprivileged users on the file system of `path`, or of its nearest existing parent. */

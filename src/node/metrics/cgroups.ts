@@ -1,6 +1,6 @@
 /**
- * Reads a container's counters from cgroup v1 or v2, with either cgroup driver. Docker is not queried: a cgroup's name
- * contains the container ID, and all containers' cgroups follow the same layout.
+ * Reads a container's counters from cgroup v1 or v2, with either cgroup driver. It finds the cgroup without querying
+ * Docker, because the cgroup's name contains the container ID.
  */
 import type { KernelFiles } from "./kernel_files.ts";
 
@@ -9,8 +9,8 @@ const root = "/sys/fs/cgroup";
 const maxDepth = 8;
 const containerId = /[0-9a-f]{64}/;
 /**
- * The minimum time between scans. A missing cgroup usually belongs to an exited container, so another scan would not
- * find it either.
+ * The minimum time between scans of the cgroup tree. Scans are rate-limited because a missing cgroup usually belongs to
+ * an exited container, and no scan would find it.
  */
 const rescanMs = 5000;
 
@@ -48,20 +48,20 @@ export class Cgroups {
     this.#monotonicMs = monotonicMs;
   }
 
-  /** 2 only if the host uses the unified hierarchy. In hybrid mode, Docker's containers use cgroups v1. */
+  /** The cgroup version: 2 only if the host uses the unified hierarchy. In hybrid mode, Docker's containers use v1. */
   get version(): 1 | 2 {
     this.#version ??= this.#files.read(`${root}/cgroup.controllers`) === undefined ? 1 : 2;
     return this.#version;
   }
 
-  /** Undefined if the container is not running. */
+  /** Returns the container's cumulative CPU time, or undefined if it is not running. */
   cpuUsageMicros(id: string): number | undefined {
     if (this.version === 2) return flatKeyed(this.readOf(id, "", "cpu.stat")).usage_usec;
     const nanos = this.readOf(id, "cpuacct", "cpuacct.usage");
     return nanos === undefined ? undefined : Number(nanos) / 1000;
   }
 
-  /** Undefined if the container is not running. */
+  /** Returns the container's CPU and memory usage, or undefined if it is not running. */
   cpuAndMemory(id: string): CpuAndMemory | undefined {
     const cpuMicros = this.cpuUsageMicros(id);
     const path = this.pathOf(id);
@@ -109,7 +109,8 @@ export class Cgroups {
     let path = this.#paths.get(id) ?? this.#found(id);
     if (path === undefined && this.#monotonicMs() - this.#walkedAt >= rescanMs) {
       this.#walkedAt = this.#monotonicMs();
-      // Each pod cgroup is a layout, so those of deleted pods must not accumulate.
+      // Reset the layouts before the scan. Each pod cgroup adds one, and those of deleted pods would otherwise
+      // accumulate.
       this.#layouts = [...defaultLayouts];
       this.#walk("", 0);
       path = this.#found(id);

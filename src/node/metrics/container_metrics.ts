@@ -25,7 +25,7 @@ const one =
 const total =
   (value: (stats: ContainerStats) => number): Samples =>
   (stats) => [[{ cpu: "total" }, value(stats)]];
-/** Omits the sample for a container without a CPU limit, which has no CFS periods. */
+/** Like `unlabelled`, but omits the sample for a container without a CPU limit, which has no CFS periods. */
 const limited =
   (value: (stats: ContainerStats) => number): Samples =>
   (stats) =>
@@ -275,7 +275,10 @@ function* specMetrics({ pods }: MetricsSources, running: readonly { readonly lab
   };
 }
 
-/** A pod's traffic is read from the host's end of its veth pair, so sent and received are swapped. */
+/**
+ * The network metrics of the host and each pod. A pod's counters are read from the host's end of its veth pair, so sent
+ * and received are swapped.
+ */
 function* networkMetrics({ files, cgroups, observed }: MetricsSources): Generator<Family> {
   const links = hostLinks(files);
   const found = [...links]

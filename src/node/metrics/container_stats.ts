@@ -31,8 +31,9 @@ export interface ContainerStats {
     readonly inactiveFile: number;
     readonly pageFaults: number;
     readonly majorPageFaults: number;
-    /** How often the limit was hit. */
+    /** The number of times that the memory limit was hit. */
     readonly failures: number;
+    /** The number of OOM kills. */
     readonly kills: number;
   };
   readonly processes: number;
@@ -40,7 +41,7 @@ export interface ContainerStats {
   readonly disks: readonly DiskTraffic[];
 }
 
-/** Undefined if the container is not running. */
+/** Reads the container's cgroup statistics. Returns undefined if it is not running. */
 export function containerStats(cgroups: Cgroups, id: string): ContainerStats | undefined {
   const used = cgroups.cpuAndMemory(id);
   if (used === undefined) return undefined;

@@ -1,4 +1,4 @@
-/** Reads /proc and /sys. The kernel serves them from memory in microseconds, so reads are synchronous. */
+/** Reads files in /proc and /sys. Reads are synchronous, because the kernel serves them from memory in microseconds. */
 export interface KernelFiles {
   /** Reads up to 64 KiB of a file. Undefined if the file does not exist. */
   read(path: string): string | undefined;

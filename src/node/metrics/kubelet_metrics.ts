@@ -78,7 +78,7 @@ function volumeCounts({ pods }: MetricsSources): Sample[] {
   );
 }
 
-/** A claim is counted once, however many pods use it. */
+/** Builds the `kubelet_volume_stats_*` metrics. Each claim is reported once, even if several pods use it. */
 async function claimMetrics({ storage, disks }: KubeletMetricsSources): Promise<Family[]> {
   const claims = new Map(storage.claims().map((mounted) => [`${mounted.namespace}/${mounted.claim}`, mounted]));
   const found = await Promise.all(

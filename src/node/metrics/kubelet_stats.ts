@@ -74,7 +74,7 @@ export class KubeletStats {
     this.#dockerRoot = undefined;
   }
 
-  /** Handles a metrics request. Resolves to undefined if the path is not a metrics route. */
+  /** Handles a metrics request. Returns undefined if the path is not a metrics route. */
   handle(url: URL): Promise<Response | undefined> {
     return handleMetricsRequest(this.#sources, url);
   }

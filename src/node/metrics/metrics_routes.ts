@@ -22,7 +22,7 @@ export interface MetricsRoutesSources extends KubeletMetricsSources, SummarySour
   readonly traffic?: (() => Promise<NodeTraffic>) | undefined;
 }
 
-/** Resolves to undefined if the path is not a metrics route. */
+/** Handles a metrics request. Returns undefined if the path is not a metrics route. */
 export async function handleMetricsRequest(sources: MetricsRoutesSources, url: URL): Promise<Response | undefined> {
   switch (url.pathname) {
     case usageReportPath:

@@ -1,7 +1,8 @@
-/** One CPU and memory sample a minute for 24 hours. Each takes six bytes, and is held only in memory. */
+/** An in-memory ring buffer with one CPU and memory sample per minute for 24 hours. Each sample takes six bytes. */
 
-/** 24 hours. */
+/** The number of minutes to retain: 24 hours. */
 export const maxMinutes = 1440;
+/** The CPU value that marks a minute without a sample. */
 const absent = 0xffff;
 
 export interface MinuteSample {
@@ -11,7 +12,7 @@ export interface MinuteSample {
 }
 
 export class MinuteSamples {
-  /** The minute after the last one. */
+  /** The minute that follows the last recorded minute. */
   #end: number;
   /** Ring buffers, which grow until they hold `maxMinutes` samples. */
   #cpu = new Uint16Array(16);

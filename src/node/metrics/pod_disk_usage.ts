@@ -1,6 +1,6 @@
 /**
- * The ephemeral storage that pods use: their containers' writable layers and logs, and their ephemeral volumes. It is
- * measured on demand by a slow command, so a result may be a minute old.
+ * Measures the ephemeral storage that pods use: their containers' writable layers and logs, and their ephemeral
+ * volumes. Measuring is slow, so it is done on demand and the result is cached.
  */
 import type { Clock } from "../../env/clock.ts";
 import { describeError } from "../../env/log.ts";
@@ -42,7 +42,10 @@ interface Item {
   readonly uid: string;
   readonly part: Part;
   readonly name: string;
-  /** A running container has its directories, so a missing one is a problem. Others may have just been removed. */
+  /**
+   * True for a running container, whose directories must exist. Those of an exited container may have just been
+   * removed.
+   */
   readonly mustExist: boolean;
   readonly source: WritableLayer | { readonly problem: string };
 }
@@ -81,7 +84,7 @@ export class PodDisks {
       };
       found.set(uid, disk);
       const bytes = "directory" in source ? sizes.get(source.directory) : "bytes" in source ? source.bytes : undefined;
-      // A restarted container also has the files of its last instance.
+      // Add up the sizes by name, because a restarted container still has the files of its previous instance.
       if (bytes !== undefined) disk[part].set(name, (disk[part].get(name) ?? 0) + bytes);
       else if (mustExist) {
         const why = "directory" in source ? `cannot read ${source.directory}` : "problem" in source && source.problem;
@@ -109,7 +112,7 @@ export class PodDisks {
     return items;
   }
 
-  /** Undefined if the container was removed. */
+  /** Locates or measures the container's writable layer. Returns undefined if the container was removed. */
   async #layerOf({ id, state }: ObservedContainer): Promise<Item["source"] | undefined> {
     try {
       const layer = this.#layers.get(id) ?? (await this.#options.runtime.writableLayer(id));

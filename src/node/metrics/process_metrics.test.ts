@@ -1,7 +1,7 @@
 import { expect, test } from "bun:test";
 import { processMetrics } from "./process_metrics.ts";
 
-test.each([4, 16, 64])("resident memory is right with pages of %i KiB", (pageKib) => {
+test.each([4, 16, 64])("resident memory is correct with a page size of %i KiB", (pageKib) => {
   const files: Record<string, string> = {
     "/proc/self/stat": `7 (wherry) S ${"1 ".repeat(20)}${65_536 / pageKib} 1 1`,
     "/proc/self/status": "VmHWM:\t   99999 kB\nVmRSS:\t   65536 kB\n",

@@ -15,7 +15,7 @@ export function* processMetrics(files: KernelFiles): Generator<Family> {
     .map(Number);
   const [user = 0, system = 0] = [fields[11], fields[12]];
   const [startedTicks = 0, virtualBytes = 0] = [fields[19], fields[20]];
-  // /proc/self/stat counts pages, whose size varies on arm64.
+  // Use VmRSS, because /proc/self/stat reports pages and the page size varies on arm64.
   const residentKib = /^VmRSS:\s+(\d+) kB$/m.exec(files.read("/proc/self/status") ?? "")?.[1];
   const family = (name: string, type: Family["type"], help: string, value: number): Family => ({
     name,

@@ -29,10 +29,10 @@ export interface SummarySources extends MetricsSources {
   usage(): UsageReport;
 }
 
-/** The Kubernetes kubelet measures disk usage at the same interval. */
+/** The maximum age of cached disk usage. Matches the Kubernetes kubelet's measurement interval. */
 const maxDiskUsageAgeMs = 60_000;
 
-/** With `onlyCpuAndMemory`, the more expensive disk and network statistics are omitted. */
+/** Builds the stats summary. With `onlyCpuAndMemory`, the more expensive disk and network statistics are omitted. */
 export async function summary(sources: SummarySources, onlyCpuAndMemory: boolean): Promise<object> {
   const { files, cgroups, observed, clock, nodeName, disks, podDisks, storage, dataDir, dockerRootDir, hostInfo } =
     sources;
@@ -67,7 +67,7 @@ export async function summary(sources: SummarySources, onlyCpuAndMemory: boolean
       inodesUsed: stats.inodes - stats.freeInodes,
     };
 
-  /** Omitted if it could not be measured. */
+  /** Like `fs`, but returns undefined if the usage could not be measured. */
   const usedOn = (stats: FileSystemStats | undefined, usedBytes: number | undefined) =>
     usedBytes === undefined ? undefined : fs(stats, usedBytes);
 

@@ -42,7 +42,7 @@ test("a pod's average and peak are computed from the sum of its containers", () 
   expect(history.report(11, 1).pods[0]?.minutes).toBe(1);
 });
 
-test("exited containers are reported for 24 hours, so recurring jobs do not grow the history without bound", () => {
+test("an exited container is dropped from the history after 24 hours", () => {
   const history = new UsageHistory();
   for (let minute = 0; minute < 4000; minute++)
     history.record(minute, undefined, [{ ...web, pod: `job-${minute}`, cpuMillis: 1, memoryBytes: 0 }]);

@@ -16,8 +16,8 @@ export interface ContainerMinute extends MinuteSample {
 }
 
 /**
- * Enough for a day of a job that runs every minute. Above the limit, the oldest entries of the largest namespace are
- * dropped.
+ * The maximum number of containers in the history, which is enough for a day of a job that runs every minute. Above the
+ * limit, the oldest entries of the largest namespace are dropped.
  */
 const maxContainers = 3000;
 

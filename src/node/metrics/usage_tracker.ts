@@ -1,7 +1,6 @@
 /**
- * The current resource usage of containers and of the node. CPU time is a counter, and its rate is computed from a
- * sample that is a few seconds old. Each container is therefore sampled at a slow interval, and on every request.
- * Everything else is read on demand.
+ * Tracks the current resource usage of containers and of the node. CPU time is a counter, so computing a rate needs an
+ * earlier sample. CPU time is therefore sampled periodically as well as on every request. Memory is read on demand.
  */
 
 import type {
@@ -34,14 +33,14 @@ interface Rate {
 }
 
 const sampleIntervalMs = 15_000;
-/** A rate covers at least this window if an old enough sample exists. */
+/** The preferred minimum window for a CPU rate. A shorter window is used only if there is no sample this old. */
 const preferredWindowMs = 10_000;
 const minWindowMs = 1000;
 const minSampleGapMs = 5000;
-/** Requests within this time get the cached report. */
+/** How long a report is cached. */
 const reportCacheMs = 1000;
 const minuteMs = 60_000;
-/** The key of the host's own samples, which no container ID can equal. */
+/** The key for the host's samples in maps that are otherwise keyed by container ID. */
 const hostKey = "";
 
 export class UsageTracker {
@@ -59,7 +58,7 @@ export class UsageTracker {
     this.cgroups = new Cgroups(options.files, () => options.clock.monotonicMs());
   }
 
-  /** Takes samples until `signal` is aborted. Never rejects. */
+  /** Takes samples until `signal` is aborted. Never throws. */
   async run(signal: AbortSignal): Promise<void> {
     let lastMinute = -1;
     while (!signal.aborted) {
@@ -170,7 +169,10 @@ export class UsageTracker {
     this.#points.set(id, [...points.slice(Math.max(0, from)), { atMs, cpuMicros }]);
   }
 
-  /** The CPU rate since an earlier sample. For a new container, its start counts as a sample of zero. */
+  /**
+   * Computes the CPU rate since an earlier sample. For a new container, its start time serves as a sample with zero CPU
+   * time.
+   */
   #rate(id: string, cpuMicros: number, startedAtMs?: number): Rate | undefined {
     const { clock } = this.#options;
     const atMs = clock.monotonicMs();

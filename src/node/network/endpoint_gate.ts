@@ -1,9 +1,12 @@
-/** What the kubelet needs from the proxy before it terminates a pod, and for the Node's conditions. */
+/**
+ * The kubelet's interface to the Service proxy, which it uses to drain a pod before termination and to report proxy
+ * problems.
+ */
 export interface EndpointGate {
   /**
-   * Resolves when the proxies send no new connections to `address`, or when `signal` is aborted or waiting cannot help.
-   * Resolves immediately if no Service had that endpoint. `podUid` distinguishes host-network pods, which share the
-   * node's IP. Never rejects.
+   * Waits until the proxies have stopped sending new connections to `address`. Returns early if `signal` is aborted, if
+   * no Service had that endpoint, or if further waiting cannot help. `podUid` distinguishes host-network pods, which
+   * share the node's IP. Never throws.
    */
   withdrawn(address: string, signal: AbortSignal, podUid?: string): Promise<void>;
   /** Describes a current problem with Service forwarding, if there is one. */

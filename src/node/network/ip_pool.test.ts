@@ -4,7 +4,7 @@ import fc from "fast-check";
 import { gatewayOf, macOf, nextAddress } from "./ip_pool.ts";
 
 describe("pod IPs", () => {
-  test("start after the gateway, continue after the last one assigned, and wrap around", () => {
+  test("are assigned in order after the gateway, and wrap around", () => {
     expect(gatewayOf("10.42.3.0/24")).toBe("10.42.3.1");
     expect(nextAddress("10.42.3.0/24", new Set(), undefined)).toBe("10.42.3.2/24");
     expect(nextAddress("10.42.3.0/24", new Set(["10.42.3.8/24"]), "10.42.3.7/24")).toBe("10.42.3.9/24");
@@ -39,7 +39,7 @@ describe("pod IPs", () => {
     expect(macOf("10.42.0.255/24")).toBe("0a:58:0a:2a:00:ff");
   });
 
-  test("cannot be allocated from an invalid CIDR, which the error quotes", () => {
+  test("cannot be allocated from an invalid CIDR", () => {
     expect(() => nextAddress("10.42.0.0", new Set(), undefined)).toThrow('"10.42.0.0"');
   });
 });

@@ -34,7 +34,7 @@ export class NetworkRepair {
     return this.#problems;
   }
 
-  /** Runs until `signal` is aborted. Never rejects. */
+  /** Runs until `signal` is aborted. Never throws. */
   async run(signal: AbortSignal): Promise<void> {
     while (!signal.aborted) {
       await nextAlignedTick(this.#options.clock, intervalMs, signal);

@@ -6,7 +6,7 @@ const missingAccepts = (chain: FirewallChain, shown: string, known = names) => c
 const input = { family: "inet", table: "site", name: "in1", hook: "input" } as const;
 const forward = { ...input, name: "through", hook: "forward" } as const;
 
-test("only the input and forward filter chains of other software's nftables tables are considered", () => {
+test("firewallChains returns only other software's input and forward filter chains", () => {
   const chain = (name: string, type: string) => `\tchain ${name} {\n\t\t${type}\n\t}\n`;
   const listed = [
     `table inet site {\n${chain("in1", "type filter hook input priority filter; policy drop;")}${chain("extra", "")}`,
@@ -41,7 +41,7 @@ test("a chain that could drop pod traffic gets the accept rules once", () => {
   expect(missingAccepts(forward, closed, names)).toHaveLength(3);
 });
 
-test("rules of earlier versions and duplicates are deleted, and the owner's rules are not", () => {
+test("Wherry's outdated and duplicate rules are deleted, and other rules are kept", () => {
   const shown = [
     "type filter hook forward priority filter; policy drop;",
     'iifname "wherry0" accept comment "wherry pods" # handle 4',
@@ -57,7 +57,7 @@ test("rules of earlier versions and duplicates are deleted, and the owner's rule
   });
 });
 
-test("a chain that cannot be changed gets instructions for its firewall, and an applied fix is detected", () => {
+test("a read-only chain produces manual instructions, and a manual fix is detected", () => {
   expect(manualFixFor({ ...forward, table: "firewalld" }, [], names)).toContain("--add-source=10.42.0.0/16");
   expect(manualFixFor(input, ["RULE"], names)).toEndWith("add to that chain, before any drop rule: RULE");
   expect(mentionsPods("ip saddr 10.42.0.0/16 accept", names)).toBe(true);

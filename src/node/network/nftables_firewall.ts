@@ -1,7 +1,7 @@
 /**
- * Accept rules for firewalls that are written in native nftables. A packet traverses every chain on its hook, and a
- * drop in any of them is final. The accept rule for pods must therefore be in the chain that drops. Pure;
- * pod_firewall.ts applies the rules.
+ * Computes accept rules for host firewalls that use native nftables. A packet traverses every chain on its hook, and a
+ * drop in any chain is final. The accept rules for pods must therefore be inserted into each chain that could drop.
+ * Pure; pod_firewall.ts applies the rules.
  */
 import { outsiderMark } from "./source_rules.ts";
 
@@ -23,7 +23,9 @@ export interface FirewallNames {
 
 export const firewallComment = "wherry pods";
 
-/** iptables rejects these tables if they contain a rule that was added with nft. */
+/**
+ * The tables that iptables-nft manages. iptables rejects such a table if it contains a rule that was added with nft.
+ */
 const iptablesTables = new Set(["filter", "mangle", "security", "raw", "nat"]);
 
 /**
@@ -48,8 +50,8 @@ export function firewallChains(listed: string): FirewallChain[] {
 }
 
 /**
- * Matches internal connections that the proxy's table forwarded to an endpoint (mark 0x8000,
- * proxy/dataplane/nftables/chains.ts).
+ * Matches connections from inside the cluster that the proxy forwarded to an endpoint. The proxy sets mark 0x8000 on
+ * them (see proxy/dataplane/nftables/chains.ts).
  */
 const proxied = `ct mark & 0x${(0x8000 | Number(outsiderMark)).toString(16)} == 0x8000`;
 const notOutsider = `ct mark & ${outsiderMark} == 0x0`;
@@ -57,14 +59,15 @@ const notOutsider = `ct mark & ${outsiderMark} == 0x0`;
 function wantedMatches({ family, hook }: FirewallChain, others: string, names: FirewallNames): string[] {
   if (!/policy drop|\b(drop|reject|jump|goto|queue)\b/.test(others)) return [];
   if (hook === "forward") return [`iifname "${names.bridge}"`, `oifname "${names.bridge}" ${notOutsider}`, proxied];
-  // firewalld accepts DNATed connections, but IPv6 connections are only marked.
+  // If the chain already accepts DNATed connections, as firewalld does, only IPv6 needs a rule. IPv6 connections to the
+  // proxy are marked but not DNATed.
   if (family === "ip6" || /^\s*ct status dnat accept/m.test(others))
     return family !== "ip" && names.ipv6Ports.length > 0 ? [proxied] : [];
   return [`ip daddr ${names.proxyAddress} ct status dnat ${notOutsider}`, proxied];
 }
 
 export interface ChainChange {
-  /** Rules to insert. None if nothing in the chain could drop. */
+  /** The rules to insert. Empty if the chain cannot drop packets. */
   readonly missing: readonly string[];
   /** Handles of Wherry's outdated rules, such as those of earlier versions, which accepted any source. */
   readonly outdated: readonly string[];

@@ -36,7 +36,7 @@ test("a route is limited to the path MTU if that is below the link MTU", () => {
   expect(text("auto", { linkMtu: 9000, mtu: 9000 })).not.toContain("mtu");
 });
 
-test("VXLAN peers are derived from the pod CIDRs, without ARP or learning", () => {
+test("VXLAN neighbour and FDB entries are derived from the peers' pod CIDRs", () => {
   const nodePath = nodePathOf({ ...route, mode: "vxlan" }, underlay);
   const other = vxlanDevice("198.51.100.2", "10.42.1.0/24");
   expect(other).toStartWith("link add wherry-vxlan address 0a:58:0a:2a:01:00 type vxlan id 4242 dstport 4789");
@@ -69,7 +69,7 @@ test("the WireGuard configuration has each peer's key, allowed IPs and endpoint"
   expect(publicKeyOf(own ?? "")).toBe(shown ?? "");
 });
 
-test("an agent sends WireGuard keepalives, and its peers keep the endpoint that they have learned", () => {
+test("an agent sends WireGuard keepalives, and its peers do not overwrite its learned endpoint", () => {
   const underlay = { isOnLink: false, device: "eth0", mtu: 1500, linkMtu: 1500 };
   const peer = (publicKey: string, mayRoam: boolean) =>
     nodePathOf(

@@ -95,7 +95,7 @@ export function vxlanDevice(nodeIp: string, podCidr: string): string {
   return `link add ${vxlan.device} address ${mac} type vxlan id ${vxlan.vni} dstport ${vxlan.port} local ${nodeIp} nolearning`;
 }
 
-/** Shorter than the 30 s after which NAT gateways commonly forget a UDP flow. */
+/** The WireGuard keepalive interval. It is below 30 s, after which NAT gateways commonly drop a UDP mapping. */
 const keepaliveSeconds = 25;
 
 /**
@@ -106,8 +106,9 @@ export function peersWithHandshake(shown: string): Set<string> {
 }
 
 /**
- * For `wg syncconf`. A roaming peer in `known` gets no endpoint, so that the kernel keeps the one that it has learned.
- * That peer's keepalives correct it if the peer moves.
+ * Builds the configuration for `wg syncconf`. `known` has the public keys of peers that have completed a handshake. If
+ * such a peer may be behind NAT, its endpoint is omitted, so that the kernel keeps the endpoint it learned from the
+ * peer's packets.
  */
 export function wireguardConfig(
   privateKey: string,

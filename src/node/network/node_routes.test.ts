@@ -24,7 +24,7 @@ test("there is a route to every other node that has a pod CIDR and an IP", () =>
   ]);
 });
 
-test("two nodes with different modes agree on one", () => {
+test("two nodes with different network modes choose the same mode", () => {
   const preferring = (name: string, preference: string) => {
     const plain = node(name, `10.42.${name.slice(1)}.0/24`, "192.0.2.9");
     return { ...plain, metadata: { ...plain.metadata, annotations: { "wherry.io/pod-network": preference } } };

@@ -25,12 +25,12 @@ export interface NodeRoutesOptions {
 }
 
 const retryMs = 5000;
-/** Routes are reapplied at this interval, because the network between nodes can change without any event. */
+/** The interval at which routes are reapplied, because the network between nodes can change without any event. */
 const resyncMs = 600_000;
 /** Node annotations for the preferred mode (absent for "auto") and the WireGuard public key. */
 const modeAnnotation = "wherry.io/pod-network";
 const keyAnnotation = "wherry.io/wireguard-key";
-/** A Node annotation that is "true" on an agent that uses WireGuard. */
+/** A Node annotation that is "true" if the node uses WireGuard and may be behind NAT, as an agent node may be. */
 export const roamingAnnotation = "wherry.io/wireguard-roaming";
 
 /** The routes to the pods of all nodes except `own`, whose configured mode is `ownMode`. Sorted by pod CIDR. */

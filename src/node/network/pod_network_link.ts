@@ -12,8 +12,8 @@ export interface PodNetwork {
    */
   prepareNode(config: NodeNetworkConfig): Promise<void>;
   /**
-   * Sets exactly these routes to other nodes' pod CIDRs, directly or through tunnels. If one cannot be set, the others
-   * are still set and the call rejects. Idempotent.
+   * Sets exactly these routes to other nodes' pod CIDRs, directly or through tunnels. If a route cannot be set, sets
+   * the remaining routes and then throws. Idempotent.
    */
   setRoutes(routes: readonly NodeRoute[], own: LocalEndpoint): Promise<void>;
   /** This node's WireGuard public key. The key pair is generated on first use. */
@@ -26,7 +26,7 @@ export interface PodNetwork {
   detach(podUid: string): Promise<void>;
   /**
    * Restores the bridge, links, rules, routes and sysctls if another process has removed them. It is cheap if nothing
-   * is missing. Rejects if something cannot be restored. Does nothing before `prepareNode`.
+   * is missing. Throws if something cannot be restored. Does nothing before `prepareNode`.
    */
   restore(): Promise<NetworkRepairResult>;
   /** Removes everything that `prepareNode` created. */

@@ -10,13 +10,15 @@ export const bridgeName = "wherry0";
 const nodePorts = "30000-32767";
 
 /**
- * Masquerades traffic that leaves the cluster. `neighbours` are the nodes that are reached without a tunnel.
- * Connections to their node ports are exempt, because a pod behind `externalTrafficPolicy: Local` must see the source
- * IP. Their other ports belong to the host, whose firewall may allow only node IPs.
+ * Builds the NAT rules, which masquerade traffic that leaves the cluster.
  *
- * Neighbours recognise this node by `nodeIp`, but the kernel would choose the link's primary address. Traffic that the
- * node sends or masquerades (mark 0x4000) to their pods is therefore SNATed to `nodeIp`, just before the proxy's table
- * would translate it.
+ * `neighbours` are the nodes that are reached without a tunnel. Connections to their node ports are not masqueraded,
+ * because a pod behind `externalTrafficPolicy: Local` must see the source IP. Connections to their other ports are,
+ * because a host's firewall may allow only node IPs.
+ *
+ * Neighbours identify this node by `nodeIp`, but the kernel would use the link's primary address as the source. Traffic
+ * that this node sends or masquerades (mark 0x4000) to their pods is therefore SNATed to `nodeIp`, just before the
+ * proxy's table would translate it.
  */
 export function addressRules(
   { podCidr, clusterCidr }: NodeNetworkConfig,

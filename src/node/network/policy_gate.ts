@@ -2,12 +2,12 @@ import type { Pod } from "../../kinds/core/pod.ts";
 import type { Observed } from "../../kinds/kind.ts";
 import type { NetworkRepairResult } from "./pod_network_link.ts";
 
-/** What the kubelet needs from NetworkPolicy enforcement. */
+/** The kubelet's interface to NetworkPolicy enforcement. */
 export interface PolicyGate {
   /**
-   * Resolves when the pod's NetworkPolicies are enforced for `address` (such as "10.42.0.7"). The pod must not be
-   * attached to the network before that. Resolves immediately if there are no policies, and waits until they have been
-   * listed. Never rejects.
+   * Waits until the pod's NetworkPolicies are enforced for `address` (such as "10.42.0.7"). The pod must not be
+   * attached to the network before that. After the initial list of policies has loaded, it returns immediately if there
+   * are none. Never throws.
    */
   guarded(pod: Observed<Pod>, address: string): Promise<void>;
   /** Called when the pod no longer has an IP. */

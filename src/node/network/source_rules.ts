@@ -1,6 +1,6 @@
 /**
- * Distinguishes the cluster's connections from external ones, so that the accept rules in other firewalls apply only to
- * the cluster's. Pure; pod_firewall.ts loads the rules. ../DESIGN.md has the reasoning.
+ * Builds the nftables rules that mark connections from outside the cluster, so that the accept rules in the host's
+ * firewalls match only the cluster's own connections. Pure; pod_firewall.ts loads the rules. See ../DESIGN.md.
  */
 import { createHash } from "node:crypto";
 import { vxlan, wireguard } from "./node_paths.ts";
@@ -18,9 +18,12 @@ export interface Sources {
   readonly serviceCidr: string;
   /** Addresses of the nodes that route to this node's pods without a tunnel. */
   readonly nodes: readonly string[];
-  /** Bridges of this host's plain Docker containers, which count as the node. */
+  /** The bridges of this host's ordinary Docker containers. Their traffic is treated as the node's own. */
   readonly dockerBridges: readonly string[];
-  /** The host's firewall accepts every DNATed connection, as firewalld does, so Service IPs would bypass it. */
+  /**
+   * True if the host's firewall accepts every DNATed connection, as firewalld does. External traffic to Service IPs
+   * would then bypass it.
+   */
   readonly acceptsAllDnat: boolean;
 }
 
@@ -59,7 +62,7 @@ export function sourceRules(sources: Sources): { readonly script: string; readon
       `ip daddr ${clusterCidr} ${mark}`,
       `ip daddr ${serviceCidr} ${mark}`,
     ]),
-    // An outsider with a pod's source address is spoofing it.
+    // Drop external packets that have a pod's source address, because they are spoofed.
     chain("input", "filter - 6", [...onlyOutsiders, `ip saddr ${clusterCidr} drop`, ...services]),
     // Drop only packets for pods and Services, because with br_netfilter this hook also sees traffic between bridged
     // virtual machines.

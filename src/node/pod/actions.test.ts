@@ -65,7 +65,7 @@ const started = (from: PlanInput) =>
   planPod(from).start.map(({ container: { name }, attempt }) => `${name}/${attempt}`);
 
 describe("the plan for a pod", () => {
-  test("begins with a sandbox and all its containers", () => {
+  test("creates a sandbox and starts all containers for a new pod", () => {
     const plan = planPod(input(podOf(), [], []));
     expect(plan).toMatchObject({ createSandbox: 0, kill: [], stopSandboxes: [], finished: false });
     expect(plan.start).toMatchObject([{ container: { name: "main" }, attempt: 0 }]);
@@ -107,7 +107,7 @@ describe("the plan for a pod", () => {
     expect(plan).toMatchObject({ start: [], backingOff: ["main"], retryMs: 7000 });
   });
 
-  test("replaces a dead sandbox, and starts nothing in it", () => {
+  test("creates a new sandbox if the old sandbox has exited", () => {
     const plan = planPod(input(podOf(), [sandbox({ state: "exited" })], [exited(137)]));
     expect(plan).toMatchObject({ createSandbox: 1, stopSandboxes: [] });
     expect(plan.start).toMatchObject([{ attempt: 1 }]);
@@ -158,7 +158,7 @@ describe("the plan for a pod", () => {
     expect(here).toMatchObject({ discard: [], start: [{ attempt: 0 }] });
   });
 
-  test("does not rerun a container that succeeded after the sandbox died", () => {
+  test("does not rerun a succeeded container when the sandbox is replaced", () => {
     const two = podOf({
       restartPolicy: "OnFailure",
       containers: [
@@ -170,7 +170,7 @@ describe("the plan for a pod", () => {
     expect(started(input(two, dead, [exited(137), exited(0, { id: "j", name: "job" })]))).toEqual(["main/1"]);
   });
 
-  test("runs init containers in order, again in a new sandbox", () => {
+  test("runs init containers in order, and reruns them in a new sandbox", () => {
     const staged = podOf({ initContainers: ["a", "b"].map((name) => ({ name, image: "nginx" })) });
     const a = exited(0, { id: "a", name: "a" });
     const b = exited(0, { id: "b", name: "b" });
@@ -306,7 +306,7 @@ describe("the status of a pod", () => {
     });
   });
 
-  test("preserves the transition time of an unchanged condition, and conditions that other controllers set", () => {
+  test("preserves unchanged transition times and other controllers' conditions", () => {
     const conditions = [
       { type: "Ready", status: "True", lastTransitionTime: "2025-01-01T00:00:00Z" },
       { type: "example.com/gate", status: "False" },

@@ -137,13 +137,16 @@ export function planPod(input: PlanInput): PodPlan {
     retryMs = Math.min(retryMs ?? Number.POSITIVE_INFINITY, ms);
   };
 
-  /** Decides whether to start a container whose predecessors are done. Undefined if there is nothing to start. */
+  /**
+   * Returns the start action for a container, or undefined if it must not start now. The init containers before it must
+   * be done.
+   */
   const startOf = (container: AnyContainer, init: boolean): ContainerStart | undefined => {
     const [latest] = instancesOf(observed, container.name);
     if (latest === undefined) return { container, attempt: 0, init };
     const isInSandbox = sandbox !== undefined && latest.sandboxId === sandbox.id;
     if (isInSandbox && latest.state === "running") return undefined;
-    // The kubelet created this container, but exited before starting it.
+    // An earlier kubelet process created this container, but exited before starting it.
     if (isInSandbox && latest.state === "created") return { container, attempt: latest.attempt, init };
     if (latest.state === "created") {
       discard.push(latest.id);
@@ -196,8 +199,8 @@ export function planPod(input: PlanInput): PodPlan {
     for (const container of [...initContainers, ...main]) {
       const { name } = container;
       const [latest, ...older] = instancesOf(observed, name);
-      // An older instance may have been started manually, or presumed gone. Kill it, because two instances would
-      // conflict.
+      // Kill older instances that are still running, because two instances would conflict. This happens if one was
+      // started manually or wrongly presumed gone.
       for (const { id, state, sandboxId } of older)
         if (state === "running" && sandboxId === sandbox?.id)
           kill.push({
@@ -260,7 +263,7 @@ function ephemeralStarts(pod: Observed<Pod>, observed: PodObservation, sandbox: 
   });
 }
 
-/** A running container as it will be after SIGKILL, for example because its sandbox died. */
+/** Returns the container as it would be observed after SIGKILL, for example because its sandbox died. */
 function asKilled(container: ObservedContainer): ObservedContainer {
   return container.state === "running" ? { ...container, state: "exited", exitCode: 137 } : container;
 }
@@ -295,7 +298,7 @@ export function isFinished(pod: Observed<Pod>, observed: PodObservation): "runni
   return failed ? "failed" : "succeeded";
 }
 
-/** Returns "done" if the next container may start. */
+/** Returns the init container's progress in this sandbox. "done" means that the next container may start. */
 function initStateOf(
   container: AnyContainer,
   observed: PodObservation,
@@ -309,8 +312,8 @@ function initStateOf(
 }
 
 /**
- * Whether all init containers have completed in this sandbox, and all sidecars have started. An existing main container
- * implies that.
+ * Returns true if all init containers have completed in this sandbox and all sidecars have started. That is assumed if
+ * a main container already exists in the sandbox.
  */
 export function isInitialised(
   pod: Observed<Pod>,
@@ -326,9 +329,9 @@ export function isInitialised(
 }
 
 /**
- * Selects what to remove. The last two instances of each container stay (for `lastState` and `logs --previous`), as
- * does the newest sandbox. A sandbox whose start failed is always removed, because it remains "created" and holds an
- * IP.
+ * Selects the containers and sandboxes to remove. The last two instances of each container are kept (for `lastState`
+ * and `logs --previous`), as is the newest sandbox. A sandbox that failed to start is always removed, because it would
+ * stay in the created state and hold an IP.
  */
 function garbage(
   pod: Observed<Pod>,

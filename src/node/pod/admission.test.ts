@@ -10,7 +10,7 @@ describe("a sysctl", () => {
   const problem = (name: string, more: Partial<PodSpec> = {}, allowed: string[] = []) =>
     forbiddenSysctl({ containers: [], securityContext: { sysctls: [{ name, value: "1" }] }, ...more }, allowed);
 
-  test("is admitted if it is safe or allowed, and is not in a namespace shared with the host", () => {
+  test("is admitted only if it is allowlisted and its namespace is not shared with the host", () => {
     expect(problem("net.ipv4.tcp_syncookies")).toBeUndefined();
     expect(problem("net/ipv4/tcp_syncookies")).toBeUndefined();
     expect(problem("kernel.msgmax")).toBe('forbidden sysctl: "kernel.msgmax" not allowlisted');
@@ -41,7 +41,7 @@ describe("a pod that bypasses the scheduler", () => {
     return node.pod(name)?.status;
   };
 
-  test("is rejected with Kubernetes' reason and message if it does not fit, and gets no containers", async () => {
+  test("is rejected with Kubernetes' reason and message if it does not fit", async () => {
     await started();
     expect(await failed("big", requesting({ cpu: "900" }))).toMatchObject({
       reason: "OutOfcpu",
@@ -65,7 +65,7 @@ describe("a pod that bypasses the scheduler", () => {
     expect(node.events("big")[0]).toStartWith("Warning OutOfcpu: Node didn't have enough resource: cpu");
   });
 
-  test("competes for resources only with running pods, also after a kubelet restart", async () => {
+  test("competes for resources only with running pods, even after a kubelet restart", async () => {
     await started();
     await failed("big", requesting({ cpu: "900" }));
     await node.createPod("first", requesting({ cpu: "3" }));
@@ -124,7 +124,7 @@ describe("a pod that bypasses the scheduler", () => {
     }
   });
 
-  test("is ready only when its sidecars are", async () => {
+  test("is ready only when its sidecars are ready", async () => {
     await started();
     const readinessProbe = { httpGet: { path: "/", port: 80 }, periodSeconds: 1 };
     const sidecar = { ...container, name: "side", restartPolicy: "Always", readinessProbe };

@@ -1,6 +1,6 @@
 /**
  * The kubelet's admission checks. They apply to every pod, because a pod can bypass the scheduler by setting
- * `nodeName`. Pure. Reasons and messages match Kubernetes', and the first failed check decides.
+ * `nodeName`. The first failed check is reported, with the same reason and message as in Kubernetes. Pure.
  */
 
 import { composeSettingsOf } from "../../additions/wherry_api/deploy/compose_settings.ts";
@@ -35,6 +35,7 @@ export interface AdmissionInput {
   readonly pressures: readonly PressureCondition[];
   /** Undefined if the Node does not exist yet. The checks that need it are then skipped. */
   readonly node: Observed<Node> | undefined;
+  /** The other admitted pods on this node. */
   readonly neighbours: readonly AdmittedPod[];
   readonly allocatable: Allocatable;
   /** Bytes by resource name. */

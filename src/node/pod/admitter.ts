@@ -45,7 +45,7 @@ export class PodAdmitter {
     this.#options = options;
   }
 
-  /** Marks a pod as admitted because it was started before this kubelet. */
+  /** Marks a pod as admitted without checks. Used for pods that were already running when the kubelet started. */
   markAdmitted(uid: string): void {
     this.#admitted.add(uid);
   }
@@ -55,8 +55,8 @@ export class PodAdmitter {
   }
 
   /**
-   * Resolves to a rejection, or to undefined if the pod is admitted. Rejects if the API is unavailable, so the caller
-   * must retry.
+   * Returns a rejection, or undefined if the pod is admitted. Throws if the API is unavailable, and the caller must
+   * then retry.
    */
   admit(pod: Observed<Pod>): Promise<AdmissionRejection | undefined> {
     const result = this.#queue.then(() => this.#admit(pod));

@@ -66,7 +66,7 @@ export class PodDirectory {
   readonly #certificates: CertificateSources;
   #prepared: Promise<PreparedVolumes> | undefined;
   #reloading: Promise<EnvironmentSources> | undefined;
-  /** True once the API has shown that none of the pod's host paths is held. */
+  /** True once the API has confirmed that no restore has put a hold on any of the pod's host paths. */
   #hasCheckedPaths = false;
   /** How many volumes are prepared. */
   #preparedCount = 0;
@@ -107,7 +107,8 @@ export class PodDirectory {
     this.#scheduleRefresh(pod);
     this.#writtenInputs = [];
     await waitForPredecessors(this.#podContext, pod);
-    // This comes before the volumes, because a host path that is missing would be created empty.
+    // Check for restore holds before setting up the volumes, because setup would create a missing host path as an empty
+    // directory.
     await (this.#hasCheckedPaths ? this.checkHolds(pod) : rejectHeldPaths(context.client, files, pod));
     this.#hasCheckedPaths = true;
     const certificates = await this.#certificates.prepare(pod);
@@ -140,8 +141,8 @@ export class PodDirectory {
   }
 
   /**
-   * Reads the pod's ConfigMaps and Secrets again and updates its volumes, for a container that starts later than the
-   * volumes were prepared. Rejects with StatusError if the API does not respond.
+   * Rereads the pod's ConfigMaps and Secrets and updates its volumes. Used if a container starts some time after the
+   * volumes were prepared. Throws StatusError if the API does not respond.
    */
   reload(pod: Observed<Pod>, podIp: string): Promise<EnvironmentSources> {
     // Containers that start together share one reload, so that they do not write the same volume concurrently.
@@ -158,8 +159,9 @@ export class PodDirectory {
   }
 
   /**
-   * For a container that starts later than the volumes were prepared. Rejects with VolumeError if one is now held. A
-   * slow API does not delay the start, because the owner of a hold stops the pod before it touches the data.
+   * Throws VolumeError if one of the pod's volumes is on hold, for example while a backup is restored into it. Used if
+   * a container starts some time after the volumes were prepared. Gives up after a second if the API is slow, which is
+   * safe because the hold's owner stops the pod before it touches the data.
    */
   async checkHolds(pod: Observed<Pod>): Promise<void> {
     const { context, root } = this.#podContext;
@@ -248,8 +250,8 @@ export class PodDirectory {
 
   /**
    * Updates a running pod's volumes from their ConfigMaps, Secrets, tokens, labels and annotations, and lets storage
-   * plugins refresh theirs. Resolves to the delay until the next refresh, or to undefined if the pod has no such
-   * volumes. Never rejects: a volume whose source is gone or unreadable stays unchanged.
+   * plugins refresh their volumes. Returns the delay until the next refresh, or undefined if the pod has no such
+   * volumes. Never throws: a volume whose source is gone or unreadable stays unchanged.
    */
   async refresh(pod: Observed<Pod>, podIp: string): Promise<number | undefined> {
     const { context, root, log, starting } = this.#podContext;

@@ -36,8 +36,8 @@ function parseResolvConf(text: string): Resolver {
 }
 
 /**
- * The limits of libc resolvers. They ignore further nameservers, and some abort the process if the search list is
- * longer.
+ * The limits of libc resolvers. They ignore extra nameservers, and some abort the process if the search list is too
+ * long.
  */
 const maxNameservers = 3;
 const maxSearches = 32;
@@ -128,7 +128,7 @@ export function hostsFile(
   ].join("");
 }
 
-/** The lines that a Compose service adds to /etc/hosts. Cluster IPs do not change, so the lines stay valid. */
+/** Builds the extra /etc/hosts lines of a Compose service. They need no updates, because cluster IPs do not change. */
 export function composeHosts(
   pod: Observed<Pod>,
   { nodeIp, podIp }: { readonly nodeIp: string; readonly podIp: string },

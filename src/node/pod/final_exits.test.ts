@@ -14,11 +14,11 @@ function isFinal(exits: FinalExits, exitCode: number, sandbox: "running" | "exit
   return exits.mark(pod, observed).containers[0]?.isFinal === true;
 }
 
-test("a service that exits with 0 stays exited, also after its sandbox is stopped", () => {
+test("a Compose service that exits with 0 is not restarted, even after its sandbox stops", () => {
   const exits = new FinalExits();
   expect([isFinal(exits, 0, "running"), isFinal(exits, 0, "exited")]).toEqual([true, true]);
 });
 
-test("a service is restarted if it fails, or if it exits with 0 because Docker shuts down", () => {
+test("a Compose service is restarted after a failure or a Docker shutdown", () => {
   expect([isFinal(new FinalExits(), 1, "running"), isFinal(new FinalExits(), 0, "exited")]).toEqual([false, false]);
 });

@@ -6,11 +6,15 @@ import type { Observed } from "../../kinds/kind.ts";
 import type { PodObservation } from "./actions.ts";
 
 /**
- * An exit counts only if it is seen while the container's sandbox runs. A server also exits with 0 when Docker or the
- * host shuts down, and it has to come back after that.
+ * Marks exited containers that must not be restarted. An exit is final only if it is observed while the container's
+ * sandbox is running, because a server process also exits with 0 when Docker or the host shuts down, and must be
+ * restarted after that.
  */
 export class FinalExits {
-  /** The sandbox is stopped after the last exit, so the decision has to be remembered. */
+  /**
+   * The IDs of the containers whose exit is final. They are remembered because the sandbox is stopped after the last
+   * exit.
+   */
   readonly #ids = new Set<string>();
 
   mark(pod: Observed<Pod>, observed: PodObservation): PodObservation {

@@ -17,7 +17,7 @@ const cacheOver = (get: (name: string) => ConfigMap) => {
   return { clock, requested, recent: new ObjectCache(client, clock) };
 };
 
-test("an object is requested once for all readers within ten seconds", async () => {
+test("an object is fetched once and cached for ten seconds", async () => {
   const { clock, requested, recent } = cacheOver((name) => ({ metadata: { name } }));
   const find = (name: string) => recent.find(configMapKind, "default", name);
   const [one, other] = await Promise.all([find("ca"), find("ca")]);

@@ -1,6 +1,7 @@
 /**
- * Manages pod-level cgroups. A pod gets one if it has pod-level limits, or if the node reserves resources for the
- * system. Docker creates it as the parent of the containers' cgroups, but does not set limits on it.
+ * Manages pod-level cgroups. A pod gets one if it has pod-level limits, if volume fencing must be able to freeze it, or
+ * if the node reserves resources for the system. Docker creates it as the parent of the containers' cgroups, but does
+ * not set limits on it.
  */
 import { execFile } from "node:child_process";
 import { existsSync } from "node:fs";

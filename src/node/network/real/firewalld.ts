@@ -1,6 +1,6 @@
 /**
- * Configures firewalld by calling it, as Docker does, because since version 2.2 no other process may change its
- * nftables table. Nothing is written to the permanent configuration, so a reload drops the changes, and
+ * Configures firewalld through firewall-cmd, because since version 2.2 no other process may change its nftables table.
+ * Docker also goes through firewalld. Only the runtime configuration is changed, so a reload drops the changes and
  * network_repair.ts applies them again.
  */
 import { run } from "../../../env/real/host/run_tool.ts";
@@ -10,13 +10,16 @@ export const firewalldTable = "firewalld";
 /** Rich rules cannot have a comment, so Wherry's are identified by their priority. */
 const ownRule = 'rule priority="-10043"';
 
-/** Runs firewall-cmd. Resolves to undefined if firewalld is not installed, is not running, or rejects the command. */
+/**
+ * Runs firewall-cmd and returns its output. Returns undefined if firewalld is not installed, is not running, or rejects
+ * the command.
+ */
 async function firewallCmd(...args: readonly string[]): Promise<string | undefined> {
   const result = await run("firewall-cmd", args).catch(() => undefined);
   return result?.code === 0 ? result.stdout : undefined;
 }
 
-/** Adds the network to the trusted zone. Resolves to true on success. */
+/** Adds the network to the trusted zone. Returns true on success. */
 export async function trust(network: string): Promise<boolean> {
   return (await firewallCmd("--zone=trusted", `--add-source=${network}`)) !== undefined;
 }
@@ -31,7 +34,7 @@ async function zones(): Promise<string[]> {
   return [...new Set(output.match(/^[\w-]+/gm))].filter((zone) => zone !== "trusted" && zone !== "docker");
 }
 
-/** Allows UDP from each address to its port. Resolves to true on success. */
+/** Allows UDP from each given address to the given port. Returns true on success. */
 export async function admitUdp(from: readonly { readonly address: string; readonly port: number }[]): Promise<boolean> {
   const rules = from.map(
     ({ address, port }) =>
@@ -44,7 +47,7 @@ export async function admitUdp(from: readonly { readonly address: string; readon
 
 const ipv6Rule = 'rule priority="-10044"';
 
-/** Opens exactly these TCP ports for IPv6. Resolves with whether one had to be added. */
+/** Opens exactly these TCP ports for IPv6. Returns true if any port had to be added. */
 export async function admitIpv6(ports: readonly number[]): Promise<boolean> {
   const wanted = ports.map((port) => `${ipv6Rule} family="ipv6" port port="${port}" protocol="tcp" accept`);
   let added = false;

@@ -1,6 +1,6 @@
 /**
- * Allows the cluster's traffic through the host's firewalls (both iptables back ends, nftables and firewalld), and
- * loads the table that distinguishes it from external traffic (source_rules.ts).
+ * Allows the cluster's traffic through the host's firewalls (both iptables back ends, nftables and firewalld). Also
+ * loads the nftables table that marks external connections (see source_rules.ts).
  */
 
 import { readFileSync } from "node:fs";
@@ -39,7 +39,7 @@ export interface Openings {
   readonly opened: string[];
   /** Describes each firewall that could not be opened. */
   readonly problems: string[];
-  /** Some firewall accepts every DNATed connection. */
+  /** True if any host firewall accepts every DNATed connection. */
   acceptsAllDnat: boolean;
 }
 
@@ -110,15 +110,15 @@ async function openForwardBy(tool: IptablesTool, saved: string): Promise<boolean
   const wanted = chain === undefined ? [] : matches.map((match) => `${chain} ${match} ${end}`);
   const missing = wanted.filter((rule) => !saved.includes(`-A ${rule}`));
   if (missing.length > 0) await changeRules(tool, "-I", missing);
-  // Earlier versions accepted any source.
+  // Delete the rules of earlier Wherry versions, which accepted traffic from any source.
   const outdated = saved.match(new RegExp(`(?<=^-A )\\S+ -o ${bridgeName} ${end}$`, "gm"));
   if (outdated) await changeRules(tool, "-D", outdated);
   return missing.length > 0;
 }
 
 /**
- * Whether legacy iptables tables exist without a tool to read them, as when a container created them with its own copy.
- * Before iptables 1.8, `iptables` itself was the legacy tool.
+ * Returns true if legacy iptables tables exist but no tool can read them, for example because a container created them
+ * with its own iptables binary. Before iptables 1.8, `iptables` itself was the legacy tool.
  */
 async function areLegacyTablesUnreadable(): Promise<boolean> {
   if (!(await hasLegacyTables()) || (await savedRules("iptables-legacy")) !== undefined) return false;
@@ -134,8 +134,8 @@ function rulesFor(sources: Omit<Sources, "dockerBridges">) {
 }
 
 /**
- * Creates the table if it is missing. An existing table is left alone, because after a restart it lists nodes that this
- * process has not seen yet.
+ * Creates the source filter table if it is missing. An existing table is left alone, because after a restart it lists
+ * nodes that this process has not seen yet.
  */
 export async function ensureSourceFilter(
   sources: Pick<Sources, "clusterCidr" | "serviceCidr" | "nodes">,
@@ -144,7 +144,7 @@ export async function ensureSourceFilter(
     await runOrThrow("nft", ["-f", "-"], rulesFor({ ...sources, acceptsAllDnat: false }).script);
 }
 
-/** Resolves with true if the table was missing. */
+/** Updates the source filter table. Returns true if it was missing. */
 export async function updateSourceFilter(sources: Omit<Sources, "dockerBridges">): Promise<boolean> {
   const { script, digest } = rulesFor(sources);
   const listing = await listSourceFilter();

@@ -8,7 +8,7 @@ setDefaultTimeout(180_000);
 const isSupported = spawnSync("unshare", ["-n", "true"]).status === 0;
 
 describe.skipIf(!isSupported)("the pod network (needs root)", () => {
-  test("connects pods to each other and to the node, is idempotent, repairs itself, and cleans up", () => {
+  test("connects pods, repairs itself and cleans up", () => {
     const scenario = join(import.meta.dirname, "testdata", "pod_network_scenario.ts");
     const result = spawnSync("unshare", ["-n", "-m", process.execPath, scenario], { encoding: "utf8" });
     expect(result.stderr).toBe("");

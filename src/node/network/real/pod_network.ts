@@ -29,12 +29,15 @@ import { closeForPods, ensureSourceFilter, openForPods, openForward, updateSourc
 import { PodRoutes } from "./pod_routes.ts";
 import { ownPrivateKey, publicKeyOf } from "./wireguard_key.ts";
 
-/** The unreachable routes have the lowest priority. They keep cluster traffic on the host if no other route matches. */
+/**
+ * The metric of the unreachable routes, which gives them the lowest priority. They stop cluster traffic from leaving
+ * the host if no other route matches.
+ */
 const lastResortMetric = 4_000_000_000;
 
-/** Rules are checked after every change, and also on every nth call of `restore`. */
+/** The firewall rules are checked every this many calls of `restore`, as well as after every change notification. */
 const ruleCheckRounds = 12;
-/** Legacy iptables tables have no change notifications, so they are checked on every nth call of `restore`. */
+/** Legacy iptables tables have no change notifications, so they are checked every this many calls of `restore`. */
 const legacyRounds = 3;
 
 /**
@@ -102,7 +105,7 @@ class LinuxPodNetwork implements PodNetwork {
     this.#bridgeProblems = code === 0 ? [] : [problem];
   }
 
-  /** The MTU of the default route's interface. With a larger one, outgoing packets would be fragmented. */
+  /** Returns the MTU of the default route's interface. With a larger pod MTU, outgoing packets would be fragmented. */
   async #defaultMtu(): Promise<number> {
     const route = await run("ip", ["-4", "route", "show", "default"]);
     const device = /\bdev (\S+)/.exec(route.stdout)?.[1];
@@ -145,7 +148,8 @@ class LinuxPodNetwork implements PodNetwork {
     const config = this.#node;
     if (config === undefined) return { restored: [], problems: [] };
     const round = this.#round++;
-    // The monitor is a separate process that takes 7 MB, so it is only the fallback.
+    // Detect rule changes through netlink if possible. The fallback, RulesMonitor, runs a separate process that uses 7
+    // MB.
     this.#rules ??= openNetlink().then((netlink) => (netlink ? new RulesGeneration(netlink) : new RulesMonitor()));
     const checkRules = (await this.#rules).haveChanged() || round % ruleCheckRounds === 0;
     const checkFirewalls = checkRules || (round % legacyRounds === 0 && (await hasLegacyTables()));
@@ -166,7 +170,10 @@ class LinuxPodNetwork implements PodNetwork {
     return { restored, problems, rulesMayDiffer: checkRules };
   }
 
-  /** Resolves to the rules that were missing. Calls are serialised, or they would insert and delete the same rules. */
+  /**
+   * Opens the host's firewalls for pods, and returns the rules that were missing. Calls are serialised, because
+   * concurrent calls would insert and delete the same rules.
+   */
   #openForPods({ clusterCidr, serviceCidr }: NodeNetworkConfig): Promise<string[]> {
     const open = async () => {
       const names = { bridge: bridgeName, proxyAddress: this.#proxyAddress, clusterCidr };
@@ -183,7 +190,7 @@ class LinuxPodNetwork implements PodNetwork {
     for (const [uid, { pid, address, namespace }] of [...this.#pods]) {
       if ((await namespaceOf(pid)) !== namespace) continue;
       await this.#attachWithRetry(uid, pid, address);
-      // The pod was detached in the meantime.
+      // Undo the attachment if the pod was detached in the meantime.
       if (!this.#pods.has(uid)) await this.detach(uid);
     }
   }
@@ -247,8 +254,8 @@ class LinuxPodNetwork implements PodNetwork {
     try {
       await this.#attach(veth, pid, address);
     } catch (error) {
-      // An earlier attempt may have left a partial setup. Deleting the host's end of the veth also deletes the pod's
-      // end.
+      // The pod may already be attached. If not, an earlier attempt may have left a partial setup, so delete the veth
+      // pair and retry.
       if (await this.#isAttached(veth, pid, address)) return;
       this.#log.debug("attaching a pod to the network failed; retrying from the start", {
         podUid,
@@ -329,8 +336,8 @@ class LinuxPodNetwork implements PodNetwork {
 }
 
 /**
- * `proxyAddress` is the proxy's IP for Services, which firewalls must let pods reach. `keyFile` stores the WireGuard
- * private key.
+ * Creates the Linux pod network. `proxyAddress` is the Service proxy's IP, which firewalls must let pods reach.
+ * `keyFile` stores the WireGuard private key.
  */
 export function createPodNetwork(log: Log, proxyAddress: string, keyFile: string): PodNetwork {
   return new LinuxPodNetwork(log, proxyAddress, keyFile);

@@ -9,7 +9,7 @@ const isSupported =
   spawnSync("unshare", ["-n", "ip", "link", "add", "try0", "type", "vxlan", "id", "1", "dstport", "4789"]).status === 0;
 
 test.skipIf(!isSupported)(
-  "pods of nodes on different networks reach each other through a tunnel, which is repaired if removed (needs root and VXLAN)",
+  "pods on different networks communicate through a self-repairing tunnel (needs root and VXLAN)",
   () => {
     const scenario = join(import.meta.dirname, "testdata", "pod_routes_scenario.ts");
     const result = spawnSync("unshare", ["-n", "-m", process.execPath, scenario], { encoding: "utf8" });

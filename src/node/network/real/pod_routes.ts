@@ -24,7 +24,7 @@ import type { LocalEndpoint, NodeRoute } from "../pod_network_link.ts";
 import { closeForTunnels, openForTunnels } from "./tunnel_firewall.ts";
 import { ownPrivateKey } from "./wireguard_key.ts";
 
-/** The path MTU is measured again after this long, because networks change. */
+/** How long a measured path MTU is cached. It expires because the network can change. */
 const pathMtuTtlMs = 600_000;
 
 export class PodRoutes {
@@ -42,7 +42,7 @@ export class PodRoutes {
     this.#keyFile = keyFile;
   }
 
-  /** If one route cannot be set, the others are still set and the call rejects. */
+  /** Sets exactly these routes. If a route cannot be set, sets the remaining routes and then throws. */
   async set(routes: readonly NodeRoute[], own: LocalEndpoint): Promise<void> {
     const failures: string[] = [];
     const attempt = async <T>(name: string, work: () => T | Promise<T>): Promise<T | undefined> => {
@@ -97,7 +97,7 @@ export class PodRoutes {
     return { isOnLink: router === undefined, device, linkMtu, mtu: Math.min(linkMtu, measured?.mtu ?? linkMtu) };
   }
 
-  /** Measures the path MTUs, and updates the routes. Never rejects. */
+  /** Measures the path MTUs, and updates the routes. Never throws. */
   async #measure(nodePaths: readonly NodePath[], own: LocalEndpoint): Promise<void> {
     const nowMs = performance.now();
     for (const nodePath of nodePaths)
@@ -158,7 +158,7 @@ export class PodRoutes {
             "Install the distribution's kernel, or start all servers with --pod-network auto, which does not encrypt",
         );
     }
-    // A missing wg is reported below.
+    // Ignore a failure here. If `wg` is not installed, the `syncconf` call below reports that.
     const shown = await run("wg", ["show", device, "latest-handshakes"]).catch(() => undefined);
     const known = peersWithHandshake(shown?.stdout ?? "");
     const config = wireguardConfig(await ownPrivateKey(this.#keyFile), nodePaths, { mayRoam, known });
@@ -194,7 +194,7 @@ export class PodRoutes {
     if (this.#own !== undefined) await this.set(this.#nodePaths, this.#own);
   }
 
-  /** Opens the host's firewalls for tunnels, and resolves to the rules that were added. */
+  /** Opens the host's firewalls for tunnels, and returns the rules that were added. */
   async openFirewalls(): Promise<readonly string[]> {
     const { opened, problems } = await openForTunnels(this.#nodePaths);
     this.#firewallProblems = problems;

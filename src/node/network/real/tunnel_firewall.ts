@@ -1,7 +1,7 @@
 /**
- * Firewall rules for tunnel packets, which arrive by UDP from other nodes. VXLAN has no authentication, so packets from
- * any other source are dropped. If the host's firewall blocks the tunnel, it is opened for the nodes, in the same way
- * as in nftables_firewall.ts.
+ * Firewall rules for tunnel packets, which arrive by UDP from other nodes. VXLAN has no authentication, so VXLAN
+ * packets from any other source are dropped. If the host's firewall would block the tunnel, accept rules for the nodes
+ * are inserted, as in nftables_firewall.ts.
  */
 
 import { batch, run, runOrThrow } from "../../../env/real/host/run_tool.ts";
@@ -22,7 +22,8 @@ interface Entry {
 }
 
 const entriesOf = (nodePaths: readonly NodePath[]): Entry[] =>
-  // The address of a node behind NAT is unknown. WireGuard does not respond to packets without a peer's key.
+  // Allow WireGuard from any address if a peer may be behind NAT, because its address is unknown. This is safe because
+  // WireGuard ignores packets that are not from a known peer.
   nodePaths.some(({ kind, mayRoam }) => kind === "wireguard" && mayRoam)
     ? [{ address: anyAddress, port: wireguard.port }, ...byAddress(nodePaths.filter(({ kind }) => kind === "vxlan"))]
     : byAddress(nodePaths);
@@ -54,7 +55,7 @@ function guardRules(nodePaths: readonly NodePath[]): string {
   ]);
 }
 
-/** Updates the table that guards the tunnel. Resolves to true if the table had to be written. */
+/** Updates the table that drops VXLAN packets from unknown sources. Returns true if the table had to be written. */
 async function guard(nodePaths: readonly NodePath[]): Promise<boolean> {
   const nodes = nodesOf(nodePaths);
   const { stdout: shown } = await run("nft", ["list", "chain", "ip", tableName, "input"]);
@@ -70,8 +71,8 @@ async function guard(nodePaths: readonly NodePath[]): Promise<boolean> {
 }
 
 /**
- * Allows the nodes' tunnel packets through every firewall that could drop them. Resolves to the rules that were added,
- * and the problems that remain.
+ * Allows the nodes' tunnel packets through every firewall that could drop them. Returns the rules that were added, and
+ * the problems that remain.
  */
 export async function openForTunnels(
   nodePaths: readonly NodePath[],

@@ -102,7 +102,7 @@ try {
     }
     return "nothing";
   };
-  /** The problems after enough rounds for every rule to be checked. */
+  /** Calls `restore` often enough that every rule is checked, then returns the reported problems. */
   const problemsSoon = async () => {
     for (let round = 0; round < 12; round++) await network.restore();
     return (await network.restore()).problems.join();

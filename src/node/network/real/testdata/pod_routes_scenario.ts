@@ -87,7 +87,7 @@ try {
   children.push(peer);
   await new Promise((resolve) => peer.stdout.once("data", resolve));
 
-  /** "Connection refused" proves that packets pass in both directions. */
+  /** A command that connects to a closed port. "Connection refused" proves that packets pass in both directions. */
   const connect = (address: string) => ["timeout", "3", "bash", "-c", `echo > /dev/tcp/${address}/9`];
   const reaches = (inside: typeof router, address: string) => {
     const { stderr } = inside(...connect(address));
@@ -105,7 +105,7 @@ try {
   reaches(here, "10.42.1.2");
   assert.match(run("ip", "link", "show", "wherry-vxlan"), /mtu 1450/);
 
-  // A smaller MTU on the path is measured, logged and reported to pods.
+  // A smaller path MTU is measured, logged, and applied to the route, so that pods discover it.
   const until = async (what: string, condition: () => boolean | Promise<boolean>) => {
     const endMs = performance.now() + 20_000;
     while (!(await condition())) {
