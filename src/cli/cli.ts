@@ -20,7 +20,7 @@ export interface CliEnv {
   readonly clock: Clock;
   readonly disk: Disk;
   readonly random: Random;
-  /** Used to restore a server. */
+  /** Generates keys and certificates. Used when restoring a server. */
   readonly pki: Pki;
   readonly terminal: Terminal;
   readonly httpClient: HttpClient;
@@ -41,15 +41,18 @@ export interface CliEnv {
   readonly memoryBytes?: number;
   /** Wherry's version, such as "0.1.0". */
   readonly version: string;
-  /** The data directory of the node on this host, if a trusted one is running. */
+  /**
+   * Returns the data directory of the node that is running on this host. Returns undefined if no node is running, or if
+   * the node belongs to neither root nor the current user.
+   */
   runningNode(): Promise<string | undefined>;
-  /** Used to check the free space before a cluster is restored on this host. */
+  /** Inspects this host's files and free space before a cluster is restored here. */
   readonly restoreFiles?: Pick<RestoreFiles, "freeBytes" | "list" | "kindOf" | "resolve">;
   /** The ports on which this host's processes listen. */
   listeningPorts?(): Promise<readonly { readonly port: number; readonly protocol: string }[]>;
   /** Calls `callback` on these signals instead of exiting, until the returned function is called. */
   onSignal?(signals: readonly ("SIGINT" | "SIGTERM" | "SIGHUP")[], callback: () => void): () => void;
-  /** Replaces the executable of the node in `dataDir` with its previous one. */
+  /** Rolls the node in `dataDir` back to the executable that it ran before its last upgrade. */
   rollBackLocally?(
     dataDir: string,
   ): Promise<{ readonly executable: string; readonly from: string; readonly to: string }>;
@@ -57,7 +60,9 @@ export interface CliEnv {
   readonly uninstall: Uninstall;
 }
 
-/** Lists and removes the parts of a node. Both methods describe each part in readable text. */
+/**
+ * Lists and removes what a node has installed on this host. Both methods produce a human-readable line for each item.
+ */
 export interface Uninstall {
   survey(node: LocalNode): Promise<string[]>;
   remove(node: LocalNode, report: (line: string) => Promise<void>): Promise<void>;
@@ -67,7 +72,9 @@ export interface LocalNode {
   readonly dataDir: string;
   /** If undefined, DOCKER_HOST is used, or else the local socket. */
   readonly dockerHost: string | undefined;
-  /** Also remove the host's witness, and the binary if install.sh installed it. */
+  /**
+   * If true, also remove this host's witness (a vote-only cluster member), and the binary if install.sh installed it.
+   */
   readonly program: boolean;
 }
 
@@ -96,7 +103,7 @@ export interface Impersonation {
   readonly extra: Readonly<Record<string, readonly string[]>>;
 }
 
-/** The context of one command. Everything is initialised on first use, so that `--help` does no I/O. */
+/** The context of one command. Its members are initialised on first use, so that `--help` does no I/O. */
 export interface Cli {
   readonly env: CliEnv;
   readonly flags: GlobalFlags;

@@ -59,6 +59,7 @@ interface Decision {
   readonly force: boolean;
 }
 
+/** Adds the Approved or Denied condition to a CSR, retrying on conflicts. Returns the resulting CSR. */
 async function decide(cli: Cli, name: string, { verb, type, oppositeType, force }: Decision): Promise<unknown> {
   const { api } = await cli.session();
   for (let attempt = 1; ; attempt++) {

@@ -46,7 +46,7 @@ export interface SubjectFlags {
   readonly serviceaccount?: readonly string[] | undefined;
 }
 
-/** A binding's `subjects` field. It is omitted if there are no subjects. */
+/** Builds a binding's `subjects` field from the flags. Returns an empty object if there are no subjects. */
 export function subjectsOf({ user = [], group = [], serviceaccount = [] }: SubjectFlags): { subjects?: Subject[] } {
   const subjects: Subject[] = [
     ...user.map((name) => ({ apiGroup: rbac, kind: "User", name })),

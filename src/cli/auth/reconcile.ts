@@ -1,4 +1,7 @@
-/** Computes the result and the report of `auth reconcile` for a role or binding. Pure; the messages are kubectl's. */
+/**
+ * Computes how `auth reconcile` changes a role or binding, and what it reports. Does no I/O. The messages match
+ * kubectl's.
+ */
 
 import type { AnyMeta, AnyObject } from "../../client/rest/object.ts";
 import { checkMessage } from "../../kinds/machinery/check.ts";
@@ -13,7 +16,7 @@ const autoupdate = "rbac.authorization.kubernetes.io/autoupdate";
 
 export interface Reconciliation {
   readonly object: AnyObject;
-  /** "recreate" is needed if a binding's roleRef differs, because roleRef is immutable. */
+  /** The write that is needed. A binding with a different roleRef needs "recreate", because roleRef is immutable. */
   readonly operation: "none" | "create" | "update" | "recreate";
   /** The existing object has the annotation autoupdate: "false", so it must not be changed. */
   readonly isProtected: boolean;
@@ -26,7 +29,7 @@ export interface Removals {
   readonly removeExtraSubjects?: boolean | undefined;
 }
 
-/** `existing` is undefined if the object does not exist yet. */
+/** Merges the desired role or binding into the existing object. `existing` is undefined if there is none yet. */
 export function reconcile(desired: AnyObject, existing: AnyObject | undefined, removals: Removals): Reconciliation {
   const isBinding = desired.kind?.endsWith("Binding") === true;
   const { object, operation, missing, extra } = isBinding

@@ -11,6 +11,6 @@ export async function submitReview<T extends KubeObject>(
   const { api } = await cli.session();
   const { apiVersion, kind: name } = kind;
   const body = { apiVersion, kind: name, ...review };
-  // Sound: the server returns the submitted object with its status filled in.
+  // Safe cast: the server returns the submitted object with its status filled in.
   return (await api.json({ method: "POST", path: resourcePath(kind, undefined), body })) as T;
 }

@@ -4,7 +4,10 @@ import { UsageError } from "../errors.ts";
 import { baseName } from "../path.ts";
 import { resolveLocation } from "./destination.ts";
 
-/** The name of a backup in the schedule's `destination`, given as a bare name or a path. */
+/**
+ * Returns the name of the backup `file`, which is a bare name or a path. Throws if `file` is not named like a backup,
+ * or is a path outside the schedule's `destination`.
+ */
 export function backupNameIn(cli: Cli, destination: string, file: string): string {
   const name = baseName(file);
   if (parseBackupName(name) === undefined)

@@ -12,7 +12,10 @@ import { type DecryptionFlags, readDecryptionKey, readText } from "./keys.ts";
 export const bucketHelp = `
 For an S3 destination, set AWS_ENDPOINT_URL, AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, and optionally AWS_REGION (default: us-east-1).`;
 
-/** Reads the environment variables that other S3 clients use. Returns undefined if a required one is missing. */
+/**
+ * Reads the S3 endpoint and credentials from the standard AWS environment variables. Returns undefined if a required
+ * variable is missing.
+ */
 export async function s3AccessOf(cli: Cli): Promise<S3Access | undefined> {
   const { environment } = cli.env;
   const endpoint = environment.AWS_ENDPOINT_URL_S3 || environment.AWS_ENDPOINT_URL;

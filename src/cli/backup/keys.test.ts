@@ -1,7 +1,7 @@
 import { expect, test } from "bun:test";
 import { withinMemory } from "./keys.ts";
 
-test("only a passphrase on a small host gets the lighter key derivation, and a warning", async () => {
+test("uses the lighter key derivation only for a passphrase on a small host", async () => {
   const [passphrase, key] = [{ passphrase: "correct horse" }, { recipients: ["age1example"] }];
   const warnings: string[] = [];
   const warn = async (line: string) => void warnings.push(line);

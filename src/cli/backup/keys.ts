@@ -8,7 +8,7 @@ import { UsageError } from "../errors.ts";
 import { absolutePath } from "../path.ts";
 
 export const passphraseVariable = "WHERRY_BACKUP_PASSPHRASE";
-/** A shorter passphrase would let an attacker decrypt a stolen backup by brute force. */
+/** The minimum passphrase length. With a shorter passphrase, an attacker could brute-force a stolen backup. */
 const minPassphraseLength = 8;
 
 export interface EncryptionFlags {
@@ -33,7 +33,10 @@ export async function readEncryptionKey(cli: Cli, { passphraseFile, recipient }:
   return { passphrase };
 }
 
-/** Uses a lighter key derivation on a small host, where the 256 MiB of age's default would cause pod evictions. */
+/**
+ * Lowers the work factor of the passphrase key derivation if the host has little memory, and warns about it. The
+ * default of the age encryption format needs 256 MiB, which would cause pod evictions on such a host.
+ */
 export async function withinMemory(
   encryption: Encryption,
   memoryBytes: number | undefined,

@@ -1,5 +1,6 @@
 /**
- * Restores a cluster's store into a data directory, and writes the plan that the first server uses to restore volumes.
+ * Restores a cluster's store into a data directory. Also writes a restore plan, which tells the first server which
+ * volumes to restore when it starts.
  */
 
 import type { Backup } from "../../additions/backup/archive.ts";
@@ -41,7 +42,7 @@ export interface ClusterRestoreFlags {
   readonly dataDir: string;
   readonly revision?: number | undefined;
   readonly mapNode?: readonly string[] | undefined;
-  /** `wherry up --restore` runs this command, and starts the server itself. */
+  /** True if `wherry up --restore` is running this command and will start the server afterwards. */
   readonly starting?: boolean | undefined;
 }
 
@@ -54,7 +55,7 @@ const defaultSettings: Readonly<Record<string, string>> = {
   "cluster-domain": "cluster.local",
 };
 
-/** Runs all possible checks and prints the plan before it writes anything. */
+/** Restores a cluster from a backup. Runs its checks and prints the plan before it writes anything. */
 export async function restoreCluster(cli: Cli, source: RestoreSource, flags: ClusterRestoreFlags): Promise<void> {
   const { env } = cli;
   const { path, backup, repository } = source;
@@ -112,6 +113,7 @@ function localEffects({ env: { restic, restoreFiles: files } }: Cli) {
   return { restic, files };
 }
 
+/** Rethrows a restic error with a hint that the objects can still be restored without the volume data. */
 function offerObjectsOnly(error: unknown): never {
   if (!(error instanceof ResticError)) throw error;
   throw new BackupError(
@@ -139,7 +141,10 @@ async function withSizes<Pending extends PendingVolume | PendingPath>(
 const totalBytes = (items: readonly (PendingVolume | PendingPath)[]) =>
   items.reduce((sum, { bytes = 0 }) => sum + bytes, 0);
 
-/** A node's data is assumed to be restored on this host, unless the user maps the node to another one. */
+/**
+ * Returns true if the data of `node` is restored on this host. This is the case unless --map-node maps it to another
+ * node.
+ */
 const isRestoredHere = ({ nodeMap }: ClusterPlan, node: string | undefined) =>
   mappedNode(nodeMap, node ?? "") === undefined;
 
@@ -201,7 +206,7 @@ async function warnOfGaps(cli: Cli, { repository, volumes, paths }: ClusterPlan)
   await warnOfMissing("host paths", paths, "Copy the data there before the server starts, or see: wherry why POD");
 }
 
-/** Compares the host paths with this host's files. */
+/** Warns about host paths that already contain files, are missing from the backup, or collide between nodes. */
 async function warnOfPaths(cli: Cli, plan: ClusterPlan, unsaved: readonly UnsavedPath[], dataDir: string) {
   const files = cli.env.restoreFiles;
   // A path that cannot be read counts as missing.

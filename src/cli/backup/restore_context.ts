@@ -1,11 +1,11 @@
-/** Connects the restore of a namespace or a volume to the terminal. */
+/** Builds the context for restoring a namespace or a volume. It prints messages and progress to the terminal. */
 import type { RestoreContext } from "../../additions/volumes/restore/context.ts";
 import { describeProgress } from "../../additions/volumes/restore/progress.ts";
 import type { Cli } from "../cli.ts";
 import { formatError } from "../errors.ts";
 import { volumeCluster } from "../volumes/volume_cluster.ts";
 
-/** Without a terminal, progress is printed as lines, and less often. */
+/** How often to print a progress line if the output is not a terminal. */
 const lineIntervalMs = 10_000;
 
 export async function restoreContext(cli: Cli): Promise<RestoreContext> {

@@ -1,4 +1,4 @@
-/** Finds and decrypts the backup that `wherry restore` was given, with the key to its volume data. */
+/** Finds and decrypts the backup named on the `wherry restore` command line, and reads the key for its volume data. */
 import { InvalidArgumentError } from "@commander-js/extra-typings";
 import { type Backup, readArchive } from "../../additions/backup/archive.ts";
 import { BackupError } from "../../additions/backup/backup_error.ts";
@@ -36,11 +36,14 @@ export function parsePointInTime(text: string, nowMs: number): number {
 }
 
 export interface OpenedSource extends RestoreSource {
-  /** Opens another archive of the destination. Absent if the user named a file. */
+  /** Opens another archive in the same destination. Absent if the user named a single file. */
   readonly openOther?: ((name: string) => Promise<OpenedSource>) | undefined;
 }
 
-/** Opens `given`, which is an archive or a destination. `clusterUid` identifies the running cluster to restore into. */
+/**
+ * Opens the backup at `given`, which is an archive file or a destination (a directory or bucket) to choose an archive
+ * from. `clusterUid` identifies the running cluster to restore into.
+ */
 export async function openSource(
   cli: Cli,
   given: string,
@@ -75,7 +78,7 @@ class Archives implements ArchiveReader {
   readonly #destination: Destination;
   readonly #flags: SourceFlags;
   #decryption: Decryption | undefined;
-  /** The first and the last archive that were read. One of them is usually the chosen one. */
+  /** Caches the first and the most recent archive read, because the chosen archive is usually one of these two. */
   readonly #recent: { readonly name: string; readonly backup: Backup }[] = [];
 
   private constructor(cli: Cli, to: string, destination: Destination, flags: SourceFlags) {
@@ -93,7 +96,7 @@ class Archives implements ArchiveReader {
     return this.#read(name).then(
       ({ backup }) => backup.manifest.clusterUid,
       (error: unknown) => {
-        // A damaged archive that is older than a readable one does not matter.
+        // Skip an archive if the key does not decrypt it. Also skip a damaged archive if a newer archive was readable.
         if (error instanceof WrongKeyError || (error instanceof BackupError && this.#recent.length > 0))
           return undefined;
         throw error;
@@ -101,7 +104,10 @@ class Archives implements ArchiveReader {
     );
   }
 
-  /** Rejects if an archive in `locked`, which the key cannot decrypt, belongs to the same cluster as `chosen`. */
+  /**
+   * Checks that the `locked` archives, which the key cannot decrypt, belong to other clusters. Throws if any of them
+   * belongs to the same cluster as `chosen`.
+   */
   async checkForeign(locked: readonly string[], chosen: string): Promise<void> {
     if (locked.length === 0) return;
     const password = passwordIn((await this.#read(chosen)).backup, this.#cli.env.random);

@@ -1,4 +1,7 @@
-/** Names the join tokens and agents that a restored cluster accepts, because some may have been revoked since. */
+/**
+ * Lists the join tokens and agents that a restored cluster accepts. The user needs to review them, because a restore
+ * brings back credentials that were revoked after the backup was taken.
+ */
 import { z } from "zod";
 import type { Backup } from "../../additions/backup/archive.ts";
 import { agentsIn, objectsOf } from "../../additions/backup/objects.ts";
@@ -12,7 +15,7 @@ import type { Env } from "../../env/env.ts";
 
 const TokenSecret = z.object({ type: z.literal(bootstrapTokenType), data: z.record(z.string(), z.string()) });
 
-/** Returns lines to print. */
+/** Returns the lines that list the backup's valid join tokens and its agents. */
 export function describeCredentials(
   backup: Backup,
   revision: number | undefined,

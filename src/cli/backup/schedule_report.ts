@@ -1,4 +1,4 @@
-/** Prints the backup schedule, its last result, and the backups that it keeps beyond its policy. */
+/** Prints the backup schedule, its last result, and any backups kept longer than the retention policy specifies. */
 import { backupProblem } from "../../additions/backup/backup_problem.ts";
 import { describeRetention } from "../../additions/backup/retention.ts";
 import { type BackupSchedule, type BackupState, keptBackupsOf } from "../../additions/backup/schedule.ts";

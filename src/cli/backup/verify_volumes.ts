@@ -1,4 +1,4 @@
-/** The volume half of `wherry backup verify`. It runs restic on this host, so it needs no cluster. */
+/** Verifies volume data for `wherry backup verify`. It runs restic on this host, so it needs no cluster. */
 import type { Manifest } from "../../additions/backup/archive.ts";
 import { BackupError } from "../../additions/backup/backup_error.ts";
 import type { Decryption } from "../../additions/backup/encryption.ts";
@@ -21,7 +21,10 @@ export interface Verification {
   readonly lines: readonly string[];
 }
 
-/** Rejects with BackupError if the key file, the manifest or the repository is lost or damaged. */
+/**
+ * Checks that a backup's volume data is complete and readable. Throws a BackupError if the key file, the manifest or
+ * the restic repository is missing or damaged.
+ */
 export async function verifyVolumes(
   cli: Cli,
   file: string,
@@ -84,7 +87,10 @@ async function withoutData(cli: Cli, note: string): Promise<Verification> {
 const section = (heading: string, lines: readonly string[]): string[] =>
   lines.length === 0 ? [] : [heading, ...lines.map((line) => `  ${line}`)];
 
-/** `snapshots` is undefined if the repository could not be read. */
+/**
+ * Checks the manifest's items against the repository's snapshots. `snapshots` is undefined if the repository could not
+ * be read.
+ */
 function compare(items: readonly ManifestItem[], snapshots: readonly Snapshot[] | undefined): Verification {
   const intact: string[] = [];
   const faults: string[] = [];
@@ -107,7 +113,9 @@ function compare(items: readonly ManifestItem[], snapshots: readonly Snapshot[] 
   return { isComplete: faults.length === 0, lines };
 }
 
-/** For a backup of an earlier release, which has no manifest: lists the snapshots that are tagged with it. */
+/**
+ * Lists the snapshots that are tagged with a backup. Used for backups from earlier releases, which have no manifest.
+ */
 function listTagged(snapshots: readonly LabelledSnapshot[]): Verification {
   const lines = snapshots.map(
     (snapshot) =>

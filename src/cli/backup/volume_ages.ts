@@ -1,4 +1,7 @@
-/** The table of `wherry backup list` with the age of each volume's, path's and dump's last good backup. */
+/**
+ * Builds the `wherry backup list` table that shows when each volume, host path and dump was last backed up
+ * successfully.
+ */
 
 import { backupStatusOfItem } from "../../additions/inventory/backup_status.ts";
 import { takeInventory } from "../../additions/inventory/inventory.ts";

@@ -1,4 +1,7 @@
-/** The volume half of `wherry backup now`: its flags, progress and report. All of it goes to standard error. */
+/**
+ * Backs up volume data for `wherry backup now`, and defines the related flags. Progress and results go to standard
+ * error.
+ */
 import { InvalidArgumentError, Option } from "@commander-js/extra-typings";
 import { recordBackup } from "../../additions/volumes/backup/destination_history.ts";
 import { prepareVolumeBackup, type VolumeBackupOptions } from "../../additions/volumes/backup/prepare_backup.ts";
@@ -45,7 +48,10 @@ export const commandLimitOption = new Option(
   throw new InvalidArgumentError("It must be a duration from 1s to 168h, such as 2h.");
 });
 
-/** Call this before creating the archive, and call `save` after storing it. Neither rejects. */
+/**
+ * Prepares the backup of volume data. Call this before creating the archive, and call the returned `save` after storing
+ * the archive. If the backup fails, `save` prints the error and returns "failed" instead of throwing.
+ */
 export async function prepareVolumeData(
   cli: Cli,
   options: Pick<VolumeBackupOptions, "target" | "destination" | "encryption" | "settings">,

@@ -5,7 +5,10 @@ import { describeError } from "../../env/log.ts";
 
 /** Access rules for the local API proxy, which forwards requests with the kubeconfig's credentials. */
 export interface ApiProxyRules {
-  /** Called with the hostnames, without ports, of the Host and Origin headers. Any false result causes a 403. */
+  /**
+   * Called with the hostname (without the port) of the Host header and of the Origin header. If either is not accepted,
+   * the proxy responds with 403.
+   */
   acceptsHost(host: string): boolean;
   /** Called with the normalised path, so that encoding cannot bypass the rule. */
   acceptsPath(path: string): boolean;

@@ -24,7 +24,7 @@ test.each([
   ["Bun", process.execPath, [program]],
   ["Deno", deno, ["run", "--allow-all", "--config", join(root, "deno.json"), program]],
 ])(
-  "on %s, every transport honours the server name and explains its failures",
+  "on %s, every transport uses the TLS server name and explains connection errors",
   async (_, runtime, args) => {
     const outcomes = JSON.parse((await promisify(execFile)(runtime, args, { timeout: 50_000 })).stdout);
     const unexpected = Object.entries(expected).flatMap(([fault, pattern]) =>
@@ -42,7 +42,7 @@ test.each([
   ["EAI_AGAIN", "its name cannot be resolved"],
   ["ETIMEDOUT", "the connection timed out"],
   ["EHOSTUNREACH", "there is no route to it"],
-])("%s is explained without the runtime's text", (code, text) => {
+])("explains %s without quoting the runtime's error message", (code, text) => {
   const access = { server: "https://api.test", tls: {}, token: undefined, namespace: undefined };
   const message = formatError(connectionFailure(access, new Error("raw", { cause: { code } })));
   expect(message).toStartWith(`Unable to connect to the server api.test: ${text}`);

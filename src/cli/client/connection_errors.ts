@@ -5,7 +5,10 @@ import { describeError } from "../../env/log.ts";
 import { isRecord } from "../../lib/record.ts";
 import type { ClusterAccess } from "../kubeconfig/parse.ts";
 
-/** Matched in order against the codes and messages of an error and its causes. */
+/**
+ * Returns pairs of an error pattern and its explanation. The patterns are tried in order against the codes and messages
+ * of an error and its causes. `name` is the hostname that the server's certificate must be valid for.
+ */
 function explanations(name: string): readonly (readonly [RegExp, string])[] {
   return [
     [
@@ -55,7 +58,10 @@ function codesAndMessages(error: unknown): string {
   return [own, ...causes.map(codesAndMessages)].join(" ");
 }
 
-/** The runtime's error is not attached as the cause, because callers print causes. */
+/**
+ * Converts a network or TLS error into a ConnectionFailed error with an explanation. The original error is not attached
+ * as the cause, because callers would print it.
+ */
 export function connectionFailure({ server, tls }: ClusterAccess, error: unknown): ConnectionFailed {
   const host = server.replace(/^https?:\/\//, "");
   if (!/^https?:\/\//i.test(server) || !URL.canParse(server))
@@ -63,7 +69,7 @@ export function connectionFailure({ server, tls }: ClusterAccess, error: unknown
   const { hostname } = new URL(server);
   const name = tls.serverName ?? hostname.replace(/^\[|\]$/g, "");
   const text = codesAndMessages(error);
-  // An HTTP proxy's error is reported unchanged, because the explanations are about the API server.
+  // Report an error from an HTTP proxy unchanged, because the explanations assume that the API server failed.
   const isProxyError = /\bproxy\b/i.test(text.replaceAll(hostname, "")) && !/certificate/i.test(text);
   if (/ConnectionRefused|ECONNREFUSED|refused|Unable to connect/i.test(text))
     return new ConnectionFailed(

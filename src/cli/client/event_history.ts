@@ -12,6 +12,6 @@ export async function readEventHistory(
 ): Promise<readonly Observed<Event>[]> {
   const since = new Date(sinceMs).toISOString();
   const response = await api.json({ method: "GET", path: historyPath, query: query({ namespace, since }) });
-  // Sound: the history contains only Events that the server has validated.
+  // Safe cast: the history contains only Events that the server has validated.
   return isRecord(response) && Array.isArray(response.items) ? (response.items as readonly Observed<Event>[]) : [];
 }

@@ -42,7 +42,7 @@ function connection(fetch: HttpClient["fetch"], clock: Clock, as?: Impersonation
   });
 }
 
-/** Rejects as fetch does when its signal is aborted. */
+/** Returns a promise that rejects when `signal` is aborted, as fetch does. */
 function aborted(signal: AbortSignal | null | undefined): Promise<never> {
   return new Promise((_, reject) => signal?.addEventListener("abort", () => reject(signal.reason), { once: true }));
 }
@@ -51,7 +51,7 @@ const request = { method: "GET", path: "/api/v1/pods" } as const;
 const timeoutMessage = "error: the server https://boat:6443 did not finish responding within 2s (--request-timeout)";
 
 describe("--request-timeout", () => {
-  test("aborts a request that gets no response, and cancels the timer of a completed request", async () => {
+  test("aborts only a request that gets no response in time", async () => {
     const { clock, timers, fireTimers } = manualClock();
     const silent = connection((_url, init) => aborted(init?.signal), clock).json(request);
     fireTimers();
@@ -60,7 +60,7 @@ describe("--request-timeout", () => {
     expect(timers.size).toBe(0);
   });
 
-  test("fails a stream, but ends a watch without an error", async () => {
+  test("fails a log stream on timeout, but ends a watch without an error", async () => {
     const event = `{"type":"ADDED","object":{}}\n`;
     const open = () => {
       const { clock, fireTimers } = manualClock();

@@ -78,7 +78,10 @@ export function httpConnection({
     signal?.aborted ? error : connectionLost(access);
   const textOf = (response: Response, signal: AbortSignal | undefined) =>
     response.text().catch((error: unknown) => Promise.reject(streamError(error, signal)));
-  /** An HTML response means that this is not an API server, unless it came through the proxy subresource. */
+  /**
+   * Converts an error response into an Error. An HTML body with a 4xx or lower status means that the server is not an
+   * API server, unless the response came through the proxy subresource.
+   */
   const rejection = (path: string, status: number, body: string): Error =>
     /^\s*<(!doctype|html)/i.test(body) && status < 500 && !path.includes("/proxy")
       ? notAnApiServer(access, `it responded with a web page and HTTP status ${status}`)

@@ -4,7 +4,10 @@ import type { AnyObject } from "../../client/rest/object.ts";
 import type { Cli } from "../cli.ts";
 import { deployContext } from "../deploy_context.ts";
 
-/** `waitForObject` of deploy/wait.ts, with the command's connection. */
+/**
+ * Watches an object until `seen` returns true or the timeout expires. Wraps `waitForObject` from deploy/wait.ts, using
+ * the command's API connection.
+ */
 export async function waitForObject(
   cli: Cli,
   target: Target,

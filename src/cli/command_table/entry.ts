@@ -10,7 +10,7 @@ export interface CommandEntry {
   readonly summary: string;
   readonly group: "node" | "cluster" | "objects" | "workloads" | "pods" | "nodes";
   /**
-   * The kind of arguments that shell completion offers: "objects" is TYPE NAME or TYPE/NAME, "pods" is a pod name or
+   * The kind of argument that shell completion offers: "objects" is TYPE NAME or TYPE/NAME, "pods" is a pod name or
    * TYPE/NAME, "nodes" is node names, "types" is a resource type, and "contexts" is a kubeconfig context.
    */
   readonly takes?: "objects" | "pods" | "nodes" | "types" | "contexts";
@@ -18,13 +18,14 @@ export interface CommandEntry {
   /** The example in the `--help` of a command that only groups subcommands. */
   readonly example?: string;
   /**
-   * For a group: flags with a value that may precede the subcommand, each with its long name. The subcommand gets the
-   * long name, because it may use the letter for something else.
+   * For a command group: the flags with a value that may come before the subcommand, as in `compose -f FILE up`. Maps
+   * each flag to its long name. The subcommand receives the long name, because it may use the short flag for another
+   * option.
    */
   readonly leadingFlags?: Readonly<Record<string, string>>;
-  /** For a group that imitates another tool: that tool's unsupported commands, each mapped to an alternative. */
+  /** For a command group that imitates another tool: maps each unsupported subcommand to the command to use instead. */
   readonly missing?: Readonly<Record<string, string>>;
-  /** The first argument ends the flags, because the rest is another program's command line. */
+  /** If true, flag parsing stops at the first positional argument, because another program's command line follows. */
   readonly endsFlagsEarly?: boolean;
   readonly subcommands?: readonly Omit<CommandEntry, "group">[];
 }

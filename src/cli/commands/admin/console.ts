@@ -5,7 +5,9 @@ import { UsageError } from "../../errors.ts";
 import { durationMs } from "../../flags.ts";
 import { publishConsole, unpublishConsole } from "../../objects/console_host.ts";
 
-/** `link` is under the console's hostname, if it has one. */
+/**
+ * The server's response with a one-time sign-in code. `link` is the sign-in URL if the console has its own hostname.
+ */
 const SignInCode = z.object({ code: z.string(), address: z.string(), link: z.string().optional() });
 
 export function define(cli: Cli) {

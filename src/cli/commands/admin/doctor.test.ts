@@ -171,7 +171,7 @@ describe("doctor finds", () => {
     });
 });
 
-test("doctor reports an app that is down once, and retains the pod's finding for scripts", async () => {
+test("doctor reports a down app once in text output, and also reports its pod in JSON", async () => {
   const down = withFault({ lists: { pods: [pod({ status: { phase: "Running", conditions: [ready("False")] } })] } });
   const { out, code } = await wherry(["doctor", "-o", "json"], down);
   const command = "wherry why pod/web-1 -n shop";
@@ -203,7 +203,7 @@ test("doctor checks the host even if the API is unreachable", async () => {
   expect(out).toContain("MEDIUM  this host's clock is not synchronized (NTP)\n");
 });
 
-test("doctor --fix prompts for each fix, runs the confirmed ones, and fails if a problem remains", async () => {
+test("doctor --fix runs only the fixes that the user confirms", async () => {
   const ran: string[] = [];
   const fault = { host: { clockSynchronised: false, inotify: { used: 126, limit: 128 } } };
   const hostInspector = {
@@ -273,7 +273,7 @@ test("doctor reports expired and expiring certificates of the node and of applic
   expect(out).toContain("MEDIUM  the certificate in the Secret shop/tls expires on 2026-11-28, in 5 days\n");
 });
 
-test("doctor -o json has severity and autoFixable under their current and earlier names", async () => {
+test("doctor -o json also emits severity and autoFixable under their legacy names", async () => {
   const fault: Fault = { host: { clockSynchronised: false }, backup: { problem: "disk full" } };
   const { out } = await wherry(["doctor", "-o", "json"], withFault(fault));
   expect(JSON.parse(out)).toMatchObject([
@@ -293,7 +293,7 @@ test("doctor reports the memory that shared containerd shims would save, without
   expect(JSON.parse((await check("26.1.5")).out)).toEqual([]);
 });
 
-test("doctor reports transparent huge pages only where they are always on and memory is scarce", async () => {
+test("doctor reports transparent huge pages only if they are always on and memory is scarce", async () => {
   const ids = async (gigabytes: number, hugePagesAlways: boolean) => {
     const totalBytes = gigabytes * 1e9;
     const memory = { totalBytes, availableBytes: totalBytes / 2, swapBytes: 0, freeSwapBytes: 0, hugePagesAlways };
@@ -323,7 +323,7 @@ test("doctor --before-install --fix applies the fixes, and then checks the host 
   expect((await fix({ missingPrograms: ["nft"] })).code).toBe(1);
 });
 
-test("doctor --before-install offers a smaller heap for Docker, and restarts it only if no container runs", async () => {
+test("doctor --before-install lowers Docker's GOGC, and restarts Docker only if no container is running", async () => {
   const fixes = async (runningContainers: number, dockerSetsGogc: boolean | undefined) => {
     const ran: string[] = [];
     const hostInspector = {

@@ -73,7 +73,8 @@ export function define(cli: Cli) {
         ...closedRouteFindings(closedRoutes),
         ...sourceFindings(sources, agent === undefined ? hostInfo?.hasGit : undefined),
       ]);
-      // An app's finding covers its pods. Existing scripts read the pods' findings, so JSON retains them.
+      // If an app is down, its finding already covers its failing pods, so the text output omits the per-pod findings.
+      // The JSON output keeps them, because existing scripts read them.
       const findings = apps === undefined ? all : all.filter((finding) => !isPodFinding(finding));
       if (output === "json") await cli.print(JSON.stringify(all.map(withEarlierNames), null, 4));
       else {
@@ -88,7 +89,10 @@ export function define(cli: Cli) {
     });
 }
 
-/** Exits with status 1 only for problems that prevent Wherry from running. */
+/**
+ * Checks whether Wherry can be installed on this host. Exits with status 1 only if a problem would prevent Wherry from
+ * running.
+ */
 async function checkBeforeInstall(
   cli: Cli,
   dataDir: string,
@@ -112,7 +116,10 @@ async function checkBeforeInstall(
   await cli.print(`${found.length === 0 ? "" : "\n"}Wherry can run on this host.`);
 }
 
-/** Returns undefined if this host has no node, because the host's state is then irrelevant. */
+/**
+ * Collects this host's diagnostics. Returns undefined if no node is installed here, because the host's state is then
+ * irrelevant.
+ */
 async function inspectLocalHost(cli: Cli, dataDir: string, dockerHost?: string): Promise<HostDiagnostics | undefined> {
   return (await cli.env.disk.exists(dataDir)) ? inspect(cli, dataDir, dockerHost) : undefined;
 }
@@ -139,7 +146,7 @@ function allFindings(
   ];
 }
 
-/** Existing scripts read two fields under their earlier names. */
+/** Adds `gravity` and `mends`, the legacy names of `severity` and `autoFixable`, which existing scripts still read. */
 function withEarlierNames(finding: Finding) {
   return { ...finding, gravity: finding.severity, mends: finding.autoFixable };
 }

@@ -20,14 +20,15 @@ export function define(cli: Cli) {
     .addHelpText("after", "\nExample:\n  wherry member remove node3")
     .action(async (member) => {
       const { api } = await cli.session();
-      // Needed only for the advice below. If there is a problem, the removal request reports it.
+      // The member list is only used for the advice printed below. Ignore errors here, because the DELETE request
+      // reports them too.
       const known = await readMembers(api).catch(() => undefined);
       const removed =
         (known?.hasQuorum === false ? [] : await readAgents(api))
           .map(({ name }) => ({ name, role: "agent" }))
           .find(({ name }) => name === member) ??
         known?.members.find(({ id, name }) => id === member || name === member);
-      // Read before the removal, because the removed server may be the one that serves this command.
+      // List the node's volumes before removing it, because this command may be connected to the server being removed.
       const warning =
         removed?.role === "witness" || known?.hasQuorum === false
           ? undefined
@@ -42,7 +43,7 @@ export function define(cli: Cli) {
     });
 }
 
-/** Lists the data that the cluster loses with this node. Undefined if there is none. */
+/** Returns a warning that lists the volume data lost by removing `node`, or undefined if no data would be lost. */
 async function volumeWarning(cli: Cli, node: string): Promise<string | undefined> {
   try {
     const cluster = await volumeCluster(cli);

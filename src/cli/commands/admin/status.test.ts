@@ -12,7 +12,7 @@ const server = (name: string, connected: boolean) => ({
 const members = { members: [server("a", true), server("b", false), server("c", false)], tolerates: 0 };
 
 describe("status", () => {
-  test("without quorum, lists the unreachable members and requests only the last known volumes", async () => {
+  test("lists the unreachable members if there is no quorum", async () => {
     const respond: Responder = ({ path }) => {
       if (path === "/version") return { gitVersion: "v1.35.0" };
       if (path.startsWith("/readyz")) return new Response("ok");
@@ -157,13 +157,13 @@ describe("status with a volume", () => {
       return path.includes("?limit") ? { items: [] } : undefined;
     };
 
-  test("a volume that was never backed up does not change the exit code if there is no schedule", async () => {
+  test("exits with 0 if a volume has no backup and no schedule is set", async () => {
     const { code, out } = await wherry(["status"], { respond: cluster({}) });
     expect(out).toMatch(/^Volumes: +shop\/data +never backed up$/m);
     expect(code).toBe(0);
   });
 
-  test("a failed scheduled backup is shown with the age of the last good one, as text and as JSON", async () => {
+  test("shows a failed volume backup with the age of the last good backup", async () => {
     const [lastGood, last] = ["2026-11-22T03:00:00Z", "2026-11-23T03:00:00Z"];
     const status = {
       version: 1,
@@ -199,7 +199,7 @@ describe("status with apps and disks", () => {
       return path.includes("?limit") ? { items: [] } : undefined;
     };
 
-  test("an app that is down fails the status, but leaves clusterHealthy true", async () => {
+  test("exits with 1 if an app is down, but still reports clusterHealthy", async () => {
     const { code, out } = await wherry(["status"], { respond: cluster(1) });
     expect(out).toMatch(
       /^Apps: +1 down\nProblem: +shop\/web is down: 0 of 1 pods ready\n +wherry why deployment\/web/m,
@@ -212,12 +212,12 @@ describe("status with apps and disks", () => {
     });
   });
 
-  test("an app that is scaled to zero does not fail the status", async () => {
+  test("exits with 0 if an app is scaled to zero", async () => {
     const { code, out } = await wherry(["status"], { respond: cluster(0) });
     expect([code, out]).toEqual([0, expect.stringMatching(/^Apps: +1 stopped$/m)]);
   });
 
-  test("a disk that will be full within a day fails the status", async () => {
+  test("exits with 1 if a disk will be full within a day", async () => {
     const { code, out } = await wherry(["status"], { respond: cluster(0, 60e9) });
     expect([code, out]).toEqual([1, expect.stringMatching(/^Problem: +boat: .* full in under a day/m)]);
   });

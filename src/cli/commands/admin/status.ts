@@ -137,7 +137,8 @@ function statusCommand(cli: Cli, probes: ProbeCache) {
         throw error;
       });
       if (objects instanceof StatusError) {
-        // For example, the servers are connected but have no leader yet. The lines so far help to find the cause.
+        // This happens if, for example, the servers are connected but have no leader yet. Still print the lines
+        // collected so far, because they help to find the cause.
         lines.push(`Objects:\tcannot be read: ${objects.message}`);
         report.error = objects.message;
         return finish(false);
@@ -222,7 +223,7 @@ function statusCommand(cli: Cli, probes: ProbeCache) {
           `Backups:\t${problem ?? `${backups.last === undefined ? "none taken yet" : `last taken ${backups.last}`}, destination ${backups.to}`}`,
         );
       }
-      // A user who may not list volumes still gets the rest.
+      // Ignore errors, so that a user without permission to list volumes still sees the other status lines.
       const [volumes, claims] = await Promise.all([
         readList(api, persistentVolumeKind, undefined).catch(() => []),
         readList(api, persistentVolumeClaimKind, undefined).catch(() => []),
@@ -255,7 +256,7 @@ function statusCommand(cli: Cli, probes: ProbeCache) {
 
 const counted = (count: number, noun: string) => `${count} ${noun}${count === 1 ? "" : "s"}`;
 
-/** The reasons for the failed checks of /readyz. Empty if the API is ready. */
+/** Returns the reason for each failed /readyz check. Returns an empty list if the API is ready. */
 async function readinessProblems(cli: Cli): Promise<string[]> {
   const { api } = await cli.session();
   const check = async (path: string): Promise<string | undefined> => {

@@ -36,7 +36,7 @@ export function define(cli: Cli) {
       const requestedAt = new Date(clock.now()).toISOString();
       const body = { metadata: { annotations: { [testAlertAnnotation]: requestedAt } } };
       await api.json({ method: "PATCH", path, contentType: "application/merge-patch+json", body });
-      // The leader sends the test message, as it does real alerts.
+      // The annotation tells the leader to send the test message, just as it sends real alerts. Poll for the result.
       for (const sinceMs = clock.monotonicMs(); clock.monotonicMs() - sinceMs < timeoutMs; ) {
         await sleep(clock, pollIntervalMs);
         const trial = (await findAlertReport(api))?.trial;

@@ -8,7 +8,7 @@ const secret = (fields: Record<string, string>) => ({
   ),
 });
 
-test("token create sends a role only if one is given, because earlier servers reject the field", async () => {
+test("token create omits the role field by default, because older servers reject it", async () => {
   const respond = () => ({ token: "w1.x", expiresAt: "" });
   const bodyOf = async (...flags: string[]) =>
     (await wherry(["token", "create", ...flags], { respond })).requests.at(-1)?.body;
@@ -17,7 +17,7 @@ test("token create sends a role only if one is given, because earlier servers re
   expect((await wherry(["token", "create", "--role", "worker"], { respond })).code).toBe(2);
 });
 
-test("token list shows roles and expiry, but no secret and no token that cannot join", async () => {
+test("token list shows the role and expiry of join tokens, without their secrets", async () => {
   const items = [
     secret({ "token-id": "aaaaaa", expiration: "2020-01-01T00:00:00Z", "usage-bootstrap-wherry-join": "true" }),
     secret({

@@ -85,7 +85,7 @@ async function verifiedArchives(cli: Cli, given: readonly string[], sha256: stri
     throw new UsageError("--sha256 applies to one archive: list several in a SHA256SUMS file beside them");
   const archives: LocalArchive[] = [];
   for (const file of files) archives.push(await verifyArchive(cli, file, sha256));
-  // Upload the amd64 archive last: servers of earlier releases are amd64, and keep only the last upload.
+  // Upload the amd64 archive last. Servers from earlier releases keep only the last upload, and they all run on amd64.
   const isAmd64 = ({ path }: LocalArchive) => Number(/amd64[^/]*$/.test(path));
   return archives.sort((a, b) => isAmd64(a) - isAmd64(b));
 }

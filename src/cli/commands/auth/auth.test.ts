@@ -38,7 +38,7 @@ describe("auth can-i", () => {
     expect(splitHeaderValues(requests[0]?.headers.get("impersonate-group") ?? null)).toEqual(["a", "b"]);
   });
 
-  test("a denial prints the reason and exits with 1, and -q prints nothing", async () => {
+  test("prints the reason for a denial and exits with 1", async () => {
     const no = await wherry(["auth", "can-i", "get", "/metrics"], { respond: reviewResult(false, "not yours") });
     expect(no).toMatchObject({ code: 1, out: "no - not yours\n" });
     expect(no.requests[0]?.body).toMatchObject({ spec: { nonResourceAttributes: { verb: "get", path: "/metrics" } } });
@@ -48,7 +48,7 @@ describe("auth can-i", () => {
     });
   });
 
-  test("warns about unknown verbs and types, and about a namespace for a cluster-scoped resource", async () => {
+  test("warns about an unknown verb, an unknown type or a cluster-scoped resource", async () => {
     const stderrOf = async (...args: string[]) =>
       (await wherry(["auth", "can-i", ...args], { respond: reviewResult(true) })).err.trim();
     expect(await stderrOf("sail", "pods")).toBe("Warning: verb 'sail' is not a known verb");
@@ -139,7 +139,7 @@ describe("auth reconcile", () => {
     expect([dry.out, dry.writes]).toEqual(["role.rbac.authorization.k8s.io/r reconciled (dry run)\n", []]);
   });
 
-  test("a binding keeps its existing subjects, and is re-created if its roleRef changes", async () => {
+  test("merges a binding's subjects, and re-creates the binding if its roleRef changes", async () => {
     const both = await reconciled(binding("view", "ann"), binding("view", "joe"));
     expect([both.writes, both.body]).toEqual([["PUT"], binding("view", "joe", "ann")]);
     const only = await reconciled(binding("view", "ann"), binding("view", "joe"), "--remove-extra-subjects");
@@ -169,7 +169,7 @@ describe("create for RBAC objects", () => {
     (await wherry(["create", ...args], { respond: echo })).requests[0]?.body;
   const apiGroup = "rbac.authorization.k8s.io";
 
-  test("a role has a rule for each API group among its resources", async () => {
+  test("create role builds one rule per API group", async () => {
     expect(
       await createdBody("role", "r", "--verb=get,list", "--resource=po,deploy/scale,svc", "--resource-name=web"),
     ).toEqual({
@@ -190,7 +190,7 @@ describe("create for RBAC objects", () => {
     });
   });
 
-  test("a binding has the roleRef and all subjects", async () => {
+  test("create rolebinding and clusterrolebinding set the roleRef and all subjects", async () => {
     const subjectFlags = ["--user=joe", "--group=staff", "--serviceaccount=default:deploy"];
     const subjects = [
       { apiGroup, kind: "User", name: "joe" },

@@ -90,7 +90,8 @@ async function write(
   if (operation === "recreate") await api.json({ method: "DELETE", path });
   else if (namespace !== undefined) {
     const body = { apiVersion: "v1", kind: "Namespace", metadata: { name: namespace } };
-    // A user who may not create namespaces may still be allowed to write to this one.
+    // Ignore Forbidden: a user without permission to create namespaces may still be allowed to create objects in this
+    // one.
     await api.json({ method: "POST", path: resourcePath(namespaceKind, undefined), body }).catch((error: unknown) => {
       if (!isAlreadyExists(error) && !isForbidden(error)) throw error;
     });

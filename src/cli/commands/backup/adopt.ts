@@ -7,6 +7,7 @@ import { findSchedule, writeSchedule } from "../../backup/schedule.ts";
 import type { Cli } from "../../cli.ts";
 import { UsageError } from "../../errors.ts";
 
+/** The part of the members response that identifies the cluster's current incarnation. A restore starts a new one. */
 const Incarnation = z.object({ clusterId: z.string() });
 
 export function define(cli: Cli) {

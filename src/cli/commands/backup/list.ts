@@ -38,7 +38,8 @@ export function define(cli: Cli) {
       await cli.print(alignTabs(["NAME\tSIZE\tAGE", ...lines].join("\n"), describeStops));
       const kept = schedule && keptBackupsText(await findBackupState((await cli.session()).api));
       if (kept !== undefined) await cli.warn(`\n${kept}`);
-      // An explicit destination must work without a cluster. The ages go to stderr, because scripts parse stdout.
+      // Show the volumes' backup ages only for the schedule's destination, because listing an explicit destination must
+      // work without a cluster. Print them to stderr, because scripts parse stdout.
       const table = given === undefined ? await ages() : undefined;
       if (table !== undefined) await cli.warn(`\n${table}`);
       else if (given !== undefined && cli.env.terminal.outputIsTerminal)

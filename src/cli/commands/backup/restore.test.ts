@@ -18,7 +18,7 @@ test.each([
   expect(JSON.stringify(result)).toContain(JSON.stringify(message).slice(1, -1));
 });
 
-test("--at takes a time, the end of a day or an age, in UTC unless it has a zone", () => {
+test("--at accepts a time, a date or an age, and defaults to UTC", () => {
   const at = (text: string) => new Date(parsePointInTime(text, Date.parse("2026-11-23T12:00:00Z"))).toISOString();
   expect(["2026-11-20 08:30", "2026-11-20T08:30:00+01:00", "2026-11-20", "1h30m", "2d"].map(at)).toEqual([
     "2026-11-20T08:30:00.000Z",

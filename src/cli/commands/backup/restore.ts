@@ -144,7 +144,10 @@ interface DataFlags {
   readonly dump?: string | undefined;
 }
 
-/** If the namespace or claim was deleted before the chosen backup, the last backup with its data is used. */
+/**
+ * Opens the volume data of a backup. If the namespace or claim was deleted before that backup was taken, warns and, if
+ * possible, switches to the last backup that contains its data.
+ */
 async function openData(
   context: RestoreContext,
   source: OpenedSource,
@@ -174,6 +177,7 @@ function scopeOf(cli: Cli, { volume, dump }: Flags): Scope {
   return cli.flags.namespace === undefined ? "cluster" : "namespace";
 }
 
+/** The restore scopes in which each flag is allowed, and the explanation to print if it is used in another scope. */
 const scopesOfFlags: readonly (readonly [key: string, flag: string, scopes: readonly Scope[], rule: string])[] = [
   ["dataDir", "--data-dir", ["cluster"], "a namespace or volume is restored into the running cluster"],
   ["volume", "--volume", ["volume"], "a dump belongs to a pod"],

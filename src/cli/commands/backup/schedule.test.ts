@@ -4,7 +4,7 @@ import { type Responder, wherry } from "../../cluster.test_support.ts";
 
 const manual = "wherry-20261101T030000Z.tar.gz.age";
 
-/** A cluster that stores the schedule's Secret, and an empty bucket. */
+/** Creates a fake cluster that stores the schedule's Secret, and a fake S3 bucket that is empty. */
 function cluster(initial?: BackupSchedule) {
   let stored = initial && JSON.stringify(initial);
   const respond: Responder = ({ server, method, path, body }) => {
@@ -41,7 +41,7 @@ test("a schedule keeps its ID when changed, and gets a new ID after --off", asyn
   expect(schedule().id).toMatch(/^[\da-f-]{36}$/);
 });
 
-test("an adoption applies to this incarnation and this destination only", async () => {
+test("backup adopt applies only to the current cluster incarnation and destination", async () => {
   const { run, schedule } = cluster({ ...withoutId, adopted: { incarnation: "c0", files: ["inherited"] } });
   expect((await run(["adopt", `/elsewhere/${manual}`])).err).toContain("is not in the schedule's destination");
   expect((await run(["adopt", "notes.txt"])).err).toContain("is not the name of a backup");
@@ -54,7 +54,7 @@ test("an adoption applies to this incarnation and this destination only", async 
   expect(schedule().adopted).toBeUndefined();
 });
 
-test("a bucket's settings come from the standard variables", async () => {
+test("reads the S3 settings from the standard AWS environment variables", async () => {
   const { run, schedule } = cluster();
   const variables = {
     AWS_ENDPOINT_URL: "https://store.test",
@@ -74,7 +74,7 @@ test("a bucket's settings come from the standard variables", async () => {
   expect((await run(args, { ...variables, AWS_S3_ADDRESSING_STYLE: "dns" })).code).toBe(2);
 });
 
-test("a new schedule saves volumes; one of an earlier release does so only after --volumes", async () => {
+test("a schedule from an earlier release saves volumes only after --volumes is given", async () => {
   const { run, schedule } = cluster(withoutId);
   const args = ["schedule", "@hourly", "--to", "/backups"];
   expect((await run(args)).err).toContain("does not save volume data");
@@ -119,7 +119,7 @@ test.each<[string, object]>([
   ["--command-limit 2m", { volumes: { ...volumes, commandLimitMs: 120_000 } }],
   ["--dump-limit 2Mi", { volumes: { ...volumes, dumpLimitBytes: 2 ** 21 } }],
   ["--recipient age1two", { seal: { recipients: ["age1two"] } }],
-])("schedule %s changes only what it mentions", async (args, changed) => {
+])("schedule %s leaves the other settings unchanged", async (args, changed) => {
   const { run, schedule } = cluster(complete);
   expect(await run(["schedule", ...args.split(" ")])).toMatchObject({ code: 0, out: expect.stringContaining("kept") });
   expect(schedule()).toEqual({ ...complete, ...changed, set: expect.any(String) });
@@ -131,14 +131,14 @@ test("volume settings are restored after --no-volumes and --volumes", async () =
   expect(schedule().volumes).toEqual(volumes);
 });
 
-test("new keys for the same endpoint leave its region and CA as they are", async () => {
+test("new S3 credentials for the same endpoint keep the stored region and CA", async () => {
   const { run, schedule } = cluster(complete);
   const keys = { AWS_ENDPOINT_URL: "https://store.test", AWS_ACCESS_KEY_ID: "new", AWS_SECRET_ACCESS_KEY: "t" };
   await run(["schedule", "--to", complete.to], keys);
   expect<unknown>(schedule().s3).toEqual({ ...complete.s3, accessKeyId: "new", secretAccessKey: "t" });
 });
 
-test("the passphrase variable replaces a passphrase only if both the schedule and --to are given", async () => {
+test("WHERRY_BACKUP_PASSPHRASE replaces the passphrase only if both the schedule and --to are given", async () => {
   const { run, schedule } = cluster(withoutId);
   await run(["schedule", "--keep", "3"]);
   expect(schedule().seal).toEqual(withoutId.seal);

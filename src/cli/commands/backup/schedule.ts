@@ -140,12 +140,15 @@ function checkValues(schedule: string | undefined, retention: Readonly<Record<st
     if (count < 0) throw new UsageError(`invalid --keep-${unit} ${count}: it must not be negative`);
 }
 
-/** Lists the bucket now, before the first backup. A directory is on the servers, so the CLI cannot check it. */
+/**
+ * Reads the S3 settings from the environment, and lists the bucket so that a mistake is reported before the first
+ * backup. There is no such check for a directory destination, because the directory is on the servers.
+ */
 async function checkedBucketAccess(cli: Cli, to: string, before: BackupSchedule | undefined) {
   const given = await s3AccessOf(cli);
   const { AWS_REGION, AWS_DEFAULT_REGION, AWS_S3_ADDRESSING_STYLE } = cli.env.environment;
   const known = before?.s3?.endpoint === given?.endpoint ? before?.s3 : undefined;
-  // `given` has defaults for the variables that are not set.
+  // `given` fills unset variables with defaults. For those variables, prefer the schedule's stored settings.
   const access = given && {
     ...given,
     region: AWS_REGION || AWS_DEFAULT_REGION ? given.region : (known?.region ?? given.region),
@@ -157,8 +160,9 @@ async function checkedBucketAccess(cli: Cli, to: string, before: BackupSchedule 
 }
 
 /**
- * Returns the new key, or undefined to keep the current one. The passphrase variable may be set for other commands, so
- * it replaces only a passphrase, and only if the command gives both the schedule and the destination.
+ * Returns the new encryption key, or undefined to keep the current key. WHERRY_BACKUP_PASSPHRASE may have been set for
+ * other commands. So it replaces the key only if the current key is a passphrase and the command line gives both the
+ * schedule and the destination (`isRestated`).
  */
 async function newKey(cli: Cli, flags: EncryptionFlags, before: BackupSchedule | undefined, isRestated: boolean) {
   const hasFlag = flags.passphraseFile !== undefined || flags.recipient !== undefined;

@@ -33,7 +33,8 @@ function addressOf({ metadata, spec, status }: Observed<Service>, server: string
   const [first] = ports;
   const secure = first?.name === "https" || first?.port === 443;
   const parts = [secure ? "https" : "", metadata.name, first?.name ?? ""];
-  // The proxy path is SCHEME:NAME:PORT. With a scheme, the last colon stays even if the port has no name.
+  // The proxy URL names the Service as SCHEME:NAME:PORT. If there is a scheme, the last colon is required even if the
+  // port has no name.
   const proxyName = secure ? parts.join(":") : parts.filter((part) => part !== "").join(":");
   return `${server}${resourcePath(serviceKind, metadata.namespace)}/${proxyName}/proxy`;
 }

@@ -16,16 +16,19 @@ const globalFlagNames = [...globalValueFlags, ...globalBooleanFlags, "--help"].f
 
 type Entry = Omit<CommandEntry, "group">;
 
-/** Short, because the user is waiting at the prompt, even if the server is unreachable. */
+/** The timeout for listing object names. It is short because the user is waiting at the shell prompt. */
 const timeoutMs = 2000;
 const metadataOnlyAccept = "application/json;as=PartialObjectMetadataList;v=v1;g=meta.k8s.io,application/json";
 
-/** Called by the completion scripts. Prints one candidate per line for the last argument after "--". */
+/**
+ * Defines the hidden `__complete` command, which the shell completion scripts call. It prints the candidates for the
+ * last argument after "--", one per line.
+ */
 export function define(cli: Cli) {
   return new Command().argument("[word...]").action(async () => {
     const words = (cli.afterDash ?? []).filter((word, at, all) => word !== "=" || at === all.length - 1);
     const prefix = words.at(-1) === "=" ? "" : (words.at(-1) ?? "");
-    // Ignore errors, so that they do not garble the prompt. Running the command reports them.
+    // Ignore errors, because they would garble the shell prompt. The user sees them when running the completed command.
     const found = await candidates(cli, words.slice(0, -1), prefix).catch(() => []);
     for (const word of [...new Set(found)].sort()) if (word.startsWith(prefix)) await cli.print(word);
   });

@@ -54,7 +54,7 @@ describe("completion", () => {
       expect(await wherry(["__complete", "--", ...words], { respond })).toMatchObject({ code: 0, out: "", err: "" });
   });
 
-  test("prints scripts for bash, zsh and fish, and the bash script runs", async () => {
+  test("prints completion scripts for bash, zsh and fish", async () => {
     for (const shell of ["bash", "zsh", "fish"])
       expect((await wherry(["completion", shell])).out).toContain("__complete --");
     expect((await wherry(["completion", "tcsh"])).err).toContain('unsupported shell "tcsh"');

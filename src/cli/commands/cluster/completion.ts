@@ -2,7 +2,10 @@ import { Command } from "@commander-js/extra-typings";
 import type { Cli } from "../../cli.ts";
 import { UsageError } from "../../errors.ts";
 
-/** Each script calls the executable being typed as `wherry __complete -- WORD...`. The last word is incomplete. */
+/**
+ * The completion script for each shell. A script gets its candidates by running `wherry __complete -- WORD...` with the
+ * executable named on the user's command line. The last WORD is the one being completed.
+ */
 const scripts: Readonly<Record<string, string>> = {
   bash: `# In ~/.bashrc: source <(wherry completion bash)
 _wherry() {

@@ -47,7 +47,10 @@ export function define(cli: Cli) {
 
 type Route = Pick<MergeOptions, "host" | "port" | "serverName">;
 
-/** The SSH destination may be an alias that only ssh can resolve, so the server's own address is the fallback. */
+/**
+ * Returns the API server addresses to try, in order. Without --server, these are the SSH host and then the address that
+ * the server reports, because the SSH host may be an alias that only ssh can resolve.
+ */
 function routesTo(target: string, server: string | undefined): Route[] {
   const bare = (host: string) => host.replace(/^\[|\]$/g, "").toLowerCase();
   if (server === undefined) return [...[bare(hostOf(target))].filter(isCertificateName).map((host) => ({ host })), {}];
@@ -64,7 +67,10 @@ async function connectionTo({ env }: Cli, path: string, content: Kubeconfig): Pr
   return httpConnection({ ...env, access, userAgent, requestTimeoutMs: timeoutMs, warn: () => undefined });
 }
 
-/** Returns the first route that reaches the cluster. Adds its host to the servers' certificates if they lack it. */
+/**
+ * Returns the first address that reaches the API server. If the servers' certificates do not cover its hostname, adds
+ * the hostname to them.
+ */
 async function chooseRoute(
   cli: Cli,
   routes: readonly Route[],
@@ -76,7 +82,8 @@ async function chooseRoute(
       .then(() => undefined, describeError);
   let failure: string | undefined;
   for (const route of routes) {
-    // Every server's certificate has this name, so the CA is verified before the host is in the certificate.
+    // Every server certificate is valid for "kubernetes". With that TLS server name, the connection can be verified
+    // against the CA even if the certificate does not cover the host yet.
     const renamed = { ...route, serverName: "kubernetes" };
     const failures = await Promise.all([failureOf(route), failureOf(renamed)]);
     failure = failures[0];
@@ -96,7 +103,7 @@ async function chooseRoute(
       await cli.print(`Added ${host} to the API server's certificate.`);
       return { route };
     }
-    // An older server does not read the added names.
+    // The certificate did not change, as happens with older servers. Keep using "kubernetes" as the TLS server name.
     return { route: renamed };
   }
   return { route: routes.at(-1) ?? {}, failure };

@@ -6,7 +6,7 @@ import { wherry } from "../../cluster.test_support.ts";
 async function withProxy(flags: readonly string[], check: (handler: HttpHandler) => Promise<void>) {
   const relayed: RelayedRequest[] = [];
   const listens: ListenOptions[] = [];
-  // The command would swallow a failed assertion, so the promise is awaited again below.
+  // The command catches errors, including failed assertions in `check`, so this promise is awaited again below.
   let checked = Promise.resolve();
   await wherry(["proxy", ...flags], {
     httpRelay: {

@@ -43,7 +43,7 @@ export function define(cli: Cli) {
     });
 }
 
-/** A flag that takes regular expressions. Help shows its default in the form that the flag accepts. */
+/** Builds a flag that takes comma-separated regular expressions. The help shows the default in that same syntax. */
 function patternsOption<Flag extends string>(flag: Flag, subject: string, defaults: RegExp[]) {
   const shown = defaults.map(({ source }) => source.replaceAll("\\/", "/")).join(",");
   return new Option(`${flag} <patterns>` as const, `Comma-separated regular expressions for the ${subject}`)

@@ -65,7 +65,7 @@ export function define(cli: Cli) {
         flags.format === "json"
           ? `${JSON.stringify(form, null, 2)}\n`
           : stringify(form, { version: "1.1", lineWidth: 0, aliasDuplicateObjects: false });
-      // The result is a Compose file again, in which "$" starts a variable.
+      // Escape "$" as "$$", because the output is itself a Compose file, where "$" starts a variable.
       const text = list?.map((line) => `${line}\n`).join("") ?? document.replaceAll("$", () => "$$");
       if (flags.output === undefined) return cli.env.terminal.write(text);
       const content = (async function* () {

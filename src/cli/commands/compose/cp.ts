@@ -19,7 +19,7 @@ interface Transfer {
   readonly remote: string;
 }
 
-/** As in Docker, a local path with a colon must start with "/" or ".". */
+/** Parses PATH or SERVICE:PATH. As in Docker, a local path that contains a colon must start with "/" or ".". */
 function parseLocation(text: string): { readonly service?: string; readonly path: string } {
   const [, service, path = text] = /^([^/.:][^:]*):(.*)$/s.exec(text) ?? [];
   return service === undefined ? { path } : { service, path };
@@ -61,7 +61,8 @@ export function define(cli: Cli) {
           `${dockerFlags[0]} needs Docker, so nothing was copied. Run the command as root on the node ${containers[areLocal.indexOf(false)]?.pod.spec.nodeName}`,
         );
       for (const [at, container] of containers.entries()) {
-        // Docker resolves a relative path against the root, and tar against the working directory.
+        // Make the container path absolute. Docker resolves a relative path from "/", but tar would resolve it from the
+        // container's working directory.
         const transfer = { container, isUpload, local, remote: remote.replace(/^\/?/, "/") };
         await (areLocal[at] ? copyWithDocker(cli, transfer, dockerFlags) : copyWithTar(cli, transfer));
       }
@@ -81,7 +82,10 @@ async function copyWithDocker(cli: Cli, { container, isUpload, local, remote }: 
   if ((await cli.env.hostInspector.run(args.map(shellQuote).join(" "))) !== 0) throw new ExitError(1);
 }
 
-/** Follows the rules of `docker cp`: a source goes into a directory that exists, and "SOURCE/." is its contents. */
+/**
+ * Copies files by running tar in the container. Follows the rules of `docker cp`: if the destination is an existing
+ * directory, the source is copied into it, and "SOURCE/." means the contents of SOURCE.
+ */
 async function copyWithTar(cli: Cli, { container, isUpload, local, remote }: Transfer): Promise<void> {
   const { files, terminal, workingDirectory } = cli.env;
   const { name: pod, namespace } = container.pod.metadata;
@@ -99,7 +103,7 @@ async function copyWithTar(cli: Cli, { container, isUpload, local, remote }: Tra
     const to = isInto ? absolutePath(path, baseName(local)) : path;
     return copyIn(cli, local, { namespace, pod, path: to }, flags);
   }
-  // With "/.", tar follows a link to a directory, and rejects a file.
+  // Append "/." so that tar follows a symbolic link to a directory, and fails if the path is a file.
   const source = path !== "/" && /\/\.?$/.test(remote) ? `${path}/.` : path;
   const download = { workingDirectory, local, name: copiesContents ? "" : baseName(path) };
   await copyOut(cli, { namespace, pod, path: source }, flags, (entries) => unpackDownload(files, entries, download));

@@ -11,7 +11,7 @@ import { shellQuote } from "../../ssh.ts";
 import { streamPod } from "../../streams/pod_stream.ts";
 
 export function define(cli: Cli) {
-  // The global flag --user selects a kubeconfig user.
+  // Store this option as "runAs", because the global --user flag already selects a kubeconfig user.
   const userOption = new Option(
     "-u, --user <user>",
     "User to run as; needs access to the Docker daemon of the pod's node",
@@ -45,7 +45,7 @@ export function define(cli: Cli) {
     const user: unknown = command.getOptionValue("runAs");
     const stdin = flags.interactive !== false && !flags.detach;
     const tty = flags.tty !== false && stdin && terminal.inputIsTerminal && terminal.outputIsTerminal;
-    // A name without a value takes its value from the caller's environment.
+    // For `-e NAME` without a value, take the value from the user's environment.
     const variables = (flags.env ?? []).flatMap((entry) =>
       entry.includes("=") ? [entry] : environment[entry] === undefined ? [] : [`${entry}=${environment[entry]}`],
     );

@@ -108,24 +108,28 @@ export function define(cli: Cli) {
           `the project ${name} already exists in the namespace ${target.namespace}, and an import never overwrites data. To move its volumes to the trash first, run: wherry compose -p ${name} down -v`,
         );
       const plan = await planImport(cli, target, await projectContainers(cli, name), options);
-      // Standard input can be read only once, and the user has agreed to import again.
+      // After undoing an interrupted import, do not ask again: the user has already agreed to import again, and
+      // standard input can be read only once.
       if (isInterrupted) for (const line of describePlan(plan)) await cli.print(line);
       else if (!(await isAllowed(describePlan(plan)))) return;
-      // Further signals are ignored, because the original containers are being started.
+      // The first signal aborts the import. Later signals have no effect, so that they cannot interrupt the rollback
+      // that restarts the original containers.
       const stopListening = cli.env.onSignal?.(["SIGINT", "SIGTERM", "SIGHUP"], () => interrupt.abort());
       await performImport(cli, store, plan, options).finally(stopListening);
       await printResult(cli, target, plan);
     });
 }
 
-/** Reads the files that the containers were created from, unless flags name others. */
+/**
+ * Loads the Compose files named in the labels of the project's Docker containers, unless the flags name other files.
+ */
 async function findSource(
   cli: Cli,
   projectName: string,
   flags: ProjectFlags,
   containers: readonly DockerContainer[],
 ): Promise<DefinedTarget> {
-  // A container that `up` left unchanged keeps the labels of an earlier command.
+  // Use the newest container's labels, because `docker compose up` does not update the labels of unchanged containers.
   const latest = containers
     .filter(({ isOneOff }) => !isOneOff)
     .reduce<DockerContainer | undefined>((a, b) => (a && a.createdMs >= b.createdMs ? a : b), undefined);
@@ -145,7 +149,10 @@ async function findSource(
   return locate(cli, definition);
 }
 
-/** Finishes an interrupted import. It never copies or reverts, because the services may have run for days since. */
+/**
+ * Finishes an import that was interrupted after its volumes were copied, by starting the services. It never copies or
+ * reverts data, because the services may have been running for days since the interruption.
+ */
 async function finish(
   cli: Cli,
   target: DefinedTarget,
@@ -165,7 +172,10 @@ async function finish(
   });
 }
 
-/** Rejects if services run on the partial copies. That can happen because `wherry apply` ignores imports. */
+/**
+ * Throws if services were started on the partially copied volumes. This can happen because `wherry apply` does not
+ * check for an unfinished import.
+ */
 async function checkUnused(cli: Cli, target: Target, { phase }: ImportRecord): Promise<void> {
   if (phase === "copying" && (await listObjects(cli, target, workloadKinds)).length > 0)
     throw new Error(

@@ -26,6 +26,7 @@ export function define(cli: Cli) {
     });
 }
 
+/** Returns the given services, plus all services that directly or indirectly depend on them with `restart: true`. */
 function withDependents({ services }: Project, given: readonly string[]): string[] {
   const found = new Set(given);
   for (const name of found)

@@ -35,7 +35,7 @@ const unsupported = {
 const interruptedCode = 130;
 
 function runCommand() {
-  // The global flag --user selects a kubeconfig user.
+  // Store this option as "runAs", because the global --user flag already selects a kubeconfig user.
   const userOption = new Option("-u, --user <user>", "User to run as");
   userOption.attributeName = () => "runAs";
   return composeCommand(
@@ -96,7 +96,7 @@ export function define(cli: Cli) {
       if (text === undefined) throw new UsageError(`the environment file ${path} does not exist`);
       Object.assign(variables, parseEnvFile(text, path, project.environment));
     }
-    // A name without a value takes its value from the caller's environment.
+    // For `-e NAME` without a value, take the value from the user's environment.
     for (const [name, given] of Object.entries(own.environment ?? {})) {
       const value = given ?? project.environment[name];
       if (value !== undefined) variables[name] = value;
@@ -139,7 +139,7 @@ export function define(cli: Cli) {
 /** Runs the one-off pod. The pod is deleted if a signal arrives or if its container cannot start. */
 async function supervise(cli: Cli, oneOff: OneOff, attach: StreamOptions | undefined, removes: boolean): Promise<void> {
   const interrupt = new AbortController();
-  // The handler is removed at once, so that a second Ctrl-C exits.
+  // Remove the handler on the first signal, so that a second Ctrl-C exits immediately.
   const stopListening = cli.env.onSignal?.(["SIGINT", "SIGTERM"], () => {
     stopListening?.();
     interrupt.abort();

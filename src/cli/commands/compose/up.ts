@@ -46,6 +46,7 @@ function parseScale(text: string, before: ReadonlyMap<string, number> | undefine
   return new Map([...(before ?? []), [service, Number(count)]]);
 }
 
+/** Builds an option that is valid only in attached mode, that is, without --detach and --wait. */
 const whileAttached = <Flags extends string>(flags: Flags, description: string) =>
   new Option(flags, description).conflicts(["detach", "wait"]);
 
@@ -53,7 +54,7 @@ const noAttachOption = new Option(
   "--no-attach <service>",
   "Do not print the logs of this service; repeatable",
 ).argParser(collect);
-// Commander would otherwise treat it as the negation of --attach.
+// Without this, Commander would treat --no-attach as the negation of --attach.
 noAttachOption.negate = false;
 
 function upCommand() {
@@ -155,7 +156,8 @@ export function define(cli: Cli) {
         );
     };
     await checkHost(cli, deployment);
-    // The apply engine resumes only the workloads that it applies, so resume the others here.
+    // With --no-recreate, existing workloads are not applied, so the apply does not start those that are stopped.
+    // Resume them separately.
     const stopped = present.filter(({ name, object }) => names.includes(name) && isKept(name) && isStopped(object));
     const resumption = { action: "resume", workloads: stopped, allow: flags.allow } as const;
     await checkServiceChange(cli, target, resumption);

@@ -7,7 +7,9 @@ import { takeDown } from "../../compose/take_down.ts";
 import { findTarget, type Target } from "../../compose/target.ts";
 import { ExitError } from "../../errors.ts";
 
-/** The exit code of timeout(1). It differs from 1, which a failed container usually exits with. */
+/**
+ * The exit code on timeout, as in timeout(1). It is not 1, so that scripts can tell a timeout from a failed container.
+ */
 const timeoutCode = 124;
 
 export function define(cli: Cli) {
@@ -61,7 +63,7 @@ async function exitOf(cli: Cli, { namespace }: Target, first: Container, timeout
     hasExited(first) ||
     (await waitForObject(cli, { kind: podKind, namespace, name }, timeoutMs, (found) => {
       if (found?.metadata?.uid !== uid) return true;
-      // Sound: the server has validated the pod.
+      // Safe cast: the server has validated the pod.
       last = containerOf(found as unknown as Container["pod"], first.name, first.index);
       return hasExited(last);
     }));

@@ -82,7 +82,7 @@ describe("config", () => {
     expect((await run("set-context", "sea", "--current")).code).toBe(2);
   });
 
-  test("rename-context updates current-context, and delete-context warns if it deletes that context", async () => {
+  test("rename-context and delete-context handle the current context", async () => {
     const { file } = await runAndReadBack("rename-context", "sea", "ocean");
     expect(file["current-context"]).toBe("ocean");
     expect((await run("rename-context", "sea", "lake")).err).toContain('the context "lake" already exists');

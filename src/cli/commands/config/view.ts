@@ -49,7 +49,7 @@ async function flattened({ file, readText }: OpenKubeconfig): Promise<Kubeconfig
       fields.delete(name);
       fields.set(`${name}-data`, btoa(await readText(path)));
     }
-    // Sound: the removed path fields and the added "-data" fields are all optional.
+    // Safe cast: the removed path fields and the added "-data" fields are all optional.
     return Object.fromEntries(fields) as T;
   };
   return {

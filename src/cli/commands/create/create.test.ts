@@ -42,7 +42,7 @@ test.each([
   expect(JSON.stringify(await posted(`${line} --save-config`))).toContain(lastAppliedAnnotation);
 });
 
-test("create -l creates only the matching objects, as --field-manager", async () => {
+test("create -l creates only matching objects, and sends --field-manager", async () => {
   expect(await posted("create -f - -l app=db --field-manager=ci")).toMatchObject([
     { path: expect.stringContaining("fieldManager=ci&"), body: { metadata: { name: "db" } } },
   ]);
@@ -52,12 +52,12 @@ test("create deployment -r sets the replicas", async () => {
   expect(await posted("create deployment x --image=x -r 3")).toMatchObject([{ body: { spec: { replicas: 3 } } }]);
 });
 
-test("create service loadbalancer", async () => {
+test("create service loadbalancer creates a LoadBalancer Service", async () => {
   const spec = { type: "LoadBalancer", selector: { app: "x" }, ports: [{ port: 8080, targetPort: 80 }] };
   expect(await posted("create service loadbalancer x --tcp=8080:80")).toMatchObject([{ body: { spec } }]);
 });
 
-test("run --overrides merges JSON into the pod, and rejects other values", async () => {
+test("run --overrides merges a JSON object into the pod, and rejects invalid overrides", async () => {
   const spec = { nodeName: "n1", containers: [{ image: "x" }] };
   const overrides = '{"apiVersion":"v1","spec":{"nodeName":"n1"}}';
   expect(await posted(`run x --image=x --overrides=${overrides}`)).toMatchObject([{ body: { kind: "Pod", spec } }]);

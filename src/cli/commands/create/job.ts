@@ -35,7 +35,7 @@ export function define(cli: Cli) {
     });
 }
 
-/** The Job that the CronJob controller would create, annotated as manually created. */
+/** Builds the Job that the CronJob controller would create, and annotates it as manually created. */
 async function jobFromCronJob(cli: Cli, from: string, name: string) {
   const [type = "", source = ""] = from.split("/");
   if (cli.kinds.byName(type) !== cronJobKind || source === "")

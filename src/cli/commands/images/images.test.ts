@@ -21,7 +21,10 @@ interface Started {
   readonly files: string[];
 }
 
-/** Fakes the local Docker, which has the image shop:2, and a node's Docker over SSH, which has only its base layer. */
+/**
+ * Fakes two Docker daemons. The local daemon has the image shop:2. The node's daemon, reached over SSH, has only the
+ * base layer of that image.
+ */
 function fakeDockers(overrides: readonly (readonly [RegExp, string | Uint8Array])[] = []) {
   const started: Started[] = [];
   const image = (layers: readonly string[]) => [
@@ -121,7 +124,7 @@ test("push sends a node only the layers that it lacks", async () => {
 test.each([
   ["has the omitted layer", `${blobOf("low")}\n${blobOf("top")}\n`, [false]],
   ["has it only with another compression", `${blobOf("top")}\n`, [false, true]],
-])("push leaves a complete image in a containerd store that %s", async (_, listing, sendsLowerLayer) => {
+])("push loads a complete image if the node's containerd store %s", async (_, listing, sendsLowerLayer) => {
   const { started, programs } = fakeDockers([
     [/^docker image save/, tarOf(ociFiles("shop:2", { amd64: ["low", "top"] }))],
     [/^ssh .*'info'/, containerdInfo],
@@ -136,7 +139,7 @@ const push = (programs: CommandRunner, name = "shop:2") => wherry(["push", name,
 const linesWith = (started: readonly Started[], text: string) =>
   started.map(({ line }) => line).filter((line) => line.includes(text));
 
-test("push of a name without a tag sends only its latest tag", async () => {
+test("push sends only the latest tag if the image name has no tag", async () => {
   const { started, programs } = fakeDockers();
   expect(await push(programs, "shop")).toMatchObject({ code: 0 });
   expect(new Set(linesWith(started, "image save"))).toEqual(new Set(["docker image save shop:latest"]));
@@ -162,7 +165,7 @@ test("push fails, and restores the tag, if Docker cannot unpack the image", asyn
   expect(started.at(-1)?.line).toEndWith("'tag' '--' 'sha256:old' 'shop:2'");
 });
 
-test("commands over SSH use the Docker that the node reports", async () => {
+test("commands over SSH use the Docker endpoint that the node reports", async () => {
   const { started, programs } = fakeDockers([[/images endpoint/, '{"dockerHost":"unix:///srv/docker.sock"}']]);
   expect(await push(programs)).toMatchObject({ code: 0 });
   expect(linesWith(started, "$S docker '--host' 'unix:///srv/docker.sock'")).toEqual(linesWith(started, "$S docker"));
@@ -186,7 +189,7 @@ test.each([
   expect(linesWith(started, "'rm'").map((line) => line.slice(line.indexOf("'rm'")))).toEqual(removals);
 });
 
-test("push copies to every ready node, as the SSH user that wherry connect saved", async () => {
+test("push copies to every ready node, using the SSH user saved by wherry connect", async () => {
   const { started, programs } = fakeDockers();
   const node = (name: string, address: string, ready: string) => ({
     metadata: { name },
@@ -226,7 +229,7 @@ test("progress shows the amount sent, the rate and the remaining time", () => {
   expect(progressText("n1", 0, 120e6, 0)).toBe("n1: 0.0 of 120.0 MB");
 });
 
-test("an image is kept if a container uses it, a workload refers to it, or it cannot be pulled again", () => {
+test("keeps images that are in use or cannot be pulled again", () => {
   const image = (id: string, tag: string, isRemovable = true) => ({ id, sizeBytes: 1, names: [tag], isRemovable });
   const images = [image("a", "runs:1"), image("b", "nginx:latest"), image("c", "built:1", false), image("d", "old:1")];
   const unused = unusedImages(images, { ids: new Set(["a"]), names: ["docker.io/library/nginx"] });
@@ -245,7 +248,7 @@ test("images list shows each image's nodes and container count", async () => {
   );
 });
 
-test("apply --build builds a Compose file's images, pushes them to the nodes, and restarts outdated pods", async () => {
+test("apply --build builds and pushes images, and restarts outdated pods", async () => {
   const { programs } = fakeDockers();
   const ran: string[] = [];
   const hostInspector = {
@@ -276,22 +279,19 @@ test("apply --build builds a Compose file's images, pushes them to the nodes, an
 test.each([
   [{}, ["linux/amd64"]],
   [{ DOCKER_DEFAULT_PLATFORM: "linux/386" }, []],
-])(
-  "a build on an arm64 laptop is for the node's platform, unless the shell selects one: %j",
-  async (more, expected) => {
-    const platforms: string[] = [];
-    const run = async (line: string) => {
-      platforms.push(...(/'--platform' '(\S+)'/.exec(line)?.slice(1) ?? []));
-      return 0;
-    };
-    const compose = "name: shop\nservices: {web: {image: 'shop:2', build: app}}";
-    const { code } = await wherry(["apply", "-f", "compose.yaml", "--build"], {
-      programs: fakeDockers([[/^docker info/, info("laptop", "aarch64")]]).programs,
-      hostInspector: { inspect: () => Promise.reject(new Error("no host in this test")), run },
-      respond: storedObjects({ "/api/v1/nodes/n1": { metadata: { name: "n1" } } }).respond,
-      environment: { ...environment, ...more },
-      files: { "/home/me/.kube/config": connected, "/home/me/compose.yaml": compose },
-    });
-    expect([code, platforms]).toEqual([0, expected]);
-  },
-);
+])("builds for the node's platform unless DOCKER_DEFAULT_PLATFORM is set: %j", async (more, expected) => {
+  const platforms: string[] = [];
+  const run = async (line: string) => {
+    platforms.push(...(/'--platform' '(\S+)'/.exec(line)?.slice(1) ?? []));
+    return 0;
+  };
+  const compose = "name: shop\nservices: {web: {image: 'shop:2', build: app}}";
+  const { code } = await wherry(["apply", "-f", "compose.yaml", "--build"], {
+    programs: fakeDockers([[/^docker info/, info("laptop", "aarch64")]]).programs,
+    hostInspector: { inspect: () => Promise.reject(new Error("no host in this test")), run },
+    respond: storedObjects({ "/api/v1/nodes/n1": { metadata: { name: "n1" } } }).respond,
+    environment: { ...environment, ...more },
+    files: { "/home/me/.kube/config": connected, "/home/me/compose.yaml": compose },
+  });
+  expect([code, platforms]).toEqual([0, expected]);
+});

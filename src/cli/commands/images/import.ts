@@ -29,7 +29,8 @@ export function define(cli: Cli) {
         for (const host of await nodeDockerHosts(cli, to)) daemons.push(await describeDaemon(host));
         for (const destination of await destinationsOf(cli, contents, daemons)) {
           const { host, images, architecture } = destination;
-          // The file is sent as it is, with its compression, unless its manifest names another platform.
+          // Send the file unchanged, including its compression, unless its manifest must be rewritten for the node's
+          // platform.
           const isSuitable = replacementManifest(contents, images) === undefined;
           const size = isSuitable ? entry.size : [...contents.sizes.values()].reduce((sum, one) => sum + one, 0);
           const archive = isSuitable ? entry.read() : verifiedArchive(read(), { architecture });

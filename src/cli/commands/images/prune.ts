@@ -55,7 +55,10 @@ export function define(cli: Cli) {
     });
 }
 
-/** Removes the image by its tags, unless the daemon has a tag for it that the node did not report. */
+/**
+ * Removes an image by its tags, and returns true. Keeps the image and returns false if Docker has a tag for it that the
+ * node did not report.
+ */
 async function remove(host: DockerHost, { id, names }: NodeImage): Promise<boolean> {
   const tags = (await inspectImage(host, id))?.RepoTags.filter((tag) => !tag.includes("@"));
   if (tags === undefined || tags.some((tag) => !names.includes(tag))) return false;
@@ -72,7 +75,7 @@ async function isConfirmed({ env: { terminal } }: Cli): Promise<boolean> {
   return false;
 }
 
-/** Finds the node of an SSH target that did not report its node name. */
+/** Returns the name of the Node at an SSH target. Used if the host did not report its node name. */
 async function nodeAt(cli: Cli, target: string): Promise<string> {
   const nodes = await readList((await cli.session()).api, nodeKind, undefined);
   const wanted = target.slice(target.lastIndexOf("@") + 1);

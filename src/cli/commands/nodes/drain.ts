@@ -163,7 +163,7 @@ async function removePod(
   const { api } = await cli.session();
   const { name, namespace, uid } = pod.metadata;
   const path = resourcePath(podKind, namespace, name);
-  // The UID precondition protects a new pod of the same name.
+  // The UID precondition prevents removing a new pod that has the same name.
   const body = { ...deleteOptions, preconditions: { uid } };
   for (;;) {
     await printAttempt();

@@ -43,7 +43,7 @@ describe("taint", () => {
     expect(await taint("disk:NoSchedule-")).toEqual(none);
   });
 
-  test("rejects a replacement without --overwrite, removal of a missing taint, and invalid syntax", async () => {
+  test("rejects invalid taint changes", async () => {
     expect((await taint("disk=fast:NoSchedule")).output).toBe(
       "error: node boat already has disk taint(s) with same effect(s) and --overwrite is false\n",
     );
@@ -82,7 +82,7 @@ describe("drain", () => {
     };
   };
 
-  test("evicts nothing if a pod blocks the drain, and names the flags that override that", async () => {
+  test("evicts nothing if a pod blocks the drain", async () => {
     const { code, err, requests } = await wherry(["drain", "boat"], { respond: cluster() });
     expect(code).toBe(1);
     expect(err).toBe(

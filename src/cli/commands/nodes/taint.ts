@@ -25,7 +25,7 @@ export function define(cli: Cli) {
       await patchEach(cli, targets, "taint", flags, "kubectl-taint", (object, kind) => {
         if (kind !== nodeKind)
           throw new UsageError(`invalid resource type ${kind.plural}, only node types are supported`);
-        // Sound: the server has validated the Node's spec.
+        // Safe cast: the server has validated the Node's spec.
         const spec = object.spec as DeepReadonly<NodeSpec> | undefined;
         const { taints, operation } = taintChange(
           object.metadata?.name ?? "",

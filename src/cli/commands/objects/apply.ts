@@ -95,7 +95,7 @@ export function define(cli: Cli) {
       const applyOthers = async () => {
         for (const manifest of manifests)
           try {
-            // A converted project can be printed without a server.
+            // Objects converted from a Compose file are only printed here, so no server is needed.
             if (isText && isConverted(manifest)) shown.push(manifest.object);
             else {
               const result = await write(manifest);

@@ -13,7 +13,7 @@ volumes: {data: }
 const files = { "/home/me/compose.yaml": text };
 const label = { "compose.wherry.io/project": "shop" };
 
-test("apply -f compose.yaml --dry-run=client prints objects without a cluster, and notes ignored keys", async () => {
+test("apply -f compose.yaml --dry-run=client prints the objects without a cluster", async () => {
   const argv = ["apply", "-f", "compose.yaml", "--dry-run=client", "-o", "yaml"];
   const { code, out, err } = await wherry(argv, { files, environment: {} });
   expect(code).toBe(0);
@@ -62,7 +62,7 @@ test("apply does not take over objects of another project, or objects created ma
   }
 });
 
-test("apply reports orphaned objects; delete removes them, and removes volumes only after confirmation", async () => {
+test("delete removes orphaned objects, and removes volumes only after confirmation", async () => {
   const old = { metadata: { name: "old", labels: label } };
   const { respond, stored } = cluster({ "/apis/apps/v1/namespaces/default/deployments/old": old });
   const applied = await wherry(["apply", "-f", "compose.yaml"], { files, respond });
@@ -108,7 +108,7 @@ test("a Compose file in a directory of manifests is not treated as a project", a
   expect(err).toContain('error validating "k8s/docker-compose.yml": apiVersion not set');
 });
 
-test("a bind mount pins the service to the local node, found by boot ID; a named volume needs no node lookup", async () => {
+test("a bind mount pins the service to the local node", async () => {
   const node = (name: string, bootID: string) => ({ metadata: { name }, status: { nodeInfo: { bootID } } });
   const respond: Responder = ({ path }) =>
     path.startsWith("/api/v1/nodes") ? { items: [node("a", "1-1"), node("b", "2-2")] } : undefined;
@@ -125,7 +125,7 @@ test("a bind mount pins the service to the local node, found by boot ID; a named
   expect((await shown("data:/state")).requests).toEqual([]);
 });
 
-test("a Compose file may have hundreds of YAML aliases, and an override file may have no services", async () => {
+test("accepts hundreds of YAML aliases, and an override file without services", async () => {
   const services = Array.from({ length: 150 }, (_, at) => `  s${at}: *all`).join("\n");
   const many = {
     "/home/me/a.yaml": `x-env: &env {A: b}\nx-all: &all {image: a, restart: always, read_only: true, environment: *env, volumes: ["data:/data"]}\nservices:\n${services}\n`,
@@ -136,7 +136,7 @@ test("a Compose file may have hundreds of YAML aliases, and an override file may
   expect([err, out.match(/kind: Deployment/g)?.length]).toEqual(["", 150]);
 });
 
-test("COMPOSE_PROJECT_NAME names a new project, but never takes over one that was applied under the file's name", async () => {
+test("COMPOSE_PROJECT_NAME does not take over a project deployed under another name", async () => {
   const both = { ...files, "/home/me/.env": "COMPOSE_PROJECT_NAME=fromenv" };
   const projectOf = ({ stored }: ReturnType<typeof cluster>) =>
     JSON.stringify(stored.get("/apis/apps/v1/namespaces/default/deployments/db")).match(/project":"(\w+)"/)?.[1];
@@ -157,7 +157,7 @@ test("COMPOSE_PROJECT_NAME names a new project, but never takes over one that wa
   expect(JSON.stringify([...old.stored])).toBe(before);
 });
 
-test("a service with image volumes keeps the strategy Recreate when its named volume is removed", async () => {
+test("a service keeps the Recreate strategy while it still has image volumes", async () => {
   const record = { namespace: "default", project: "shop", service: "db", slot: "s", path: "/var/lib/db", node: "n1" };
   const annotations = { "compose.wherry.io/image-volume": JSON.stringify({ ...record, dockerVolume: "v" }) };
   const { respond: stored } = cluster({
@@ -183,7 +183,7 @@ test("apply reports a missing namespace once, and changes nothing", async () => 
   expect([code, err.match(/does not exist/g)?.length, stored.size]).toEqual([1, 1, 0]);
 });
 
-test("every command finds the project that another one has deployed", async () => {
+test("compose and apply commands find each other's projects", async () => {
   const commands = ["compose up -d", "apply -f compose.yaml"];
   for (const [first = "", second = ""] of [commands, commands.toReversed()])
     for (const removal of ["compose down -v", "delete -f compose.yaml --volumes"]) {
@@ -209,7 +209,7 @@ test("a project with bind-mounted data keeps its namespace after down", async ()
   }
 });
 
-test("a hazard stops up and apply, and the flag that the error prints confirms it", async () => {
+test("up and apply reject a risky change until the suggested --allow flag is given", async () => {
   const moved = { "/home/me/compose.yaml": text.replaceAll("data:", "other:") };
   for (const [line, failure] of [
     ["compose up -d", 1],
@@ -223,7 +223,7 @@ test("a hazard stops up and apply, and the flag that the error prints confirms i
   }
 });
 
-test("start and restart do not start a stopped service beside its renamed successor", async () => {
+test("start and restart reject a stopped service if its renamed copy uses the same volume", async () => {
   const on = (name: string) => ({
     "/home/me/compose.yaml": `{name: shop, services: {${name}: {image: db, volumes: ["data:/data"]}}, volumes: {data: }}`,
   });
@@ -237,7 +237,7 @@ test("start and restart do not start a stopped service beside its renamed succes
   }
 });
 
-test("delete without -n names the namespace in which the project runs", async () => {
+test("delete without -n reports the namespace in which the project runs", async () => {
   const { respond } = cluster({
     "/apis/apps/v1/namespaces/other/deployments/db": { metadata: { name: "db", labels: label } },
   });

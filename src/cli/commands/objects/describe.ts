@@ -38,7 +38,8 @@ export function define(cli: Cli) {
           try {
             const lines = await describe({ api, ...subject, nowMs });
             const text = alignTabs(lines.join("\n"), describeStops);
-            // As in kubectl: two blank lines separate objects, but one blank line follows each match by name prefix.
+            // Match kubectl's spacing: two blank lines between objects, but one blank line after each object found by
+            // name prefix.
             await cli.print(byPrefix ? `${text}\n` : first ? text : `\n\n${text}`);
             first = false;
           } catch (error) {
@@ -56,7 +57,10 @@ export function define(cli: Cli) {
     });
 }
 
-/** If no object has exactly this name, returns the objects whose names start with it, as kubectl does. */
+/**
+ * Returns the target if it exists. Otherwise returns the objects whose names start with the target's name, as kubectl
+ * does.
+ */
 async function matching(cli: Cli, target: SelectedObject): Promise<readonly SelectedObject[]> {
   const { api } = await cli.session();
   const { items } = await readAnyList(api, target.kind, target.namespace, {

@@ -87,7 +87,7 @@ function fileName({ kind, namespace = "", name }: Target): string {
   return [kind.apiVersion.replace("/", "."), kind.kind, namespace, name].join(".");
 }
 
-/** The object as the server would store it, computed with a dry run. */
+/** Returns the object as the server would store it after an apply, using a server-side dry run. */
 async function dryRunApply(
   api: ApiConnection,
   manifest: Manifest,

@@ -55,7 +55,7 @@ export function define(cli: Cli) {
             };
       const matchesSubject = ({ involvedObject: { kind, name } }: Observed<Event>) =>
         subject === undefined || (kind === subject.kind.kind && name === subject.name);
-      // Sound: both sources return Events.
+      // Safe cast: both the list and the history contain only Events.
       const events = (items as unknown as readonly Observed<Event>[]).filter(
         (one) => matchesType(one) && matchesSubject(one),
       );
@@ -83,7 +83,7 @@ export function define(cli: Cli) {
         query: selection,
       });
       for await (const { type, object } of changes) {
-        // Sound: this is a watch on Events.
+        // Safe cast: this is a watch on Events.
         const event = object as Observed<Event>;
         if ((type === "ADDED" || type === "MODIFIED") && matchesType(event)) await show([event], false);
       }

@@ -80,7 +80,7 @@ describe("get", () => {
     expect((await wherry(["get", "nodes"], { respond })).err).toBe("No resources found\n");
   });
 
-  test("a missing object fails with the server's error, and the other objects are still printed", async () => {
+  test("prints the other objects and fails if one object is missing", async () => {
     const respond: Responder = ({ path }) => (path.endsWith("/pods/web") ? table(row("web", "Running")) : undefined);
     expect(await wherry(["get", "pod", "missing"], { respond })).toMatchObject({
       code: 1,
@@ -127,7 +127,7 @@ describe("get", () => {
     expect(await get("-o", "json", "--show-managed-fields")).toContain("managedFields");
   });
 
-  test("custom columns honour --no-headers, templates can be read from files, and jsonpath-as-json prints an array", async () => {
+  test("supports custom columns, template files and jsonpath-as-json", async () => {
     const files = {
       "/home/me/cols": "NAME            TEXT\nmetadata.name   spec.text\n",
       "/home/me/t": "{{.kind}} {{len .spec}}\n",

@@ -297,7 +297,7 @@ async function watch(
     printed.push(...rows);
     const text = tableText({ columnDefinitions: columns, rows: printed }, tableOptions).split("\n").slice(before);
     await cli.env.terminal.write(text.join("\n"));
-    // Limit memory use: the recent rows are enough to keep the column widths.
+    // Drop old rows to limit memory use. The recent rows are enough to determine the column widths.
     if (printed.length > 500) {
       printed.splice(0, 250);
       tableOptions = { ...tableOptions, headers: false };

@@ -16,7 +16,7 @@ const deployment = (path: string) => ({
 });
 
 describe("create", () => {
-  test("a deployment has the labels, the selector and the container that kubectl gives it", async () => {
+  test("create deployment generates the same labels, selector and container as kubectl", async () => {
     const { out, requests } = await wherry(
       ["create", "deployment", "web", "--image=team/nginx:1", "--port=80", "--replicas=3"],
       {
@@ -45,7 +45,7 @@ describe("create", () => {
     });
   });
 
-  test("a Job is created from an image, or from a CronJob that then owns it", async () => {
+  test("create job creates a Job from an image or from a CronJob", async () => {
     const job = await wherry(["create", "job", "sum", "--image=busybox", "--", "expr", "1"], { respond: echo });
     expect(job.requests[0]?.body).toMatchObject({
       apiVersion: "batch/v1",
@@ -74,7 +74,7 @@ describe("create", () => {
     expect(await wherry(["create", "job", "x"])).toMatchObject({ code: 2 });
   });
 
-  test("a PodDisruptionBudget takes a number or a percentage, and requires one of the two limits", async () => {
+  test("create pdb accepts a number or a percentage", async () => {
     const pdb = ["create", "pdb", "web", "--selector=app=web"];
     const { requests } = await wherry([...pdb, "--min-available=2"], { respond: echo });
     expect(requests[0]?.body).toMatchObject({ spec: { minAvailable: 2, selector: { matchLabels: { app: "web" } } } });
@@ -111,12 +111,12 @@ describe("create", () => {
     });
   });
 
-  test("a secret's values are base64", async () => {
+  test("base64-encodes a Secret's values", async () => {
     const { requests } = await wherry(["create", "secret", "generic", "s", "--from-literal=p=é"], { respond: echo });
     expect(requests[0]?.body).toMatchObject({ data: { p: "w6k=" } });
   });
 
-  test("--dry-run=client -o yaml adds kubectl's empty fields, except to objects from a file", async () => {
+  test("--dry-run=client -o yaml prints empty fields only for generated objects, as kubectl does", async () => {
     const shown = async (...argv: string[]) => (await wherry([...argv, "--dry-run=client", "-o", "yaml"])).out;
     expect(await shown("create", "ns", "x")).toBe(
       "apiVersion: v1\nkind: Namespace\nmetadata:\n  name: x\nspec: {}\nstatus: {}\n",
@@ -364,7 +364,7 @@ describe("delete", () => {
     expect(requests.at(-1)?.path).toContain("fieldSelector=metadata.name=web&resourceVersion=7&watch=true");
   });
 
-  test("does not wait for another object of the same name, nor with --wait=false", async () => {
+  test("does not wait for a new object with the same name, or if --wait=false is given", async () => {
     const respond: Responder = ({ method }) =>
       method === "DELETE" ? { kind: "Status", details: { uid: "old" } } : { metadata: { name: "web", uid: "new" } };
     expect((await wherry(["delete", "pod", "web"], { respond })).requests).toHaveLength(2);
@@ -503,7 +503,7 @@ describe("patch", () => {
   const respond: Responder = ({ method, body }) =>
     method === "PATCH" ? { ...object, ...(Array.isArray(body) ? {} : (body as object)) } : object;
 
-  test("sends a JSON or YAML patch with the content type of --type, and reports if nothing changed", async () => {
+  test("sends the patch with the content type for --type", async () => {
     const strategic = await wherry(["patch", "cm", "settings", "-p", "data: {a: '2'}"], { respond });
     expect(strategic.out).toBe("configmap/settings patched\n");
     expect(strategic.requests[1]).toMatchObject({

@@ -11,7 +11,7 @@ const configMap = (name: string, metadata: object = {}) => ({
   metadata: { name, labels, ...metadata },
 });
 const configMaps = (namespace = "default") => `/api/v1/namespaces/${namespace}/configmaps`;
-/** The path and the content of an object that an earlier apply wrote. */
+/** Builds a stored object, keyed by its API path, as an earlier `apply` would have written it. */
 const applied = (collection: string, name: string, metadata: object = {}) => ({
   [`${collection}/${name}`]: { metadata: { name, labels, annotations, ...metadata } },
 });
@@ -53,7 +53,7 @@ describe("apply --prune", () => {
     ...applied("/api/v1/namespaces/default/serviceaccounts", "robot"),
   };
 
-  test("deletes the applied objects that match -l and have left the files, by UID", async () => {
+  test("deletes previously applied objects that match -l and are no longer in the files", async () => {
     const { code, out, deletions } = await apply("--prune -l app=web", mixed);
     expect([code, out]).toEqual([0, "configmap/kept configured\nconfigmap/old pruned\n"]);
     expect(deletions.map(({ body }) => body)).toEqual([
@@ -75,7 +75,7 @@ describe("apply --prune", () => {
     ]);
   });
 
-  test("searches the namespaces of the applied objects and of -n, and cluster-scoped kinds", async () => {
+  test("prunes only cluster-scoped objects and objects in the applied or -n namespaces", async () => {
     const objects = { ...mixed, ...applied("/api/v1/persistentvolumes", "disk") };
     const inOther = yaml(configMap("kept", { namespace: "other" }));
     expect((await apply("--prune --all", objects, inOther)).deleted).toEqual(["elsewhere", "disk"]);
@@ -111,7 +111,7 @@ describe("apply --prune", () => {
   });
 
   test.each([{ labels: { app: 1 } }, { labels: ["app=web"] }, { labels: {}, annotations: { a: true } }])(
-    "deletes nothing if -l would skip an object with the malformed metadata %j",
+    "deletes nothing if an object has the malformed metadata %j",
     async (metadata) => {
       const outcome = await apply("--prune -l app=web", old, yaml(configMap("kept"), configMap("old", metadata)));
       expect(outcome).toMatchObject({ code: 1, deleted: [], err: expect.stringContaining("must be a map of strings") });
@@ -158,7 +158,7 @@ describe("apply --prune", () => {
     ["--prune-allowlist=core/v1/Pod", "--prune-allowlist requires --prune"],
     ["--cascade", "--cascade requires --prune"],
     ["--grace-period=3", "--grace-period requires --prune"],
-  ])("rejects %s before it writes", async (flags, message) => {
+  ])("rejects %s before writing anything", async (flags, message) => {
     const { code, err, requests } = await apply(flags);
     expect([code, err]).toEqual([2, expect.stringContaining(message)]);
     expect(requests.filter(({ method }) => method !== "GET")).toEqual([]);
@@ -180,7 +180,7 @@ test.each(["apply", "diff"])("%s warns about --force-conflicts without --server-
   expect(plain.err).not.toContain("--force-conflicts");
 });
 
-test("diff -l and --prune compare the matching objects and those that apply would prune, with Secrets masked", async () => {
+test("diff supports -l and --prune, and masks Secrets", async () => {
   const secret = "/api/v1/namespaces/default/secrets/key";
   const { respond } = storedObjects({
     ...old,
