@@ -1,4 +1,7 @@
-/** Implements `up -V`. Unlike in Compose, anonymous volumes survive `down`, because one may hold a database. */
+/**
+ * Implements `compose up --renew-anon-volumes` (-V). Unlike Docker Compose, Wherry keeps anonymous volumes after
+ * `down`, because they may hold a database.
+ */
 import { refOf } from "../../additions/deploy/manifest.ts";
 import type { RemovalRequest } from "../../additions/deploy/plan/plan.ts";
 import type { Cli } from "../cli.ts";
@@ -8,7 +11,8 @@ import { checkRemoval, deletedBy, isClaim } from "./take_down.ts";
 import { listObjects, workloadKinds } from "./target.ts";
 
 /**
- * Builds a request to remove the workloads that have anonymous volumes, and those volumes. Undefined if none has any.
+ * Builds a request that removes the named workloads' anonymous volumes, together with the workloads that use them.
+ * Returns undefined if no workload has an anonymous volume.
  */
 export async function renewalOf(
   cli: Cli,

@@ -22,7 +22,10 @@ export interface ProjectApplyOptions {
   readonly isDry: boolean;
   readonly builds: boolean;
   readonly allow: readonly string[] | undefined;
-  /** The objects of the other files. The project may need them, so `applyOthers` runs first. */
+  /**
+   * The objects from the non-Compose files on the command line. The project may depend on them, so `applyOthers`
+   * applies them first.
+   */
   readonly others: readonly Manifest[];
   applyOthers(): Promise<void>;
   /** Applies one object according to the command's flags. */
@@ -30,7 +33,7 @@ export interface ProjectApplyOptions {
   show(applied: Applied): Promise<void>;
 }
 
-/** Resolves to false if an object or a service failed. The reasons are printed. */
+/** Applies a Compose project. Prints any failures, and returns false if an object or a service failed. */
 export async function applyProject(cli: Cli, deployment: Deployment, options: ProjectApplyOptions): Promise<boolean> {
   const { allow, isDry, others } = options;
   const { target, composed, bundle } = deployment;
@@ -41,8 +44,8 @@ export async function applyProject(cli: Cli, deployment: Deployment, options: Pr
   for (const note of composed.notes) await cli.warn(`note: ${note}`);
   const check = async () => {
     const result = await preview(context, bundle, { only, allow });
-    // Before the other files are applied, fail only for a hazard. Ignore a data hazard if those files define claims,
-    // because they may supply the missing volume.
+    // If the non-Compose files have not been applied yet, fail only for a hazard (a risky change that needs --allow).
+    // Ignore a data hazard if those files define claims, because the claims may supply the missing volume.
     const hasClaims = others.some(({ kind }) => kind.kind === "PersistentVolumeClaim");
     const isCertain = unconfirmed(result.hazards, allow).some(({ kind }) => kind !== "data" || !hasClaims);
     if (others.length === 0 || isCertain) checkPreview(result, allow);
@@ -69,10 +72,12 @@ export async function applyProject(cli: Cli, deployment: Deployment, options: Pr
         await cli.warn(
           `note: ${image} is not built, so the nodes use the image they already have. Use --build to build it and push it to the nodes`,
         );
-    // If any pod will start with a newly pulled image, update all outdated services too, as `up` does.
+    // If this apply starts any pod, that pod may use a newly pulled image. So also re-create every service that runs an
+    // outdated image, as `up` does.
     const startsPods = result.changes.some(({ object, action }) => isWorkload(object) && action !== "unchanged");
     const checksAll = startsPods && (await cli.env.runningNode()) !== undefined;
-    // If the build ran in a node's own Docker, only the containers still record the previous image.
+    // Compare the running containers' images too: if the image was built by a node's own Docker, the push cannot tell
+    // that it changed.
     const hosts = checksAll || built.size > 0 ? await reachableHosts(cli) : [];
     const containers = hosts.length === 0 ? [] : await listContainers(cli, target);
     const checked = containers.filter((container) => checksAll || built.has(specOf(container)?.image ?? ""));
@@ -85,7 +90,8 @@ export async function applyProject(cli: Cli, deployment: Deployment, options: Pr
     written.set(keyOf(refOf(manifest)), applied);
     return applied;
   };
-  // The event also covers what follows the write, such as resuming a stopped service.
+  // Print each object when the deployment reports it, not when it is written. The reported action includes later steps,
+  // such as resuming a stopped service.
   const report = (event: DeployEvent) => {
     if (event.type !== "object") return context.report(event);
     const applied = written.get(keyOf(event.object));
@@ -107,13 +113,16 @@ export async function applyProject(cli: Cli, deployment: Deployment, options: Pr
   return result.isOk;
 }
 
-/** Whether the workload's pods must be re-created, because one of their images was built again. */
+/** Returns true if any of the workload's images was rebuilt, which means that its pods must be re-created. */
 function isRebuilt(built: ReadonlyMap<string, PushResult>, manifest: Manifest): boolean {
   const { containers = [], initContainers = [] } = podSpecOf(manifest.object) ?? {};
   return [...initContainers, ...containers].some(({ image = "" }) => built.get(image)?.isNew);
 }
 
-/** Like kubectl, `apply` does not create a namespace that the files do not define. */
+/**
+ * Throws if the namespace does not exist and the files do not define it. Like kubectl, `apply` does not create it
+ * implicitly.
+ */
 async function checkNamespace(cli: Cli, namespace: string, others: readonly Manifest[]): Promise<void> {
   if (namespace === "default" || others.some(({ kind, name }) => kind === namespaceKind && name === namespace)) return;
   if ((await readNamespace(cli, namespace)) === undefined)

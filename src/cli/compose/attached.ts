@@ -8,8 +8,9 @@ import { changeServices } from "./stop_start.ts";
 import type { Target } from "./target.ts";
 
 export interface Attachment {
-  /** Object names of the services that are stopped at the end, and of those whose logs are printed. */
+  /** The object names of the services to stop when the command ends. */
   readonly services: readonly string[];
+  /** The object names of the services whose logs are printed. */
   readonly attached: readonly string[];
   readonly logs: LogOptions;
   readonly abortOn: "exit" | "failure" | undefined;
@@ -18,7 +19,10 @@ export interface Attachment {
 
 const interruptedCode = 130;
 
-/** `start` applies the project. If it fails, the services that have started keep running, as in Compose. */
+/**
+ * Calls `start` to apply the project, and streams the logs until the services exit or the user presses Ctrl-C. If
+ * `start` fails, the services that have already started keep running, as in Docker Compose.
+ */
 export async function runAttached(
   cli: Cli,
   target: Target,
@@ -29,7 +33,7 @@ export async function runAttached(
   const { nameOf } = await findServices(cli, target, []);
   const earlier = (await listContainers(cli, target)).filter(({ state }) => state !== "running").map(({ id }) => id);
   const [interrupt, cancellation] = [new AbortController(), new AbortController()];
-  // The handler is removed at once, so that a second Ctrl-C exits.
+  // Remove the handler on the first signal, so that a second Ctrl-C exits immediately.
   const stopListening = cli.env.onSignal?.(["SIGINT", "SIGTERM"], () => {
     stopListening?.();
     interrupt.abort();
@@ -68,7 +72,7 @@ export async function runAttached(
     cancellation.abort();
     stopListening?.();
   }
-  // An object that is applied after the services were stopped would keep running.
+  // Wait for `start` to finish before stopping the services. Otherwise it could start a service after the stop.
   await starting.catch(() => undefined);
   if (!interrupt.signal.aborted && cause === undefined) return;
   await cli.warn(
@@ -78,6 +82,6 @@ export async function runAttached(
   const running = workloads.filter(({ name }) => services.includes(name));
   await changeServices(cli, target, { action: "stop", workloads: running });
   if (cause === undefined) throw new ExitError(interruptedCode);
-  // A service that had to be stopped counts as terminated by SIGTERM.
+  // If the service did not exit by itself, report 143, the exit code for SIGTERM.
   throw new ExitError(exits.get(exitCodeFrom ?? cause.name) ?? 143);
 }

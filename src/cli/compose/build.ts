@@ -6,7 +6,10 @@ import { describeDaemon } from "../images/load_archive.ts";
 import { type PushResult, pushImage } from "../images/push_image.ts";
 import { shellQuote } from "../ssh.ts";
 
-/** The flags of `docker build` that select a node's platform, if no node has the local Docker's. */
+/**
+ * Returns the `docker build --platform` flags needed to build for the nodes. Returns no flags if the local Docker
+ * already has the architecture of a node, or if DOCKER_DEFAULT_PLATFORM is set.
+ */
 async function platformFlags(cli: Cli, nodes: readonly DockerHost[]): Promise<string[]> {
   if (nodes.length === 0 || cli.env.environment.DOCKER_DEFAULT_PLATFORM) return [];
   const architectures: string[] = [];
@@ -32,7 +35,8 @@ export async function buildImages(cli: Cli, builds: Composed["builds"]): Promise
       ...Object.entries(args).flatMap(([name, value]) => ["--build-arg", value === null ? name : `${name}=${value}`]),
       context,
     ];
-    // An attestation differs in each build, and would give an unchanged image a new ID in the containerd store.
+    // Disable build attestations. They differ in every build, so an unchanged image would get a new ID in Docker's
+    // containerd image store.
     const isConfigured = cli.env.environment.BUILDX_NO_DEFAULT_ATTESTATIONS !== undefined;
     const prefix = isConfigured ? "" : "BUILDX_NO_DEFAULT_ATTESTATIONS=1 ";
     const code = await cli.env.hostInspector.run(prefix + argv.map(shellQuote).join(" "));

@@ -1,4 +1,4 @@
-/** A project in the form that `docker compose config` prints. */
+/** Converts a project to the normalized form that `docker compose config` prints. */
 import { parseEnvFile, parseRawEnvFile } from "../../additions/compose/env_file.ts";
 import type { Project, ProjectFiles } from "../../additions/compose/project.ts";
 import { readService, type ServiceSpec } from "../../additions/compose/service_spec.ts";
@@ -7,7 +7,10 @@ import { isRecord } from "../../lib/record.ts";
 
 export const serviceSpec = ({ services }: Project, name: string) => readService(name, services[name] ?? {}, () => {});
 
-/** The service's variables, with those of its `env_file`. A variable without a value is null. */
+/**
+ * Returns a service's environment variables, including those from its `env_file` entries. A variable without a value is
+ * null.
+ */
 export async function environmentOf(project: Project, files: ProjectFiles, spec: ServiceSpec) {
   const own = Object.entries(spec.environment ?? {}).map(
     ([name, value]) =>
@@ -26,7 +29,7 @@ export async function environmentOf(project: Project, files: ProjectFiles, spec:
   return all;
 }
 
-/** The name that Docker has for a volume or a network of the project. */
+/** Returns the name that Docker Compose gives to one of the project's volumes or networks. */
 export function dockerName({ name }: Project, key: string, entry: Tree): string {
   const external = isRecord(entry.external) ? entry.external.name : undefined;
   return String(entry.name ?? external ?? (entry.external ? key : `${name}_${key}`));
@@ -68,7 +71,7 @@ async function canonicalService(project: Project, files: ProjectFiles, name: str
     })),
     secrets: listOf(given.secrets).map((secret) => ({ target: `/run/secrets/${secret.source}`, ...secret })),
   };
-  // An empty command or entrypoint replaces the image's.
+  // Drop empty fields, except `command` and `entrypoint`, where an empty value overrides the image's default.
   const isKept = ([key, value]: [string, unknown]) =>
     !isEmpty(value) || (value !== null && /^(command|entrypoint)$/.test(key));
   return sorted(Object.fromEntries(Object.entries(service).filter(isKept)));
@@ -83,7 +86,10 @@ export interface CanonicalForm {
   readonly volumes?: Tree;
 }
 
-/** Includes only the services in `names`, and the networks, volumes, secrets and configs that they use. */
+/**
+ * Returns the normalized project. It includes only the services in `names`, and the networks, volumes, secrets and
+ * configs that they use.
+ */
 export async function canonicalForm(
   project: Project,
   files: ProjectFiles,

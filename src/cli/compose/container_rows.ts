@@ -1,4 +1,4 @@
-/** The rows of `wherry compose ps`, with the field names and the wording of Docker Compose. */
+/** Builds the rows of `wherry compose ps`, using the same field names and wording as Docker Compose. */
 
 import { isFinished, isStopped } from "../../additions/deploy/execute/stopped.ts";
 import { closedTarget } from "../../additions/deploy/record/exposure.ts";
@@ -12,6 +12,7 @@ import { startPeriodMs } from "./readiness.ts";
 import type { Target } from "./target.ts";
 import { containersIn, serviceNamesIn } from "./workload_fields.ts";
 
+/** The data needed to build a project's rows. `published` lists the project's Services. */
 export interface View {
   readonly target: Target;
   readonly services: Services;
@@ -90,7 +91,7 @@ export function containerRow(view: View, container: Container) {
   };
 }
 
-/** A row for each service that has no pod: it is stopped, or its pod cannot be created. */
+/** Returns a row for each service that has no pod, because it is stopped or its pod cannot be created. */
 export function stoppedRows({ target, services, nowMs }: View, containers: readonly Container[]): Row[] {
   return services.workloads
     .filter(({ name }) => !containers.some((one) => workloadOf(one) === name))

@@ -11,7 +11,7 @@ const files = { "/home/me/sails.json": JSON.stringify(manifest) };
 const path = "/api/v1/namespaces/default/configmaps/sails";
 
 describe("replace", () => {
-  test("sends the manifest's resourceVersion, or else that of the live object", async () => {
+  test("uses the live object's resourceVersion if the manifest has none", async () => {
     const respond: Responder = ({ method, body }) => (method === "PUT" ? body : stored);
     const { out, requests } = await wherry(["replace", "-f", "sails.json"], { respond, files });
     expect(out).toBe("configmap/sails replaced\n");
@@ -37,7 +37,7 @@ describe("replace", () => {
     expect(await put(annotated)).toContain('\\"colour\\":\\"red\\"');
   });
 
-  test("--force waits until the old object is gone, and also works if it does not exist", async () => {
+  test("--force deletes the old object, if any, before creating the new one", async () => {
     let existing: object | undefined = stored;
     const respond: Responder = ({ method, body }) => {
       if (method === "GET" || method === "POST") return method === "GET" ? existing : body;
@@ -87,7 +87,7 @@ describe("diff", () => {
     expect([...(compared.at(-1)?.merged.keys() ?? [])]).toEqual([file]);
   });
 
-  test("a Secret's values are not shown, only whether they differ", async () => {
+  test("shows which Secret values differ, without showing the values", async () => {
     const secret = (data: object) => ({ apiVersion: "v1", kind: "Secret", metadata: { name: "key" }, data });
     const [before, after] = [secret({ a: "b25l", b: "dHdv" }), secret({ a: "c2l4", b: "dHdv", c: "dGVu" })];
     await run({ respond: ({ method }) => (method === "GET" ? before : after), input: JSON.stringify(after) });

@@ -85,7 +85,7 @@ export function define(cli: Cli) {
     });
 }
 
-/** Replaces the object. If the manifest has no resourceVersion, uses that of the live object. */
+/** Replaces the object. If the manifest has no resourceVersion, uses the live object's resourceVersion. */
 async function put(
   cli: Cli,
   { kind, namespace, name, object }: Manifest,
@@ -120,7 +120,7 @@ async function deleteExisting(
   }
 }
 
-/** Removes the resourceVersion and UID, which an object to be created must not have. */
+/** Removes the resourceVersion and UID, because a create request must not set them. */
 function withoutVersion(object: AnyObject): AnyObject {
   const { resourceVersion: _, uid: __, ...metadata } = object.metadata ?? {};
   return { ...object, metadata };

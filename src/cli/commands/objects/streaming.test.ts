@@ -142,7 +142,7 @@ describe("rollout history and undo", () => {
     expect(out).toContain("\n    Image:\t");
   });
 
-  test("undo restores the previous revision's template, without the hash label, and its change cause", async () => {
+  test("undo restores the previous revision's template and change cause", async () => {
     const { out, requests } = await wherry(["rollout", "undo", "deployment/web"], { respond });
     expect(out).toBe("deployment.apps/web rolled back\n");
     const patch = requests.at(-1);
@@ -219,7 +219,7 @@ describe("logs", () => {
     return pod("a", "2026-01-01T00:00:00Z", ["nginx", "side"]);
   };
 
-  test("defaults to the first container, and reports that if the pod has several", async () => {
+  test("defaults to the first container of a multi-container pod", async () => {
     const { out, err, requests } = await wherry(["logs", "a", "--tail=3", "--since=2m", "--timestamps"], {
       respond: log,
     });
@@ -234,7 +234,7 @@ describe("logs", () => {
     );
   });
 
-  test("reads a Deployment's oldest pod, and with -l the last lines of every matching pod", async () => {
+  test("selects pods by Deployment or by label", async () => {
     const { out, err } = await wherry(["logs", "deployment/web"], { respond: log });
     expect({ out, err }).toEqual({ out: "a: nginx\n", err: "Found 2 pods, using pod/a\n" });
     const labelled = await wherry(["logs", "-l", "app=web"], { respond: log });
@@ -264,7 +264,7 @@ describe("wait", () => {
         ? new Response(events.map(([type, object]) => `${JSON.stringify({ type, object })}\n`).join(""))
         : first;
 
-  test("watches an object until it has the condition, which is matched case-insensitively", async () => {
+  test("waits for a condition, ignoring the case of its name", async () => {
     const respond = changes(pod("Pending", "False"), ["MODIFIED", pod("Running", "True")]);
     const { code, out, requests } = await wherry(["wait", "pod/web", "--for=condition=ready", "--timeout=-1s"], {
       respond,
@@ -325,7 +325,7 @@ describe("wait", () => {
     expect((await wherry(args, { respond: unreachable })).err).toContain("was refused");
   });
 
-  test("fails after --timeout, and immediately for a missing object or an unknown condition", async () => {
+  test("fails on a timeout, a missing object or an unknown condition", async () => {
     const respond = changes(pod("Pending", "False"));
     expect(await wherry(["wait", "pod/web", "--for=condition=Ready", "--timeout=2s"], { respond })).toMatchObject({
       code: 1,

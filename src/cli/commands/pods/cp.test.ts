@@ -99,7 +99,7 @@ const entry = (path: string, text: string) => [
 ];
 
 describe("cp", () => {
-  test("keeps the source's name if the destination is an existing directory, and otherwise renames it", async () => {
+  test("copies into an existing directory, or else renames the source", async () => {
     const { files: localFiles } = fakeFiles();
     const existing = container(["/srv"]);
     const kept = await wherry(["cp", "ship", "web:/srv"], { respond, localFiles, webSocket: existing.webSocket });
@@ -112,7 +112,7 @@ describe("cp", () => {
     expect(await archivePaths(fresh.stdin)).toEqual(["boat/", "boat/log", "boat/deck/rope"]);
   });
 
-  test("copies from a container, skips symlinks and rejects entries outside the requested path", async () => {
+  test("skips symlinks and rejects entries outside the requested path", async () => {
     const link = tarHeader({ path: "srv/ship/link", type: "symlink", mode: 0, size: 0, target: "/etc" });
     const good = [...entry("srv/ship/log", "ahoy"), link, ...entry("srv/ship/deck/rope", "hemp"), tarEnd];
     const { files: localFiles, written } = fakeFiles();

@@ -19,7 +19,7 @@ interface Flags {
   readonly container?: string | undefined;
   /** If false, copied files get the container user's ownership and umask. */
   readonly preserve: boolean;
-  /** The contents of a directory go into the destination, instead of the directory itself. */
+  /** If true, copy a directory's contents into the destination, instead of the directory itself. */
   readonly copiesContents?: boolean | undefined;
 }
 
@@ -50,7 +50,7 @@ function parseLocation(text: string): Location {
   const colon = text.indexOf(":");
   if (colon < 0) return { namespace: undefined, pod: undefined, path: text };
   const [first = "", second, ...more] = text.slice(0, colon).split("/");
-  // "./a:b" is a file.
+  // A path that starts with "./" or "../" is local, even if it contains a colon.
   if (first === "." || first === "..") return { namespace: undefined, pod: undefined, path: text };
   const pod = second ?? first;
   if (pod === "" || first === "" || more.length > 0)
@@ -116,11 +116,14 @@ export async function copyIn(
 /** An archive entry. `relativeParts` is its path relative to the copied path, split at "/". No part is "..". */
 export type CopiedEntry = ReadEntry & {
   readonly relativeParts: readonly string[];
-  /** For a hard link: the `relativeParts` of the earlier entry that has its content. */
+  /** Set for a hard link: the `relativeParts` of the earlier entry that it links to. */
   readonly original?: readonly string[];
 };
 
-/** A hard link becomes a copy of its original, which has been written below `root`. */
+/**
+ * Yields the content of an archive entry. For a hard link, reads the linked file, which has already been extracted
+ * below `root`.
+ */
 export async function* contentOf(
   files: LocalFiles,
   { content, original }: CopiedEntry,
@@ -160,7 +163,10 @@ export async function copyOut(
   await packing;
 }
 
-/** Runs tar in the container, and rejects as `streamPod` does. Exit codes 126 and 127 mean that tar is missing. */
+/**
+ * Runs tar in the container, and throws if it fails. Exit codes 126 and 127 mean that tar is missing, so an explanation
+ * is printed for them.
+ */
 export async function runTar(
   cli: Cli,
   pod: string,
@@ -202,7 +208,7 @@ export async function* entriesWithin(archive: AsyncIterable<Uint8Array>, path: s
   }
 }
 
-/** Skips symbolic links, as kubectl does. */
+/** Extracts archive entries to the local path `destination`. Skips symbolic links, as kubectl does. */
 async function unpackEntries(cli: Cli, entries: AsyncIterable<CopiedEntry>, destination: string): Promise<void> {
   const { files, workingDirectory } = cli.env;
   const to = absolutePath(workingDirectory, destination);

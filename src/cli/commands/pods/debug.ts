@@ -82,7 +82,10 @@ export function define(cli: Cli) {
 type DebugContainer = { readonly namespace: string; readonly pod: string; readonly container: string };
 type Report = (line: string) => Promise<void>;
 
-/** Adds an ephemeral container. It cannot be removed from the pod's spec, and runs at most as long as the pod. */
+/**
+ * Adds an ephemeral debug container to a pod. Ephemeral containers cannot be removed from the spec, and stop with the
+ * pod.
+ */
 async function debugPod(
   cli: Cli,
   target: string,

@@ -82,7 +82,7 @@ const port = Uint8Array.of(0x40, 0x1f);
 const frame = (channel: number, bytes: Uint8Array) => Uint8Array.of(channel, ...bytes);
 
 describe("port-forward", () => {
-  test("forwards both directions, supports half-close, and exits when the pod is gone", async () => {
+  test("forwards data in both directions until the pod is gone", async () => {
     const { recorded, ...fakes } = fakeNetwork("ahoy", [frame(0, port), frame(1, port), frame(0, text("AHOY"))]);
     const { code, out, err } = await wherry(["port-forward", "web-1", "8080:http"], { respond, ...fakes });
     expect(recorded.toPod).toEqual(["0 ahoy", "255 \0"]);
@@ -112,7 +112,7 @@ describe("port-forward", () => {
     expect(recorded.toPod).toContain("closed");
   });
 
-  test("maps a Service port to its target port, and uses the same free port for IPv4 and IPv6", async () => {
+  test("maps a Service port to its target port", async () => {
     const { recorded, ...fakes } = fakeNetwork("", []);
     await wherry(["port-forward", "svc/web", ":main", "80"], { respond, ...fakes });
     expect(recorded.listening).toEqual(["127.0.0.1:0", "::1:40000", "127.0.0.1:80", "::1:80"]);

@@ -24,7 +24,7 @@ export function define(cli: Cli) {
       if (revision > 0) {
         const found = revisions.find(({ number }) => number === revision);
         if (found === undefined) throw new Error("unable to find the specified revision");
-        // The tabs are not aligned, to match kubectl.
+        // Print the tabs as they are, without aligning columns, to match kubectl.
         const lines = ["Pod Template:", ...podTemplateLines(found.template, "  ")];
         await cli.print(`${title} with revision #${revision}\n${lines.join("\n")}\n`);
         return;

@@ -19,7 +19,7 @@ export function define(cli: Cli) {
       patchEach(cli, args, "rollout pause", flags, "kubectl-rollout", (object, kind) => {
         if (kind !== deploymentKind)
           throw new Error(`${qualifiedResource(kind)} "${object.metadata?.name}" pausing is not supported`);
-        // Sound: the server has validated the Deployment's spec.
+        // Safe cast: the server has validated the Deployment's spec.
         const spec = object.spec as { readonly paused?: boolean } | undefined;
         if (spec?.paused === true) throw new Error(`deployments.apps "${object.metadata?.name}" is already paused`);
         return {

@@ -23,7 +23,7 @@ export function define(cli: Cli) {
       return patchEach(cli, args, "rollout restart", flags, "kubectl-rollout", (object, kind) => {
         if (kind.group !== "apps" || !restartableKinds.has(kind.kind))
           throw new Error(`${qualifiedResource(kind)} "${object.metadata?.name}" restarting is not supported`);
-        // Sound: the server has validated the spec. Only a Deployment has `paused`.
+        // Safe cast: the server has validated the spec. Only a Deployment has `paused`.
         const spec = object.spec as { readonly paused?: boolean } | undefined;
         if (spec?.paused === true)
           throw new Error(

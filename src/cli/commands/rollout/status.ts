@@ -42,7 +42,7 @@ export function define(cli: Cli) {
         flags.timeout > 0 ? flags.timeout : Number.POSITIVE_INFINITY,
         (object: unknown) => {
           if (object === undefined) throw notFound(kind, name);
-          // Sound: the watched object has the same kind as `workload`.
+          // Safe cast: the watched object has the same kind as `workload`.
           return report({ ...workload, object } as Workload);
         },
       );

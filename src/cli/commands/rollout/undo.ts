@@ -35,7 +35,8 @@ export function define(cli: Cli) {
         const operation = `skipped rollback (current template already matches revision ${target.number})`;
         return printChange(cli, anyObject(object), operation, { output, dryRun });
       }
-      // Compose's secrets, configs and copied files keep their names when their contents change.
+      // A Compose service's secrets, configs and copied files are updated in place, so rolling back the pod template
+      // does not restore their old contents. Warn if they have changed.
       const filesOf = ({ metadata }: RolloutRevision["template"]) => metadata?.annotations?.[filesAnnotation];
       if (filesOf(target.template) !== undefined && filesOf(target.template) !== filesOf(object.spec.template))
         await cli.warn(

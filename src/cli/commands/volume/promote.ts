@@ -65,7 +65,7 @@ function consequences({ volume, record, node, members, mixing, holderResponds }:
   if (node !== holder && members.some((member) => holdOf(member.volume)?.operation === "rollback"))
     lines.push("The unfinished rollback is cancelled.");
   if (state === "Behind" && reason !== undefined) lines.push(`The volume is Behind: ${reason}`);
-  // The rest of the reason is the advice to run this command.
+  // Drop the end of the reason, which only advises the user to run this command.
   if (state === "Conflict" && reason !== undefined) lines.push(`The copies disagree: ${reason.split(". Compare")[0]}.`);
   if (!holderResponds && !armed)
     lines.push(`Make sure that ${holder} is off. If it is only cut off, its pods keep writing to their own copy.`);

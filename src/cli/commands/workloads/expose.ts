@@ -80,7 +80,7 @@ Examples:
       const target = flags.targetPort === undefined ? undefined : portOrName(flags.targetPort);
       const labels = flags.labels === undefined ? object.metadata?.labels : parseLabels(flags.labels);
       if (flags.host !== undefined && flags.tls !== undefined && flags.dryRun !== "client") {
-        // An existing Service is reused only if no flag configures the Service itself.
+        // Reuse an existing Service with the same selector, unless a flag such as --type sets a field of the Service.
         const { targetPort, protocol, type, clusterIp, sessionAffinity } = flags;
         const settings = [targetPort, protocol, type, clusterIp, sessionAffinity, flags.labels];
         const existing = settings.every((one) => one === undefined)
@@ -118,7 +118,7 @@ Examples:
 function exposedPorts(object: AnyObject, port: number | undefined, protocol: string | undefined): ExposedPort[] {
   const declared: ExposedPort[] =
     object.kind === "Service"
-      ? // Sound: the server has validated the Service's ports.
+      ? // Safe cast: the server has validated the Service's ports.
         ((object.spec as { ports?: ExposedPort[] } | undefined)?.ports ?? [])
       : (podSpecOf(object)?.containers ?? []).flatMap((container) =>
           (container.ports ?? []).map((p) => ({ port: p.containerPort, protocol: p.protocol ?? "TCP" })),

@@ -125,12 +125,12 @@ function parseOverrides(text: string): Record<string, unknown> {
     const patch = parseJson(text);
     if (isRecord(patch)) return patch;
   } catch {
-    // Reported below.
+    // Fall through to the error below.
   }
   throw new InvalidArgumentError('It must be a JSON object, such as {"spec":{"nodeName":"node1"}}.');
 }
 
-/** Resolves to the container's exit code, or 0 if the container will be restarted. */
+/** Attaches to the container. Returns its exit code, or 0 if the container will be restarted. */
 async function attach(
   cli: Cli,
   names: { readonly namespace: string; readonly pod: string; readonly container: string },

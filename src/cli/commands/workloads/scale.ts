@@ -37,7 +37,7 @@ export function define(cli: Cli) {
           const object = anyObject(await api.json({ method: "GET", path }));
           if (currentReplicas !== undefined) {
             const scale = anyObject(await api.json({ method: "GET", path: `${path}/scale` }));
-            // Sound: the subresource returns a Scale.
+            // Safe cast: the subresource returns a Scale.
             const current = (scale.spec as { replicas?: number } | undefined)?.replicas ?? 0;
             if (current !== currentReplicas)
               throw new Error(`Expected replicas to be ${currentReplicas}, was ${current}: "${name}" is not scaled`);
@@ -64,14 +64,14 @@ export function define(cli: Cli) {
 async function warnOfDataLoss(cli: Cli, object: AnyObject, replicas: number): Promise<void> {
   const { api } = await cli.session();
   const { namespace, labels } = object.metadata ?? {};
-  // A user who may scale may lack permission to list claims. In that case, skip the warning.
+  // A user with permission to scale might not have permission to list claims. In that case, skip the warning.
   const claims =
     replicas > 1 && labels?.[composeProjectLabel] !== undefined
       ? await readList(api, persistentVolumeClaimKind, namespace, { labelSelector: imageVolumeKey }).catch(() => [])
       : [];
-  // A custom resource's template may have any form.
+  // Check only built-in kinds, because a custom resource can have any schema.
   const isBuiltIn = object.apiVersion === "apps/v1" || object.apiVersion === "v1";
-  // Sound: every built-in kind with a scale subresource has these fields.
+  // Safe cast: every built-in kind with a scale subresource has these fields.
   const warning = isBuiltIn ? scaleWarning(object as Scalable, replicas, claims) : undefined;
   if (warning !== undefined) await cli.warn(`Warning: ${warning}`);
 }

@@ -108,14 +108,14 @@ test("why finds a pod by name prefix, and supports -o json", async () => {
   expect(JSON.parse(out)).toMatchObject({ subject: "pod/shop-7-x", healthy: false, causes: [{ id: "Crash" }] });
 });
 
-test("why -o json has the timeline and the log lines under their current and earlier names", async () => {
+test("why -o json also emits timeline and lastLogLines under their legacy names", async () => {
   const found = JSON.parse((await wherry(["why", "shop", "-o", "json"], { respond })).out);
   expect(found.timeline).not.toBeEmpty();
   expect(found.lastLogLines).not.toBeEmpty();
   expect([found.story, found.lastWords]).toEqual([found.timeline, found.lastLogLines]);
 });
 
-test("why rejects a missing or unsupported target, and names the namespace that it searched", async () => {
+test("why rejects a missing, unknown or unsupported target", async () => {
   expect(await wherry(["why"])).toMatchObject({ code: 2, err: expect.stringContaining("wherry why APP, POD or NODE") });
   const { code, err } = await wherry(["why", "ship"], { respond });
   expect([code, err]).toEqual([
@@ -134,7 +134,7 @@ test("why explains a deleted application from the event history", async () => {
   expect(out).not.toContain("another application's");
 });
 
-test("why dates a rollback by the change of the Deployment, not by the ReplicaSet that it reuses", async () => {
+test("why takes a rollback's time from the Deployment, not from the reused ReplicaSet", async () => {
   const replicaSet = (revision: number, creationTimestamp: string) => ({
     metadata: metadata(`shop-${revision}`, {
       creationTimestamp,

@@ -35,7 +35,7 @@ export function define(cli: Cli) {
           return deleted;
         },
       );
-      // Existing scripts read two fields under their earlier names.
+      // Also emit `timeline` and `lastLogLines` under their legacy names, which existing scripts still read.
       const earlierNames = { story: diagnosis.timeline, lastWords: diagnosis.lastLogLines };
       if (output === "json") return cli.print(JSON.stringify({ ...diagnosis, ...earlierNames }, null, 4));
       await cli.print(whyText(diagnosis, cli.env.clock.now(), textWidth(cli.env.terminal)));

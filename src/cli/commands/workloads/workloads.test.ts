@@ -141,7 +141,7 @@ describe("set env", () => {
     expect([code, requests.length]).toEqual([0, 4]);
   });
 
-  test("rejects conflicting or invalid arguments, a forbidden overwrite, and objects without containers", async () => {
+  test("rejects invalid arguments and unsupported objects", async () => {
     const errorOf = async (...args: string[]) => (await set("env", ...args)).output;
     expect(await errorOf("deploy/web", "A=1", "A-")).toContain("can not both modify and remove");
     expect(await errorOf("deploy/web", "1A=1")).toContain('"1A" is not a valid key name');
@@ -205,7 +205,7 @@ describe("autoscale", () => {
   });
 });
 
-test("rollout restart supports StatefulSets and rejects ConfigMaps, and pause rejects StatefulSets", async () => {
+test("rollout restart and pause accept only the supported kinds", async () => {
   const set = { apiVersion: "apps/v1", kind: "StatefulSet", metadata: { name: "db" }, spec: {} };
   const { out, requests } = await wherry(["rollout", "restart", "sts/db"], { respond: () => set });
   expect(out).toBe("statefulset.apps/db restarted\n");
