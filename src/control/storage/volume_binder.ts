@@ -102,14 +102,15 @@ export function runVolumeBinder(context: ControlContext, signal: AbortSignal): P
             ...rest,
             phase,
             accessModes: volume.spec.accessModes,
-            // Copy the capacity only when binding. Later it is the file system's size, which lags during an expansion.
+            // Copy the volume's capacity only when binding. After that, the claim's capacity is the size of the file
+            // system, which lags behind the volume during an expansion.
             capacity: claim.status.phase === phase && capacity !== undefined ? capacity : volume.spec.capacity,
           };
     if (same(status, claim.status)) return;
     await client.updateStatus(persistentVolumeClaimKind, editable({ ...claim, status }));
   };
 
-  /** Idempotent: steps that are already done are skipped. */
+  /** Binds the claim and the volume to each other. Idempotent: steps that are already done are skipped. */
   const bind = async (claim: Claim, volume: StoredVolume) => {
     const { namespace = "", name, uid } = claim.metadata;
     let bound = volume;

@@ -1,4 +1,7 @@
-/** Records each volume's group in an annotation, so that the group is known after its workload is gone. */
+/**
+ * Records which volumes are used together by one workload (a volume group). Each PersistentVolume gets an annotation
+ * that lists the other claims in its group, so that the group is still known after the workload is gone.
+ */
 
 import { groupsOf, takeInventory } from "../../additions/inventory/inventory.ts";
 import { workloadOfPod } from "../../additions/inventory/workloads.ts";
@@ -34,7 +37,7 @@ export function runVolumeGroups(context: ControlContext, signal: AbortSignal): P
   volumes.on({ update: ({ spec }) => enqueue(spec.claimRef?.namespace) });
 
   const reconcile = async (namespace: string) => {
-    // The claim of an ephemeral volume is deleted with its pod, and no later pod uses it.
+    // Skip the claims of ephemeral volumes: such a claim is deleted with its pod, and no later pod uses it.
     const own = claims
       .list(namespace)
       .filter(({ metadata }) => !metadata.ownerReferences?.some(({ kind }) => kind === "Pod"));

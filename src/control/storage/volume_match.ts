@@ -1,4 +1,6 @@
-/** Matches a claim to a PersistentVolume by Kubernetes' rules, for the binder and the scheduler. Pure. */
+/**
+ * Pure functions that match a claim to a PersistentVolume by Kubernetes' rules. Used by the binder and the scheduler.
+ */
 import type { PersistentVolume } from "../../kinds/core/persistent_volume.ts";
 import { type PersistentVolumeClaim, storageClassAnnotation } from "../../kinds/core/persistent_volume_claim.ts";
 import type { Observed } from "../../kinds/kind.ts";
@@ -46,8 +48,8 @@ export function mismatch(volume: StoredVolume, claim: Claim): string | undefined
 
 export interface Search {
   /**
-   * Considers only a volume that is pre-bound to the claim. Used with WaitForFirstConsumer, where the scheduler
-   * chooses.
+   * If true, only a volume that is pre-bound to the claim can match. Used with WaitForFirstConsumer, where the
+   * scheduler chooses among the other volumes.
    */
   readonly onlyPreBound?: boolean;
   /** Whether the volume is accessible from the node. */

@@ -1,5 +1,6 @@
 /**
- * Decides the next action for a PersistentVolume from the claim that it refers to. Pure; volume_binder.ts executes it.
+ * Pure functions that decide the next action for a PersistentVolume, based on the claim that it refers to.
+ * volume_binder.ts executes the action.
  */
 
 import { deletableHostPath } from "../../additions/wherry_api/storage/local_path.ts";
@@ -18,7 +19,8 @@ export type VolumePlan =
   | { readonly action: "fail"; readonly reason: string; readonly message: string };
 
 /**
- * `claim` is the claim that the volume refers to, with a matching UID. It is undefined if that claim does not exist.
+ * Decides the next action for a volume. `claim` is the claim that the volume's claimRef names, or undefined if no claim
+ * with that name and UID exists.
  */
 export function planVolume(volume: StoredVolume, claim: Claim | undefined): VolumePlan {
   const { claimRef, persistentVolumeReclaimPolicy } = volume.spec;
@@ -37,7 +39,10 @@ export function planVolume(volume: StoredVolume, claim: Claim | undefined): Volu
   return { action: "unbind" };
 }
 
-/** The provisioner deletes the data. This controller only marks the volume as Released or Failed. */
+/**
+ * Plans a volume that its claim no longer needs. This controller only marks the volume as Released or Failed: the
+ * provisioner deletes the data.
+ */
 function planReleased(volume: StoredVolume): VolumePlan {
   const { persistentVolumeReclaimPolicy: policy, hostPath } = volume.spec;
   const provisioner = volume.metadata.annotations?.[volumeAnnotations.provisionedBy] ?? "kubernetes.io/";

@@ -1,6 +1,9 @@
 import { nextBackoffMs } from "../../lib/backoff.ts";
 
-/** Exponential back-off per key. It resets after twice the maximum delay without a repeat. */
+/**
+ * Tracks an exponential back-off for each key. A key's back-off resets if no attempt is recorded for twice the maximum
+ * delay.
+ */
 export class BackOff {
   readonly #baseMs: number;
   readonly #maxMs: number;

@@ -69,7 +69,7 @@ async function withCronJob(
 }
 
 describe("a CronJob", () => {
-  test("starts a Job every minute, names it after that minute, and retains the last three", async () => {
+  test("starts a Job every minute and retains the last three", async () => {
     await withCronJob({}, 5000, async (cluster) => {
       await cluster.clock.advance(5 * minuteMs + 10_000);
       expect(jobNames(cluster)).toEqual([nameAt(3), nameAt(4), nameAt(5)]);
@@ -142,7 +142,7 @@ describe("a CronJob", () => {
     });
   });
 
-  test("uses its time zone, and runs soon after the host's clock is corrected", async () => {
+  test("follows its time zone after a jump of the host's clock", async () => {
     await withCronJob({ schedule: "0 2 * * *", timeZone: "Asia/Tokyo" }, 5000, async (cluster) => {
       cluster.clock.jumpWallClock(17 * 60 * minuteMs);
       await cluster.clock.advance(2 * minuteMs);
@@ -151,7 +151,7 @@ describe("a CronJob", () => {
     });
   });
 
-  test("reports a schedule that never fires, and starts no Jobs while suspended", async () => {
+  test("starts no Jobs if its schedule never fires or it is suspended", async () => {
     await withCronJob({ schedule: "0 0 31 2 *" }, 5000, async (cluster) => {
       await cluster.clock.advance(5 * minuteMs);
       expect(cluster.api.stored(eventKind).map(({ message }) => message)).toEqual([

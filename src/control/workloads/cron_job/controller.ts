@@ -90,7 +90,7 @@ export function runCronJobController(context: ControlContext, signal: AbortSigna
     events.report(cronJob, "Normal", "SuccessfulDelete", `Deleted job ${metadata.name}`);
   };
 
-  /** Creates the Job. Returns undefined if a Job that this CronJob does not own has the name. */
+  /** Creates the Job. Returns undefined if the name is taken by a Job that this CronJob does not own. */
   const start = async (cronJob: Observed<CronJob>, job: Job): Promise<Observed<Job> | undefined> => {
     try {
       const created = await client.create(jobKind, job);

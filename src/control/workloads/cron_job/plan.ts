@@ -14,7 +14,10 @@ const lateMs = 100;
 const maxWaitMs = 60_000;
 
 export interface CronJobView {
-  /** Read after the Jobs, so that the status covers any Job that ran and was deleted. */
+  /**
+   * The CronJob. It must be read after `jobs`, so that its status accounts for any Job that already ran and was
+   * deleted.
+   */
   readonly cronJob: Observed<CronJob>;
   /** The Jobs that the CronJob controls. */
   readonly jobs: readonly Observed<Job>[];
@@ -102,7 +105,9 @@ export function planCronJob(view: CronJobView): CronJobPlan {
   return { ...idle(untilNextMs), remove: [...expired, ...replaced], start: { job, atMs: due.atMs } };
 }
 
-/** The earliest time from which missed runs count: the last run, limited by `startingDeadlineSeconds`. */
+/**
+ * Returns the time from which to look for missed runs: the last run, but no earlier than `startingDeadlineSeconds` ago.
+ */
 function missedSinceMs({ metadata, spec, status }: Observed<CronJob>, nowMs: number): number {
   const sinceMs = timeMs(status.lastScheduleTime) ?? timeMs(metadata.creationTimestamp) ?? nowMs;
   const { startingDeadlineSeconds } = spec;
@@ -172,7 +177,10 @@ function beyondHistory({ spec }: Observed<CronJob>, jobs: readonly Observed<Job>
   return [...excess("Complete", spec.successfulJobsHistoryLimit), ...excess("Failed", spec.failedJobsHistoryLimit)];
 }
 
-/** The Job is named after its scheduled minute, so that two leaders cannot both create it. */
+/**
+ * Builds the Job for a scheduled time. The name contains the scheduled minute, so that two leaders cannot both create
+ * the Job.
+ */
 function jobAt(cronJob: Observed<CronJob>, atMs: number): Job {
   const { metadata = {}, spec } = editable(cronJob.spec.jobTemplate);
   const { namespace, name } = cronJob.metadata;

@@ -66,7 +66,7 @@ describe("in a time zone", () => {
   });
 });
 
-test("the latest missed time is found, however many there are", () => {
+test("finds the latest missed time, even after many missed times", () => {
   const last = (schedule: string, after: string, until: string) => {
     const found = lastTime(timesOf(schedule), Date.parse(after), Date.parse(until), "UTC");
     return found && [new Date(found.atMs).toISOString(), found.many];

@@ -66,8 +66,8 @@ function isDue({ days, months, weekdays, anyDay }: CalendarSchedule, date: Date)
 }
 
 /**
- * The first scheduled time on a day that is after `afterMs`. `midnight` is the local midnight, expressed as if it were
- * UTC.
+ * Returns the first scheduled time after `afterMs` on the given day. `midnight` is the day's local midnight, expressed
+ * as if it were UTC.
  */
 function firstOn(
   { hours, minutes }: CalendarSchedule,
@@ -102,7 +102,7 @@ function offsetsOf(timeZone: string): (epochMs: number) => number {
   };
 }
 
-/** "2026-07-01T02:00:00+02:00" */
+/** Formats a time as RFC 3339 with the zone's offset, such as "2026-07-01T02:00:00+02:00". */
 export function zonedTime(epochMs: number, timeZone: string): string {
   const offsetMs = offsetsOf(timeZone)(epochMs);
   const wall = new Date(epochMs + offsetMs).toISOString().slice(0, 19);

@@ -66,7 +66,7 @@ const image = (tag: number) => (spec: NonNullable<DaemonSet["spec"]>) => {
   for (const container of spec.template.spec?.containers ?? []) container.image = `nginx:${tag}`;
 };
 
-test("each node gets a pod with node affinity and the automatic tolerations, and status and events match Kubernetes", () =>
+test("each node gets a pod with node affinity and the automatic tolerations", () =>
   simulate(1, async (sim) => {
     const { client, clock, pods, rolledOut, status, api } = await cluster(sim, ["a", "b", "c"]);
     await client.create(daemonSetKind, daemonSetOf("agent"));
@@ -144,7 +144,7 @@ test("pods are created and deleted as nodes are added and as taints and selector
     expect(placements()).toEqual(["c nginx:1"]);
   }));
 
-test("an update stops at a revision that never becomes ready, and a rollback restores the old revision", () =>
+test("a rollback recovers from an update whose pods never become ready", () =>
   simulate(3, async (sim) => {
     const { client, clock, placements, change, rolledOut, api } = await cluster(sim, ["a", "b", "c"], {
       readyAfterMs: (pod) => (pod.spec.containers[0]?.image === "nginx:2" ? undefined : 1000),
@@ -179,7 +179,7 @@ test("with OnDelete, a pod is updated only after it is deleted", () =>
     expect(placements().sort()).toEqual(["a nginx:2", "b nginx:1"]);
   }));
 
-test("a pod that keeps failing is replaced with exponential back-off, and an event is reported", () =>
+test("a pod that keeps failing is replaced with exponential back-off", () =>
   simulate(5, async (sim) => {
     const { client, clock, pods } = await cluster(sim, ["a"], { readyAfterMs: () => undefined });
     const failedMs: number[] = [];

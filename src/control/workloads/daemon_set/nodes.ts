@@ -76,7 +76,7 @@ export function targetNode({ spec }: ObservedPod): string | undefined {
 export function daemonPod(set: ObservedDaemonSet, hash: string, nodeName: string): Pod {
   const { metadata, spec } = podFromTemplate(set, set.spec.template);
   const generation = set.metadata.annotations?.[templateGeneration];
-  // The template's own terms can be replaced, because this node is already known to satisfy them.
+  // It is safe to replace the template's node selector terms, because this node is already known to satisfy them.
   const terms = [{ matchFields: [{ key: "metadata.name", operator: "In", values: [nodeName] }] }];
   const nodeAffinity = {
     ...spec?.affinity?.nodeAffinity,

@@ -92,7 +92,8 @@ function byAge(a: ObservedPod, b: ObservedPod): number {
 }
 
 /**
- * Percentages refer to the number of eligible nodes. The limits are never both 0, because a rollout could not progress.
+ * Resolves maxSurge and maxUnavailable. Percentages refer to the number of eligible nodes. The results are never both
+ * 0, because a rollout could not progress.
  */
 function boundsOf(set: ObservedDaemonSet, desired: number): { maxSurge: number; maxUnavailable: number } {
   const { maxSurge = 0, maxUnavailable = 1 } = set.spec.updateStrategy?.rollingUpdate ?? {};

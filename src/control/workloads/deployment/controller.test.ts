@@ -56,7 +56,7 @@ function cluster(sim: Simulation, readyAfterMs: () => number | undefined = () =>
   };
 }
 
-test("a deployment becomes available, and its revision, hash label, conditions and events match Kubernetes", () =>
+test("a new deployment becomes available, with the same metadata, conditions and events as in Kubernetes", () =>
   simulate(1, async (sim) => {
     const { client, clock, rolledOut, pods, replicaSets, deployments, condition } = cluster(sim);
     await client.create(deploymentKind, deploymentOf("web"));
@@ -103,7 +103,7 @@ test("nothing is written after a rollout has completed", () =>
     expect(api.calls).toEqual([]);
   }));
 
-test("an image change rolls out, a rollback renumbers the old ReplicaSet, and history is trimmed to its limit", () =>
+test("revisions are numbered and trimmed correctly across rollouts and a rollback", () =>
   simulate(3, async (sim) => {
     const { client, clock, rolledOut, change, replicaSets, deployments } = cluster(sim);
     await client.create(deploymentKind, deploymentOf("web", { revisionHistoryLimit: 2 }));
@@ -132,7 +132,7 @@ test("an image change rolls out, a rollback renumbers the old ReplicaSet, and hi
     expect(back?.metadata.annotations?.["deployment.kubernetes.io/revision-history"]).toBe("4");
   }));
 
-test("the revision follows an adopted ReplicaSet's, even beyond the safe integer range", () =>
+test("numbering continues from an adopted ReplicaSet's revision, even beyond the safe integer range", () =>
   simulate(4, async (sim) => {
     const { client, deployments, rolledOut } = cluster(sim);
     const { metadata, spec } = deploymentOf("web", { replicas: 1 });
@@ -207,7 +207,7 @@ test("Recreate removes all old pods before it creates a new one", () =>
     expect(pods.list().map(({ spec }) => spec.containers[0]?.image)).toEqual(["nginx:2", "nginx:2", "nginx:2"]);
   }));
 
-test("a paused deployment does not roll but scales, and rolls when it is resumed", () =>
+test("a paused deployment scales, but does not roll out until it is resumed", () =>
   simulate(5, async (sim) => {
     const { client, clock, rolledOut, change, pods, condition } = cluster(sim);
     await client.create(deploymentKind, deploymentOf("web"));
@@ -281,7 +281,8 @@ test("scaling during a rollout is proportional, and ends at the desired replica 
       spec.replicas = 15;
     });
     await clock.advance(2000);
-    // This is the example from Kubernetes' documentation: 3 of the 5 go to the larger ReplicaSet, and 2 to the smaller.
+    // This is the example from Kubernetes' documentation: of the 5 added replicas, 3 go to the larger ReplicaSet and 2
+    // to the smaller.
     expect(sizes()).toEqual([7, 11]);
     ready = true;
     await change((spec) => {
@@ -291,7 +292,7 @@ test("scaling during a rollout is proportional, and ends at the desired replica 
     expect(sizes()).toEqual([0, 0, 15]);
   }));
 
-test("a ReplicaSet adopts matching orphans, releases what no longer matches, and replaces a lost pod", () =>
+test("a ReplicaSet releases a relabelled pod and adopts it again when it matches", () =>
   simulate(8, async (sim) => {
     const { client, clock, rolledOut, pods, replicaSets } = cluster(sim);
     await client.create(deploymentKind, deploymentOf("web"));
@@ -314,7 +315,7 @@ test("a ReplicaSet adopts matching orphans, releases what no longer matches, and
     );
   }));
 
-test("failing pod creations are retried one at a time, and both statuses show ReplicaFailure until they succeed", () =>
+test("failing pod creations back off and set ReplicaFailure until they succeed", () =>
   simulate(13, async (sim) => {
     const { client, clock, rolledOut, api, condition, replicaSets } = cluster(sim);
     let attempts = 0;
@@ -335,7 +336,7 @@ test("failing pod creations are retried one at a time, and both statuses show Re
     expect(condition("ReplicaFailure")).toBeUndefined();
   }));
 
-test("if another ReplicaSet has the name, it is not modified and a different name is used", () =>
+test("a name collision with another ReplicaSet is resolved by choosing a different name", () =>
   simulate(14, async (sim) => {
     const { client, rolledOut, replicaSets, status } = cluster(sim);
     const wanted = deploymentOf("web");

@@ -15,7 +15,10 @@ import { type DeploymentPlan, planDeployment, revisionAnnotation } from "./plan.
 import { hasProgressDeadline, setCondition } from "./status.ts";
 import { sameTemplate } from "./template_hash.ts";
 
-/** Turns Deployments into ReplicaSets: rolling updates, recreation, scaling, history. The decisions are in plan.ts. */
+/**
+ * Manages the ReplicaSets of Deployments, including rolling updates, recreation, scaling and revision history. The
+ * decisions are in plan.ts.
+ */
 export function runDeploymentController(context: ControlContext, signal: AbortSignal): Promise<void> {
   const { client, informers, clock } = context;
   const deployments = informers.of(deploymentKind);

@@ -151,7 +151,10 @@ function anyOldPodRuns(old: readonly Draft[], newDraft: Draft | undefined, pods:
   return pods.some((pod) => controllerOf(pod)?.uid !== newUid && !isPodTerminal(pod));
 }
 
-/** Revisions are 64-bit integers in Kubernetes, and an adopted ReplicaSet may have any value. */
+/**
+ * Parses a ReplicaSet's revision. Returns a bigint, because revisions are 64-bit integers in Kubernetes and an adopted
+ * ReplicaSet may have any value.
+ */
 function revisionNumber({ observed }: Draft): bigint {
   const text = observed.metadata.annotations?.[revisionAnnotation] ?? "";
   return /^\d{1,19}$/.test(text) ? BigInt(text) : 0n;
@@ -163,7 +166,10 @@ function highestRevision(drafts: readonly Draft[]): bigint {
   return highest;
 }
 
-/** The new ReplicaSet's revision, which is higher than all others. A rollback therefore renumbers its target. */
+/**
+ * Returns the revision for the new ReplicaSet, which must be higher than all others. A ReplicaSet that you roll back to
+ * therefore gets a new revision.
+ */
 function revisionOf(newDraft: Draft, old: readonly Draft[]): string {
   const next = highestRevision(old) + 1n;
   const present = revisionNumber(newDraft);

@@ -60,7 +60,7 @@ export function countStatus(
 
 /** Drops the counts that are zero, because Kubernetes omits them from a status. */
 export function nonZero<Counts extends Readonly<Record<string, number>>>(counts: Counts): Partial<Counts> {
-  // Sound: the result is a subset of the entries of `counts`.
+  // Safe cast: the result is a subset of the entries of `counts`.
   return Object.fromEntries(Object.entries(counts).filter(([, count]) => count !== 0)) as Partial<Counts>;
 }
 
@@ -71,7 +71,9 @@ export function getCondition(
   return status.conditions?.find((condition) => condition.type === type);
 }
 
-/** Does nothing if the status and reason are unchanged. `lastTransitionTime` changes only when the status does. */
+/**
+ * Sets a condition, unless its status and reason are unchanged. `lastTransitionTime` changes only when the status does.
+ */
 export function setCondition(
   status: DeploymentStatus,
   condition: { readonly type: string; readonly status: string; readonly reason: string; readonly message: string },

@@ -48,7 +48,7 @@ function canonical(value: unknown): string {
   if (Array.isArray(value)) return `[${value.map(canonical).join(",")}]`;
   if (typeof value !== "object" || value === null) return stringifyJson(value) ?? "null";
   const parts: string[] = [];
-  // Sound: a JSON object.
+  // Safe cast: the value is a JSON object.
   const record = value as Readonly<Record<string, unknown>>;
   for (const key of Object.keys(record).sort()) {
     const inner = record[key];

@@ -15,8 +15,9 @@ export interface PodFailure {
 }
 
 /**
- * The most recent failures since the last success. `before` is the previous result, which is needed because failed pods
- * may have been deleted. A new leader starts from the pods that still exist.
+ * Returns the most recent pod failures since the last success. `before` is the previous result, which is needed because
+ * failed pods may have been deleted since. A new leader has no previous result, so it counts only the pods that still
+ * exist.
  */
 export function failuresInARow(
   job: Observed<Job>,
@@ -40,8 +41,8 @@ export function failuresInARow(
 }
 
 /**
- * The remaining back-off after consecutive failures, the last of them at `lastMs`. The delay is 10 s, 20 s, 40 s ... up
- * to ten minutes.
+ * Returns the remaining back-off after `failures` consecutive failures, of which the last was at `lastMs`. The delay is
+ * 10 s, 20 s, 40 s ... up to ten minutes.
  */
 export function untilRetryMs(failures: number, lastMs: number, nowMs: number): number {
   if (failures === 0) return 0;
