@@ -16,7 +16,7 @@ import type { WorkerContext } from "./pod/worker_context.ts";
 import { allocatableOf } from "./status/node_status.ts";
 import { UnpackedImages } from "./volumes/unpacked_images.ts";
 
-/** The parts of the kubelet that the workers' services are built on. */
+/** The kubelet components that the workers' services depend on. */
 export interface KubeletParts
   extends Pick<
     WorkerContext,

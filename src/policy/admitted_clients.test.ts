@@ -36,7 +36,7 @@ test("the admitted addresses are the union of all policies' pods and IP blocks, 
   expect(admitted(from({ ipBlock: { cidr: "0.0.0.0/0", except: ["128.0.0.0/1"] } }))).toEqual(["0.0.0.0/1"]);
 });
 
-test("IPv6 clients are admitted by IPv6 blocks, and by 0.0.0.0/0 unless there are such blocks", () => {
+test("0.0.0.0/0 also admits IPv6 clients, unless the policy has IPv6 blocks", () => {
   const everybody = { ipBlock: { cidr: "0.0.0.0/0" } };
   const office = { ipBlock: { cidr: "2001:db8::/32", except: ["2001:db8::/33"] } };
   expect(admitted(from({ ipBlock: { cidr: "::/0" } }))).toEqual(["::/0"]);
@@ -53,7 +53,7 @@ test("the pod's port is matched by number, range or name", () => {
     expect(admitted({ podSelector, ingress: [{ ports: [port] }] })).toEqual([]);
 });
 
-test("a policy that admits the pods of ingress-nginx or Traefik admits all clients of the ingress proxy", () => {
+test("allowing ingress-nginx or Traefik pods admits all clients of the ingress proxy", () => {
   const named = (name: string) => ({ matchLabels: { "kubernetes.io/metadata.name": name } });
   expect(admitted(from({ namespaceSelector: named("ingress-nginx") }))).toBeUndefined();
   const traefik = { matchLabels: { "app.kubernetes.io/name": "traefik" } };

@@ -1,6 +1,7 @@
 /**
- * Which clients NetworkPolicies admit through an Ingress or a Gateway. The kernel sees the node as the source, which is
- * always allowed, so the ingress proxy checks the client's own address against the same rules. Pure.
+ * Computes which clients NetworkPolicies admit through an Ingress or a Gateway. For proxied traffic, the kernel sees
+ * the node as the source, and the node is always allowed. The ingress proxy therefore checks the client's IP against
+ * the same rules. Pure.
  */
 
 import { matchesSelector } from "../kinds/meta/label_selector.ts";
@@ -45,7 +46,7 @@ export function admittedClients(inputs: Inputs): AdmittedClients {
         networksOf(range, family),
       );
     const [ipv4, ipv6] = [networks("IPv4"), networks("IPv6")];
-    // Pods are IPv4, so "0.0.0.0/0" means all clients, unless the policies also list IPv6 blocks.
+    // Pods have only IPv4 addresses, so treat "0.0.0.0/0" as all clients, unless the policies also list IPv6 blocks.
     if (ipv4[0] === "0.0.0.0/0" && (ipv6.length === 0 || ipv6[0] === "::/0")) return undefined;
     return [...ipv4, ...ipv6];
   };

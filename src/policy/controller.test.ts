@@ -63,7 +63,7 @@ class World {
 }
 
 describe("NetworkPolicies on a node", () => {
-  test("start no watches while there are none, and leave no rules after the last is deleted", async () => {
+  test("cause no pod or namespace watches and no kernel rules while none exists", async () => {
     await using world = new World();
     await world.start();
     const pod = await world.pod("web");
@@ -82,7 +82,7 @@ describe("NetworkPolicies on a node", () => {
     expect(requests()).toBe(before);
   });
 
-  test("are enforced before a pod's network is connected, even if the API does not have its address yet", async () => {
+  test("are enforced before a pod is connected, even if the API does not have its IP yet", async () => {
     await using world = new World();
     await world.start();
     await world.deny();
@@ -106,7 +106,7 @@ describe("NetworkPolicies on a node", () => {
     expect(world.restricted).toEqual([]);
   });
 
-  test("let a pod that may reach ingress-nginx reach the nodes, once they serve Ingresses", async () => {
+  test("treat an egress rule for ingress-nginx as allowing the nodes that serve Ingresses", async () => {
     await using world = new World();
     await world.start();
     const to = [{ namespaceSelector: { matchLabels: { "kubernetes.io/metadata.name": "ingress-nginx" } } }];

@@ -22,8 +22,8 @@ export interface PolicyControllerOptions extends ReferencedObjectsOptions {
   /** The cluster DNS address, if the nodes serve DNS. */
   readonly clusterDns?: string | undefined;
   /**
-   * Receives the addresses of all pods with ingress restrictions, and the clients that they admit. It is called once
-   * the policies are known, and after every change.
+   * Called with the IPs of all pods that have ingress restrictions, and a function that returns each pod's admitted
+   * clients. It is called once the policies have been listed, and after every change.
    */
   readonly restricted?: ((addresses: ReadonlySet<string>, admitted: AdmittedClients) => void) | undefined;
   /** Changes within this many milliseconds are applied together. */
@@ -76,7 +76,7 @@ export class PolicyController {
     });
   }
 
-  /** Runs until `signal` is aborted. The rules stay in the kernel afterwards. Never rejects. */
+  /** Runs until `signal` is aborted. The rules stay in the kernel afterwards. Never throws. */
   async run(signal: AbortSignal): Promise<void> {
     const { clock, log, coalesceMs = 3 } = this.#options;
     const watching = this.#policies.run(signal);
@@ -110,8 +110,8 @@ export class PolicyController {
   }
 
   /**
-   * Resolves when the pod's policies are enforced for `address`, or immediately if there are no policies. A static pod
-   * waits at most 10 s if the API is unavailable. Never rejects.
+   * Waits until the pod's policies are enforced for `address`. Returns immediately if there are no policies. A static
+   * pod waits at most 10 s if the API is unavailable. Never throws.
    */
   async guarded(pod: Observed<Pod>, address: string): Promise<void> {
     const known = this.#own.get(pod.metadata.uid);
@@ -136,7 +136,10 @@ export class PolicyController {
     if (this.#own.delete(podUid) && this.#referenced !== undefined) this.#changed();
   }
 
-  /** Reports problems, and optionally checks for rules that another process has removed and restores them. */
+  /**
+   * Returns the current enforcement problems. If `checkKernel` is true, also restores rules that another process has
+   * removed.
+   */
   async restore(checkKernel: boolean): Promise<Findings> {
     const restored = checkKernel ? await this.#serialize(() => this.#options.link.restore()) : [];
     const problems = this.#problem === undefined ? [] : [`NetworkPolicies are not enforced: ${this.#problem}`];
@@ -190,7 +193,7 @@ export class PolicyController {
     return { node, clusterDns, frontends, policies, pods: this.#pods(this.#referenced), namespaces };
   }
 
-  /** Includes local pods whose addresses have not reached the API yet. */
+  /** Returns all pods that policies may apply to, including local pods whose IPs have not reached the API yet. */
   #pods({ pods }: ReferencedObjects): PolicyPod[] {
     const { nodeName } = this.#options;
     const listed = pods.list();

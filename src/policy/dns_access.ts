@@ -1,6 +1,6 @@
 /**
- * Decides which pods may use the cluster DNS. Each node serves DNS itself, but policies are written for DNS pods in
- * kube-system, and have the same effect here. Pure.
+ * Decides which pods may use the cluster DNS. Each Wherry node serves DNS itself, but NetworkPolicies usually allow DNS
+ * by selecting the kube-dns pods in kube-system. Such rules are treated as allowing the node's DNS server. Pure.
  */
 
 import { matchesSelector } from "../kinds/meta/label_selector.ts";

@@ -25,7 +25,7 @@ const pod = (host: number, namespace: string, labels: Record<string, string>) =>
 test.each([
   ["db-networks", service],
   ["db-run-1", oneOff],
-])("%s allows only its networks in its namespace if a user's policy selects the pod", (name, matchLabels) => {
+])("a user's policy limits the generated policy %s to same-namespace Compose networks", (name, matchLabels) => {
   const generated = policy(name, {
     podSelector: { matchLabels },
     policyTypes: ["Ingress", "Egress"],

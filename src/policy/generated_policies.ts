@@ -1,6 +1,7 @@
 /**
- * Policies are additive, so one that Wherry generates for a Compose service would cancel the user's restrictions. If
- * both select a pod, the generated policy therefore allows only the service's networks within its namespace. Pure.
+ * Limits the NetworkPolicies that Wherry generates for Compose services. Policies are additive, so a generated policy
+ * would otherwise cancel the user's restrictions. If both a generated policy and a user's policy select a pod, the
+ * generated policy allows only members of the service's Compose networks in the same namespace. Pure.
  */
 
 import { composeProjectLabel, runLabel } from "../additions/wherry_api/deploy/compose_label.ts";
@@ -11,7 +12,7 @@ type Policy = DeepReadonly<NetworkPolicy>;
 type Peer = DeepReadonly<NetworkPolicyPeer>;
 
 /**
- * Recognizes the policies from compose/networks.ts and `compose run`, including those that earlier releases created.
+ * Returns true for a policy that compose/networks.ts or `wherry compose run` created, in this or an earlier release.
  */
 export function isGenerated({ metadata, spec }: Policy): boolean {
   const labels = spec?.podSelector?.matchLabels ?? {};
@@ -19,11 +20,11 @@ export function isGenerated({ metadata, spec }: Policy): boolean {
   return labels[composeProjectLabel] !== undefined && metadata?.name === `${labels["app.kubernetes.io/name"]}-networks`;
 }
 
-/** Whether the user's policies limit the generated ones. `selecting` lists the policies for one pod and direction. */
+/** Returns true if `selecting`, the policies for one pod and direction, includes both generated and user policies. */
 export const isLimited = (selecting: readonly Policy[]): boolean =>
   selecting.some(isGenerated) && !selecting.every(isGenerated);
 
-/** The policies as they are enforced. `selecting` lists the policies for one pod and direction. */
+/** Returns the policies to enforce for one pod and direction, with the generated policies limited if necessary. */
 export function enforcedPolicies(selecting: readonly Policy[]): readonly Policy[] {
   return isLimited(selecting) ? selecting.map((policy) => (isGenerated(policy) ? limited(policy) : policy)) : selecting;
 }
@@ -34,7 +35,7 @@ function limited(policy: Policy): Policy {
     ...policy,
     spec: {
       ...spec,
-      // A rule without peers would allow everything.
+      // Drop rules that have no peers left, because such a rule would allow everything.
       ingress: ingress
         .map((rule) => ({ ...rule, from: networkPeers(rule.from) }))
         .filter(({ from }) => from.length > 0),
@@ -43,7 +44,7 @@ function limited(policy: Policy): Policy {
   };
 }
 
-/** The members of Compose networks, in the policy's own namespace. */
+/** Keeps only the peers that select members of a Compose network, and restricts them to the policy's namespace. */
 function networkPeers(peers: readonly Peer[] = []): Peer[] {
   const isNetwork = (key: string) => /^(shared-)?network\.compose\.wherry\.io\//.test(key);
   return peers.flatMap(({ podSelector }) =>

@@ -1,6 +1,7 @@
 /**
- * The ingress proxy runs on the nodes, but policies are written for clusters where it is a pod. An egress rule
- * also allows the proxy if it allows the address that the pod connects to, or the usual controllers' pods. Pure.
+ * Extends egress rules to Wherry's ingress proxy. The proxy runs on the nodes, but NetworkPolicies are usually written
+ * for clusters where the ingress controller is a pod. An egress rule therefore also allows the proxy if it allows
+ * either the address that the pod connects to, or the pods of ingress-nginx or Traefik. Pure.
  */
 
 import { matchesSelector } from "../kinds/meta/label_selector.ts";
@@ -25,7 +26,9 @@ export interface ProxyInputs {
   readonly namespaces: ReadonlyMap<string, Labels>;
 }
 
-/** The node translates connections to its own ingress ports to this address, and keeps the port (proxy/DESIGN.md). */
+/**
+ * The address to which a node DNATs connections to its own ingress ports. The port is unchanged (see proxy/DESIGN.md).
+ */
 export const proxyAddress = "169.254.43.1";
 
 const nameLabel = "app.kubernetes.io/name";
@@ -35,7 +38,7 @@ type ContainerPorts = Readonly<Record<number, readonly (number | string)[]>>;
 const nginxPorts: ContainerPorts = { 80: [80, "http"], 443: [443, "https"] };
 const traefikPorts: ContainerPorts = { 80: [8000, "web"], 443: [8443, "websecure"] };
 
-/** The controllers' pods as their Helm charts and k3s install them. */
+/** The namespaces, labels and ports of well-known ingress controllers, as their Helm charts and k3s install them. */
 const knownControllers = [
   {
     namespace: "ingress-nginx",
@@ -53,7 +56,10 @@ const knownControllers = [
   })),
 ];
 
-/** Whether a peer without an ipBlock, in a policy of `ownNamespace`, selects the pod. Its namespace need not exist. */
+/**
+ * Returns true if a selector-based peer in a policy of `ownNamespace` selects the pod. If the pod's namespace does not
+ * exist, typical labels are assumed for it.
+ */
 export function selectsPod(
   { namespaceSelector, podSelector = {} }: Peer,
   ownNamespace: string,
@@ -68,7 +74,7 @@ export function selectsPod(
   return isInNamespace && matchesSelector(podSelector, labels);
 }
 
-/** The usual ingress controllers that the peer selects. */
+/** Returns the well-known ingress controllers that the peer selects. */
 export function selectedControllers(peer: Peer, ownNamespace: string, namespaces: ProxyInputs["namespaces"]) {
   if (peer.ipBlock !== undefined) return [];
   return knownControllers.filter((controller) => selectsPod(peer, ownNamespace, namespaces, controller));
@@ -102,13 +108,14 @@ export function proxyRuleText({ peers, ports }: PolicyRule, namespace: string, i
     elements.length === 0 ? [] : [`${match} { ${[...new Set(elements)].join(", ")} } return`];
   const toThisNode = `ip daddr ${proxyAddress}`;
   return [
-    // This node, at any of its addresses.
+    // Match connections to this node's proxy, at any of the node's addresses.
     ...rule(`${toThisNode} tcp dport`, proxyPorts.filter(isOpenEverywhere)),
     ...rule(
       `${toThisNode} ct original ip daddr { ${blocks.map(addressText).join(", ")} } tcp dport`,
       blocks.length === 0 ? [] : proxyPorts.filter(allows),
     ),
-    // Other nodes and Gateway addresses, unless a Service or a host port has translated the destination to a pod.
+    // Match connections to other nodes and to Gateway addresses, unless a Service or a host port has DNATed them to a
+    // pod.
     ...rule(
       `ip daddr != ${inputs.clusterCidr} meta l4proto tcp ct original ip daddr . ct original proto-dst`,
       frontends.sort(),

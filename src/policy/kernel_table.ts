@@ -8,15 +8,18 @@ import type { NodeNetwork, PolicySet, PolicyView } from "./policy_view.ts";
 export const policyTable = "wherry-policy";
 const table = `ip ${policyTable}`;
 
-/** Creates the table first, because deleting a missing table would fail the whole transaction. */
+/**
+ * A script that removes the table. It creates the table first, because deleting a missing table would fail the
+ * transaction.
+ */
 export const removeTable = `table ${table}\ndelete table ${table}\n`;
 
 /** The connection mark bit that the Service rules set on connections that must be masqueraded. */
 const masked = "0x4000";
 
 /**
- * The gateway address of this node, and a match for that of any node. The first address of each pod CIDR belongs to the
- * node, including as its tunnel endpoint, and never to a pod.
+ * Returns this node's gateway IP, and an nft match for the gateway IP of any node. A gateway IP is the first address of
+ * a pod CIDR. It belongs to the node, also as its tunnel endpoint, and never to a pod.
  */
 function gateways({ podCidr, clusterCidr }: NodeNetwork): { readonly own: string; readonly any: string } {
   const [pods, cluster] = [parseCidr(podCidr), parseCidr(clusterCidr)];
@@ -29,9 +32,12 @@ function gateways({ podCidr, clusterCidr }: NodeNetwork): { readonly own: string
 }
 
 /**
- * The base chains. Established connections and their replies are accepted, so open connections outlive a policy that
- * denies them. If a connection to a pod on another node will be masqueraded, this node applies the destination's
- * ingress rules itself, and signals that by using its gateway address as the source.
+ * Renders the base chains. Established connections and their replies are accepted, so a new policy does not cut open
+ * connections.
+ *
+ * If a connection to a pod on another node will be masqueraded, that node cannot see its real source. This node
+ * therefore applies the destination's ingress rules itself, and uses its gateway IP as the source to show that they
+ * were checked.
  */
 function hooks({ podCidr, clusterCidr, bridge }: NodeNetwork): string {
   const { own, any } = gateways({ podCidr, clusterCidr, bridge });

@@ -1,4 +1,7 @@
-/** Reports on a Compose service's pod that the user's policies limit its generated policy (generated_policies.ts). */
+/**
+ * Reports a warning event on a Compose service's pod if the user's NetworkPolicies limit the policy that Wherry
+ * generated for it (see generated_policies.ts).
+ */
 import { type EventOptions, EventRecorder } from "../client/events.ts";
 import type { Pod } from "../kinds/core/pod.ts";
 import type { Observed } from "../kinds/kind.ts";

@@ -48,13 +48,13 @@ describe("a pod's allowed traffic", () => {
     expect(rules("ingress", guest.address, { podSelector: {} })).toBeUndefined();
   });
 
-  test("is also checked on this node for ingress to remote pods, whose nodes cannot see masqueraded sources", () => {
+  test("is also checked on this node for ingress to pods on other nodes", () => {
     const both = { podSelector: {}, policyTypes: ["Ingress", "Egress"] };
     expect(rules("ingress", far.address, both)).toEqual(["drop"]);
     expect(rules("egress", far.address, both)).toBeUndefined();
   });
 
-  test("is restricted in the directions that the policy names, or has rules for", () => {
+  test("is restricted in the directions that policyTypes lists or the rules imply", () => {
     expect(rules("egress", web.address, { ...onWeb, policyTypes: ["Egress"] })).toEqual(["drop"]);
     expect(rules("ingress", web.address, { ...onWeb, policyTypes: ["Egress"] })).toBeUndefined();
     expect(rules("egress", web.address, { ...onWeb, egress: [{}] })).toEqual(["return", "drop"]);
@@ -119,7 +119,7 @@ describe("a pod's allowed traffic", () => {
   });
 });
 
-test("pods that the same policies select share a chain, and a new pod changes only set elements", () => {
+test("pods with the same policies share a chain, and a new pod changes only set elements", () => {
   const everyone = { podSelector: {}, ingress: [{ from: [{ podSelector: {} }] }] };
   const { sets, chains } = view(everyone);
   expect([...new Set(sets.get("ingress")?.elements.values())]).toHaveLength(1);

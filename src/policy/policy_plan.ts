@@ -50,7 +50,7 @@ export function policyView({ node, clusterDns, frontends, policies, pods, namesp
   const selves = new Map<string, string>();
   const blockedDns = new Map<string, string>();
   const byNamespace = Map.groupBy(policies.map(readPolicy), ({ namespace }) => namespace);
-  /** Pods that the same policies select share a chain. */
+  /** Chain names by direction and policy list, so that pods with the same policies share a chain. */
   const shared = new Map<string, string>();
   const chainOf = (direction: Direction, selecting: readonly DeepReadonly<NetworkPolicy>[]): string => {
     const rules = new Set(selecting.flatMap((policy) => policyText(direction, policy, ruleSets, proxy)));

@@ -3,8 +3,8 @@ import type { Observed } from "../kinds/kind.ts";
 import type { PolicyPod } from "./policy_plan.ts";
 
 /**
- * Returns undefined if policies do not apply to the pod, because it has no address of its own or has terminated.
- * `address` is the address that the node has assigned, which reaches the API later.
+ * Extracts the fields of a pod that policies depend on. Returns undefined for a pod that uses the host network, has no
+ * IP yet, or has terminated. Pass `address` for a local pod whose IP has not reached the API yet.
  */
 export function policyPod(pod: Observed<Pod>, nodeName: string, address = pod.status.podIP): PolicyPod | undefined {
   const { metadata, spec, status } = pod;

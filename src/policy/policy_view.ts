@@ -1,6 +1,7 @@
 /**
- * The desired kernel state for NetworkPolicies: sets and maps that depend on pods, and chains that depend on policies.
- * Chains and most sets are named after their content or selector, so two views differ only in names and elements.
+ * The desired kernel state for NetworkPolicies: nft sets and maps, which depend on pods, and chains, which depend on
+ * policies. Chains and most sets are named after a hash of their rules or selector. A diff between two views therefore
+ * only adds or removes whole chains, sets and set elements.
  */
 export interface PolicyView {
   readonly node: NodeNetwork;
@@ -11,7 +12,7 @@ export interface PolicyView {
 
 /** The node's part of the pod network. */
 export interface NodeNetwork {
-  /** "10.42.1.0/24" */
+  /** The node's pod CIDR, such as "10.42.1.0/24". */
   readonly podCidr: string;
   readonly clusterCidr: string;
   /** The bridge that the node's pods are attached to. */
@@ -19,15 +20,17 @@ export interface NodeNetwork {
 }
 
 export interface PolicySet {
-  /** "ipv4_addr", or "ipv4_addr : verdict" for a map. */
+  /** The nft type, such as "ipv4_addr" for a set or "ipv4_addr : verdict" for a map. */
   readonly type: string;
-  /** Keys, with their values in a map and "" in a set. */
+  /** The elements by key. In a set, every value is "". */
   readonly elements: ReadonlyMap<string, string>;
 }
 
 /** The interface to the kernel. real/kernel_policies.ts implements it with nft. */
 export interface PolicyLink {
-  /** Applies `view` atomically, or rejects without changing anything. Undefined removes all policy rules. */
+  /**
+   * Applies `view` atomically, or throws without changing anything. If `view` is undefined, removes all policy rules.
+   */
   apply(view: PolicyView | undefined): Promise<void>;
   /** Restores rules that another process has removed. Returns descriptions of what was missing. */
   restore(): Promise<readonly string[]>;

@@ -1,11 +1,14 @@
-/** Where the cluster's Ingresses and Gateways are served. Pure. */
+/** Lists the IPs and ports at which the cluster's Ingresses and Gateways are served. Pure. */
 import type { Node } from "../kinds/core/node.ts";
 import type { Gateway } from "../kinds/gateway/gateway.ts";
 import type { Observed } from "../kinds/kind.ts";
 import { ipFamily } from "../lib/ip.ts";
 import type { Frontend } from "./ingress_proxy.ts";
 
-/** Empty unless the node's proxy has bound its ports, because another process might be listening on them. */
+/**
+ * Returns the node's ingress IPs and ports. Returns none until its proxy has bound the ports, because another process
+ * might be listening on them.
+ */
 export function nodeFrontends({ status }: Observed<Node>): Frontend[] {
   const isServing = status.conditions?.some(({ type, status }) => type === "IngressReady" && status === "True");
   return isServing ? frontends(status.addresses?.map(({ address }) => address) ?? [], [80, 443]) : [];

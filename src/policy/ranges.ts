@@ -1,4 +1,6 @@
-/** Inclusive ranges of addresses and ports. nft rejects a set whose ranges overlap. Pure. */
+/**
+ * An inclusive range of IP addresses or ports. Ranges must be merged before use, because nft rejects overlaps in a set.
+ */
 export interface Range {
   readonly from: bigint;
   readonly to: bigint;

@@ -20,7 +20,10 @@ export interface ReferencedObjectsOptions {
   readonly nodeName: string;
 }
 
-/** The objects that policies refer to. They cost memory, so they are watched only while there are policies. */
+/**
+ * Watches the objects that policies refer to: pods, namespaces, Nodes and Gateways. The watches use memory, so they run
+ * only while policies exist.
+ */
 export class ReferencedObjects {
   readonly pods: Informer<Pod>;
   readonly #namespaces: Informer<Namespace>;
@@ -39,7 +42,7 @@ export class ReferencedObjects {
         },
         delete: changed,
       });
-      // It never rejects, and stops with the signal.
+      // `run` never throws, and stops when the signal is aborted.
       void informer.run(this.#shutdown.signal);
       return informer;
     };
@@ -47,7 +50,8 @@ export class ReferencedObjects {
     this.#namespaces = watch(new Informer(namespaceKind, options), ({ metadata }) => metadata.labels);
     this.#nodes = watch(new Informer(nodeKind, options), nodeFrontends);
     this.#gateways = watch(new Informer(gatewayKind, options), gatewayFrontends);
-    // Pods do not wait for Gateways, whose CRD a user can replace. Without them, rules only allow less.
+    // Do not wait for Gateways, because a user can replace their CRD. This is safe because missing Gateways only make
+    // the rules stricter.
     this.synced = Promise.all([this.pods.synced, this.#namespaces.synced, this.#nodes.synced]);
   }
 

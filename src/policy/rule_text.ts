@@ -63,7 +63,7 @@ function peerMatches(
 
 const lastAddress = 2n ** 32n - 1n;
 
-/** The block's addresses, or none if it is of the other family. */
+/** Returns the address ranges of an ipBlock minus its exceptions, or none if the block is not in `family`. */
 export function blockRanges({ cidr, except = [] }: DeepReadonly<IPBlock>, family: IpFamily = "IPv4"): Range[] {
   const rangeOf = (text: string): Range[] => {
     const network = parseCidr(text);

@@ -15,7 +15,7 @@ export class ObjectCache {
   readonly #client: Client;
   readonly #clock: Clock;
   readonly #maxAgeMs: number;
-  /** Oldest first. */
+  /** The cached objects, oldest first. */
   readonly #entries = new Map<string, Entry>();
 
   constructor(client: Client, clock: Clock, maxAgeMs = 10_000) {
@@ -25,8 +25,8 @@ export class ObjectCache {
   }
 
   /**
-   * Resolves to undefined if the object does not exist. Rejects with StatusError if the API is unavailable; failures
-   * are not cached.
+   * Returns an object from the cache or the API, or undefined if it does not exist. Throws StatusError if the API is
+   * unavailable; failures are not cached.
    */
   find<T extends KubeObject>(kind: Kind<T>, namespace: string, name: string): Promise<Observed<T> | undefined> {
     this.#expire();
@@ -55,7 +55,9 @@ export class ObjectCache {
   }
 }
 
-/** Resolves to undefined if the object does not exist. Rejects with StatusError if the API is unavailable. */
+/**
+ * Reads an object from the API. Returns undefined if it does not exist. Throws StatusError if the API is unavailable.
+ */
 export async function findObject<T extends KubeObject>(
   client: Client,
   kind: Kind<T>,

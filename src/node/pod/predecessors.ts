@@ -1,6 +1,7 @@
 /**
- * Under Compose, a service's old container exits before its new one starts. A controller replaces a deleted pod at
- * once, so the node holds a project's new pod back while a terminating one can still write to its data.
+ * Delays a Compose project's new pod while a terminating pod can still write to the same data. Docker Compose stops a
+ * service's old container before it starts the new one, whereas a Kubernetes controller replaces a deleted pod
+ * immediately.
  */
 
 import { composeProjectLabel } from "../../additions/wherry_api/deploy/compose_label.ts";
@@ -12,12 +13,15 @@ import type { PodContext } from "./worker_context.ts";
 
 const pollMs = 100;
 
-/** The grace period of the other pod limits the wait. It also ends if this pod is terminated. */
+/**
+ * Waits until no terminating pod is using this pod's data. The wait is bounded by the terminating pod's grace period.
+ * Throws if this pod is terminated meanwhile.
+ */
 export async function waitForPredecessors(podContext: PodContext, pod: Observed<Pod>): Promise<void> {
   const { context, starting } = podContext;
   const { labels, namespace, uid } = pod.metadata;
   const data = labels?.[composeProjectLabel] === undefined ? [] : writableData(pod.spec);
-  // If this pod has already started, its containers run beside the other pod's anyway.
+  // Do not wait if this pod already has containers, because they have been running alongside the terminating pod.
   if (data.length === 0 || context.observed.of(uid).containers.length > 0) return;
   const isPredecessor = ({ metadata, spec }: Observed<Pod>) =>
     metadata.namespace === namespace &&

@@ -1,7 +1,9 @@
 /**
- * In-place resize of CPU and memory (KEP-1287): what each container was allocated, what the node can allocate, and
- * whether a change needs a restart. Requested values are compared, not those that Docker applied. If the kernel cannot
- * limit memory, Docker drops the limit, and the container would appear to need the same change for ever. Pure.
+ * The logic for in-place resize of CPU and memory (KEP-1287): whether a resize fits on the node, and whether it needs a
+ * restart. Pure.
+ *
+ * The spec is compared with the values last requested from Docker, not with those that Docker applied. Docker drops a
+ * memory limit that the kernel cannot enforce, so the container would otherwise appear to need the same resize forever.
  */
 
 import { ResourceRequirements } from "../../kinds/core/pod/container.ts";
@@ -45,8 +47,8 @@ export interface Grant {
   /** The pod with the resources that its containers are allocated. */
   readonly pod: Observed<Pod>;
   /**
-   * Set if the containers keep their current resources, because the node can never fit the new ones (Infeasible) or
-   * cannot fit them now (Deferred).
+   * Set if the resize was not granted, because the node can never fit it (Infeasible) or cannot fit it now (Deferred).
+   * The containers then keep their current resources.
    */
   readonly pending?: { readonly reason: "Infeasible" | "Deferred"; readonly message: string };
 }
@@ -60,7 +62,7 @@ export interface NodeCapacity {
 
 /**
  * Decides whether a resize fits on the node. `applied` returns the resources of a container's newest instance, or
- * undefined before the first. A new pod needs no check, because it has passed admission.
+ * undefined if it has no instance yet. A new pod needs no check, because it has passed admission.
  */
 export function grantResources(
   pod: Observed<Pod>,
@@ -103,7 +105,7 @@ export function podAllocation(spec: DeepReadonly<PodSpec>): PodAllocation {
   return { cpuMillis: cpu ? milliValue(cpu) : 0, memoryBytes: memory ? integerValue(memory) : 0 };
 }
 
-/** The messages match Kubernetes'. */
+/** Returns why the desired allocation does not fit, or undefined if it fits. The messages match Kubernetes'. */
 function shortage(desired: PodAllocation, { allocatable, own, others }: NodeCapacity): Grant["pending"] {
   for (const [name, field] of [
     ["memory", "memoryBytes"],

@@ -83,7 +83,7 @@ test("an idle runtime is rarely listed, but a missed exit event and an outage ar
   });
 });
 
-test("the events of a start share the worker's list, and cause one if no worker lists", async () => {
+test("a container start event triggers a list only if no worker lists first", async () => {
   await simulate(1, async ({ clock, log, signal }) => {
     let lists = 0;
     const list = async () => {
@@ -110,7 +110,7 @@ test("the events of a start share the worker's list, and cause one if no worker 
   });
 });
 
-test("pods that refresh together share one list of only themselves, and all pods are listed after a failure", async () => {
+test("concurrent refreshes share one filtered list, and a failure forces a full list", async () => {
   await simulate(1, async ({ clock, log }) => {
     const scopes: unknown[] = [];
     const changed: string[] = [];

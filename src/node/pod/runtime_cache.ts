@@ -1,7 +1,7 @@
 /**
- * One cached list of the runtime's containers, shared by all pod workers. A pod's part is refreshed after its runtime
- * events, which are coalesced, and all of it periodically. One list runs at a time, so the cache never goes back in
- * time.
+ * A cache of the runtime's sandboxes and containers, shared by all pod workers. A pod's entry is refreshed after
+ * runtime events for that pod, and the whole cache is refreshed periodically. Only one list call runs at a time, so an
+ * older result never overwrites a newer one.
  */
 import { type Clock, nextAlignedTick, sleep, type Timer } from "../../env/clock.ts";
 import { describeError, type Log } from "../../env/log.ts";
@@ -32,13 +32,14 @@ type Scope = Set<string> | "all";
 const nothing: PodObservation = { sandboxes: [], containers: [] };
 const pollMs = 30_000;
 /**
- * Listing a full node transfers half a megabyte. While nothing changes, lists are this far apart, and the polls in
- * between only ping the runtime.
+ * The interval between full lists while nothing changes. The polls in between only ping the runtime, because listing a
+ * full node transfers half a megabyte.
  */
 const idleListIntervalMs = 120_000;
 const retryMs = 1000;
 /**
- * A worker lists after it has started or removed containers. The events of those steps wait this long for that list.
+ * How long to delay the refresh after a start or removal event. The pod's worker usually caused the event and is about
+ * to list anyway, which makes the refresh unnecessary.
  */
 const ownEventMs = 500;
 
@@ -48,7 +49,7 @@ export class RuntimeCache {
   #listing: Promise<void> | undefined;
   #next: Promise<void> | undefined;
   #nextScope: Scope = new Set();
-  /** By pod UID: pending while an event has arrived and no list of that pod has begun since. */
+  /** The timers of delayed refreshes, by pod UID. A timer is cancelled when a list of its pod begins. */
   readonly #deferred = new Map<string, Timer>();
   #reachable: boolean | undefined;
   /** The time of the last list, if it found no change. */
@@ -89,14 +90,15 @@ export class RuntimeCache {
   }
 
   /**
-   * Lists this pod, or all pods, and resolves when the cache has a list that began after this call. Rejects with
-   * RuntimeError.
+   * Refreshes one pod, or all pods if `podUid` is absent. Resolves when the cache has the result of a list that began
+   * after this call. Throws RuntimeError if the list fails.
    */
   refresh(podUid?: string): Promise<void> {
     if (!podUid) this.#nextScope = "all";
     else if (this.#nextScope !== "all") this.#nextScope.add(podUid);
     if (this.#next === undefined && this.#listing === undefined) return this.#listNext();
-    // The list in flight may have missed what the caller did, so all callers share the next one.
+    // A list that is already in flight may have missed the caller's changes, so wait for the next list, which all
+    // waiting callers share.
     this.#next ??= Promise.allSettled([this.#listing]).then(() => this.#listNext());
     return this.#next;
   }
@@ -141,7 +143,7 @@ export class RuntimeCache {
     this.#options.availability(reachable, why);
   }
 
-  /** Watches the runtime until `signal` is aborted. Never rejects. */
+  /** Watches the runtime until `signal` is aborted. Never throws. */
   async run(signal: AbortSignal): Promise<void> {
     await Promise.all([this.#followEvents(signal), this.#poll(signal)]);
     this.#cancelDeferred("all");
@@ -175,8 +177,8 @@ export class RuntimeCache {
   }
 
   /**
-   * Docker 20.10 sends the `die` event before its list shows the exit, so this lists again, with back-off, until it
-   * does.
+   * Refreshes the pod, with back-off, until the container is listed as exited. Docker 20.10 sends the `die` event
+   * before its list shows the exit.
    */
   async #refreshUntilExited(podUid: string, id: string, signal: AbortSignal): Promise<void> {
     for (let delayMs = 10; delayMs <= 5000 && !signal.aborted; delayMs *= 2) {

@@ -27,7 +27,7 @@ test("containers keep their runtime after the RuntimeClass is deleted and the ku
   expect(handlers()).toEqual(["runsc", "runsc"]);
 });
 
-test("a pod waits until Docker has its runtime, and the node lists the runtimes", async () => {
+test("a pod waits until Docker has its runtime handler", async () => {
   await node.createPod("p", { runtimeClassName: "kata", containers: [web] });
   await reports("p", /FailedCreatePodSandBox.*no runtime for "kata" is configured/);
   expect(node.docker.sandboxes.size).toBe(0);
@@ -39,7 +39,7 @@ test("a pod waits until Docker has its runtime, and the node lists the runtimes"
   expect(handlers()).toEqual(["kata"]);
 });
 
-test("a runtime that takes the pod's address gets it again at a restart, and keeps it while it runs", async () => {
+test("the pod's IP is reattached for a gVisor container only when it restarts", async () => {
   await node.createPod("p", { runtimeClassName: "runsc", containers: [web] });
   await node.until(() => node.isReady("p"), "a ready pod");
   const table = `/proc/${[...node.docker.sandboxes.values()][0]?.pid}/net/fib_trie`;

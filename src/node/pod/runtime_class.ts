@@ -1,4 +1,4 @@
-/** A pod's RuntimeClass: which of Docker's runtimes runs its containers, and what that means for its network. */
+/** Resolves a pod's RuntimeClass to a Docker runtime, and handles runtimes that take over the pod's network. */
 import type { Pod } from "../../kinds/core/pod.ts";
 import type { Observed } from "../../kinds/kind.ts";
 import { isNotFound } from "../../kinds/meta/status_error.ts";
@@ -8,10 +8,15 @@ import type { ObservedSandbox } from "../container/runtime.ts";
 import { runningSandbox } from "./actions.ts";
 import type { PodContext } from "./worker_context.ts";
 
-/** A sandbox label, so that a pod keeps its handler if its RuntimeClass is deleted or replaced. */
+/**
+ * The sandbox label that stores the runtime handler, so that a pod keeps it if its RuntimeClass is deleted or replaced.
+ */
 export const handlerLabel = "io.wherry.runtime-handler";
 
-/** Resolves to undefined for the default runtime. Rejects with ConfigError if the RuntimeClass does not exist. */
+/**
+ * Returns the pod's runtime handler, or undefined for the default runtime. Throws ConfigError if the RuntimeClass does
+ * not exist.
+ */
 export async function runtimeHandlerOf(podContext: PodContext, pod: Observed<Pod>): Promise<string | undefined> {
   const name = pod.spec.runtimeClassName;
   if (!name) return undefined;
@@ -26,8 +31,9 @@ export async function runtimeHandlerOf(podContext: PodContext, pod: Observed<Pod
 }
 
 /**
- * A runtime with its own network stack, such as gVisor, moves the pod's address out of the pod's network namespace.
- * Resolves to whether that has happened, and whether the container that took it is still running.
+ * Checks whether the pod's IP is still in the pod's network namespace. A runtime with its own network stack, such as
+ * gVisor, removes it from there. Returns "present" if it is still there, "held" if a running container has taken it,
+ * and "lost" if that container has exited.
  */
 export async function addressState(
   podContext: PodContext,
@@ -44,8 +50,8 @@ export async function addressState(
 }
 
 /**
- * Makes sure that the next container to start finds the pod's address. Rejects with ConfigError if another container
- * holds it, because the next one would run without a network.
+ * Ensures that the pod's IP is in its network namespace before a container starts. Throws ConfigError if another
+ * container has taken the IP, because the new container would have no network.
  */
 export async function ensurePodAddress(podContext: PodContext, pod: Observed<Pod>): Promise<void> {
   if (!pod.spec.runtimeClassName) return;

@@ -44,7 +44,10 @@ export class PodSandboxes {
     }
   }
 
-  /** Rejects if Docker has no runtime for the pod's RuntimeClass. */
+  /**
+   * Returns the sandbox label for the pod's runtime handler. Throws if Docker has no runtime for the pod's
+   * RuntimeClass.
+   */
   async #handlerLabel(pod: Observed<Pod>): Promise<Record<string, string>> {
     const handler = await runtimeHandlerOf(this.#podContext, pod);
     if (handler === undefined) return {};
@@ -78,11 +81,13 @@ export class PodSandboxes {
       await Promise.race([context.networkReady(), cancelled]);
       const { pod } = this.#podContext;
       const guarded = pod && context.policies.guarded(pod, address.split("/")[0] ?? address);
-      // If containers have run in the sandbox, the kernel still has its rules, and a restart need not wait for the API.
+      // Wait for the NetworkPolicy rules only for a new sandbox. If containers have already run in it, the kernel still
+      // has the rules, so a restart need not wait for the API.
       const { containers } = this.#podContext.observation();
       const hasRun = containers.some((one) => one.sandboxId === sandboxId && one.state !== "created");
       if (!hasRun) await Promise.race([guarded, cancelled]);
-      // Attaching again would replace the link that a runtime with its own network stack is using.
+      // Do not reattach while a runtime with its own network stack, such as gVisor, is using the veth, because that
+      // would replace it.
       const sandbox = this.#podContext.observation().sandboxes.find(({ id }) => id === sandboxId);
       if ((await addressState(this.#podContext, sandbox)) !== "held")
         await context.podNetwork.attach(identity.uid, pid, address);

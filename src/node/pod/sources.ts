@@ -36,7 +36,7 @@ export async function readPullCredentials(
   );
 }
 
-/** Reads the objects for a pod's environment and volumes. Rejects with StatusError if the API is unavailable. */
+/** Reads the objects for a pod's environment and volumes. Throws StatusError if the API is unavailable. */
 export async function readSources(
   options: SourcesOptions,
   pod: Observed<Pod>,

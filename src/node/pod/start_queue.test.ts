@@ -2,7 +2,7 @@ import { expect, test } from "bun:test";
 import { VirtualClock } from "../../sim/clock.ts";
 import { concurrentStarts, StartQueue } from "./start_queue.ts";
 
-test("concurrency is limited, and a pod that has begun runs its next step before a later pod begins", async () => {
+test("limits concurrency, and finishes earlier pods before it starts later pods", async () => {
   const clock = new VirtualClock();
   const startQueue = new StartQueue(clock, 2);
   const order: string[] = [];
@@ -28,7 +28,7 @@ test("concurrency is limited, and a pod that has begun runs its next step before
   expect(clock.monotonicMs()).toBe(400);
 });
 
-test("on a fast host, a hung step loses its slot after ten seconds, and a failed step immediately", async () => {
+test("frees a hung step's slot after ten seconds on a fast host, and a failed step's slot immediately", async () => {
   const clock = new VirtualClock();
   const startQueue = new StartQueue(clock, 1);
   for (let step = 0; step < 8; step++) await startQueue.run(startQueue.newTicket(), async () => undefined);
@@ -40,7 +40,7 @@ test("on a fast host, a hung step loses its slot after ten seconds, and a failed
   expect(clock.monotonicMs()).toBe(10_000);
 });
 
-test("a first step that hangs loses its slot too", async () => {
+test("frees the slot of a hung step even if no step has completed yet", async () => {
   const clock = new VirtualClock();
   const startQueue = new StartQueue(clock, 1);
   void startQueue.run(startQueue.newTicket(), () => new Promise(() => undefined));
@@ -48,24 +48,27 @@ test("a first step that hangs loses its slot too", async () => {
   expect(await clock.complete(next, 60_000)).toBe("done");
 });
 
-test.each([0.5, 3, 6, 12])("all pods start on one CPU if a step needs %d s of it", async (seconds) => {
-  const clock = new VirtualClock();
-  const startQueue = new StartQueue(clock, concurrentStarts(1));
-  const [sliceMs, dockerTimeoutMs] = [500, 180_000];
-  let running = 0;
-  let maxRunning = 0;
-  const step = async () => {
-    const beganMs = clock.monotonicMs();
-    maxRunning = Math.max(maxRunning, ++running);
-    for (let leftMs = seconds * 1000; leftMs > 0; leftMs -= sliceMs / running)
-      await new Promise<void>((resolve) => clock.schedule(sliceMs, resolve));
-    running--;
-    expect(clock.monotonicMs() - beganMs).toBeLessThan(dockerTimeoutMs);
-  };
-  const start = async () => {
-    const ticket = startQueue.newTicket();
-    for (let count = 0; count < 4; count++) await startQueue.run(ticket, step);
-  };
-  await clock.complete(Promise.all(Array.from({ length: 30 }, start)), 3_600_000);
-  expect(maxRunning).toBeLessThanOrEqual(2 * concurrentStarts(1));
-});
+test.each([0.5, 3, 6, 12])(
+  "starts all pods without timeouts on one CPU if each step takes %d CPU seconds",
+  async (seconds) => {
+    const clock = new VirtualClock();
+    const startQueue = new StartQueue(clock, concurrentStarts(1));
+    const [sliceMs, dockerTimeoutMs] = [500, 180_000];
+    let running = 0;
+    let maxRunning = 0;
+    const step = async () => {
+      const beganMs = clock.monotonicMs();
+      maxRunning = Math.max(maxRunning, ++running);
+      for (let leftMs = seconds * 1000; leftMs > 0; leftMs -= sliceMs / running)
+        await new Promise<void>((resolve) => clock.schedule(sliceMs, resolve));
+      running--;
+      expect(clock.monotonicMs() - beganMs).toBeLessThan(dockerTimeoutMs);
+    };
+    const start = async () => {
+      const ticket = startQueue.newTicket();
+      for (let count = 0; count < 4; count++) await startQueue.run(ticket, step);
+    };
+    await clock.complete(Promise.all(Array.from({ length: 30 }, start)), 3_600_000);
+    expect(maxRunning).toBeLessThanOrEqual(2 * concurrentStarts(1));
+  },
+);

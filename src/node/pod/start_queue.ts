@@ -1,11 +1,11 @@
 /**
- * Limits how many pods Docker starts concurrently. Each start costs Docker about 100 ms of CPU time. If all ran at
- * once, no pod would be ready before the last one. With a queue the first pods are ready immediately, and the last one
- * no later.
+ * Limits how many pods Docker starts concurrently. Each start costs Docker about 100 ms of CPU time. Without a limit,
+ * all pods would become ready together at the end. With a queue, the first pods are ready immediately, and the last pod
+ * is ready no later than before.
  *
- * A step that hangs, for example on an NFS mount, must not block other pods, so it loses its slot after a timeout. That
- * timeout follows the duration of recent steps. If it were fixed, an overloaded host would be given ever more steps,
- * until all of them timed out and no pod started.
+ * A step that hangs, for example on an NFS mount, must not block other pods, so it loses its slot after a timeout. The
+ * timeout scales with the duration of recent steps. With a fixed timeout, an overloaded host would be given more and
+ * more steps, until all of them timed out and no pod started.
  */
 import type { Clock, Timer } from "../../env/clock.ts";
 
@@ -15,7 +15,10 @@ const hungFactor = 4;
 /** The number of steps whose duration is tracked, which is about two pods' worth. */
 const recentSteps = 8;
 
-/** Docker also waits for the disk and the kernel during a start, so one step for each CPU would leave CPUs idle. */
+/**
+ * The number of concurrent start steps. It exceeds the CPU count because Docker also waits for the disk and the kernel
+ * during a start.
+ */
 export const concurrentStarts = (cpus: number) => 2 * cpus + 2;
 
 export class StartQueue {
@@ -23,9 +26,9 @@ export class StartQueue {
   readonly #slots: number;
   #running = 0;
   #lastTicket = 0;
-  /** Sorted by ticket, so that a pod that has begun is first in line for its next step. */
+  /** The waiting steps, sorted by ticket, so that a partly started pod runs its next step before later pods. */
   readonly #waiting: { readonly ticket: number; readonly begin: () => void }[] = [];
-  /** Durations of the latest successful steps. The host is assumed to be slow until it has shown otherwise. */
+  /** The durations of the latest successful steps. The initial value assumes a slow host. */
   #recentMs = [minSlotMs];
 
   constructor(clock: Clock, concurrency: number) {
@@ -49,7 +52,7 @@ export class StartQueue {
       if (!hasSlot) return;
       hasSlot = false;
       if (this.#waiting.length === 0) this.#running--;
-      // Deferred, so that this pod can queue its next step ahead of the pods that wait.
+      // Hand the slot over on the next tick, so that this pod can first queue its next step ahead of the waiting pods.
       else this.#clock.schedule(0, () => this.#handOver());
     };
     const releaseIfHung = () => {

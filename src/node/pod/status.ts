@@ -89,7 +89,7 @@ function amountsOf({ limits, requests }: Resources = {}): ResourceRequirements {
   return { ...(limits ? { limits: { ...limits } } : {}), ...(requests ? { requests: { ...requests } } : {}) };
 }
 
-/** Mounts, user, image digest and stop signal, as the latest instance of the container has them. */
+/** Returns the mounts, user, image digest and stop signal of the container's latest instance. */
 function settingsOf(
   { pod }: StatusInput,
   container: AnyContainer,
@@ -167,8 +167,8 @@ function containerStatus(input: StatusInput, container: AnyContainer, init: bool
         message: `back-off ${delay} restarting failed container=${where}`,
       });
     }
-    // Report this container as waiting, because the API forbids leaving `terminated` if the restart policy would not
-    // restart it.
+    // The kubelet killed this container to replace it. Report it as waiting, because the API does not allow a
+    // terminated container to restart against its restart policy.
     const isFinalByPolicy = !restarts(pod, container, init, { ...latest, replaced: false });
     if (willRestart && isFinalByPolicy) return state({ reason: "ContainerCreating" });
     return { ...base, ready: isCompletedInit, started: false, state: terminatedState, ...last(previous) };
@@ -189,7 +189,8 @@ function phaseOf(input: StatusInput, main: readonly ContainerStatus[], initialis
   const before = pod.status.phase;
   if (before === "Succeeded" || before === "Failed") return before;
   if (input.failure) return "Failed";
-  // A terminal phase guarantees that nothing is running, so it waits for the sidecars.
+  // A pod enters a terminal phase only after its sidecars have stopped, because that phase guarantees that nothing is
+  // running.
   const sidecarsStopped = !(pod.spec.initContainers ?? []).some(
     (container) => isSidecar(container) && instancesOf(observed, container.name)[0]?.state === "running",
   );
@@ -272,7 +273,7 @@ export function podStatus(input: StatusInput): PodStatus {
       ...(message ? { message } : {}),
     });
   };
-  // In Kubernetes, a pod in a terminal phase never has this condition, because the sandbox is stopped first.
+  // The condition is False in a terminal phase. This matches Kubernetes, which stops the sandbox first.
   const hasTerminated = phase === "Succeeded" || phase === "Failed";
   put("PodReadyToStartContainers", sandbox !== undefined && input.podIp !== undefined && !hasTerminated);
   const uninitialised = inits.filter(({ ready }) => !ready).map(({ name }) => name);
@@ -353,7 +354,7 @@ export function statusPatch(
   const patch: Fields = {};
   for (const [key, value] of Object.entries(after))
     if (value !== undefined && !equalJson(before[key], value)) patch[key] = copyJson(value);
-  // These are the only fields that the kubelet removes again.
+  // These are the only status fields that the kubelet ever clears.
   for (const key of ["reason", "message", "podIP", "podIPs", "conditions"])
     if (before[key] !== undefined && after[key] === undefined) patch[key] = null;
   return Object.keys(patch).length === 0 ? undefined : patch;

@@ -21,8 +21,8 @@ const safe: ReadonlySet<string> = new Set([
 ]);
 
 /**
- * The namespaced sysctls. Docker allows them, so the node allows them for Compose services. Pod Security's baseline
- * level still rejects them, and without that level a pod can be privileged anyway.
+ * The patterns of all namespaced sysctls. They are allowed for Compose services, because Docker allows them. This is
+ * safe because the baseline Pod Security level still rejects them, and below that level a pod may be privileged anyway.
  */
 export const dockerSysctls = ["net.*", "kernel.shm*", "kernel.msg*", "kernel.sem", "fs.mqueue.*"];
 

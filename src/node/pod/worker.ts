@@ -39,8 +39,8 @@ import { containerSpec, PodContext, type WorkerContext } from "./worker_context.
 const firstRetryMs = 1000;
 const maxRetryMs = 30_000;
 /**
- * The grace period of a pod whose object disappears while it runs, as in Kubernetes. Only a forced deletion does that,
- * and the object's last state still has the old grace period.
+ * The grace period after a forced deletion, where the pod object disappears while the pod is running. Matches
+ * Kubernetes. The object's last known state cannot be used, because it still has the old grace period.
  */
 const forcedGraceSeconds = 2;
 
@@ -113,7 +113,8 @@ export class PodWorker {
       lastFrozenMs: () => context.lastFrozenMs?.(identity.uid),
       attempted: (container, probe, passed) => context.meters.recordProbe(identity, container, probe, passed),
       changed: () => {
-        // Skip the back-off: a failed sync never causes a probe change, and readiness and liveness must not wait.
+        // Sync immediately, even during a back-off, because probe results must not be delayed. This cannot loop,
+        // because a failed sync never changes a probe result.
         this.retry();
         this.#reportWhileTerminating();
       },
@@ -179,8 +180,8 @@ export class PodWorker {
   }
 
   /**
-   * If the new grace period expires before the current one, stops the affected containers together and without hooks.
-   * Otherwise the termination continues in its normal order.
+   * Shortens a termination that is in progress. If the new grace period expires before the current one, stops the
+   * affected containers all at once, without hooks. Otherwise, does nothing.
    */
   #shortenGracePeriod(graceSeconds: number): void {
     const deadlineMs = this.#deadlineAfter(graceSeconds);
@@ -330,7 +331,7 @@ export class PodWorker {
       this.#podContext.event("Warning", "WaitingForDevices", describeError(error));
       throw error;
     };
-    // Outside the admission queue, so that a slow plugin delays only its own pods.
+    // Assign devices outside the admission queue, so that a slow device plugin delays only the pods that use it.
     const rejection = (await admission.admit(pod)) ?? (await devices.admit(pod).catch(reportWaiting));
     this.#isAdmitted = true;
     if (rejection === undefined) return;
@@ -339,7 +340,7 @@ export class PodWorker {
     this.#podContext.event("Warning", reason, message);
   }
 
-  /** The milliseconds that remain of activeDeadlineSeconds. */
+  /** Returns the milliseconds left until activeDeadlineSeconds expires, or undefined if there is no deadline. */
   #deadline(pod: Observed<Pod>): number | undefined {
     const seconds = pod.spec.activeDeadlineSeconds;
     const { startTime } = pod.status;
@@ -456,7 +457,7 @@ export class PodWorker {
 
   // Starting
 
-  /** Starts the planned sandbox and containers. Resolves to a retry delay if a container could not be started. */
+  /** Starts the planned sandbox and containers. Returns a retry delay if a container could not be started. */
   async #start(pod: Observed<Pod>, plan: PodPlan, signal: AbortSignal): Promise<number | undefined> {
     const { runtime } = this.#context;
     const found = runningSandbox(this.#podContext.observation());
@@ -469,11 +470,11 @@ export class PodWorker {
       sandboxId = created.id;
       podIp = created.podIp;
       ready = created.ready;
-      // It is awaited below. An earlier failure must not become an unhandled rejection.
+      // `ready` is awaited below. Prevent an unhandled rejection if it fails before then.
       ready.catch(() => undefined);
     } else if (found !== undefined && !this.#sandboxes.isAttached(found.id)) {
-      // An earlier kubelet started this sandbox. It may have exited before attaching it, or the veth or bridge may have
-      // been removed since.
+      // An earlier kubelet process started this sandbox. That process may have exited before attaching the network, or
+      // the veth or bridge may have been removed since.
       ready = this.#sandboxes.attach(found.id, found.pid ?? 0, found.podAddress);
       ready.catch(() => undefined);
     }

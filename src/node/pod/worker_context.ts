@@ -83,7 +83,7 @@ export class PodContext {
   readonly log: Log;
   /** Undefined for an orphan, which has no pod object. */
   readonly writer: PodStatusReporter | undefined;
-  /** Rejects when the pod begins to terminate. Steps of a start race against it. */
+  /** Rejects when the pod begins to terminate. Start steps race against this promise so that they can be cancelled. */
   readonly cancelled: Promise<never>;
   /** The IDs of the instances that were killed in order to be restarted. */
   readonly #replaced = new Set<string>();
@@ -91,7 +91,7 @@ export class PodContext {
   readonly #starting = new AbortController();
   readonly #ticket: number;
 
-  /** `reporter` replaces the default status writer, for a static pod. */
+  /** For a static pod, `reporter` replaces the default status writer. */
   constructor(
     context: WorkerContext,
     identity: PodIdentity,

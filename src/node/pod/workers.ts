@@ -74,8 +74,8 @@ export class PodWorkers {
   }
 
   /**
-   * Starts the workers once the containers and the pods have been listed, and `directory` (the creation of the kubelet
-   * root directory) has resolved. Call `watch` first.
+   * Starts the workers once the containers and the pods have been listed and the kubelet root directory exists.
+   * `directory` resolves when that directory has been created. Call `watch` first.
    */
   async start(directory: Promise<void>): Promise<void> {
     const signal = this.#signal;
@@ -145,7 +145,7 @@ export class PodWorkers {
     for (const worker of this.#workers.values()) worker.retry();
   }
 
-  /** Call it when a pod's containers have changed. Triggers the pod's worker, or starts one for an orphan. */
+  /** Handles a change in a pod's containers. Triggers the pod's worker, or starts a worker if the pod is an orphan. */
   runtimeChanged(uid: string): void {
     const worker = this.#workers.get(uid);
     if (worker) {

@@ -1,15 +1,19 @@
 /**
- * What happens to each field of a PodSpec. Paths omit list indexes, and a value is set in the first item of each list.
+ * A table of how Wherry handles each PodSpec field, which fields.test.ts verifies. Paths omit list indexes, and a value
+ * is set in the first item of each list. A "leaf" is a field without subfields.
  */
 import type { Json } from "../../kinds/schema.ts";
 
-/** Values by path. */
+/** Field values, keyed by their dotted path in the PodSpec. */
 export type Settings = Readonly<Record<string, Json>>;
 
 export type Handling =
-  /** For one leaf: with `base` set, adding `value` changes what the kubelet does, and the container starts. */
+  /**
+   * The kubelet implements this leaf: adding `value` to a pod with the `base` settings changes the kubelet's behaviour,
+   * and the container still starts.
+   */
   | { readonly kind: "implemented"; readonly path: string; readonly value: Json; readonly base: Settings }
-  /** For a subtree: the container does not start, and an event gives the reason. */
+  /** The field and its subfields are unsupported: the container does not start, and an event matches `reason`. */
   | {
       readonly kind: "stops";
       readonly path: string;
@@ -17,7 +21,10 @@ export type Handling =
       readonly reason: RegExp;
       readonly base: Settings;
     }
-  /** For a subtree: these files or directories in src/ use each leaf, or with `whole` only the subtree as a value. */
+  /**
+   * Another component handles the field. `sources` lists the files or directories in src/ that must mention each of its
+   * leaves, or only the field itself if `whole` is true.
+   */
   | { readonly kind: "elsewhere"; readonly path: string; readonly sources: readonly string[]; readonly whole: boolean }
   /** Kubernetes defines the field to have no effect on Linux. */
   | { readonly kind: "windows"; readonly path: string };
@@ -48,14 +55,14 @@ const elsewhereAsValue = (path: string, ...sources: string[]): Handling => ({
   whole: true,
 });
 
-/** Leaves below `path`, each with a value that differs from the one in `initial`. */
+/** Creates an "implemented" entry for each leaf in `values`. The field at `path` is first set to `initial`. */
 function each(path: string, initial: Json, values: Settings, base: Settings = {}): Handling[] {
   return Object.entries(values).map(([leaf, value]) =>
     implemented(`${path}.${leaf}`, value, { ...base, [path]: initial }),
   );
 }
 
-/** A reference to a ConfigMap or Secret: "a" and "b" exist. */
+/** Creates the entries for a reference to a ConfigMap or Secret. The fixtures include objects named "a" and "b". */
 function reference(path: string, rest: Settings, base: Settings, name = "name"): Handling[] {
   return [
     implemented(`${path}.${name}`, "b", { ...base, [path]: { ...rest, [name]: "a" } }),
@@ -104,7 +111,8 @@ function probe(path: string, name: string): Handling[] {
     ...each(`${at}.grpc`, { port: 80 }, { port: 81, service: "s" }),
     ...each(at, passing, { initialDelaySeconds: 3, timeoutSeconds: 5 }),
     ...each(at, failing, { periodSeconds: 2 }),
-    // Validation allows a successThreshold only for readiness, and a grace period only for the others.
+    // Validation allows successThreshold only on readiness probes, and a grace period only on liveness and startup
+    // probes.
     ...(isReadiness
       ? [...each(at, passing, { successThreshold: 3 }), elsewhere(`${at}.failureThreshold`, "node/probes/prober.ts")]
       : each(at, failing, { failureThreshold: 1, terminationGracePeriodSeconds: 1 })),
@@ -112,7 +120,7 @@ function probe(path: string, name: string): Handling[] {
   ];
 }
 
-/** The fields that the pod's and a container's securityContext share. */
+/** The entries for the fields that pod and container security contexts have in common. */
 function security(path: string): Handling[] {
   return [
     ...each(path, {}, { runAsUser: 1000, runAsGroup: 3000 }),
@@ -135,7 +143,7 @@ function security(path: string): Handling[] {
   ];
 }
 
-/** The fields that every kind of container may have. */
+/** The entries for the fields that regular, init and ephemeral containers all have. */
 function container(path: string): Handling[] {
   const variable = { [`${path}.env.name`]: "V" };
   const from = `${path}.env.valueFrom`;
@@ -200,7 +208,7 @@ function container(path: string): Handling[] {
   ];
 }
 
-/** The fields that ephemeral containers may not have. */
+/** The entries for the container fields that ephemeral containers may not set. */
 function longLivedContainer(path: string): Handling[] {
   const rule = { action: "Restart", exitCodes: { operator: "In", values: [1] } };
   const never = { [`${path}.restartPolicy`]: "Never" };

@@ -20,7 +20,7 @@ function leavesOf(type: Type, path: readonly string[] = []): string[] {
 const leaves = leavesOf(PodSpec);
 const isWithin = (leaf: string, path: string) => leaf === path || leaf.startsWith(`${path}.`);
 
-/** A copy of `current` with `value` at the path, in the first item of each list on the way. */
+/** Returns a copy of `current` with `value` set at `path`. Within a list, the path continues in the first item. */
 function withValue(type: Type, current: Json | undefined, path: readonly string[], value: Json): Json {
   const [name, ...rest] = path;
   if (name === undefined) return value;
@@ -36,7 +36,10 @@ function withValue(type: Type, current: Json | undefined, path: readonly string[
 
 const runs = new Map<string, Promise<PodRun>>();
 
-/** Runs a pod whose container "x" is the first in the list that `path` is about. */
+/**
+ * Runs a pod with the given settings. The container under test, "x", is a regular, init or ephemeral container,
+ * depending on `path`.
+ */
 function run(path: string, ...settings: Settings[]): Promise<PodRun> {
   const x = { name: "x", image: "busybox" };
   const others = [
@@ -63,8 +66,8 @@ function sourceText(source: string): string {
 }
 
 /**
- * Init and ephemeral containers share their code with the others, so to save time only the first leaf of each of their
- * fields is run. `ALL_POD_FIELDS=1` runs all.
+ * Returns true if the path can be skipped to save time. Init and ephemeral containers share their code with regular
+ * containers, so only the first leaf of each of their fields is tested. Set `ALL_POD_FIELDS=1` to test every leaf.
  */
 function isRepetition(path: string, seen: Set<string>): boolean {
   const field = /^(init|ephemeral)Containers\.\w+/.exec(path)?.[0];
@@ -72,7 +75,7 @@ function isRepetition(path: string, seen: Set<string>): boolean {
   return seen.size === seen.add(field).size;
 }
 
-test("every field of the schema is in the table, and the table has no other", () => {
+test("the table covers exactly the fields of the PodSpec schema", () => {
   const covers = (leaf: string) => (entry: (typeof fieldTable)[number]) =>
     entry.kind === "implemented" ? leaf === entry.path : isWithin(leaf, entry.path);
   expect(leaves.filter((leaf) => !fieldTable.some(covers(leaf)))).toEqual([]);
@@ -108,7 +111,7 @@ test("each unsupported field stops the pod with a reason", async () => {
   expect(problems).toEqual([]);
 }, 120_000);
 
-test("each field that is left to another component is used in that component", () => {
+test("each field handled by another component is mentioned in that component's source", () => {
   const unused = fieldTable.flatMap((entry) => {
     if (entry.kind !== "elsewhere") return [];
     const text = entry.sources.map(sourceText).join("\n");

@@ -9,7 +9,10 @@ import { containerBody, sandboxBody } from "../docker/requests.ts";
 import { NodeInTest } from "../kubelet.test_support.ts";
 
 export interface PodRun {
-  /** Requests to Docker, file writes, probes and the pod's states, with their times. It never contains the spec. */
+  /**
+   * A timestamped record of Docker requests, file writes, probes and pod states. It omits the pod spec, so two traces
+   * differ only if the kubelet behaved differently.
+   */
   readonly trace: string;
   /** Whether the container named "x" was started. */
   readonly started: boolean;
@@ -48,7 +51,10 @@ function dockerRequests(sandbox: SandboxConfig | undefined, containers: readonly
   return [sandbox.limits, ...[sandboxBody(sandbox, "cluster", limits), ...bodies].map(({ Labels, ...body }) => body)];
 }
 
-/** The container "x" exits with code 3 after 4 seconds, and the pod is deleted after 6. */
+/**
+ * Runs a pod and records a trace. The container "x" exits with code 3 after 4 seconds, and the pod is deleted after 6
+ * seconds.
+ */
 export async function runPod(spec: PodSpec): Promise<PodRun> {
   const node = new NodeInTest();
   const { clock, docker } = node;

@@ -5,7 +5,7 @@
 import type { PodSpec } from "../../kinds/core/pod/spec.ts";
 import type { DeepReadonly } from "../../kinds/schema.ts";
 
-/** The reason, or undefined if the pod can start. */
+/** Returns an error message for the first unsupported field, or undefined if there is none. */
 export function unsupportedField(spec: DeepReadonly<PodSpec>): string | undefined {
   const containers = [...(spec.initContainers ?? []), ...spec.containers];
   const contexts = [spec.securityContext, ...containers.map(({ securityContext }) => securityContext)];

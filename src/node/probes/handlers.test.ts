@@ -5,7 +5,7 @@ import { SimDialer } from "../../sim/devices/host.ts";
 import { SeededRandom } from "../../sim/random.ts";
 import { runHandler, runProbe, withVariables } from "./handlers.ts";
 
-test("an HTTP probe follows redirects on the same host, and passes with a warning on a redirect to another host", async () => {
+test("an HTTP probe follows redirects only on the same host", async () => {
   const responses: Readonly<Record<string, number | string>> = {
     "/moved": "/ready",
     "/ready": 200,
@@ -39,7 +39,7 @@ test("the container's variables are expanded in a probe's command", () => {
   expect(exec?.command).toEqual(["check", "80", "$(hostname)", "$(date)"]);
 });
 
-test("a probe that fails because a backup pauses the container is repeated after the pause", async () => {
+test("a probe that fails during a backup pause is retried after the pause", async () => {
   const steps: string[] = [];
   let state: "before" | "paused" | "after" = "before";
   const http = {

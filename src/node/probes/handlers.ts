@@ -12,9 +12,9 @@ import { healthMethod, healthRequest, healthStatus } from "./grpc_health.ts";
 export type AnyProbe = DeepReadonly<Probe>;
 export type AnyHandler = DeepReadonly<LifecycleHandler>;
 
-/** Containers that a backup or a snapshot pauses briefly. */
+/** Tracks the containers that a backup or a snapshot pauses briefly. */
 export interface PausedContainers {
-  /** Undefined if the container is not paused. */
+  /** Returns a promise that resolves when the container is unpaused, or undefined if it is not paused. */
   untilThawed(containerId: string): Promise<void> | undefined;
   wasPausedSince(containerId: string, monotonicMs: number): boolean;
 }
@@ -63,10 +63,13 @@ export function withVariables(probe: AnyProbe, { env = [] }: AnyContainer): AnyP
   return { ...probe, exec: { command: probe.exec.command.map((argument) => expand(argument, variables)) } };
 }
 
-/** Replication can pause a container every 10 s, so a slow probe may never fit between two pauses. */
+/**
+ * The maximum number of attempts for a probe that pauses keep interrupting. Volume replication can pause a container
+ * every 10 s, so a slow probe might otherwise be retried forever.
+ */
 const maxPausedAttempts = 3;
 
-/** A probe that fails while Wherry has the container paused does not count, and is repeated after the pause. */
+/** Runs a probe. If it fails and Wherry paused the container in the meantime, it is retried after the pause. */
 export async function runProbe(...args: Parameters<typeof runHandler>): Promise<ProbeResult> {
   const [{ paused, clock }, , { containerId }] = args;
   for (let attempt = 1; ; attempt++) {
@@ -76,7 +79,7 @@ export async function runProbe(...args: Parameters<typeof runHandler>): Promise<
   }
 }
 
-/** Never rejects: an error counts as a failure. */
+/** Runs a handler once. Never throws: an error is returned as a failed result. */
 export async function runHandler(
   effects: ProbeEffects,
   handler: Pick<AnyProbe, "exec" | "httpGet" | "tcpSocket" | "grpc"> & Pick<AnyHandler, "sleep">,

@@ -16,7 +16,10 @@ import {
 
 export interface ProberOptions {
   readonly effects: ProbeEffects;
-  /** The last monotonic time at which the pod was frozen; the current time while it is. */
+  /**
+   * Returns the last monotonic time at which volume fencing had the pod frozen, or the current time if it is frozen
+   * now.
+   */
   lastFrozenMs?(): number | undefined;
   /** Called after every probe attempt. */
   attempted(container: string, probe: string, passed: boolean): void;
@@ -26,7 +29,10 @@ export interface ProberOptions {
   warning(container: string, message: string): void;
   /** Called when an attempt failed: "Readiness probe failed: ...". */
   unhealthy(container: string, message: string): void;
-  /** The container's state in the pod's status. After a kubelet restart, it applies until the next probe result. */
+  /**
+   * Returns the container's state from the pod's status. After a kubelet restart, that state is used until the next
+   * probe result.
+   */
   lastKnown(containerId: string): { readonly ready: boolean; readonly started: boolean };
 }
 
@@ -142,7 +148,7 @@ export class Prober {
         ? { ok: false, message: "the pod is frozen, because this node's lease on its volume has expired" }
         : await runProbe(effects, handler, target, (probe.timeoutSeconds ?? 1) * 1000);
       if (signal.aborted) return;
-      // A frozen pod is not ready, but restarting it would not help.
+      // Ignore liveness and startup failures while the pod is frozen, because a restart would not help.
       if (!ok && name !== "readiness" && wasFrozen()) {
         await sleep(clock, (probe.periodSeconds ?? 10) * 1000, signal);
         continue;

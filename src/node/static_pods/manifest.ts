@@ -13,7 +13,10 @@ import { yamlDocuments } from "../../lib/yaml/documents.ts";
 
 const hashAnnotation = "kubernetes.io/config.hash";
 
-/** A pod from the API cannot pass as a static pod, because a client cannot choose its UID. */
+/**
+ * Returns true if the pod's config.hash annotation equals its UID. A pod from the API cannot fake this, because a
+ * client cannot choose the UID.
+ */
 export function isStaticPod({ metadata }: Observed<Pod>): boolean {
   return metadata.annotations?.[hashAnnotation] === metadata.uid;
 }
@@ -46,7 +49,10 @@ export async function readManifest(text: string, path: string, nodeName: string,
   return { pods, problems };
 }
 
-/** Throws if the manifest is invalid. `origin` gives identical pods in two files different UIDs. */
+/**
+ * Builds a static pod from one manifest document. Throws if it is invalid. `origin` is hashed into the UID, so that
+ * identical pods in two files get different UIDs.
+ */
 function staticPod(value: unknown, origin: string, nodeName: string, nowMs: number): Observed<Pod> {
   const { object, problems } = checkObject(podKind, value);
   const [problem] = problems;
@@ -64,7 +70,7 @@ function staticPod(value: unknown, origin: string, nodeName: string, nowMs: numb
     ...validateMetadata(podKind, { ...metadata, name, namespace }),
     ...(podKind.validate?.({ ...pod, spec }, { nowMs }) ?? []),
   ];
-  // A newer rule must not stop a pod that ran before an upgrade.
+  // Ignore errors from recently added validation rules, so that an upgrade does not stop a pod that was running.
   const [error] = withoutRatcheted(errors);
   if (error !== undefined) throw new Error(`${error.field}: ${error.message}`);
   const { secrets, configMaps, claims } = podReferences(spec, name);

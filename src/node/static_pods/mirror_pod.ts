@@ -1,6 +1,6 @@
 /**
- * Represents a static pod in the API by a mirror pod with the same name, which shows its status and controls nothing.
- * While the API is unreachable the pod keeps running, and the mirror pod is updated afterwards.
+ * Maintains a static pod's mirror pod: an API object with the same name that only reflects the static pod's status. If
+ * the API is unreachable, the static pod keeps running, and the mirror pod is updated later.
  */
 import type { Client } from "../../client/client.ts";
 import { type Clock, sleep } from "../../env/clock.ts";
@@ -62,7 +62,7 @@ export class MirrorPod implements PodStatusReporter {
     return this.#pod;
   }
 
-  /** Takes the new metadata, which marks the pod for deletion. The local status is preserved. */
+  /** Updates the pod's metadata, which is how a static pod is marked for deletion. The local status is preserved. */
   observe(pod: Observed<Pod>): void {
     this.#pod = { ...pod, status: this.#pod.status };
   }
@@ -101,7 +101,7 @@ export class MirrorPod implements PodStatusReporter {
   /** Resolves immediately, because a static pod never waits for the API. */
   async flushed(): Promise<void> {}
 
-  /** If the deletion fails, the mirror pod is deleted later as an orphan. */
+  /** Deletes the mirror pod. If that fails, it is deleted later as an orphan. */
   async deletePod(): Promise<void> {
     this.#isDeleted = true;
     await this.#writing;

@@ -20,7 +20,7 @@ async function started(files: Readonly<Record<string, string>>): Promise<void> {
   await node.until(() => node.nodeReady(), "a ready node");
 }
 
-test("a static pod runs and has a mirror pod, whose deletion does not affect it", async () => {
+test("a static pod keeps running if its mirror pod is deleted", async () => {
   await started({ "web.yaml": manifest("web") });
   await node.until(() => node.isReady("web-boat"), "a mirror pod that is ready");
   const mirror = node.pod("web-boat");
@@ -48,7 +48,7 @@ test("a static pod runs and has a mirror pod, whose deletion does not affect it"
   expect(node.isReady("web-boat")).toBe(true);
 });
 
-test("pods follow their manifest files, and an invalid file is reported without stopping its pod", async () => {
+test("static pods follow changes to their manifests, and ignore invalid edits", async () => {
   await started({ "web.yaml": manifest("web"), "broken.yaml": "kind: Pod\nspec: {containers: []}\n" });
   await node.until(() => node.isReady("web-boat"), "a mirror pod that is ready");
   await node.until(() => node.events("boat").some((event) => event.includes("/static/broken.yaml")), "an event");
@@ -70,7 +70,7 @@ test("pods follow their manifest files, and an invalid file is reported without 
   await node.until(() => node.pod("web-boat") === undefined && node.pod("a-boat") === undefined, "no mirrors");
 });
 
-test("a manifest may have a BOM, CRLF or JSON, and is rejected if it is invalid or refers to API objects", async () => {
+test("readManifest accepts a BOM, CRLF and JSON, and rejects invalid pods and API references", async () => {
   node = new NodeInTest();
   const read = (text: string) => readManifest(text, "/static/x", "boat", 0);
   const { pods } = await read(`\uFEFF${manifest("web").replaceAll("\n", "\r\n")}`);
@@ -90,7 +90,7 @@ test("a manifest may have a BOM, CRLF or JSON, and is rejected if it is invalid 
   expect(await problems(manifest("web", "nginx", volume))).toContain('"s"');
 });
 
-test("a pod that breaks a newer validation rule still runs, with the defaults of its pod-level resources", async () => {
+test("a static pod runs even if it fails a recently added validation rule", async () => {
   const more = `  hostAliases: [{ ip: "::ffff:192.0.2.1", hostnames: [a] }]\n  resources: { limits: { memory: 1Gi } }\n`;
   await started({ "web.yaml": manifest("web", "nginx", more) });
   await node.until(() => node.isReady("web-boat"), "a mirror pod that is ready");
@@ -100,7 +100,7 @@ test("a pod that breaks a newer validation rule still runs, with the defaults of
 test.each([
   "clusterTrustBundle: { name: a, path: ca }",
   "podCertificate: { signerName: example.com/a, keyType: ED25519, keyPath: key }",
-])("a pod with the source %s is rejected, because the API would reject its mirror pod", async (source) => {
+])("a static pod with the projected source %s is rejected", async (source) => {
   await started({
     "web.yaml": manifest("web", "nginx", `  volumes: [{ name: v, projected: { sources: [{ ${source} }] } }]`),
   });

@@ -135,7 +135,7 @@ export class StaticPods {
     for (const mirror of this.#mirrors.values()) this.#checkMirror(mirror);
   }
 
-  /** Runs until `signal` is aborted. Never rejects. */
+  /** Runs until `signal` is aborted. Never throws. */
   async run(signal: AbortSignal): Promise<void> {
     const { clock, directory } = this.#options;
     while (!signal.aborted && (directory !== undefined || !this.#hasSynced)) {

@@ -14,13 +14,13 @@ function applied(...args: Parameters<typeof declaredMetadata>): Node {
   return { metadata: { labels, annotations }, spec: { taints } };
 }
 
-test("only a server gets the control plane's label, and a value that it already has stays", () => {
+test("only a server gets the control-plane label, and an existing value is kept", () => {
   expect(declaredMetadata({}, none, true).labels).toEqual({ [controlPlaneLabel]: "" });
   expect(declaredMetadata({}, none, false).patch).toBeUndefined();
   expect(declaredMetadata({ metadata: { labels: { [controlPlaneLabel]: "true" } } }, none, true).patch).toBeUndefined();
 });
 
-test("labels and taints are added and removed with their flags, and an administrator's are preserved", () => {
+test("labels and taints follow the flags, without affecting those that an administrator set", () => {
   const flags = { labels: { disk: "ssd" }, taints: [own] };
   const node = applied(administered, flags, false);
   expect([node.metadata?.labels, node.spec?.taints]).toEqual([{ rack: "1", disk: "ssd" }, [foreign, own]]);
@@ -35,7 +35,7 @@ test("labels and taints are added and removed with their flags, and an administr
   expect(changesOnlyDeclaredTaints(changed, node)).toBe(true);
 });
 
-test("the labels and taints that are removed with their flags are reported", () => {
+test("reports the labels and taints that are removed because their flags were dropped", () => {
   const flags = { labels: { disk: "ssd" }, taints: [own] };
   const node = applied(administered, flags, false);
   expect(declaredMetadata(node, flags, false).removed).toEqual({ labels: [], taints: [] });

@@ -1,6 +1,6 @@
 /**
- * Plans the labels and taints that a node's flags declare. Pure. Annotations record what the flags have set, so that a
- * label or taint goes away with its flag, and those of administrators stay.
+ * Computes a Node's labels and taints from `--node-label` and `--node-taint`. Annotations record which ones came from
+ * the flags, so that dropping a flag removes its label or taint, while those set by an administrator are kept. Pure.
  */
 
 import {
@@ -60,12 +60,12 @@ export function declaredMetadata(
      * value.
      */
     overruled: wanted.filter((text) => !present.includes(text)),
-    /** The labels and taints that an earlier start's flags declared, and the current flags do not. */
+    /** The labels and taints to remove, because an earlier start's flags declared them and the current flags do not. */
     removed: {
       labels: Object.keys(oldLabels).filter((key) => !Object.hasOwn(labels, key)),
       taints: oldTaints.map(taintText).filter((text) => !present.includes(text)),
     },
-    /** A merge patch, which fails if the Node has changed; undefined if the Node is as declared. */
+    /** A merge patch with a resourceVersion precondition, or undefined if the Node is already up to date. */
     patch: isSame ? undefined : { metadata: { resourceVersion, ...changed }, spec: { taints } },
   };
 }

@@ -50,7 +50,7 @@ test("the Node reports the host's reachable ports, and is updated only when they
     ports = usualPorts;
     await clock.advance(60_000);
     expect(writes()).toBe(before);
-    // A user releases a port that is free and one that is not. Only the second is reported again.
+    // A user removes ports 22 and 80 from the report. Only port 22 is reported again, because it still has a listener.
     ports = usualPorts.filter(({ port }) => port !== 80);
     const released = { metadata: { annotations: { "wherry.io/taken-ports": "53/UDP" } } };
     await client.patch(nodeKind, { name: "a" }, "application/merge-patch+json", released);

@@ -25,13 +25,19 @@ export interface HostReportOptions {
   readonly nodeIp: string;
 }
 
-/** The interval is long because the kernel walks its entire socket table for each poll. */
+/**
+ * How often to list the listening ports. The interval is long because the kernel walks its entire socket table each
+ * time.
+ */
 const pollIntervalMs = 30_000;
 /** The delay after a failure, for example because the Node does not exist yet. */
 const retryMs = 1000;
-/** A closed port stays in the report for this long, so that a restarting service gets it back. */
+/** How long a closed port stays in the report, so that it is still reserved when a restarting service listens again. */
 const retentionMs = 60_000;
-/** The same at startup, because after a reboot a service may start later than this process. */
+/**
+ * How long previously reported ports are kept after startup, because after a reboot a service may start later than this
+ * process.
+ */
 const startupRetentionMs = 300_000;
 
 /** The ports that are reachable at the node's IP, in the form "22/TCP". */
@@ -44,8 +50,9 @@ const inOrder = (ports: Iterable<string>) =>
   [...ports].sort((a, b) => Number.parseInt(a, 10) - Number.parseInt(b, 10) || (a < b ? -1 : 1));
 
 /**
- * Reports the host's networks and listening ports, above all SSH's, so that no load balancer takes over their traffic.
- * Writes only on a change. If a user removes a port from the report, it is released at once, unless a process listens.
+ * Publishes the host's networks and listening ports in Node annotations, so that no LoadBalancer Service takes over a
+ * port that the host uses, such as SSH's. Writes only on a change. If a user removes a port from the annotation, it is
+ * released immediately unless a process is still listening on it.
  */
 export async function runHostReport(options: HostReportOptions, signal: AbortSignal): Promise<void> {
   const { client, listeningPorts, localNetworks, clock, log, nodeName, nodeIp } = options;

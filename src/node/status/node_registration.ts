@@ -21,7 +21,7 @@ import { differs, networkProblem, nodeLabels, nodeStatus } from "./node_status.t
 
 export interface RegistrationOptions {
   readonly client: Client;
-  /** Only on a server: an administrator's client, which may set the Node's role and any label or taint. */
+  /** Set only on a server node: an admin client, which is allowed to set the Node's role and any label or taint. */
   readonly serverClient: Client | undefined;
   readonly events: EventRecorder;
   readonly runtime: ContainerRuntime;
@@ -49,10 +49,11 @@ export interface RegistrationOptions {
 const checkMs = 10_000;
 const reportMs = 300_000;
 const retryMs = 1000;
-/** For this long after startup, a runtime or network that is still starting does not make the node NotReady. */
+/** How long after startup the first status report may be delayed while the runtime or network is still starting. */
 const settlingMs = 1000;
 /**
- * The longest wait for the not-ready taint to be removed from a Ready node, because that controller may not be running.
+ * How long to wait for the not-ready taint to be removed from a Ready node. The wait is bounded because the node
+ * lifecycle controller may not be running.
  */
 const taintTimeoutMs = 2000;
 const taintCheckMs = 25;
@@ -74,7 +75,7 @@ export class NodeRegistration {
   #dirty = false;
   /** The UID of the Node to which this process has applied its labels and taints. */
   #declaredFor: string | undefined;
-  /** The image store switch that was last reported as an event. */
+  /** The last message about a change of Docker's image store that was reported as an event. */
   #reportedSwitch: string | undefined;
   /** Whether the node was cordoned at the last check. */
   #cordoned: boolean | undefined;
@@ -89,7 +90,7 @@ export class NodeRegistration {
     this.#wake();
   }
 
-  /** Runs until `signal` is aborted. Never rejects. */
+  /** Runs until `signal` is aborted. Never throws. */
   async run(signal: AbortSignal): Promise<void> {
     await Promise.all([this.#report(signal), this.#renew(signal)]);
   }
@@ -163,7 +164,8 @@ export class NodeRegistration {
   async #reportOnce(force: boolean): Promise<Reported> {
     const { client, runtime, clock, hostInfo, nodeIp, nodeName, kubeletPort, kubeletVersion, podCidr } = this.#options;
     const problems = [...this.#options.problems()];
-    // Reloading Docker's configuration can add runtimes.
+    // Refresh the runtime's information with each periodic report, because reloading Docker's configuration can add
+    // runtimes.
     if (force && problems.length === 0 && this.#version !== undefined)
       this.#version = await runtime.version().catch(() => this.#version);
     if (problems.length === 0 && this.#version === undefined) {
@@ -173,7 +175,7 @@ export class NodeRegistration {
         problems.push(`container runtime is down: ${describeError(error)}`);
       }
     }
-    // Docker may have been upgraded by the time it is reachable again.
+    // Forget the version during an outage, because Docker may have been upgraded by the time it is reachable again.
     if (problems.length > 0) this.#version = undefined;
     const node = await this.#find();
     const before = node?.status ?? {};
@@ -226,7 +228,7 @@ export class NodeRegistration {
     return { node: written, before: node, wrote: true };
   }
 
-  /** Gets the Node and ensures its labels. Undefined if it does not exist yet. */
+  /** Gets the Node and adds any missing labels. Returns undefined if it does not exist yet. */
   async #find(): Promise<Observed<Node> | undefined> {
     const { client, nodeName, hostInfo } = this.#options;
     const labels = nodeLabels(nodeName, hostInfo);
@@ -244,7 +246,10 @@ export class NodeRegistration {
     return client.patch(nodeKind, { name: nodeName }, "application/merge-patch+json", body);
   }
 
-  /** Runs before the first status is written, so a new node is never Ready without its labels and taints. */
+  /**
+   * Applies the labels and taints from the flags. This runs before the first status write, so that a new node is never
+   * Ready without them.
+   */
   async #declare(node: Observed<Node>): Promise<Observed<Node>> {
     const { client, serverClient, settings, nodeName, log } = this.#options;
     const { patch, overruled, removed } = declaredMetadata(node, settings, serverClient !== undefined);

@@ -6,7 +6,7 @@ import { allocatableOf } from "./node_status.ts";
 
 const none = { capacity: {}, allocatable: {} };
 
-test("huge pages are offered by size, and are not offered as memory too", () => {
+test("huge pages are allocatable by size, and are subtracted from allocatable memory", () => {
   const host = { ...simHostInfo, hugePages: [{ pageBytes: 2 << 20, count: 4 }] };
   const { allocatable } = withExtendedResources(none, host, new Map(), { capacity: { "hugepages-1Gi": "1Gi" } });
   expect(allocatable).toEqual({ "hugepages-2Mi": "8Mi", "hugepages-1Gi": "0" });

@@ -1,4 +1,4 @@
-/** The Node's huge pages, devices and other extended resources. Pure. */
+/** Computes the huge pages, devices and other extended resources in the Node's status. Pure. */
 import type { NodeStatus } from "../../kinds/core/node.ts";
 import { isExtendedResource } from "../../kinds/core/pod/resource_validation.ts";
 import { canonicalQuantity, formatQuantity, quantityOf } from "../../kinds/machinery/quantity.ts";
@@ -12,19 +12,23 @@ type Amounts = Readonly<Record<string, string>>;
 
 const binary = (bytes: number) => formatQuantity(quantityOf(bytes, "BinarySI"));
 
-/** Bytes by resource name, such as "hugepages-2Mi". */
+/** Returns the host's huge page capacity in bytes, by resource name such as "hugepages-2Mi". */
 export function hugePagesOf({ hugePages = [] }: HostInfo): ReadonlyMap<string, number> {
   return new Map(hugePages.map(({ pageBytes, count }) => [`hugepages-${binary(pageBytes)}`, pageBytes * count]));
 }
 
-/** Adds to the node's `own` resources. Those that an administrator has added to the capacity become allocatable. */
+/**
+ * Adds huge pages and extended resources to the node's basic resources (`own`). Extended resources that an
+ * administrator has added to the Node's capacity become allocatable.
+ */
 export function withExtendedResources(
   own: { readonly capacity: Amounts; readonly allocatable: Amounts },
   hostInfo: HostInfo,
   devices: DeviceCounts,
   old: DeepReadonly<NodeStatus>,
 ): { capacity: Amounts; allocatable: Amounts } {
-  // Another host, such as one that a backup was restored on, need not have the same hardware.
+  // Reset extended resources if the Node now runs on a different host, for example after a backup was restored there,
+  // because its hardware may differ.
   const isOtherHost = Boolean(old.nodeInfo?.machineID) && old.nodeInfo?.machineID !== hostInfo.machineId;
   const isStale = (name: string) => name.startsWith("hugepages-") || (isOtherHost && isExtendedResource(name));
   const common = Object.fromEntries([
@@ -39,7 +43,10 @@ export function withExtendedResources(
   };
 }
 
-/** A merge patch. It omits unchanged resources, so that it cannot undo an administrator's concurrent change. */
+/**
+ * Builds a merge patch for the Node's status. It omits unchanged resources, so that it cannot undo an administrator's
+ * concurrent change.
+ */
 export function statusPatch(old: DeepReadonly<NodeStatus>, status: NodeStatus) {
   const changes = (before: Amounts = {}, now: Amounts = {}) =>
     Object.fromEntries(

@@ -31,7 +31,7 @@ export interface NodeStatusInput {
   readonly nowMs: number;
 }
 
-/** A Wherry-specific condition, which exists only while it is true. */
+/** The type of a Wherry-specific Node condition, which is present only while it is true. */
 export const networkProblem = "NetworkProblem";
 const maxImages = 50;
 
@@ -44,7 +44,7 @@ export interface Allocatable {
   readonly storageBytes: number;
 }
 
-/** The capacity, less the reservations, huge pages and the hard eviction thresholds. */
+/** Computes the allocatable resources: the capacity minus reservations, huge pages and hard eviction thresholds. */
 export function allocatableOf(hostInfo: HostInfo, { eviction, reserved, maxPods }: CapacitySettings): Allocatable {
   const remaining = (signal: Signal, capacity: number, withheld: number) => {
     const hard = eviction.thresholds.find((threshold) => threshold.signal === signal && threshold.graceMs === 0);
@@ -60,8 +60,8 @@ export function allocatableOf(hostInfo: HostInfo, { eviction, reserved, maxPods 
 }
 
 /**
- * Uses the API's canonical form (8Gi instead of 8388608Ki), because otherwise every status comparison would find a
- * difference.
+ * Formats bytes, rounded down to KiB, in the API's canonical form (8Gi instead of 8388608Ki). With any other form,
+ * every status comparison would find a difference.
  */
 const kibibytes = (bytes: number) => canonicalQuantity(`${Math.floor(bytes / 1024)}Ki`);
 

@@ -65,11 +65,11 @@ async function decide(type: string, chain = ""): Promise<string> {
       : {}),
   };
   await complete(node.client.updateStatus(podCertificateRequestKind, request));
-  // A simulated request consists of its key.
+  // In the simulation, a certificate request contains just the key.
   return atob(request.spec.stubPKCS10Request);
 }
 
-test("a pod waits for its bundles, and its file follows them without duplicates or comments", async () => {
+test("a pod waits for its trust bundles, and its file tracks their deduplicated certificates", async () => {
   await createPod(
     { clusterTrustBundle: { signerName, labelSelector: { matchLabels: { live: "yes" } }, path: "ca" } },
     { clusterTrustBundle: { name: "absent", optional: true, path: "optional" } },
@@ -84,7 +84,7 @@ test("a pod waits for its bundles, and its file follows them without duplicates 
   await node.until(() => file("ca") === pem("one") + pem("two"), "the second anchor", 2 * minuteMs);
 });
 
-test("an optional bundle is not emptied by a server that does not serve the kind, even after a restart", async () => {
+test("an optional bundle keeps its content if the API server does not serve ClusterTrustBundles", async () => {
   await createBundle("a", pem("one"));
   await createPod({ clusterTrustBundle: { name: "a", optional: true, path: "ca" } });
   await node.until(() => node.isReady("web"), "the pod");
@@ -99,7 +99,7 @@ test("an optional bundle is not emptied by a server that does not serve the kind
   expect(file("ca")).toBe(pem("one"));
 });
 
-test("a pod starts when its certificate is issued, and gets a new key when the refresh time comes", async () => {
+test("a pod starts when its certificate is issued, and gets a new key at the refresh time", async () => {
   await createPod({ podCertificate: { ...podCertificate, userAnnotations: { "example.com/a": "b" } } });
   await event("waiting for the signer example.com/signer");
   expect(node.containers()).toEqual([]);
@@ -117,7 +117,7 @@ test("a pod starts when its certificate is issued, and gets a new key when the r
   expect(node.containers()).toEqual(["main/0 running"]);
 });
 
-test("a restart of the kubelet loses neither a pending request nor an issued certificate", async () => {
+test("pending requests and issued certificates survive a kubelet restart", async () => {
   await createPod({ podCertificate });
   await event("waiting for the signer");
   await node.stop();
@@ -131,7 +131,7 @@ test("a restart of the kubelet loses neither a pending request nor an issued cer
 });
 
 test.each(["Denied", "Failed"])(
-  "a request that is %s is reported and repeated, and the old certificate stays",
+  "a %s request is reported and retried, and the old certificate is kept",
   async (type) => {
     await createPod({ podCertificate });
     await decide(type);

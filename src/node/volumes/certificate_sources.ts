@@ -12,7 +12,7 @@ import { advanceCertificate, CertificateState, lateRenewal, waitingProblem } fro
 import { mountedVolumes, sourceKey } from "./pod_volumes.ts";
 import { missingBundleProblem, readTrustAnchors } from "./trust_bundles.ts";
 
-/** Both records are keyed by `sourceKey`. */
+/** The persisted trust anchors and certificate states, both keyed by `sourceKey`. */
 const State = z.object({
   anchors: z.record(z.string(), z.string()),
   certificates: z.record(z.string(), CertificateState),
@@ -21,7 +21,10 @@ type State = z.infer<typeof State>;
 export type AllCertificateFiles = ReadonlyMap<string, CertificateFiles>;
 
 const maxStateBytes = 64 * 1024 * 1024;
-/** A starting pod polls its signer after these delays, before it reports that it is waiting. */
+/**
+ * The delays between polls for a new pod's certificate. After the last poll, the pod reports that it is waiting for the
+ * signer.
+ */
 const pollDelaysMs = [100, 200, 400, 800, 1500, 2000];
 
 export class CertificateSources {
@@ -29,7 +32,7 @@ export class CertificateSources {
   #state: State | undefined;
   #savedText = "";
   #syncing: Promise<AllCertificateFiles> | undefined;
-  /** The last event about a late renewal of each certificate. */
+  /** For each certificate, the reason of the last event about a late renewal. */
   readonly #reported = new Map<string, string | undefined>();
 
   constructor(podContext: PodContext) {
@@ -49,7 +52,10 @@ export class CertificateSources {
     return files;
   }
 
-  /** Reads the bundles, and requests the certificates that are due. If the API fails, the last content is used. */
+  /**
+   * Reads the trust bundles, and requests the certificates that are due. If the API fails, the previous content is
+   * used.
+   */
   sync(pod: Observed<Pod>): Promise<AllCertificateFiles> {
     this.#syncing ??= this.#sync(pod).finally(() => {
       this.#syncing = undefined;
@@ -110,8 +116,8 @@ export class CertificateSources {
   }
 
   /**
-   * The state file is in the pod's tmpfs directory. It cannot conflict with a volume, whose name cannot begin with a
-   * dot.
+   * The path of the state file in the pod's tmpfs directory. It cannot conflict with a volume's directory, because
+   * volume names cannot begin with a dot.
    */
   get #path(): string {
     const { context, identity } = this.#podContext;

@@ -1,4 +1,4 @@
-/** hostPath volumes, as named by a pod or a PersistentVolume. */
+/** Implements hostPath volumes, both inline in a pod and as PersistentVolumes. */
 import type { HostPathVolumeSource } from "../../kinds/core/pod/volume.ts";
 import type { DeepReadonly } from "../../kinds/schema.ts";
 import type { PodFiles } from "../host.ts";
@@ -20,7 +20,7 @@ export interface HostPaths {
   readonly directory: KubeletRoot;
 }
 
-/** Checks the path's type, creates it for the "OrCreate" types, and resolves to its location on this host. */
+/** Checks the path's type, creates it for the "OrCreate" types, and returns its location on this host. */
 export async function checkHostPath(
   { files, directory }: HostPaths,
   name: string,

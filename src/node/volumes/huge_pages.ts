@@ -9,7 +9,7 @@ export interface HugePageLimit {
   readonly limitBytes: number;
 }
 
-/** The size in a name such as "hugepages-2Mi" or "HugePages-2Mi". */
+/** Parses the page size from a name such as "hugepages-2Mi" or "HugePages-2Mi". */
 function pageBytesOf(name: string): number | undefined {
   const size = tryParseQuantity(/^hugepages-(.+)$/i.exec(name)?.[1] ?? "");
   return size && integerValue(size);
@@ -22,7 +22,10 @@ export function hugePageLimits(spec: DeepReadonly<PodSpec>): HugePageLimit[] {
   });
 }
 
-/** For an emptyDir with the medium "HugePages" or "HugePages-SIZE". Errors match Kubernetes'. */
+/**
+ * Returns the page size and limit for an emptyDir with the medium "HugePages" or "HugePages-SIZE". Error messages match
+ * Kubernetes'.
+ */
 export function hugePagesOfMedium(spec: DeepReadonly<PodSpec>, medium: string): HugePageLimit {
   const [limit, other] = hugePageLimits(spec).filter(
     ({ pageBytes }) => medium === "HugePages" || pageBytes === pageBytesOf(medium),

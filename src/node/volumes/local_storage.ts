@@ -8,19 +8,25 @@ import { fsGroupOf } from "./pod_volumes.ts";
 import type { StoragePlugin, VolumeRequest } from "./storage_plugin.ts";
 import { VolumeError } from "./volume_error.ts";
 
-/** An empty directory for each volume that the pod's containers may be using. */
+/** The directory of in-use markers: one empty subdirectory for each volume that the pod's containers may be using. */
 export const markersDir = (root: string) => `${root}/local-volumes`;
-/** Where the kubelet mounts local volumes, and backup agents look for them. Older versions kept the markers here. */
+/**
+ * The directory in which local volumes are bind-mounted, and where backup agents look for them. Older Wherry versions
+ * kept the in-use markers here.
+ */
 const mountsDir = (root: string) => `${root}/volumes/kubernetes.io~local-volume`;
-/** Where the kubelet links block devices. */
+/** The directory of symlinks to block devices. */
 const devicesDir = (root: string) => `${root}/volumeDevices/kubernetes.io~local-volume`;
 
 const pathOf = ({ persistent }: VolumeRequest) => persistent?.volume.spec.local?.path ?? "";
 const optionsOf = ({ persistent }: VolumeRequest) => persistent?.volume.spec.mountOptions ?? [];
 
-/** A missing path is never created, because its disk may only be unmounted. */
+/**
+ * Creates the plugin for `local` volumes. It never creates a missing path, because the path's disk may just be
+ * unmounted.
+ */
 export function localStorage(files: PodFiles): StoragePlugin {
-  /** By pod directory: a mount that is in flight must finish before the directory is cleaned up. */
+  /** Serialises operations per pod directory, so that a pending mount finishes before the directory is cleaned up. */
   const queue = new KeyedMutex();
 
   async function checkedKind(request: VolumeRequest) {
@@ -34,16 +40,19 @@ export function localStorage(files: PodFiles): StoragePlugin {
     const { pod, name, persistent, root, readOnly } = request;
     const group = fsGroupOf(pod);
     if (group === undefined || readOnly) return;
-    // A volume that another pod is using keeps its group.
+    // Do not change the group of a volume that another pod is using.
     if (await isLocalVolumeInUse(files, root.slice(0, root.lastIndexOf("/")), name)) return;
-    // Databases fail to start if their files become group-writable, so by default a local-path volume is changed
-    // only once.
+    // Default to OnRootMismatch for local-path volumes, so that they are changed only once. Some databases fail to
+    // start if their files are made group-writable again.
     const isProvisioned = persistent !== undefined && localPathLocation(persistent.volume) !== undefined;
     const { fsGroupChangePolicy = isProvisioned ? "OnRootMismatch" : "Always" } = pod.spec.securityContext ?? {};
     await files.applyFsGroup(pathOf(request), group, fsGroupChangePolicy === "OnRootMismatch");
   }
 
-  /** Marks the volume as in use and bind-mounts it in the pod's directory. Resolves to the error if the mount fails. */
+  /**
+   * Marks the volume as in use and bind-mounts it in the pod's directory. If the mount fails, returns the error instead
+   * of throwing it.
+   */
   function publish(request: VolumeRequest, kind: string): Promise<VolumeError | undefined> {
     const { name, root, signal } = request;
     return queue.run(root, async () => {
@@ -67,13 +76,17 @@ export function localStorage(files: PodFiles): StoragePlugin {
       const kind = await checkedKind(request);
       if (kind === "directory") await applyFsGroup(request);
       const failure = await publish(request, kind);
-      // Containers mount the volume's own path, so they do not depend on the bind mount; `refresh` reports a failure.
+      // Without mountOptions, containers mount the volume's path directly. A failed bind mount then does not block the
+      // pod, and `refresh` reports it.
       if (kind !== "directory" || optionsOf(request).length === 0) return pathOf(request);
-      // Only the bind mount has the volume's mountOptions.
+      // With mountOptions, containers must use the bind mount, because only it has those options.
       if (failure !== undefined) throw failure;
       return `${mountsDir(request.root)}/${request.name}`;
     },
-    /** Covers pods that an older version started, and retries a mount that failed. */
+    /**
+     * Creates the bind mount if it is missing, because an earlier attempt failed or an older Wherry version started the
+     * pod.
+     */
     async refresh(request) {
       const { name, root } = request;
       if (await files.isMounted(`${mountsDir(root)}/${name}`)) return;
@@ -84,7 +97,7 @@ export function localStorage(files: PodFiles): StoragePlugin {
     tearDown({ root }) {
       return queue.run(root, async () => {
         for (const name of await files.list(devicesDir(root))) await files.removeTree(`${devicesDir(root)}/${name}`);
-        // Markers last: the provisioner may delete a volume as soon as its marker is gone.
+        // Remove the markers last, because the provisioner may delete a volume as soon as its marker is gone.
         for (const directory of [mountsDir(root), markersDir(root)])
           for (const name of await files.list(directory)) await files.unmount(`${directory}/${name}`);
       });

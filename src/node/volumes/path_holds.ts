@@ -1,4 +1,7 @@
-/** Determines which host paths a pod uses, and whether a restore holds one of them. */
+/**
+ * Checks whether a pod uses a host path that is on hold. A path is put on hold while a backup is being restored into
+ * it.
+ */
 
 import { isSystemPath, isWithin } from "../../additions/wherry_api/storage/host_paths.ts";
 import {
@@ -18,9 +21,9 @@ import { VolumeError } from "./volume_error.ts";
 type Resolver = Pick<PodFiles, "resolve">;
 
 /**
- * The name of the pod's volume that mounts `path` or a part of it, or through which the pod can write to it. Paths are
- * compared with their symbolic links resolved. A mount of a system directory above the path, such as "/", does not
- * count.
+ * Returns the name of the pod's hostPath volume that overlaps `path`, if any: a mount at or below `path`, or a writable
+ * mount above it. A mount of a system directory, such as "/", is ignored in the second case. Symlinks are resolved
+ * before paths are compared.
  */
 export async function volumeUsingPath(files: Resolver, { spec }: Observed<Pod>, path: string) {
   const mounts = [...spec.containers, ...(spec.initContainers ?? [])].flatMap(({ volumeMounts = [] }) => volumeMounts);
@@ -39,13 +42,14 @@ export async function readPathHolds(client: Client, nodeName: string): Promise<P
   try {
     return [...parsePathHolds((await client.get(configMapKind, pathHoldsObject(nodeName))).data).values()];
   } catch (error) {
-    // A server of an earlier release forbids an agent to read them. The agent then commits no restore either.
+    // A 403 comes from a server of an earlier release, which does not let agents read the holds. Ignoring it is safe,
+    // because the agent then cannot commit a restore either.
     if (error instanceof StatusError && (error.code === 404 || error.code === 403)) return [];
     throw error;
   }
 }
 
-/** Rejects with VolumeError if the pod uses a held path, and with the API's error if the holds cannot be read. */
+/** Throws VolumeError if the pod uses a path that is on hold, or the API's error if the holds cannot be read. */
 export async function rejectHeldPaths(client: Client, files: Resolver, pod: Observed<Pod>): Promise<void> {
   if (!pod.spec.volumes?.some(({ hostPath }) => hostPath !== undefined)) return;
   for (const hold of await readPathHolds(client, pod.spec.nodeName ?? "")) {

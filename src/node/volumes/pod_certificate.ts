@@ -11,7 +11,7 @@ import type { DeepReadonly } from "../../kinds/schema.ts";
 import { readPem, writePem } from "../../lib/pem.ts";
 import type { PodContext } from "../pod/worker_context.ts";
 
-/** Times are milliseconds since the epoch. */
+/** The state of one certificate. Times are milliseconds since the epoch. */
 export const CertificateState = z.object({
   issued: z
     .object({ keyPem: z.string(), chainPem: z.string(), refreshAtMs: z.number(), notAfterMs: z.number() })
@@ -23,12 +23,18 @@ export type CertificateState = z.infer<typeof CertificateState>;
 
 type Projection = DeepReadonly<PodCertificateProjection>;
 
-/** A request is replaced after this time, because the leader is about to delete it. */
+/**
+ * How long to wait for a request to be signed before replacing it. After this time, the control plane is about to
+ * delete the request.
+ */
 const requestTimeoutMs = 10 * 60_000;
 const retryAfterRejectionMs = 5 * 60_000;
 const overdueMs = 10 * 60_000;
 
-/** Takes one step, and returns the next state. An issued certificate is only ever replaced by a newer one. */
+/**
+ * Advances the certificate's state by one step: checks a pending request, or creates a request if one is due. An issued
+ * certificate is kept until a newer one replaces it.
+ */
 export async function advanceCertificate(
   podContext: PodContext,
   pod: Observed<Pod>,
@@ -78,7 +84,8 @@ async function checkRequest(
   pending: NonNullable<CertificateState["pending"]>,
 ): Promise<CertificateState> {
   const { client, clock } = podContext.context;
-  // A node may always list its own requests, whereas a get is denied until the authorizer has seen the request.
+  // Use list instead of get. A node may always list its own requests, but a get is denied until the authorizer has seen
+  // the request.
   const { items } = await client.list(podCertificateRequestKind, {
     namespace: podContext.identity.namespace,
     fieldSelector: `spec.nodeName=${pod.spec.nodeName},metadata.name=${pending.name}`,
@@ -114,7 +121,7 @@ export function waitingProblem({ signerName }: Projection, { rejected }: Certifi
   );
 }
 
-/** The event for a certificate whose renewal is late, if it is. */
+/** Returns the event to report if the certificate has expired or its renewal is overdue. */
 export function lateRenewal(
   { signerName }: Projection,
   { issued }: CertificateState,

@@ -50,7 +50,7 @@ test("a claim's directory is mounted, and its contents outlive the pod", async (
   expect(await node.files.list("/srv/data")).toEqual(["file"]);
 });
 
-test("a pod waits and reports the reason if its claim is missing or unbound, or the directory does not exist", async () => {
+test("a pod waits with an event while its claim or its volume's directory is unavailable", async () => {
   await started();
   await node.createPod("web", { containers: [mounting], volumes: [claimed] });
   const waitForEvent = (text: string) =>
@@ -70,7 +70,7 @@ test("a pod waits and reports the reason if its claim is missing or unbound, or 
   await node.until(() => node.isReady("web"), "a ready pod");
 });
 
-test("fsGroup is applied with OnRootMismatch to local-path volumes, and with Always to other local volumes", async () => {
+test("fsGroupChangePolicy defaults to OnRootMismatch only for local-path volumes", async () => {
   const policies: boolean[] = [];
   const here = { matchExpressions: [{ key: "kubernetes.io/hostname", operator: "In", values: ["boat"] }] };
   const ours = { local: { path: "/srv/pv_default_data" }, nodeAffinity: { required: { nodeSelectorTerms: [here] } } };
@@ -101,7 +101,7 @@ test("a claim with readOnly is mounted read-only in containers", async () => {
   expect(mountsOfMain()?.readOnly).toBe(true);
 });
 
-test("an unmounted volume does not block the pod, and is set up when an ephemeral container mounts it", async () => {
+test("an unused volume is set up only when an ephemeral container mounts it", async () => {
   await started();
   await node.createPod("web", {
     containers: [{ name: "main", image: "nginx" }],
@@ -146,7 +146,7 @@ async function withLocalVolume(spec: PersistentVolume["spec"] = {}): Promise<voi
   await bind({ local: { path: "/srv/data" }, ...spec });
 }
 
-test("a local volume is mounted in the pod's directory, also for a running pod of an older version", async () => {
+test("a local volume is bind-mounted in the pod's directory, even if an older version started the pod", async () => {
   await withLocalVolume();
   const uid = await node.createPod("web", { containers: [mounting], volumes: [claimed] });
   await node.until(() => node.isReady("web"), "a ready pod");

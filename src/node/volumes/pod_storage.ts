@@ -37,7 +37,7 @@ export class PodStorage {
     return volume.hostPath === undefined && this.#pluginFor(volume) !== undefined;
   }
 
-  /** Rejects with VolumeError. */
+  /** Sets up the volume through its storage plugin. Throws VolumeError on failure. */
   async setUp(
     pod: Observed<Pod>,
     volume: DeepReadonly<Volume>,
@@ -58,13 +58,16 @@ export class PodStorage {
     }
   }
 
-  /** Rejects with VolumeError if the volume is held. Other failures are ignored: they must not prevent a restart. */
+  /**
+   * Throws VolumeError if the volume is on hold, for example during a restore. Other failures are ignored, because they
+   * must not prevent a container restart.
+   */
   async checkHold(pod: Observed<Pod>, volume: DeepReadonly<Volume>, root: string): Promise<void> {
     const request = await this.#resolve(pod, volume, root).catch(() => undefined);
     if (request !== undefined) rejectHeld(request);
   }
 
-  /** Refreshes a running pod's volume. Rejects with VolumeError. */
+  /** Refreshes a running pod's volume. Throws VolumeError on failure. */
   async refresh(pod: Observed<Pod>, volume: DeepReadonly<Volume>, root: string, signal: AbortSignal): Promise<void> {
     const request = { ...(await this.#resolve(pod, volume, root)), signal };
     await this.#pluginFor(request.persistent?.volume.spec ?? volume)?.refresh?.(request);
@@ -79,7 +82,7 @@ export class PodStorage {
     return undefined;
   }
 
-  /** Call it after all of the pod's containers have exited. */
+  /** Releases the pod's volumes. Call it after all of the pod's containers have exited. */
   async tearDown(pod: { readonly uid: string; readonly root: string }): Promise<void> {
     for (const plugin of this.#plugins) await plugin.tearDown?.(pod);
   }
@@ -122,7 +125,7 @@ export class PodStorage {
       throw claimError(
         `PVC ${namespace}/${claimName} was not created for pod ${namespace}/${podName} (pod is not owner)`,
       );
-    // A pod that already uses the claim may still start new containers.
+    // A claim that is being deleted stays usable for a pod that already uses it, so that its containers can restart.
     const isInUse = pod.status.containerStatuses?.some(({ containerID }) => containerID);
     if (claim.metadata.deletionTimestamp !== undefined && !isInUse) throw claimError("PVC is being deleted");
     const { volumeName } = claim.spec;
@@ -145,7 +148,9 @@ function rejectHeld({ name, persistent }: Pick<VolumeRequest, "name" | "persiste
   if (hold !== undefined) throw new VolumeError(name, describeHold(hold));
 }
 
-/** A generic ephemeral volume has a claim that is named after the pod and the volume. */
+/**
+ * Returns the name of the volume's claim, if it has one. The claim of a generic ephemeral volume is named POD-VOLUME.
+ */
 function claimNameOf(
   { name, persistentVolumeClaim, ephemeral }: DeepReadonly<Volume>,
   pod: string,

@@ -25,7 +25,9 @@ import { VolumeError } from "./volume_error.ts";
 
 export type AnyVolume = DeepReadonly<Volume>;
 
-/** The volumes that a container uses. Other volumes are not set up, so they cannot block the pod. */
+/**
+ * Returns the volumes that at least one container uses. Unused volumes are not set up, so they cannot block the pod.
+ */
 export function mountedVolumes(pod: Observed<Pod>): AnyVolume[] {
   const containers = [...pod.spec.containers, ...(pod.spec.initContainers ?? []), ...ephemeralContainers(pod)];
   const used = new Set(
@@ -45,7 +47,7 @@ export function isFromApi({ configMap, secret, downwardAPI, projected }: AnyVolu
   return (configMap ?? secret ?? downwardAPI ?? projected) !== undefined;
 }
 
-/** Names of the objects whose keys become files. */
+/** Returns the names of the ConfigMaps and Secrets that the volumes refer to. */
 export function volumeReferences(volumes: readonly AnyVolume[]): { configMaps: string[]; secrets: string[] } {
   const configMaps = new Set<string>();
   const secrets = new Set<string>();
@@ -147,7 +149,10 @@ function collectFiles<Source>(
   throw new VolumeError(volume, problems.length === 1 ? first : `[${problems.join(", ")}]`);
 }
 
-/** The files of a volume whose content comes from the API; undefined for one of another kind. Throws VolumeError. */
+/**
+ * Returns the files of a volume whose content comes from the API, or undefined for other volume types. Throws
+ * VolumeError if a source is missing.
+ */
 export function volumeFiles(volume: AnyVolume, sources: EnvironmentSources): PodFile[] | undefined {
   const files = contentOf(volume, sources);
   // The fsGroup can read every file, even if its mode allows only the owner.
@@ -213,7 +218,7 @@ function contentOf(volume: AnyVolume, sources: EnvironmentSources): PodFile[] | 
   return undefined;
 }
 
-/** If the pod's user or group is known, no other user may read the file. */
+/** Builds a file for a token or key. If the pod's user or fsGroup is known, other users are denied access. */
 function credentialFile(pod: Observed<Pod>, path: string, text: string, mode: number): PodFile {
   const owner = onlyUserOf(pod);
   const isKnown = owner !== undefined || fsGroupOf(pod) !== undefined;
@@ -251,7 +256,7 @@ function memorySize({ pod, allocatable }: EnvironmentSources, sizeLimit: string 
   return Math.min(allocatable.memoryBytes, ...bounds.filter((size) => size > 0));
 }
 
-/** Creates or updates the volume, and resolves to the path that containers mount. Rejects with VolumeError. */
+/** Creates or updates the volume, and returns the host path that containers mount. Throws VolumeError on failure. */
 export async function setUpVolume(
   paths: HostPaths,
   root: string,
@@ -288,8 +293,8 @@ export async function setUpVolume(
       const before = `${root}/volumes/kubernetes.io~projected/${volume.name}`;
       const isOlder = (await files.kindOf(before)) !== undefined;
       const path = isOlder ? before : `${paths.directory.memoryOf(sources.pod.metadata.uid)}/${volume.name}`;
-      // The modes match the Kubernetes kubelet's, which puts ConfigMaps on disk and the others on tmpfs. The mounts are
-      // read-only anyway.
+      // Use the same directory modes as the Kubernetes kubelet: 0777 for a ConfigMap (on disk there) and 1777 for the
+      // other types (on tmpfs). They are harmless, because the mounts are read-only.
       const mode = volume.configMap === undefined ? 0o1777 : 0o777;
       await files.writeDirectory(path, content, group === undefined ? mode : mode | 0o2000, group);
       return path;
@@ -331,7 +336,7 @@ function isRecursivelyReadOnly(mount: WantedMount, isSupported: boolean): boolea
   );
 }
 
-/** A container's mounts of its pod's volumes. Throws ConfigError. */
+/** Computes a container's mounts from its `volumeMounts`. Throws ConfigError if one is invalid. */
 export function volumeMounts(
   pod: Observed<Pod>,
   container: AnyContainer,
@@ -367,7 +372,9 @@ export function volumeMounts(
   });
 }
 
-/** A container's devices: volumes of mode Block. Throws ConfigError. */
+/**
+ * Computes a container's devices from its `volumeDevices` (Block volumes). Throws ConfigError if a volume is missing.
+ */
 export function volumeDevices(
   container: AnyContainer,
   volumeStorage: ReadonlyMap<string, MountedStorage>,

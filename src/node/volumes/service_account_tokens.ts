@@ -32,7 +32,7 @@ export class PodTokens {
     this.#podContext = podContext;
   }
 
-  /** Fetches new tokens for all of the pod's volumes. Rejects with StatusError. */
+  /** Fetches new tokens for all of the pod's volumes. Throws StatusError if a request fails. */
   async fetch(pod: Observed<Pod>): Promise<EnvironmentSources["token"]> {
     const { client, clock } = this.#podContext.context;
     const { namespace, name, uid } = this.#podContext.identity;

@@ -43,25 +43,25 @@ export interface StoragePlugin {
   /** For the source "csi": the only driver that this plugin serves. */
   readonly driver?: string;
   /**
-   * Sets up the volume for the pod, and resolves to its host path: a directory, or a device for a Block volume. It must
-   * be idempotent, because it is called again after a restart of Wherry or of the pod's sandbox. If it rejects with
-   * VolumeError, the message becomes a pod event and the call is retried.
+   * Sets up the volume for the pod, and returns its host path: a directory, or a device for a Block volume. It must be
+   * idempotent, because it is called again after a restart of Wherry or of the pod's sandbox. If it throws VolumeError,
+   * the message becomes a pod event and the call is retried.
    */
   setUp(request: VolumeRequest): Promise<string>;
   /**
-   * Called about once a minute for a running pod, for work such as finishing an expansion. If it rejects with
-   * VolumeError, the message becomes a pod event and the pod keeps running.
+   * Called about once a minute for a running pod, for work such as finishing an expansion. If it throws VolumeError,
+   * the message becomes a pod event and the pod keeps running.
    */
   refresh?(request: VolumeRequest): Promise<void>;
   /**
-   * The usage of the volume at a path that `setUp` returned, or undefined to use the file system's statistics. Never
-   * rejects.
+   * Returns the usage of the volume at a path that `setUp` returned, or undefined to use the file system's statistics.
+   * Never throws.
    */
   stats?(path: string): Promise<FileSystemStats | undefined>;
   /**
-   * Undoes `setUp` after the pod's containers have exited, and before its directory is removed. The pod and the volume
-   * may be gone from the API, and Wherry may have restarted, so this may rely only on the pod's directory. It must be
-   * idempotent. If it rejects, the directory stays and the call is retried.
+   * Undoes `setUp` after the pod's containers have exited, and before its directory is removed. It may rely only on the
+   * pod's directory, because the API objects may be gone and Wherry may have restarted. It must be idempotent. If it
+   * throws, the directory stays and the call is retried.
    */
   tearDown?(pod: { readonly uid: string; readonly root: string }): Promise<void>;
 }

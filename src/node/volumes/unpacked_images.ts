@@ -1,6 +1,7 @@
 /**
- * The contents of `image` volumes. Docker cannot mount an image before version 28, so each image is unpacked once, to
- * ID/root, and shared by the pods that have an entry in ID/users. It is removed with the last of them.
+ * Manages the contents of `image` volumes. Docker cannot mount an image before version 28, so each image is unpacked
+ * once into ID/root and shared between pods. Each pod that uses it has an entry in ID/users, and the image's directory
+ * is removed with the last entry.
  */
 import { describeError } from "../../env/log.ts";
 import type { ContainerRuntime } from "../container/runtime.ts";
@@ -22,7 +23,7 @@ export class UnpackedImages {
     this.#directory = directory;
   }
 
-  /** The path of a volume that is already set up. A pod keeps its image, even if the tag has moved. */
+  /** Returns the path of a volume that is already set up. A pod keeps the same image even if the tag has moved. */
   async find(podUid: string, volume: string): Promise<string | undefined> {
     for (const name of await this.#files.list(this.#directory)) {
       const base = `${this.#directory}/${name}`;
@@ -32,14 +33,14 @@ export class UnpackedImages {
     return undefined;
   }
 
-  /** Resolves with the volume's path. Rejects with VolumeError. */
+  /** Unpacks the image if necessary, and returns the volume's path. Throws VolumeError on failure. */
   setUp(podUid: string, volume: string, imageId: string, signal: AbortSignal): Promise<string> {
     const files = this.#files;
     const name = imageId.replace(/\W/g, "-");
     const base = `${this.#directory}/${name}`;
     return this.#mutex.run(name, async () => {
       try {
-        // An image may contain setuid files, which the host's users must not reach.
+        // Restrict the directory to root, because an image may contain setuid files that host users must not run.
         await files.makeDirectory(this.#directory, 0o700);
         if ((await files.kindOf(`${base}/root`)) === undefined) {
           await files.removeTree(`${base}/partial`);
@@ -56,12 +57,12 @@ export class UnpackedImages {
     });
   }
 
-  /** The pod's containers must have stopped. */
+  /** Releases the pod's images. Its containers must have stopped. */
   release(podUid: string): Promise<void> {
     return this.#release((uid) => uid === podUid, false);
   }
 
-  /** At startup: releases the images of pods that are gone, and removes what a crash has left. */
+  /** Releases the images of pods that no longer exist, and removes leftovers from a crash. Called at startup. */
   sweep(isGone: (podUid: string) => boolean): Promise<void> {
     return this.#release(isGone, true);
   }
@@ -81,7 +82,7 @@ export class UnpackedImages {
 
   async #removeIfUnused(base: string): Promise<void> {
     if ((await this.#files.list(`${base}/users`)).length > 0) return;
-    // Renamed first, so that a crash cannot leave half of an image under the name of a complete one.
+    // Rename before deleting, so that a crash cannot leave a partly deleted image that looks complete.
     await this.#files.moveDirectory(`${base}/root`, `${base}/partial`);
     await this.#files.removeTree(base);
   }

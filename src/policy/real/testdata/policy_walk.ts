@@ -20,7 +20,10 @@ if (!web || !till || !guest || !outside) throw new Error("nobody to ask");
 
 const echoing = `require("node:net").createServer((socket) => socket.pipe(socket)).listen(81, "0.0.0.0")`;
 
-/** "Connection refused" means reachable: the packet arrived, and the reset came back. */
+/**
+ * Returns true if `from` can reach the port. "Connection refused" counts as reachable, because packets passed both
+ * ways.
+ */
 function reaches(from: ChildProcess, address: string, port = 80): boolean {
   const tried = enter(from, "timeout", "1", "bash", "-c", `echo > /dev/tcp/${address}/${port}`);
   return /refused/.test(tried.stderr);
@@ -94,7 +97,8 @@ try {
   run("nft", "add chain ip node postrouting { type nat hook postrouting priority srcnat; }");
   run("nft", "add rule ip node postrouting ip daddr 198.51.100.1 masquerade");
 
-  // The ingress proxy: this node is .1 and also .2, another node is .7, a Gateway is .80, and a Service has taken .81.
+  // Simulate the ingress proxy's addresses in 192.0.2.0/24: .1 and .2 are this node, .7 is another node, .80 is a
+  // Gateway, and .81 is DNATed to a pod by a Service.
   for (const address of [proxyAddress, "192.0.2.1", "192.0.2.2"])
     run("ip", "address", "add", `${address}/32`, "dev", "lo");
   run("nft", "add chain ip node prerouting { type nat hook prerouting priority dstnat; }");
