@@ -57,7 +57,7 @@ describe("Balancer", () => {
     expect(tried.size).toBe(3);
   });
 
-  test("session affinity lasts until the client is idle too long, or the endpoint is removed or fails", () => {
+  test("session affinity ends on idle timeout, endpoint removal or endpoint failure", () => {
     const { subject, time } = balancer(3, 60);
     expect(picks(subject, 3, "a")).toBe("000");
     expect(picks(subject, 2, "b")).toBe("11");
@@ -90,7 +90,7 @@ describe("Balancer", () => {
     expect(subject.replace([endpoint(1), endpoint(0)])).toBe(500);
   });
 
-  test("after any sequence of operations, picks only current endpoints, and all of them once failures expire", () => {
+  test("picks only current endpoints after any sequence of operations", () => {
     const step = fc.oneof(
       fc.record({ do: fc.constant("replace" as const), endpoints: fc.uniqueArray(fc.integer({ min: 0, max: 5 })) }),
       fc.record({

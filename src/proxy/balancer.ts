@@ -1,7 +1,7 @@
 import type { EndpointAddress } from "./state.ts";
 
 export interface BalancerOptions {
-  /** Monotonic milliseconds. */
+  /** Returns the monotonic time in milliseconds. */
   readonly nowMs: () => number;
   /** How long a failed endpoint is skipped if other endpoints are available. */
   readonly failureCooldownMs?: number;
@@ -11,14 +11,18 @@ export interface BalancerOptions {
 
 /**
  * Picks an endpoint for a new connection or UDP flow in round-robin order, and skips endpoints that failed recently.
- * Least-connections is opt-in, because with it an endpoint that accepts and immediately closes attracts all traffic. A
- * removed endpoint is never picked again, but its open connections are not affected. Does no I/O.
+ * Least-connections balancing is opt-in, because it would send all traffic to a broken endpoint that accepts
+ * connections and immediately closes them. A removed endpoint is never picked again, but its open connections are not
+ * affected. Does no I/O.
  */
 export class Balancer<E extends EndpointAddress = EndpointAddress> {
   readonly #nowMs: () => number;
   readonly #failureCooldownMs: number;
   readonly #affinityLimit: number;
-  /** Picks the endpoint with the fewest open connections, as counted by `connectionOpened` and `connectionClosed`. */
+  /**
+   * If true, picks the endpoint with the fewest open connections, as counted by `connectionOpened` and
+   * `connectionClosed`.
+   */
   usesLeastConnections = false;
   readonly #open = new Map<string, number>();
   #endpoints: readonly E[] = [];
@@ -44,8 +48,10 @@ export class Balancer<E extends EndpointAddress = EndpointAddress> {
   }
 
   /**
-   * Replaces the endpoints. An `affinitySeconds` of 0 disables session affinity. If an endpoint was removed, returns
-   * the time of the last pick, which is the latest time at which it can have been picked. Otherwise returns -Infinity.
+   * Replaces the endpoints. An `affinitySeconds` of 0 disables session affinity.
+   *
+   * If any endpoint was removed, returns the time of the most recent `pick`. No connection was assigned to the removed
+   * endpoint after that time. Otherwise returns -Infinity.
    */
   replace(endpoints: readonly E[], affinitySeconds = 0): number {
     const before = this.#endpoints;
@@ -62,7 +68,7 @@ export class Balancer<E extends EndpointAddress = EndpointAddress> {
     return this.#endpoints.some(({ address, port }) => address === endpoint.address && port === endpoint.port);
   }
 
-  /** Returns undefined if there is no endpoint outside `tried`. */
+  /** Picks an endpoint for `client`, excluding the endpoints in `tried`. Returns undefined if no endpoint is left. */
   pick(client: string, tried?: ReadonlySet<E>): E | undefined {
     const chosen = (this.isSticky ? this.#affinityEndpoint(client, tried) : undefined) ?? this.#pickNext(tried);
     this.#lastPickMs = this.#nowMs();
@@ -83,7 +89,7 @@ export class Balancer<E extends EndpointAddress = EndpointAddress> {
     this.#open.set(key, (this.#open.get(key) ?? 0) + 1);
   }
 
-  /** Also called if the connection attempt failed. */
+  /** Records that a connection has closed or that a connection attempt has failed. */
   connectionClosed(endpoint: E): void {
     const key = endpointKey(endpoint);
     const count = (this.#open.get(key) ?? 1) - 1;

@@ -21,7 +21,7 @@ import type { HostListeningPort, ProxyLink, ProxyState } from "./state.ts";
 
 const silent: Log = { debug() {}, info() {}, warn() {}, error() {}, with: () => silent };
 
-/** A link whose acknowledgements a test can delay or reject. */
+/** A fake link to the proxy process. A test can make it delay or reject the acknowledgement of a state. */
 class HeldLink implements ProxyLink {
   readonly states: ProxyState[] = [];
   acknowledged = 0;
@@ -153,7 +153,7 @@ describe("the proxy controller", () => {
     world.stop();
   });
 
-  test("coalesces changes into one state, and sends nothing for changes without effect", async () => {
+  test("batches changes into one state, and skips changes that have no effect", async () => {
     const world = await running([ready("10.42.0.5")]);
     for (let n = 1; n <= 20; n++) await world.service(`more-${n}`, `10.43.1.${n}`);
     await world.settle();
@@ -179,7 +179,7 @@ describe("the proxy controller", () => {
     world.stop();
   });
 
-  test("reports a persistent rejection as a node problem until a state is accepted, and logs it once", async () => {
+  test("reports a node problem while the proxy keeps rejecting the state", async () => {
     const world = new World();
     const logged: string[] = [];
     world.link.mode = "reject";
@@ -195,7 +195,7 @@ describe("the proxy controller", () => {
     world.stop();
   });
 
-  test("withdrawn waits for the slices and for the acknowledgement", async () => {
+  test("`withdrawn` waits until the EndpointSlice is updated and the proxy acknowledges it", async () => {
     const world = await running([ready("10.42.0.5"), ready("10.42.0.6")]);
     world.link.mode = "hold";
     const withdrawal = world.watch("10.42.0.5");
@@ -211,7 +211,7 @@ describe("the proxy controller", () => {
     world.stop();
   });
 
-  test("withdrawn resolves immediately for an address that was never an endpoint, even if the proxy is unreachable", async () => {
+  test("`withdrawn` resolves immediately for an address that was never an endpoint", async () => {
     const world = await running([ready("10.42.0.5")]);
     world.link.mode = "hold";
     await world.replaceEndpoints("web", [ready("10.42.0.6")]);
@@ -223,7 +223,7 @@ describe("the proxy controller", () => {
     world.stop();
   });
 
-  test("withdrawn waits if the address is in a state that is not yet acknowledged", async () => {
+  test("`withdrawn` waits if an unacknowledged state contains the address", async () => {
     const world = await running([ready("10.42.0.5")]);
     world.link.mode = "hold";
     await world.replaceEndpoints("web", [ready("10.42.0.5"), ready("10.42.0.6")]);
@@ -240,7 +240,7 @@ describe("the proxy controller", () => {
     world.stop();
   });
 
-  test("the last endpoint of a Service counts as withdrawn when it terminates, though it still serves", async () => {
+  test("a Service's last endpoint counts as withdrawn while it is terminating but still serving", async () => {
     const world = await running([ready("10.42.0.5")]);
     const withdrawal = world.watch("10.42.0.5");
     await world.settle();
@@ -252,7 +252,7 @@ describe("the proxy controller", () => {
     world.stop();
   });
 
-  test("withdrawn gives up after five seconds, and when its signal is aborted", async () => {
+  test("`withdrawn` stops waiting after five seconds or when aborted", async () => {
     const world = await running([ready("10.42.0.5")]);
     const [waiting, aborted] = [world.watch("10.42.0.5"), world.watch("10.42.0.5")];
     await world.clock.advance(4900);
@@ -265,7 +265,7 @@ describe("the proxy controller", () => {
     world.stop();
   });
 
-  test("withdrawn distinguishes host-network pods by UID", async () => {
+  test("`withdrawn` distinguishes host-network pods by UID", async () => {
     const of = (uid: string, endpoint: Endpoint) => ({ ...endpoint, targetRef: { kind: "Pod", uid } });
     const world = await running([of("a", ready("192.0.2.7")), of("b", ready("192.0.2.7"))]);
     const withdrawal = world.watch("192.0.2.7", "a");
@@ -275,7 +275,7 @@ describe("the proxy controller", () => {
     world.stop();
   });
 
-  test("stops forwarding a host port when a host process starts listening on it, and records one event", async () => {
+  test("stops forwarding a host port when a host process starts listening on it", async () => {
     const world = new World();
     const { client, clock } = world;
     await client.create(podKind, {
@@ -287,7 +287,7 @@ describe("the proxy controller", () => {
     const events = new EventRecorder({ client, clock, log: silent, component: "kube-proxy" });
     world.start({ pods: world.pods(), events, listeningPorts: async () => listeningPorts });
     await world.until(() => world.link.endpoints.length === 1, "the pod's port");
-    // The SSH server started after Wherry.
+    // Simulate an SSH server that starts after Wherry.
     listeningPorts = [{ protocol: "TCP", address: "0.0.0.0", port: 22 }];
     await clock.advance(31_000);
     expect(world.link.endpoints).toEqual([]);
@@ -306,7 +306,7 @@ describe("the proxy controller", () => {
     world.stop();
   });
 
-  test("routes Ingresses to ready pods, starting with the first Ingress", async () => {
+  test("adds HTTP listeners once an Ingress exists, and routes them to ready pods", async () => {
     const world = new World();
     const { client, clock, link } = world;
     const options = { client, clock, random: new SeededRandom(4), log: silent };
@@ -334,7 +334,7 @@ describe("the proxy controller", () => {
     world.stop();
   });
 
-  test("sends no state before NetworkPolicies are known, and restricts Ingresses to the clients that they admit", async () => {
+  test("waits for NetworkPolicies and applies their source restrictions to Ingress routes", async () => {
     const world = new World();
     const { client, clock, link } = world;
     const options = { client, clock, random: new SeededRandom(4), log: silent };

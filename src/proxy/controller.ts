@@ -25,15 +25,18 @@ import type { HostListeningPort, Listener, ProxyLink, ProxyState } from "./state
 
 export interface ProxyControllerOptions extends RuleOptions {
   readonly informers: Informers;
-  /** This node's pods, for their host ports. The caller starts the informer. */
+  /** The informer for this node's pods, used to forward their host ports. The caller starts the informer. */
   readonly pods?: Informer<Pod> | undefined;
   /** The inputs of the cluster DNS server. If absent, the proxy does not serve DNS. */
   readonly dns?: DnsOptions | undefined;
   /** The sources of Ingresses, Gateways and the objects that they refer to. If absent, the proxy serves no HTTP. */
   readonly http?: RouteSources | undefined;
-  /** If absent, the defaults apply. */
+  /** The settings of the ingress proxy. If absent, the defaults apply. */
   readonly httpSettings?: HttpSettings;
-  /** Delays the first state until `restrict` is called, because an earlier state would bypass NetworkPolicies. */
+  /**
+   * If true, the first state is delayed until `restrict` is called, because an earlier state would bypass
+   * NetworkPolicies.
+   */
   readonly hasNetworkPolicies?: boolean;
   /** The TCP ports on which this server listens. Pods cannot use them as host ports. */
   readonly serverPorts?: readonly number[];
@@ -49,7 +52,7 @@ export interface ProxyControllerOptions extends RuleOptions {
   readonly nodePortRange: { readonly from: number; readonly to: number };
   /** Changes within this interval are sent as one state. */
   readonly coalesceMs?: number;
-  /** The timeout of `withdrawn`. */
+  /** How long `withdrawn` waits before it gives up. */
   readonly withdrawTimeoutMs?: number;
 }
 
@@ -57,17 +60,20 @@ export interface ProxyController {
   /** Resolves when the proxy has acknowledged the first state. */
   readonly ready: Promise<void>;
   /**
-   * Resolves when the pod gets no new connections: no EndpointSlice lists `address` as ready, and the proxy has
-   * acknowledged a state that reflects this. The kubelet calls it before it stops the containers of a deleted pod.
+   * Resolves when the pod receives no more new connections: no EndpointSlice lists `address` as ready, and the proxy
+   * has acknowledged a state that reflects this. The kubelet calls this before it stops the containers of a deleted
+   * pod.
    *
    * Resolves immediately if the address was never an endpoint. Also resolves after 5 s or when `signal` is aborted, so
-   * that an unreachable proxy cannot block a deletion. Never rejects. `podUid` distinguishes host-network pods. The
-   * last endpoint of a Service may still be used while it terminates (KEP-1669).
+   * that an unreachable proxy cannot block a deletion. Never throws. `podUid` distinguishes host-network pods, which
+   * share an address. The last endpoint of a Service may still receive connections while it terminates (KEP-1669).
    */
   withdrawn(address: string, signal: AbortSignal, podUid?: string): Promise<void>;
-  /** Sets the IPs of all pods whose ingress is restricted by NetworkPolicies, and the clients that they admit. */
+  /**
+   * Sets the IPs of all pods whose ingress is restricted by NetworkPolicies, and the clients that those policies allow.
+   */
   restrict(addresses: ReadonlySet<string>, admitted: AdmittedClients): void;
-  /** The reason why the proxy rejects its state, once it has done so for several seconds. */
+  /** Returns a description of the failure if the proxy has been rejecting its state for several seconds. */
   problem(): string | undefined;
 }
 
@@ -83,15 +89,18 @@ export function startProxyController(options: ProxyControllerOptions, signal: Ab
 const zoneLabel = "topology.kubernetes.io/zone";
 const initialBackoffMs = 100;
 const maxBackoffMs = 5000;
-/** This many consecutive failures take three seconds, which is longer than the replacement of a proxy takes. */
+/**
+ * The number of consecutive failures after which a problem is reported. With backoff, this takes three seconds, which
+ * is longer than it takes to replace the proxy process.
+ */
 const persistentFailureCount = 6;
-/** The poll interval for host processes that start listening on a port that a pod uses as a host port. */
+/** How often to check whether a host process has started listening on a port that a pod uses as a host port. */
 const listeningPortsPollMs = 30_000;
 
 interface Waiter {
   readonly address: string;
   readonly podUid: string | undefined;
-  /** The value of `#observed` since which the address has not been a ready endpoint. */
+  /** The value of `#observed` when the address stopped being a ready endpoint. Undefined while it is still ready. */
   clearSince: number | undefined;
   resolve(): void;
 }
@@ -110,13 +119,15 @@ class Controller implements ProxyController {
   readonly #otherClusterIps = new Map<string, string>();
   readonly #waiters = new Set<Waiter>();
   #markReady: () => void = () => {};
-  /** Counts observed changes. `#acknowledged` is the count that the proxy's current state reflects. */
+  /**
+   * The number of changes observed so far. `#acknowledged` is its value at the last state that the proxy acknowledged.
+   */
   #observed = 1;
   #acknowledged = 0;
   #generation = 0;
   #applied: ProxyState | undefined;
   #acceptedServices: ServicesView | undefined;
-  /** The other parts of the applied state, such as host ports and routes, as JSON for comparison. */
+  /** The host ports, HTTP routes and extra ClusterIPs of the applied state, as JSON for detecting changes. */
   #appliedRest = "";
   /** The rejected host ports that have already been reported. */
   #reportedHostPorts: ReadonlySet<string> = new Set();
@@ -168,7 +179,8 @@ class Controller implements ProxyController {
     this.#observedServices = new ObservedServices(this.#services, this.#slices, rules, changed);
     const noteServerPorts = (service: Observed<Service>) => {
       if (!isApiService(service)) return;
-      // The last record stays in force while that Service is re-created.
+      // If the `kubernetes` Service has no record of the server ports, such as while it is re-created, use the previous
+      // record.
       recordedServerPorts = heldPortsOf(service) ?? recordedServerPorts;
       this.#observedServices.recomputeAll();
     };
@@ -193,7 +205,7 @@ class Controller implements ProxyController {
         changed();
       },
     });
-    // Pods change often, and few of them have host ports.
+    // Ignore pods without host ports, because pods change often and few of them have any.
     const podChanged = (pod: Observed<Pod>) => {
       if (hasHostPorts(pod)) this.#changed();
     };
@@ -368,7 +380,7 @@ class Controller implements ProxyController {
     return applyRoutePolicies(routes, this.#admitted, frontends);
   }
 
-  /** This node's additional DNS server addresses. */
+  /** Returns the additional addresses on which this node serves DNS, taken from the kube-dns EndpointSlices. */
   #ownDnsAddresses(): string[] {
     return dnsAddressesOf(this.#observedServices.slicesOf("kube-system/kube-dns"), this.#options.nodeName);
   }
@@ -439,7 +451,10 @@ const problemKey = ({ service, message }: ServiceProblem) => `${service.metadata
 const nodeAddresses = ({ status }: Observed<Node>) =>
   (status.addresses ?? []).flatMap(({ address = "" }) => (parseIpv4(address) === undefined ? [] : address));
 
-/** Sorted by key. A load balancer that holds a port on all addresses keeps it against a later node port. */
+/**
+ * Merges the Service and host listeners, sorted by key. If a load balancer already uses a port on all addresses, a
+ * NodePort with the same number is omitted.
+ */
 function withHostListeners(serviceListeners: readonly Listener[], hostListeners: readonly Listener[]): Listener[] {
   const portOf = ({ frontend, protocol }: Listener) => `${frontend.port}/${protocol}`;
   const held = new Set(hostListeners.filter(({ key }) => key.endsWith("/all")).map(portOf));

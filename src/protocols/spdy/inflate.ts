@@ -1,14 +1,16 @@
 /**
- * Inflate (RFC 1951) for SPDY header blocks, which form one stream per connection that is flushed after each block.
- * zlib bindings are not used, because they are asynchronous and cannot return "everything up to this flush", and
- * because the size of a client's decompressed data must be limited.
+ * A DEFLATE decompressor (RFC 1951) for SPDY header blocks. All blocks on a connection form one compressed stream,
+ * which is flushed after each block. The zlib bindings are not used for two reasons: they are asynchronous and cannot
+ * return exactly the output up to a flush, and the decompressed size of a client's data must be limited.
  */
 export class InflateError extends Error {
   override readonly name = "InflateError";
 }
 
 const windowSize = 32 * 1024;
-/** Legitimate header blocks are tiny, so this limit only stops decompression bombs. */
+/**
+ * The maximum decompressed size of a header block. Legitimate blocks are tiny, so only decompression bombs reach it.
+ */
 const maxBlockBytes = 64 * 1024;
 
 const lengthBase = [

@@ -1,7 +1,7 @@
 /**
  * The subset of SPDY/3.1 that Kubernetes clients use for port-forward: the client opens streams with headers, and both
- * sides send data and half-close. Only the server side is implemented. There are no priorities and no flow control,
- * which those clients do not use either.
+ * sides send data and half-close. Only the server side is implemented. Priorities and flow control are omitted, because
+ * Kubernetes clients do not use them.
  */
 import { concatBytes } from "../../lib/bytes.ts";
 import { EmptyHeaderWriter, HeaderReader } from "./headers.ts";
@@ -13,23 +13,26 @@ export class SpdyError extends Error {
 const frameType = { synStream: 1, synReply: 2, rstStream: 3, ping: 6, goAway: 7 } as const;
 const fin = 1;
 const headBytes = 8;
-/** A frame's length has 24 bits; clients send at most 32 KiB. */
+/** The maximum frame size. The length field allows up to 16 MiB, but real clients send at most 32 KiB. */
 const maxFrameBytes = 1 << 20;
 const maxStreams = 1000;
 
 export interface SpdyStream {
   readonly headers: ReadonlyMap<string, string>;
-  /** Resolves when the transport has accepted the bytes. */
+  /** Sends data. Resolves when the transport has accepted the bytes. */
   write(bytes: Uint8Array): Promise<void>;
-  /** Half-close: no more will be written. */
+  /** Half-closes the stream: no more data will be written. */
   end(): Promise<void>;
-  /** Set by the stream's handler. It is awaited, so a slow consumer slows down the entire session. */
+  /**
+   * The data callback, set by the stream's handler. Its result is awaited, so a slow consumer slows down the entire
+   * session.
+   */
   onData: (bytes: Uint8Array) => void | Promise<void>;
-  /** The client has finished sending. With `reset`, it no longer accepts data either. */
+  /** Called when the client has finished sending. If `reset` is true, the client no longer accepts data either. */
   onEnd: (reset: boolean) => void;
 }
 
-/** Which sides have half-closed. */
+/** A stream with flags that record whether this side and the client have half-closed it. */
 interface OpenStream extends SpdyStream {
   sent: boolean;
   received: boolean;
@@ -53,9 +56,7 @@ export class SpdySession {
     this.#options = options;
   }
 
-  /**
-   * Processes received bytes, which may split frames anywhere. Rejects with SpdyError or InflateError on invalid input.
-   */
+  /** Processes received bytes, which may split frames anywhere. Throws SpdyError or InflateError on invalid input. */
   async receive(bytes: Uint8Array): Promise<void> {
     if (this.#waiting + bytes.length < this.#next.length) {
       this.#next.set(bytes, this.#waiting);

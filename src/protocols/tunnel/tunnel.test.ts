@@ -24,7 +24,7 @@ const echo: TunnelOptions["serve"] = async (header, stream) => {
   for await (const { bytes, channel } of stream.chunks()) await stream.write(bytes, channel);
 };
 
-test("either side opens streams, which deliver far more than one window in order", async () => {
+test("streams opened by either side deliver more than one window of data in order", async () => {
   const { dialer, acceptor, now } = connect(echo);
   const sent = Buffer.from(Array.from({ length: 3_000_000 }, (_, at) => at % 251));
   for (const tunnel of [dialer, acceptor]) {
@@ -35,7 +35,7 @@ test("either side opens streams, which deliver far more than one window in order
   }
 });
 
-test("a short request and its end share one write, and a long request still arrives complete", async () => {
+test("writeLast uses a single write only if the message is short", async () => {
   const { dialer, raw, now } = connect(echo);
   const writes = spyOn(raw, "write");
   for (const length of [0, 100, 3_000_000]) {
@@ -60,7 +60,7 @@ test("an unread stream blocks its writer but no other stream", async () => {
   expect(await now(dialer.open("other").replied)).toBe("other");
 });
 
-test("a reader gets what was written before a failure, and then the failure rather than an end", async () => {
+test("a reader receives the data sent before a failure, and then the error", async () => {
   const { dialer, now } = connect(async (_header, stream) => {
     await stream.write(Buffer.from("half"));
     throw new Error("the disk failed");
@@ -82,7 +82,7 @@ test("an idle tunnel stays open, and a silent peer is detected within 13 seconds
   expect(await now(dialer.open(null).replied.catch(String))).toBe("Error: no response for 10 s");
 });
 
-test("bytes that are not frames close the tunnel", async () => {
+test("invalid frames close the tunnel", async () => {
   const { acceptor, raw, now } = connect(echo);
   await raw.write(Buffer.from("GET / HTTP/1.1\r\n\r\n"));
   expect(await now(acceptor.closed)).toStartWith("the peer sent a frame of");

@@ -1,7 +1,7 @@
 /**
- * Many streams on one connection, opened by either side. Each stream has its own flow control, so a slow reader holds
- * up no other stream. A frame is its type (1 byte), a channel (1), the stream's ID (4), the payload's length (4) and
- * the payload.
+ * Multiplexes many streams over one connection. Either side can open a stream. Each stream has its own flow control, so
+ * a slow reader does not block other streams. A frame consists of a type (1 byte), a channel (1 byte), a stream ID (4
+ * bytes), a payload length (4 bytes) and the payload.
  */
 import { type Clock, type Timer, untilNextTickMs } from "../../env/clock.ts";
 import type { RawConnection } from "../../env/http.ts";
@@ -11,18 +11,24 @@ import { frameType, maxPayloadBytes, TunnelStream } from "./tunnel_stream.ts";
 export interface TunnelOptions {
   readonly connection: RawConnection;
   readonly clock: Clock;
-  /** The side that dialed uses odd stream IDs, and the other side even ones. */
+  /** Whether this side dialed the connection. The dialer uses odd stream IDs, and the acceptor uses even IDs. */
   readonly isDialer: boolean;
   /** If true, this side ends the connection when its first stream has finished. */
   readonly isSingleUse?: boolean;
-  /** Serves a stream that the peer opened. The stream is closed when this settles, and reset if it rejects. */
+  /**
+   * Handles a stream that the peer opened. The stream is closed when the handler returns, or reset if the handler
+   * throws.
+   */
   serve(header: unknown, stream: TunnelStream): Promise<void>;
 }
 
 const headBytes = 10;
 const maxStreams = 2048;
 const pingEveryMs = 2500;
-/** Counted in pings rather than in time, so that a pause of this process is not mistaken for peer silence. */
+/**
+ * How many ping intervals the peer may stay silent before the tunnel closes. Silence is counted in pings rather than in
+ * time, so that a pause of this process is not mistaken for a dead peer.
+ */
 const maxSilentPings = 4;
 
 export class Tunnel {
@@ -52,7 +58,10 @@ export class Tunnel {
     );
   }
 
-  /** `header` is JSON for the peer's `serve`. On a closed tunnel, the stream is reset from the start. */
+  /**
+   * Opens a stream. `header` is sent as JSON and passed to the peer's `serve` function. If the tunnel is closed, the
+   * returned stream is already reset.
+   */
   open(header: unknown): TunnelStream {
     const id = this.#nextId;
     this.#nextId += 2;
@@ -88,7 +97,10 @@ export class Tunnel {
     return stream;
   }
 
-  /** A half-close, so that the peer still reads everything that was sent. The peer then closes the connection. */
+  /**
+   * Half-closes the connection after the pending writes, so that the peer can still read everything that was sent. The
+   * peer then closes the connection.
+   */
   #end(): void {
     if (this.#hasEnded) return;
     this.#hasEnded = true;
@@ -97,7 +109,7 @@ export class Tunnel {
     });
   }
 
-  /** Frames that are sent while a write is in flight share the next write. Never rejects. */
+  /** Queues a frame. Frames queued while a write is in flight are batched into the next write. Never throws. */
   #send(type: number, channel: number, id: number, payload: Uint8Array): Promise<void> {
     if (this.#reason !== undefined || this.#hasEnded) return Promise.resolve();
     if (this.#batch === undefined) {
@@ -148,7 +160,10 @@ export class Tunnel {
     }
   }
 
-  /** Throws if the peer breaks the protocol. Frames of an unknown type, or for a finished stream, are ignored. */
+  /**
+   * Handles a received frame. Throws if the peer violates the protocol. Frames of an unknown type or for a finished
+   * stream are ignored.
+   */
   #receive(type: number, channel: number, id: number, payload: Buffer): void {
     if (type !== frameType.open) {
       this.#streams.get(id)?.receive(type, channel, payload);

@@ -7,7 +7,7 @@ const windowBytes = 512 * 1024;
 const chunkBytes = 64 * 1024;
 
 export interface Chunk {
-  /** Separates kinds of data that must stay in order, such as standard output and standard error. */
+  /** Tags the kind of data, such as stdout or stderr. All channels of a stream are delivered in one order. */
   readonly channel: number;
   readonly bytes: Uint8Array;
 }
@@ -37,12 +37,15 @@ export class TunnelStream {
     return this.#reset.signal;
   }
 
-  /** For the side that opened the stream. Rejects if the stream is reset first. */
+  /**
+   * Resolves with the peer's reply, on the side that opened the stream. Fails if the stream is reset before a reply
+   * arrives.
+   */
   get replied(): Promise<unknown> {
     return this.#reply.promise;
   }
 
-  /** For the side that serves the stream. `value` is JSON. */
+  /** Sends `value` as the JSON reply. Called by the side that serves the stream. */
   reply(value: unknown): void {
     if (!this.signal.aborted) void this.#send(frameType.reply, 0, Buffer.from(JSON.stringify(value)));
   }
@@ -72,7 +75,10 @@ export class TunnelStream {
     }
   }
 
-  /** Resolves when the bytes are handed to the connection. Up to 64 KiB arrive as one chunk. Rejects after a reset. */
+  /**
+   * Sends data, and resolves when it has been handed to the connection. A write of up to 64 KiB arrives as one chunk.
+   * Throws if the stream has been reset.
+   */
   async write(bytes: Uint8Array, channel = 0): Promise<void> {
     for (let at = 0; at < bytes.length; at += chunkBytes) {
       const piece = bytes.subarray(at, at + chunkBytes);
@@ -83,7 +89,9 @@ export class TunnelStream {
     }
   }
 
-  /** Writes the bytes and half-closes. A short message and its end share one write to the connection. */
+  /**
+   * Writes the bytes and half-closes the stream. For a short message, the data and the end frame are sent in one write.
+   */
   async writeLast(bytes: Uint8Array): Promise<void> {
     const isSentAtOnce = bytes.length <= Math.min(chunkBytes, this.#sendable);
     const written = this.write(bytes);
@@ -92,7 +100,7 @@ export class TunnelStream {
     await written;
   }
 
-  /** Half-close. */
+  /** Half-closes the stream: this side sends no more data. */
   end(): void {
     if (this.#hasEnded || this.signal.aborted) return;
     this.#hasEnded = true;

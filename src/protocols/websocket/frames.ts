@@ -1,7 +1,7 @@
-/** Encodes and decodes WebSocket frames (RFC 6455, section 5) for a client. Pure. */
+/** Encodes and decodes WebSocket frames (RFC 6455, section 5) for a client. Does no I/O. */
 export const opcodes = { continuation: 0, text: 1, binary: 2, close: 8, ping: 9, pong: 10 } as const;
 
-/** `mask` must be four unpredictable bytes. */
+/** Encodes a masked client frame. `mask` must be four unpredictable bytes. */
 export function clientFrame(opcode: number, payload: Uint8Array, mask: Uint8Array): Uint8Array {
   const { length } = payload;
   const sizeBytes = length < 126 ? 0 : length < 1 << 16 ? 2 : 8;

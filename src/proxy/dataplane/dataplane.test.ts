@@ -24,7 +24,7 @@ import { bunUdp } from "./relay/udp_sockets.ts";
 
 const address = "127.0.0.1";
 
-/** Records the applied kernel views, and fails on demand. */
+/** A fake host network that records each applied set of nftables rules, and can be made to fail. */
 class RecordingNetwork implements HostNetwork {
   readonly views: KernelView[] = [];
   prepared = 0;
@@ -52,7 +52,7 @@ class RecordingNetwork implements HostNetwork {
   async remove(): Promise<void> {
     this.removed++;
   }
-  /** The private port of a frontend such as "10.43.0.1 . tcp . 80". */
+  /** Returns the port of the userspace proxy's socket for a frontend such as "10.43.0.1 . tcp . 80". */
   port(frontend: string): number | undefined {
     const elements = [...(this.views.at(-1)?.parts.values() ?? [])].flat();
     const found = elements.find(({ setName, key }) => setName.endsWith("relays") && key === frontend);
@@ -163,14 +163,14 @@ describe.each(["without a thread", "with its thread"])("the data plane, %s", (mo
     endpoints,
   });
 
-  test("programs the kernel with a private socket that accepts connections", async () => {
+  test("forwards a Service through a private socket of the userspace proxy", async () => {
     const { subject, network } = dataplane();
     await subject.apply(stateOf(service(1, [await backend("a")])));
     expect(await roundTrip(await connect(network.port("10.43.0.1 . tcp . 80")), "x")).toBe("a x");
     expect(subject.status).toMatchObject({ listeners: 1, connections: 1 });
   });
 
-  test("a removed endpoint gets no new connections even if programming the kernel fails, and the error has the cause", async () => {
+  test("a removed endpoint gets no new connections even if updating nftables fails", async () => {
     const { subject, network } = dataplane();
     const [a, b] = [await backend("a"), await backend("b")];
     await subject.apply(stateOf(service(1, [a, b])));
@@ -185,7 +185,7 @@ describe.each(["without a thread", "with its thread"])("the data plane, %s", (mo
     expect(await roundTrip(await connect(network.port("10.43.0.2 . tcp . 80")), "x")).toBe("a x");
   });
 
-  test("loads the ingress proxy with the first HTTP port, and counts its connections", async () => {
+  test("loads the ingress proxy when the first HTTP port is added", async () => {
     const warnings: string[] = [];
     const { subject } = dataplane({ warnings });
     await subject.apply({ ...stateOf(), http: { listeners: [], certificates: [] } });
@@ -203,7 +203,7 @@ describe.each(["without a thread", "with its thread"])("the data plane, %s", (mo
     expect(subject.httpMetrics.it?.requests).toBe(1);
   });
 
-  test("an HTTP port is DNATed past host firewalls only while the proxy holds it", async () => {
+  test("an HTTP port has a DNAT rule only while the proxy listens on it", async () => {
     const clock = new VirtualClock();
     const { subject, network } = dataplane({ clock });
     const other = net.createServer();
@@ -225,7 +225,7 @@ describe.each(["without a thread", "with its thread"])("the data plane, %s", (mo
     expect(elements()).toEqual([]);
   });
 
-  test("a removed Service refuses new connections and keeps open ones", async () => {
+  test("a removed Service refuses new connections, but existing connections stay open", async () => {
     const { subject, network } = dataplane();
     await subject.apply(stateOf(service(1, [await backend("a")])));
     const port = network.port("10.43.0.1 . tcp . 80");
@@ -240,7 +240,7 @@ describe.each(["without a thread", "with its thread"])("the data plane, %s", (mo
     await until(() => subject.status.connections === 0);
   });
 
-  test("no request fails while endpoints are replaced and stop listening as soon as the state is acknowledged", async () => {
+  test("no request fails during a rolling replacement of endpoints", async () => {
     const { subject, network } = dataplane();
     const started = async (name: string) => {
       const open = new Set<net.Socket>();
@@ -290,7 +290,7 @@ describe.each(["without a thread", "with its thread"])("the data plane, %s", (mo
     expect(outcomes.get("succeeded")).toBeGreaterThan(100);
   }, 120_000);
 
-  test("acknowledges an endpoint's removal 100 ms after the last pick, or immediately if there was none", async () => {
+  test("delays acknowledging an endpoint's removal until 100 ms after the last pick", async () => {
     const clock = new VirtualClock();
     const { subject, network } = dataplane({ clock });
     const [a, b] = [await backend("a"), await backend("b")];
@@ -309,7 +309,7 @@ describe.each(["without a thread", "with its thread"])("the data plane, %s", (mo
     await subject.apply(stateOf(service(1, [a])));
   });
 
-  test("a frontend gets its previous private port again, also in the next process", async () => {
+  test("a frontend reuses its previous private port, even after a restart", async () => {
     const ports = new PrivatePorts();
     const first = dataplane({ ports });
     await first.subject.apply(stateOf(service(1, [await backend("a")], "UDP")));
@@ -332,7 +332,7 @@ describe.each(["without a thread", "with its thread"])("the data plane, %s", (mo
     expect(await roundTrip(await connect(port), "x")).toBe("a x");
   });
 
-  describe("for a Service that requests the userspace proxy", () => {
+  describe("a Service that uses the userspace proxy", () => {
     const relayed = (endpoints: EndpointAddress[], relay: Listener["relay"]): Listener => ({
       ...service(1, endpoints),
       ...(relay && { relay }),
@@ -366,7 +366,7 @@ describe.each(["without a thread", "with its thread"])("the data plane, %s", (mo
       expect(received).toStartWith(`a PROXY TCP4 127.0.0.1 10.43.0.1 ${direct.localPort} 80\r\n`);
     });
 
-    test("after the kernel takes over, the socket stays open briefly for connections in flight", async () => {
+    test("after a switch to in-kernel forwarding, the socket stays open briefly", async () => {
       const clock = new VirtualClock();
       const { subject, network } = dataplane({ clock });
       const podEndpoint = { address: "10.42.0.5", port: 8080 };
@@ -381,7 +381,7 @@ describe.each(["without a thread", "with its thread"])("the data plane, %s", (mo
       await expect(connect(port)).rejects.toThrow("ECONNREFUSED");
     });
 
-    test("a node port that switches to the userspace proxy gets a new socket, and keeps its connections", async () => {
+    test("existing connections survive when a NodePort switches to the userspace proxy", async () => {
       const { subject, network } = dataplane();
       const frontend = { type: "nodePort", port: 30080 } as const;
       const endpoints = [await backend("a")];
@@ -419,7 +419,7 @@ describe.each(["without a thread", "with its thread"])("the data plane, %s", (mo
     });
 
     if (mode !== "without a thread")
-      test("if the thread cannot start, logs one warning and forwards on the main thread", async () => {
+      test("forwards on the main thread if the worker thread cannot start", async () => {
         const warnings: string[] = [];
         const { subject, network } = dataplane({ warnings, entry: "/no/such/file.ts" });
         const a = await backend("a");
@@ -442,7 +442,7 @@ describe.each(["without a thread", "with its thread"])("the data plane, %s", (mo
     });
   });
 
-  test("without in-kernel forwarding, uses private sockets and logs what is missing", async () => {
+  test("falls back to the userspace proxy if in-kernel forwarding is not supported", async () => {
     const warnings: string[] = [];
     const { subject, network } = dataplane({ warnings });
     network.forwards = false;
@@ -452,7 +452,7 @@ describe.each(["without a thread", "with its thread"])("the data plane, %s", (mo
     expect(warnings[0]).toContain("nftables 1.0");
   });
 
-  test("the health check port reports local endpoints, and closes when it is removed from the state", async () => {
+  test("the health check port reports the number of local endpoints", async () => {
     const { subject, network } = dataplane();
     const check = (localEndpoints: number) => ({ port: 32000, namespace: "shop", name: "web", localEndpoints });
     const portOf = () => {
@@ -489,7 +489,7 @@ describe.each(["without a thread", "with its thread"])("the data plane, %s", (mo
     expect(subject.status.listeners).toBe(1);
   });
 
-  test("checks the rules every 5 s, also after a failed check", async () => {
+  test("checks the nftables rules every 5 s, even after a failed check", async () => {
     const clock = new VirtualClock();
     const warnings: string[] = [];
     const { subject, network } = dataplane({ clock, warnings });

@@ -22,8 +22,8 @@ export async function deleteFlows(stale: readonly StaleEntry[], netlink: Netlink
 }
 
 /**
- * At startup, deletes the UDP flows whose destination differs from the table's, because their endpoint was removed or
- * the previous proxy's socket is gone.
+ * At startup, deletes the UDP flows whose destination no longer matches the nftables table. This happens if their
+ * endpoint was removed, or if they pointed to a socket of the previous proxy process.
  */
 export async function deleteStaleFlowsAtStartup(view: KernelView, netlink: Netlink | undefined): Promise<void> {
   if (netlink === undefined) {
@@ -44,18 +44,24 @@ function deleteMatching(matches: (flow: Flow) => boolean, netlink: Netlink): voi
 
 const option = (name: string, value: string | undefined) => (value === undefined ? [] : [name, value]);
 
-/** Ignores failures: the tool fails if no flow matches, and it may not be installed. */
+/**
+ * Deletes UDP flows with the conntrack tool. Failures are ignored, because the tool fails if no flow matches, and may
+ * not be installed.
+ */
 async function deleteWithTool(filterArgs: readonly string[]): Promise<void> {
   await runOrThrow("conntrack", ["-D", "-p", "udp", ...filterArgs]).catch(() => {});
 }
 
-/** Within this time, a live endpoint replies to the SYNs that were in flight when it was removed. */
+/**
+ * How long to wait before deleting an entry. A live endpoint replies within this time to any SYN that was in flight
+ * when the endpoint was removed.
+ */
 const replyGraceMs = 200;
 
 /**
  * Deletes the conntrack entries of TCP connections to a removed endpoint that never replied, usually because its node
- * is down. Otherwise the kernel would send it every retransmitted SYN, and for two minutes every new connection from
- * the same source port. The deletion runs in the background.
+ * is down. Otherwise the kernel would keep sending retransmitted SYNs to that endpoint. For two minutes, it would also
+ * send any new connection with the same source port there. The deletion runs in the background.
  */
 export class UnrepliedConnections {
   readonly #netlink: Netlink;
@@ -71,7 +77,10 @@ export class UnrepliedConnections {
       this.#removed.set(entry.endpoint, [...(this.#removed.get(entry.endpoint) ?? []), entry]);
   }
 
-  /** Batches the endpoints removed so far into one conntrack dump, which runs after the last one's grace period. */
+  /**
+   * Takes the endpoints removed so far as one batch, so that they need only one conntrack dump. The dump is delayed by
+   * another grace period, so that the most recently removed endpoint also has time to reply.
+   */
   #takeDue(): void {
     const removed = this.#removed;
     this.#removed = new Map();

@@ -1,11 +1,14 @@
-/** Connection statistics from conntrack. When idle, they cost two additions per packet. The list is read on request. */
+/**
+ * Connection statistics from conntrack. The conntrack table is read only on request. At other times, the only cost is
+ * two counter updates per packet.
+ */
 import { readFile, writeFile } from "node:fs/promises";
 import { type Netlink, openNetlink } from "../../../env/real/net/netlink.ts";
 import { type KernelFlow, kernelFlowIn, type ReadFlows } from "../../traffic/kernel_flow.ts";
 import { flowsRequest } from "./messages.ts";
 
 const accountingSysctl = "/proc/sys/net/netfilter/nf_conntrack_acct";
-/** The longest time for which reading blocks the event loop. */
+/** The maximum time that reading the table may block the event loop before yielding. */
 const timeSliceMs = 5;
 
 /** Enables byte accounting in conntrack. Existing connections get no byte counts. */
@@ -17,10 +20,10 @@ export async function enableFlowAccounting(): Promise<void> {
   }
 }
 
-/** Opened on first use, because opening takes as long as a dump. */
+/** The netlink socket. It is opened on first use and then reused, because opening it takes as long as a dump. */
 let opened: Promise<Netlink | undefined> | undefined;
 
-/** Must not be called concurrently. */
+/** Yields the conntrack entries in batches. Must not be called concurrently. */
 export const readKernelFlows: ReadFlows = async function* (): AsyncGenerator<readonly KernelFlow[]> {
   opened ??= openNetlink();
   const netlink = await opened;

@@ -1,4 +1,7 @@
-/** Netlink messages that list and delete conntrack entries (<linux/netfilter/nfnetlink_conntrack.h>). Pure. */
+/**
+ * Builds and parses the netlink messages that list and delete conntrack entries
+ * (<linux/netfilter/nfnetlink_conntrack.h>). Does no I/O.
+ */
 import type { NetlinkMessage } from "../../../env/real/net/netlink.ts";
 import { ackFlag, attributesIn, dumpFlag, netlinkMessage } from "../../../env/real/net/netlink_message.ts";
 import { anyPort, type StaleEntry } from "./stale_entries.ts";
@@ -23,7 +26,10 @@ const [status, statusMask, seenReply] = [3, 26, 2];
 
 export const flowsRequest = netlinkMessage({ type: get ?? 0, flags: dumpFlag, family: ipv4 });
 
-/** Linux before 5.15 ignores the filter and lists all entries. */
+/**
+ * A request to list only the entries that have seen no reply. Linux before 5.15 ignores the filter and lists all
+ * entries.
+ */
 export const unrepliedRequest = netlinkMessage({ type: get ?? 0, flags: dumpFlag, family: ipv4 }, [
   [status, new Uint8Array(4)],
   [statusMask, Uint8Array.of(0, 0, 0, seenReply)],
@@ -33,7 +39,7 @@ export function deleteRequest({ tuple }: Flow): Uint8Array {
   return netlinkMessage({ type: remove ?? 0, flags: ackFlag, family: ipv4 }, [[1, tuple]]);
 }
 
-/** Returns undefined if the entry is not an IPv4 flow of that protocol. */
+/** Parses a conntrack entry. Returns undefined if it is not an IPv4 flow of the given protocol. */
 export function parseFlow({ payload }: NetlinkMessage, protocol: keyof typeof protocols): Flow | undefined {
   const attributes = attributesIn(payload, 4);
   const tuple = attributes.get(1);

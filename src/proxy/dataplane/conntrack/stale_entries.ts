@@ -1,6 +1,6 @@
 /**
- * Finds the kernel state that a change makes stale: conntrack entries of active UDP flows, and the endpoints recorded
- * for clients with session affinity. TCP connections drain, except those that never got a reply. Pure.
+ * Finds the kernel state that a rule change makes stale: the conntrack entries of active UDP flows, and session
+ * affinity entries. TCP connections are left to drain, unless they never received a reply. Does no I/O.
  */
 import { parseCidr } from "../../../lib/ip.ts";
 import type { Element } from "../nftables/forwarding.ts";
@@ -14,19 +14,19 @@ export interface TrackedFrontend {
 }
 
 export interface StaleEntry extends TrackedFrontend {
-  /** For example "10.42.0.5 . 8080". If absent, the flow was not translated. */
+  /** The flow's DNAT target, for example "10.42.0.5 . 8080". If absent, the flow was not translated. */
   readonly endpoint?: string;
 }
 
-/** Whether the element maps a UDP frontend to an endpoint or a private socket. */
+/** Whether the nftables map element sends a UDP frontend to an endpoint, or to a socket of the userspace proxy. */
 const isUdpDestination = ({ setName, key }: Element) => /(endpoints|relays)$/.test(setName) && key.includes("udp . ");
 
-/** The UDP flows whose destination the change makes invalid. */
+/** Returns the UDP flows whose destination is no longer valid after the change. */
 export function staleFlows(change: ElementChange, privateAddress: string): StaleEntry[] {
   return [...staleListedFlows(change, privateAddress), ...staleOtherPorts(change)];
 }
 
-/** In a StaleEntry: any port. Its endpoint is then only an address. */
+/** The wildcard port of a StaleEntry. With this port, the entry's `endpoint` is an address without a port. */
 export const anyPort = 0;
 
 function staleOtherPorts({ removed, parts }: ElementChange): StaleEntry[] {
@@ -51,7 +51,7 @@ function staleListedFlows({ added, removed, parts }: ElementChange, privateAddre
   for (const element of removed.filter(isUdpDestination))
     if (!now.has(idOf(element)))
       stale.set(idOf(element), { ...frontendOf(element), endpoint: endpointOf(element, privateAddress) });
-  // A flow that started before the frontend existed was not translated, and goes to the host or beyond.
+  // A flow that started before the frontend existed was not translated, so it would keep bypassing the Service.
   for (const element of added.filter(isUdpDestination))
     if (!before.has(frontendId(element))) stale.set(frontendId(element), frontendOf(element));
   return [...stale.values()];
@@ -69,8 +69,9 @@ export function removedTcpEndpoints({ removed, parts }: ElementChange): StaleEnt
 }
 
 /**
- * For startup, when the previous table is unknown. Returns a predicate that is true if a UDP flow's destination matches
- * the table, or if the flow is unrelated to Services. `address` and `port` are the original destination.
+ * Returns a predicate for checking UDP flows at startup, when the previous nftables table is unknown. The predicate is
+ * true if a flow's destination matches the current table, or if the flow is unrelated to Services. Its `address` and
+ * `port` are the flow's original destination.
  */
 export function hasCurrentDestination(view: KernelView): (address: string, port: number, endpoint: string) => boolean {
   const destinations = new Map<string, Set<string>>();

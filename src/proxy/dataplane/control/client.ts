@@ -10,7 +10,7 @@ export type ControlResponse = Extract<Reply, { ok: true }>;
 /** One connection to a proxy's control socket. */
 export interface ControlConnection {
   readonly hello: Hello;
-  /** Rejects with the proxy's error message, or if the connection breaks first. */
+  /** Sends a request. Throws if the proxy returns an error, or if the connection breaks before the response arrives. */
   request(body: RequestBody): Promise<ControlResponse>;
   readonly isOpen: boolean;
   /** Resolves when the connection closes for any reason. */
@@ -18,12 +18,14 @@ export interface ControlConnection {
   close(): void;
 }
 
-/** A peer that sends no greeting within this time is suspended or is not a proxy. */
+/**
+ * How long to wait for the proxy's greeting. A peer that stays silent for longer is either suspended or not a proxy.
+ */
 const helloTimeoutMs = 3000;
 
 /**
- * Resolves when the proxy has sent its greeting. Rejects with the system error (ENOENT, ECONNREFUSED) if no process
- * listens, or after a timeout of 3 s.
+ * Connects to the control socket and waits for the proxy's greeting. Throws the system error (ENOENT, ECONNREFUSED) if
+ * no process is listening, or a timeout error after 3 s.
  */
 export function connectControl(path: string, clock: Clock): Promise<ControlConnection> {
   const socket = connect({ path });

@@ -13,7 +13,7 @@ export function checkHttp(value: unknown, at: string): HttpState {
     text(certificate.certificate, `${itemPath}.certificate`);
     text(certificate.key, `${itemPath}.key`);
   });
-  // The cast is sound: required fields were checked above, and the ingress proxy checks the optional ones.
+  // Safe cast: the required fields were checked above, and the ingress proxy checks the optional fields.
   return value as HttpState;
 }
 

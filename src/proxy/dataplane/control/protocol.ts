@@ -1,6 +1,6 @@
 /**
- * The messages of the control socket: one JSON object per line. They are validated by hand, because zod would add 8 MB
- * (a third) to the proxy process. The control plane and the tests share this file.
+ * The messages of the control socket: one JSON object per line. They are validated by hand, because zod would increase
+ * the proxy process's memory by 8 MB, or one third. The control plane and the tests also use this file.
  */
 
 import type { HttpMetrics } from "../../http_metrics.ts";
@@ -13,8 +13,10 @@ import type { ListChange, StateChange } from "./state_change.ts";
 import { array, cidr, integer, ipv4, listOf, object, ProtocolError, port, text } from "./validation.ts";
 
 /**
- * Version 2 added DNS, 3 HTTP, 4 exposures and changes, 5 ingress-nginx's filters, 6 other ports and 7 TLSRoutes. A
- * proxy with another version is replaced.
+ * The version of the control protocol. A running proxy with a different version is replaced.
+ *
+ * History: 2 added DNS, 3 added HTTP, 4 added `exposure` and incremental changes, 5 added the ingress-nginx filters, 6
+ * added `otherPorts`, and 7 added TLSRoutes.
  */
 export const protocolVersion = 7;
 export const maxLineBytes = 16 * 1024 * 1024;
@@ -94,7 +96,10 @@ export function parseReply(line: string): Reply {
   };
 }
 
-/** Validates a state from the state file or the control socket. Its values end up in nft commands. */
+/**
+ * Validates a state from the state file or the control socket. Validation matters because its values are inserted into
+ * nft commands.
+ */
 export function checkState(value: unknown): ProxyState {
   const state = object(value, "state");
   if (state.version !== 1) throw new ProtocolError(`state.version is ${JSON.stringify(state.version)}, expected 1`);

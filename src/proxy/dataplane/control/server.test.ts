@@ -74,7 +74,7 @@ describe("the control socket", () => {
     });
   }
 
-  test("sends a greeting, responds to each request with its ID, and returns error messages", async () => {
+  test("sends a greeting and matches responses to requests by ID", async () => {
     const connection = await connectControl(path, realClock);
     expect(connection.hello).toEqual({ protocol: 1, version: "1.2.3", pid: 42 });
     const responses = await Promise.all([
@@ -188,7 +188,7 @@ describe("checkState", () => {
       expect(() => checkState(value)).toThrow(message);
     });
 
-  test("returns a valid state unchanged, and drops unknown fields", () => {
+  test("drops unknown fields from a valid state", () => {
     expect(checkState({ ...state, extra: 1 }) as unknown).toEqual(state);
   });
 });

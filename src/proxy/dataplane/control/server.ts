@@ -16,7 +16,7 @@ export interface ControlServerOptions {
 }
 
 const maxClients = 4;
-/** A client with more pending requests than this is disconnected. */
+/** The maximum number of pending requests per client. A client that exceeds it is disconnected. */
 const maxPending = 64;
 
 /** Serves the control socket. It is safe to remove a stale socket file, because the caller has locked the directory. */

@@ -41,7 +41,7 @@ describe("the link to the proxy", () => {
     const hello = { protocol: protocolVersion, version, pid: 42 };
     server = await serveControl({ path: join(directory, "control.sock"), hello, log: silent, handle });
   }
-  /** The link starts `executable` if no proxy is listening. */
+  /** Connects to the proxy. If no proxy is listening, the link starts `executable`. */
   const connect = (executable = "/nonexistent/wherry", args: string[] = []) =>
     connectProxy({ directory, executable, args, version: "1.0.0", clock: realClock, log: silent });
   const generations = () => requests.flatMap((request) => (request.type === "apply" ? [request.state.generation] : []));
@@ -54,7 +54,7 @@ describe("the link to the proxy", () => {
     expect(generations()).toEqual([1]);
   });
 
-  test("rejects with the proxy's error message, and can apply the next state", async () => {
+  test("apply throws the proxy's error, and the next state can still be applied", async () => {
     await serve();
     link = await connect();
     respond = () => Promise.reject(new Error("nft is not installed"));
@@ -63,7 +63,7 @@ describe("the link to the proxy", () => {
     await link.apply(stateOf(2));
   });
 
-  test("sends only changes, and the full state after a rejection", async () => {
+  test("sends incremental changes, but the full state after a rejection", async () => {
     await serve();
     link = await connect();
     for (const generation of [1, 2]) await link.apply(stateOf(generation));
@@ -74,7 +74,7 @@ describe("the link to the proxy", () => {
     expect(requests.map(({ type }) => type)).toEqual(["apply", "change", "change", "apply", "change"]);
   });
 
-  test("resends the last state after reconnecting, which resolves all pending calls", async () => {
+  test("resends the latest state after reconnecting", async () => {
     await serve();
     link = await connect();
     respond = () => new Promise(() => {});
@@ -87,7 +87,7 @@ describe("the link to the proxy", () => {
     expect(generations()).toEqual([1, 2]);
   });
 
-  test("retires a proxy of another version, then starts a new one", async () => {
+  test("replaces a proxy that runs another version", async () => {
     await serve("0.9.0");
     respond = async (request) => {
       if (request.type === "retire")
@@ -101,7 +101,7 @@ describe("the link to the proxy", () => {
     expect(requests.map(({ type }) => type)).toEqual(["retire"]);
   });
 
-  test("waits a minute for a proxy that starts slowly, as after a power failure", async () => {
+  test("waits a minute for a proxy that starts slowly", async () => {
     let nowMs = 0;
     // Each poll advances the clock by a second, until the server starts.
     const monotonicMs = () => {
@@ -120,27 +120,38 @@ describe("the link to the proxy", () => {
     expect(link.pid).toBe(42);
   });
 
-  test.each([false, true])("logs no failure if it is closed while a proxy starts (systemd: %p)", async (systemd) => {
-    const messages: string[] = [];
-    const record = (message: string) => void messages.push(message);
-    const log = { ...silent, warn: record, error: record };
-    let isClosed = false;
-    // The link reads the clock right after it has spawned a proxy.
-    const monotonicMs = () => {
-      if (messages.length > 0) {
-        link?.close();
-        isClosed = true;
-      }
-      return 0;
-    };
-    const clock = { now: () => realClock.now(), monotonicMs, schedule: realClock.schedule.bind(realClock) };
-    await serve();
-    link = await connectProxy({ directory, executable: "/bin/true", args: [], version: "1.0.0", clock, log, systemd });
-    server?.close();
-    await until(() => isClosed);
-    await Bun.sleep(100);
-    expect(messages).toEqual(["the proxy's control socket closed; reconnecting"]);
-  });
+  test.each([false, true])(
+    "logs no failure if the link is closed while a proxy is starting (systemd: %p)",
+    async (systemd) => {
+      const messages: string[] = [];
+      const record = (message: string) => void messages.push(message);
+      const log = { ...silent, warn: record, error: record };
+      let isClosed = false;
+      // The link reads the clock right after it spawns a proxy, so close the link at that point.
+      const monotonicMs = () => {
+        if (messages.length > 0) {
+          link?.close();
+          isClosed = true;
+        }
+        return 0;
+      };
+      const clock = { now: () => realClock.now(), monotonicMs, schedule: realClock.schedule.bind(realClock) };
+      await serve();
+      link = await connectProxy({
+        directory,
+        executable: "/bin/true",
+        args: [],
+        version: "1.0.0",
+        clock,
+        log,
+        systemd,
+      });
+      server?.close();
+      await until(() => isClosed);
+      await Bun.sleep(100);
+      expect(messages).toEqual(["the proxy's control socket closed; reconnecting"]);
+    },
+  );
 
   test("reports why the proxy cannot be started", async () => {
     await expect(connect()).rejects.toThrow("Cannot start the proxy (/nonexistent/wherry)");
@@ -186,7 +197,7 @@ describe("the link to the proxy", () => {
     });
   });
 
-  test("rejects a directory whose socket path is too long", async () => {
+  test("rejects a directory if its socket path is too long", async () => {
     const tooLong = join(directory, "x".repeat(100));
     const options = { directory: tooLong, executable: "/nonexistent", args: [], version: "1.0.0" };
     await expect(connectProxy({ ...options, clock: realClock, log: silent })).rejects.toThrow("the limit is 107");

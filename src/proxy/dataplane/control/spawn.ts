@@ -23,11 +23,14 @@ export interface ConnectProxyOptions {
   readonly version: string;
   readonly clock: Clock;
   readonly log: Log;
-  /** Starts the proxy in a systemd scope if possible. */
+  /** If true, starts the proxy in its own systemd scope if possible. */
   readonly systemd?: boolean;
 }
 
-/** The control plane's connection. Keeps a proxy running with the last applied state, until `close`. */
+/**
+ * The control plane's connection to the proxy. Until `close` is called, it restarts the proxy if needed and resends the
+ * last applied state.
+ */
 export interface ProxyConnection extends ProxyLink {
   readonly pid: number;
   status(): Promise<DataplaneStatus>;
@@ -35,19 +38,25 @@ export interface ProxyConnection extends ProxyLink {
   close(): void;
 }
 
-/** A failed start is detected immediately. This timeout is long for small hosts on which everything starts at once. */
+/**
+ * How long to wait for a new proxy to respond. It is long because a small host can be slow while everything starts at
+ * once. A proxy that exits is detected immediately, regardless of this timeout.
+ */
 const startTimeoutMs = 120_000;
 const handoverTimeoutMs = 10_000;
 const pollMs = 20;
 const initialBackoffMs = 50;
 const maxBackoffMs = 5000;
-/** Writing a full table with thousands of Services takes about a second. */
+/**
+ * How long to wait for the proxy to acknowledge a state. Writing a full nftables table with thousands of Services takes
+ * about a second.
+ */
 const responseTimeoutMs = 20_000;
 const logLimitBytes = 4 * 1024 * 1024;
 
 /**
- * Connects to the running proxy, or starts one in a new session, with its output in DIR/proxy.log and no pipe to this
- * process. Rejects if no proxy can be started within two minutes.
+ * Connects to the running proxy, or starts a new one. A new proxy runs detached in its own session, has no pipe to this
+ * process, and logs to DIR/proxy.log. Throws if no proxy can be started within two minutes.
  */
 export async function connectProxy(options: ConnectProxyOptions): Promise<ProxyConnection> {
   const link = new Link(options, new ProxyDirectory(options.directory));
@@ -67,7 +76,7 @@ class Link implements ProxyConnection {
   readonly #closing = new AbortController();
   #connection: ControlConnection | undefined;
   #desired: ProxyState | undefined;
-  /** The last state that was sent on this connection, which is the base of the next change. */
+  /** The last state that was sent on this connection. The next state is sent as a change relative to it. */
   #lastSent: ProxyState | undefined;
   #waiters: Waiter[] = [];
 
@@ -113,7 +122,7 @@ class Link implements ProxyConnection {
     for (const waiter of this.#waiters.splice(0)) waiter.reject(new Error("The link to the proxy was closed"));
   }
 
-  /** States are complete, so the response to one state also settles the waiters of all older states. */
+  /** Sends a state to the proxy. Each state supersedes all older states, so the response also settles their waiters. */
   #send(connection: ControlConnection, state: ProxyState): void {
     const settle = (settleOne: (waiter: Waiter) => void) => {
       const settled = this.#waiters.filter((waiter) => waiter.generation <= state.generation);
@@ -187,7 +196,7 @@ class Link implements ProxyConnection {
         return await this.#start((command) => inScope(command, this.#newScopeId(), this.#directory.path));
       } catch (error) {
         if (this.#closing.signal.aborted) throw error;
-        // A proxy that stops with the unit is better than no proxy.
+        // Fall back to starting the proxy inside this systemd unit, even though it will then stop with the unit.
         log.warn("cannot start the proxy in a systemd scope; it will stop when this unit stops", {
           error: describeError(error),
         });
@@ -196,7 +205,10 @@ class Link implements ProxyConnection {
     return this.#start((command) => command);
   }
 
-  /** Unique on this host until the next boot, which no scope survives. */
+  /**
+   * Returns a systemd scope ID that is unique on this host until the next boot. That is enough, because scopes do not
+   * survive a reboot.
+   */
   #newScopeId(): string {
     return `${process.pid}-${Math.round(this.#options.clock.now())}`;
   }
@@ -216,7 +228,10 @@ class Link implements ProxyConnection {
     throw new Error(`The proxy did not respond within ${startTimeoutMs / 1000} s; see ${this.#directory.logPath}`);
   }
 
-  /** Rejects if the proxy does not hand over in time, because two proxies would overwrite each other's rules. */
+  /**
+   * Tells the running proxy to hand over to a new one, and waits for it. Throws if it does not hand over in time,
+   * because two proxies would overwrite each other's rules.
+   */
   async #retire(running: ControlConnection): Promise<void> {
     const { clock } = this.#options;
     const { pid, version } = running.hello;
@@ -270,13 +285,16 @@ export interface StopProxyOptions {
   readonly log: Log;
   /** How long open connections may drain. */
   readonly drainMs?: number;
-  /** Leave the table, route and address, because another node's proxy uses them. */
+  /** If true, leaves the nftables table, route and address in place, because another node's proxy uses them. */
   readonly keepsRules?: boolean;
-  /** Leave the directory, because it also contains files that the proxy did not create. */
+  /** If true, leaves the directory in place, because it also contains files that the proxy did not create. */
   readonly keepsDirectory?: boolean;
 }
 
-/** For uninstall: stops this directory's proxy, and removes its table, route, address and directory. */
+/**
+ * Stops the proxy that uses this directory, and removes its nftables table, route, address and directory. Used by
+ * uninstall.
+ */
 export async function stopProxy(path: string, options: StopProxyOptions): Promise<void> {
   if (!existsSync(path)) return;
   const { clock, log, drainMs = 0, keepsRules = false } = options;
@@ -303,7 +321,7 @@ export async function stopProxy(path: string, options: StopProxyOptions): Promis
   else directory.remove();
 }
 
-/** The last line of the log, which usually explains why the process exited. */
+/** Returns the last line of the log, which usually explains why the process exited. */
 function lastLine(path: string): string {
   try {
     return readFileSync(path, "utf8").trimEnd().split("\n").at(-1)?.slice(0, 500) ?? "";

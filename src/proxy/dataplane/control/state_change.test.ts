@@ -19,7 +19,7 @@ const state = (generation: number, listeners: readonly Listener[], services: rea
     names: { domain: "cluster.local", addresses: [], namespaces: [], services },
   });
 
-test("applying the change between any two states yields the second, and preserves unchanged objects", () => {
+test("applying the change between two states reproduces the second state", () => {
   const names = fc.uniqueArray(fc.constantFrom("a", "b", "c", "d", "e", "f"));
   const ports = fc.dictionary(fc.constantFrom("a", "b", "c", "d", "e", "f"), fc.integer({ min: 1, max: 2 }));
   const pool = new Map<string, Listener>();
@@ -46,7 +46,7 @@ test("applying the change between any two states yields the second, and preserve
   );
 });
 
-test("a change applies only to its base state, and differences outside the lists require the full state", () => {
+test("requires the full state if the base state differs or a non-list field changes", () => {
   const [from, to] = [state(1, []), state(2, [listener("a", 1)])];
   const change = changeBetween(from, to);
   expect(change).toMatchObject({ from: 1, to: 2, listeners: { put: [{ key: "a" }], drop: [] } });

@@ -1,7 +1,7 @@
 /**
- * The difference between two states. With it, adding one endpoint among thousands of Services costs only that
- * endpoint's size on the control socket and on disk. Both sides hold full states, and a change is applied only to the
- * exact state that it was computed from. Pure.
+ * Computes and applies the difference between two proxy states. This way, adding one endpoint among thousands of
+ * Services sends and stores only that change, not the full state. Both sides hold full states, and a change is applied
+ * only to the exact state that it was computed from. Does no I/O.
  */
 import type { ClusterRecords, NamedService } from "../../../dns/cluster_records.ts";
 import type { Listener, ProxyState } from "../../state.ts";
@@ -25,12 +25,15 @@ export interface ListChange<T> {
 }
 
 export const listenerKey = ({ key }: Listener) => key;
-/** The trailing colon makes these keys sort like the listeners' keys. */
+/** Returns the sort key of a Service's DNS records. The trailing colon makes these keys sort like listener keys. */
 export const namedKey = ({ namespace, name }: NamedService) => `${namespace}/${name}:`;
 
 const isSame = (a: unknown, b: unknown) => a === b || JSON.stringify(a) === JSON.stringify(b);
 
-/** Returns undefined if the full state must be sent: the change is too large, or affects more than the lists. */
+/**
+ * Returns the change from one state to the next. Returns undefined if the full state must be sent instead, because the
+ * change is too large or affects a field that StateChange does not cover.
+ */
 export function changeBetween(from: ProxyState, to: ProxyState): StateChange | undefined {
   const rest = (state: ProxyState) => {
     const { serviceCidr, otherClusterIps, clusterCidr, nodePortRange, http, names } = state;
@@ -74,7 +77,9 @@ export function changedState(from: ProxyState, change: StateChange): ProxyState 
   };
 }
 
-/** A cache, because each list is checked twice: first as the new list, then as the old one. */
+/**
+ * The lists already known to be sorted. Each list is checked twice: first as the new list, and later as the old list.
+ */
 const knownSorted = new WeakSet<readonly unknown[]>();
 
 function isSorted<T>(list: readonly T[], keyOf: (item: T) => string): boolean {
@@ -89,7 +94,10 @@ function isSorted<T>(list: readonly T[], keyOf: (item: T) => string): boolean {
   return true;
 }
 
-/** Both lists must be sorted by key. An item counts as unchanged if it is the same object. */
+/**
+ * Returns the difference between two lists, which must be sorted by key. An item counts as unchanged only if it is the
+ * same object.
+ */
 function listChange<T>(old: readonly T[], now: readonly T[], keyOf: (item: T) => string): ListChange<T> {
   const put: T[] = [];
   const drop: string[] = [];

@@ -1,6 +1,6 @@
 /**
- * Validates messages on the control socket and the state file. Written by hand, because zod would add 8 MB to the proxy
- * process.
+ * Helpers that validate control socket messages and the state file. They are written by hand, because zod would add 8
+ * MB to the proxy process.
  */
 
 import { parseIpv4 } from "../../../lib/ipv4.ts";
@@ -13,7 +13,7 @@ export class ProtocolError extends Error {
 export function object(value: unknown, at: string): Readonly<Record<string, unknown>> {
   if (typeof value !== "object" || value === null || Array.isArray(value))
     throw new ProtocolError(`${at} is not an object`);
-  // The cast is sound: any non-null object can be read by string keys, and each value is checked before use.
+  // Safe cast: any non-null object can be read by string keys, and each value is checked before use.
   return value as Readonly<Record<string, unknown>>;
 }
 
