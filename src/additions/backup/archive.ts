@@ -12,12 +12,15 @@ import { readTar, type TarHeader, TruncatedArchive, tarEnd, tarHeader, tarPaddin
 import { type LoadedSnapshot, SnapshotDecoder, type SnapshotState } from "../../store/snapshot/format.ts";
 import { BackupError } from "./backup_error.ts";
 
-/** Incremented if older releases could not restore the new format. All earlier versions must stay readable. */
+/**
+ * The archive format's version. Increment it if older releases could not restore the new format. All earlier versions
+ * must stay readable.
+ */
 const formatVersion = 1;
 
 export const Manifest = z.object({
   version: z.int().min(1),
-  /** RFC 3339. */
+  /** When the backup was taken, in RFC 3339 format. */
   created: z.string(),
   /** The UID of the kube-system namespace, which clients use as the cluster's identity. */
   clusterUid: z.string(),
@@ -26,17 +29,21 @@ export const Manifest = z.object({
   oldestRevision: z.int(),
   /** The Wherry version that wrote the backup, such as "0.1.0". */
   wherry: z.string(),
-  /** Flags of `wherry up` that a restored server must have too, and their values. */
+  /** The flags of `wherry up`, with their values, that a restored server must also use. */
   settings: z.record(z.string(), z.string()),
   /**
-   * True if a key file and a manifest of the volume data belong beside the archive, and false if it has only objects.
-   * Absent if an earlier release took part in the backup.
+   * True if the backup includes volume data, in which case a key file and a volume manifest are stored next to the
+   * archive. False if it contains only Kubernetes objects. Absent if the client or the server that took the backup ran
+   * an earlier release.
    */
   hasVolumeData: z.boolean().optional(),
 });
 export type Manifest = z.infer<typeof Manifest>;
 
-/** Without these files, clients would not trust the restored cluster, and its Secrets could not be decrypted. */
+/**
+ * The credential files in a backup. Without them, clients would not trust the restored cluster, and its Secrets could
+ * not be decrypted.
+ */
 export const credentialFiles = ["ca.key", "ca.crt", "admin.token", "encryption.keys"] as const;
 export type CredentialFile = (typeof credentialFiles)[number];
 export type Credentials = Readonly<Record<CredentialFile, Uint8Array>>;
@@ -56,7 +63,10 @@ const encoder = new TextEncoder();
 const sumsPath = "SHA256SUMS";
 const isCredential = (name: string): name is CredentialFile => credentialFiles.some((known) => known === name);
 
-/** Verifies the snapshot while streaming it. Rejects with StoreError Corrupt if it is damaged or incomplete. */
+/**
+ * Streams a backup as a tar archive, and verifies the snapshot along the way. Throws a `Corrupt` StoreError if the
+ * snapshot is damaged or incomplete.
+ */
 export async function* writeArchive(
   info: BackupInfo,
   credentials: Credentials,
@@ -106,9 +116,9 @@ export async function* writeArchive(
 }
 
 /**
- * Reads and verifies a backup. `name` is used in error messages. With `versions: "check"`, the state is verified but
- * only its first frame is retained. Rejects with BackupError if the input is not a backup, is damaged, or has a newer
- * format.
+ * Reads and verifies a backup. `name` is used in error messages. With `versions: "check"`, the whole snapshot is
+ * verified, but only its first frame is kept in memory. Throws BackupError if the input is not a backup, is damaged, or
+ * has a newer format.
  */
 export async function readArchive(
   name: string,

@@ -36,7 +36,10 @@ const envOf = (disk: SimulatedDisk, seed = 1) => {
 const openStore = (disk: SimulatedDisk, directory: string) =>
   openEmbeddedStore({ ...envOf(disk), directory, segmentBytes: 8192, compaction: "off" });
 
-/** Archives a store in which revision 2 puts boat=1, 3 puts boat=2, 4 puts node n1, and 5 deletes boat. */
+/**
+ * Returns the archive of a store with this history: revision 2 sets the ConfigMap "boat" to 1, revision 3 sets it to 2,
+ * revision 4 creates node n1, and revision 5 deletes the ConfigMap.
+ */
 async function archive(): Promise<Uint8Array[]> {
   const store = await openStore(new SimulatedDisk({ random: new SeededRandom(2) }), "/a/store");
   const put = (key: string, value: string) => ({ type: "put" as const, key: bytes(key), value: bytes(value) });
@@ -90,7 +93,7 @@ describe("a restored data directory", () => {
     expect(await failure(later)).toBe("--revision 6 is not in this backup, which has revisions 1 to 5");
   });
 
-  test("never overwrites a cluster, and a restore can be retried after an interruption at any point", async () => {
+  test("never overwrites an existing cluster, but can overwrite an interrupted restore", async () => {
     const disk = new SimulatedDisk({ random: new SeededRandom(3) });
     await restoreBackup(await read(), { dataDir: "/b" }, envOf(disk));
     const again = restoreBackup(await read(), { dataDir: "/b" }, envOf(disk));
@@ -116,7 +119,7 @@ describe("an archive", () => {
     expect(await failure(read([wrong]))).toContain("SHA256SUMS does not match");
   });
 
-  test("in a newer format is rejected with the release that wrote it", async () => {
+  test("is rejected if its format is newer, and the error names the release that wrote it", async () => {
     const complete = Buffer.concat([...archived]);
     complete.write('"version": 2', complete.indexOf('"version": 1'));
     expect(await failure(read([complete]))).toContain("was written by a newer Wherry, 0.1.0: its format is version 2");
@@ -135,7 +138,7 @@ describe("a backup directory", () => {
     return disk;
   };
 
-  test("stores backups that only the correct passphrase decrypts", async () => {
+  test("stores a backup that can be decrypted only with the correct passphrase", async () => {
     const disk = await empty();
     const { name } = await save(disk);
     expect(name).toBe("wherry-20261123T120000Z.tar.gz.age");
@@ -169,7 +172,7 @@ describe("a backup directory", () => {
     expect(await failure(bad)).toContain('"age1x" is not an age recipient');
   });
 
-  test("retains the newest backups, and no incomplete files", async () => {
+  test("keeps the newest backups and leaves no incomplete files behind", async () => {
     const disk = await empty();
     const owner = ownerOf("the-uid", "1", "nightly");
     let latest = "";

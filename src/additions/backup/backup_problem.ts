@@ -1,11 +1,14 @@
 /** The result of the last backups, as recorded in the schedule's ConfigMap. */
 export interface BackupView {
-  /** RFC 3339: when the next backup is due. */
+  /** When the next backup is due, in RFC 3339 format. */
   readonly due: string;
-  /** RFC 3339: a backup was in progress at this time. */
+  /** The last time that a running backup reported progress, in RFC 3339 format. */
   readonly active?: string | undefined;
+  /** When the last successful backup was taken. */
   readonly last?: string | undefined;
+  /** The error of the last attempt, if it failed. */
   readonly problem?: string | undefined;
+  /** The destination: a directory or an s3:// URL. */
   readonly to: string;
 }
 
@@ -21,5 +24,8 @@ export function backupProblem({ due, active = due, last, problem, to }: BackupVi
   return undefined;
 }
 
-/** Starts the error for a destination that has lost its backups. The console matches it to offer a recovery action. */
+/**
+ * The start of the error message for a destination that has lost its backups. The web console looks for this phrase to
+ * offer a recovery action.
+ */
 export const vanishedPhrase = "earlier backups have vanished from";

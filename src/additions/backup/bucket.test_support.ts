@@ -1,4 +1,4 @@
-/** An S3 bucket in memory, behind the real retry policy. */
+/** An in-memory S3 bucket. Requests reach it through the real HTTP client, so the real retry policy applies. */
 import { createHash } from "node:crypto";
 import type { Clock } from "../../env/clock.ts";
 import type { HttpClient } from "../../env/http.ts";
@@ -25,13 +25,15 @@ export const s3Failure = (status: number, code: string, message = code, headers:
 const escaped = (text: string) => text.replace(/[&'"<>]/g, (character) => `&#${character.charCodeAt(0)};`);
 
 export class TestBucket {
-  /** Oldest first. A version without a body is a delete marker. */
+  /** All object versions, oldest first. A version without a body is a delete marker. */
   versions: { readonly key: string; readonly id: string; readonly body?: Uint8Array<ArrayBuffer> }[] = [];
   isVersioned = false;
   readonly requests: SeenRequest[] = [];
-  /** The delays between retries. No time passes. */
+  /** The retry delays that the client requested. They are recorded, but not waited for. */
   readonly delaysMs: number[] = [];
-  /** Responds instead of the bucket if it returns a response. */
+  /**
+   * Called for every request. If it returns a response, that response is sent and the bucket does not see the request.
+   */
   intercept: (request: SeenRequest) => Response | undefined = () => undefined;
   readonly #parts: Uint8Array[] = [];
 

@@ -7,7 +7,10 @@ const readBytes = 256 * 1024;
 /** The suffix of a file that is still being written, or whose write was interrupted. */
 const partialSuffix = ".part";
 
-/** The directory must exist. If it is missing, its disk may be unmounted, and backups would fill the wrong disk. */
+/**
+ * Returns a destination that stores backups in the directory `path`. The directory is never created: if it is missing,
+ * its disk may be unmounted, and backups would fill the wrong disk.
+ */
 export function directoryDestination(disk: Disk, path: string): Destination {
   const pathOf = (file: string) => `${path}/${file}`;
   const checkExists = async () => {
@@ -95,7 +98,7 @@ async function sizeOf(disk: Disk, path: string): Promise<number> {
   }
 }
 
-/** Streams a file's content. Rejects with BackupError if the file cannot be read. */
+/** Streams a file's content. Throws BackupError if the file cannot be read. */
 export async function* readFile(disk: Disk, path: string): AsyncGenerator<Uint8Array> {
   try {
     const file = await disk.open(path, { readOnly: true });

@@ -16,7 +16,10 @@ export type Encryption =
   /** age public keys ("age1..."). The secret key of any one recipient decrypts the backup. */
   | { readonly recipients: readonly string[] };
 
-/** For servers, which have other work to do, and for small hosts: scrypt takes a tenth of a second and 32 MiB. */
+/**
+ * A lower scrypt cost that takes a tenth of a second and 32 MiB. It is used on servers, which have other work to do,
+ * and on small hosts.
+ */
 export const lightWorkFactor = 15;
 
 /** The passphrase or the secret keys to decrypt a backup with. */
@@ -25,13 +28,13 @@ export type Decryption = { readonly passphrase: string } | { readonly identities
 /** The passphrase or key is not the one that the backup was encrypted with, or is malformed. */
 export class WrongKeyError extends BackupError {}
 
-/** The keys in the text of an identity file, as age-keygen writes it. */
+/** Returns the secret keys in an identity file written by age-keygen. */
 export function identitiesIn(text: string): string[] {
   const lines = text.split("\n").map((line) => line.trim());
   return lines.filter((line) => line !== "" && !line.startsWith("#"));
 }
 
-/** Throws BackupError if a recipient is invalid. */
+/** Compresses and encrypts a stream. Throws BackupError if a recipient is invalid. */
 export async function encryptBackup(
   plain: AsyncIterable<Uint8Array>,
   encryption: Encryption,
@@ -55,8 +58,8 @@ export async function encryptBackup(
 }
 
 /**
- * Rejects with BackupError if the input is not an age file, the key is wrong, or the content is damaged. Damage may be
- * detected only while the returned stream is read.
+ * Decrypts and decompresses a backup. Throws BackupError if the input is not an age file, the key is wrong, or the
+ * content is damaged. Damage may be detected only while the returned stream is read.
  */
 export async function decryptBackup(
   name: string,

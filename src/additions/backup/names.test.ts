@@ -8,7 +8,7 @@ test.each(archives)("the key file of %s maps back to the archive", (archive) => 
   expect(backupOfSidecar(archive)).toBeUndefined();
 });
 
-test.each(archives)("the patterns that scripts use to find %s do not match its key file", (archive) => {
+test.each(archives)("glob patterns that match the archive %s do not match its key file", (archive) => {
   for (const pattern of ["*.age", "*.gz.age", "*.tar.gz.age", "wherry-*.age"]) {
     const glob = new Bun.Glob(pattern);
     expect([glob.match(archive), glob.match(keyFileName(archive))]).toEqual([true, false]);

@@ -1,16 +1,16 @@
 /** File names of backups. A scheduled backup's name records which cluster and which schedule wrote it. */
 import { createHash } from "node:crypto";
 
-/** Two tags of eight hexadecimal digits. */
+/** Identifies the cluster and the schedule that wrote a backup. Each field is a hash of eight hexadecimal digits. */
 export interface Owner {
-  /** Stays the same when the cluster is restored. */
+  /** A hash of the cluster's UID, which stays the same when the cluster is restored. */
   readonly cluster: string;
-  /** Identifies one schedule of one cluster incarnation. */
+  /** A hash of the schedule's ID and the store's cluster ID. It changes when the cluster is restored. */
   readonly writer: string;
 }
 
 export interface BackupName {
-  /** RFC 3339. */
+  /** When the backup was taken, in RFC 3339 format. */
   readonly created: string;
   /** Absent for manual backups, and for scheduled backups of releases that did not record an owner. */
   readonly owner?: Owner;
@@ -20,12 +20,15 @@ const pattern = /^wherry-(\d{4})(\d\d)(\d\d)T(\d\d)(\d\d)(\d\d)Z(?:-([0-9a-f]{8}
 
 const tagOf = (text: string) => createHash("sha256").update(text).digest("hex").slice(0, 8);
 
-/** `incarnation` is the store's cluster ID, which every restore replaces. */
+/** Returns the owner of a schedule's backups. `incarnation` is the store's cluster ID, which every restore replaces. */
 export function ownerOf(clusterUid: string, incarnation: string, scheduleId: string): Owner {
   return { cluster: tagOf(clusterUid), writer: tagOf(`${incarnation}/${scheduleId}`) };
 }
 
-/** "wherry-20261123T120000Z.tar.gz.age" or "wherry-20261123T120000Z-CLUSTER-WRITER.tar.gz.age". Names sort by time. */
+/**
+ * Returns a backup's file name: "wherry-20261123T120000Z.tar.gz.age", or with an owner,
+ * "wherry-20261123T120000Z-CLUSTER-WRITER.tar.gz.age". The names sort by time.
+ */
 export function backupName(nowMs: number, owner?: Owner): string {
   const time = new Date(nowMs).toISOString().replace(/[-:]|\.\d+/g, "");
   return `wherry-${time}${owner === undefined ? "" : `-${owner.cluster}-${owner.writer}`}.tar.gz.age`;
@@ -45,12 +48,14 @@ export function isWrittenBy(name: string, owner: Owner): boolean {
 }
 
 /**
- * The file beside an archive that holds the password of the restic repository with its volume data. It is encrypted
- * with age, but its name does not end in ".age", because scripts find the archives with that pattern.
+ * Returns the name of an archive's key file, which holds the password of the restic repository for volume data. The key
+ * file is encrypted with age, but its name does not end in ".age", because scripts use that suffix to find archives.
  */
 export const keyFileName = (backup: string): string => `${backup.replace(/\.tar\.gz\.age$/, "")}.restic-key`;
 
-/** The file beside an archive that lists its volume data (volumes/backup/manifest.ts). */
+/**
+ * Returns the name of an archive's manifest file, which lists the backed-up volume data (volumes/backup/manifest.ts).
+ */
 export const manifestFileName = (backup: string): string => `${backup.replace(/\.tar\.gz\.age$/, "")}.manifest`;
 
 /** The inverse of `keyFileName` and `manifestFileName`. Returns undefined for any other name. */

@@ -16,13 +16,16 @@ export interface BackedUpObject {
 }
 
 export interface BackedUpNamespace {
-  /** The namespace itself comes first. */
+  /** The objects in the namespace. The Namespace object itself comes first. */
   readonly objects: readonly BackedUpObject[];
   /** All PersistentVolumes of the cluster. */
   readonly volumes: readonly BackedUpObject[];
 }
 
-/** One namespace as of `revision` (default: the newest). Throws BackupError if it did not exist then. */
+/**
+ * Returns a namespace's objects as of `revision` (default: the newest). Throws BackupError if the namespace did not
+ * exist at that revision.
+ */
 export function objectsOf(
   { manifest, snapshot, credentials }: Backup,
   namespace: string,
@@ -65,7 +68,9 @@ export function namesIn(backup: Backup, plural: "nodes" | "namespaces", revision
   return namesUnder(backup, `/registry/core/${plural}/`, revision);
 }
 
-/** The names of the agents that had a record, with or without a Node. */
+/**
+ * The names of the agents that were registered in the store as of `revision`, whether or not they had a Node object.
+ */
 export function agentsIn(backup: Backup, revision?: number): string[] {
   return namesUnder(backup, "/wherry/agents/members/", revision);
 }

@@ -8,22 +8,30 @@ import type { BackupSchedule } from "./schedule.ts";
 export interface Retention {
   readonly schedule: Pick<BackupSchedule, "keep" | "retention" | "adopted" | "released">;
   readonly owner: Owner;
+  /** The store's cluster ID, which every restore replaces. */
   readonly incarnation: string;
   /** The backup that was just verified. It is always kept, even if a wrong clock makes others look newer. */
   readonly latest: string;
-  /** Kept beyond the policy, because of the volume data in them (volumes/backup/retention.ts). */
+  /**
+   * Backups to keep even if the policy would delete them, because their volume data is still needed
+   * (volumes/backup/retention.ts).
+   */
   readonly needed?: readonly string[];
 }
 
 export interface PrunePlan {
   readonly remove: readonly string[];
-  /** The number of this cluster's backups that are kept because an earlier schedule or incarnation wrote them. */
+  /**
+   * The number of this cluster's backups that are never pruned, because an earlier schedule wrote them or they predate
+   * a restore, and the current schedule has not adopted them.
+   */
   readonly unadopted: number;
 }
 
-/** Whether the schedule wrote or adopted the backup with this name. */
+/** Whether the schedule may prune this backup: the schedule either wrote it or adopted it (`wherry backup adopt`). */
 export function isManaged(name: string, { schedule, owner, incarnation }: Retention): boolean {
-  // Backups contain the adoption record. It must not apply to a cluster that was restored from such a backup.
+  // A backup contains the schedule, including its list of adopted backups. That list must not apply to a cluster that
+  // was restored from the backup.
   const adopted = schedule.adopted?.incarnation === incarnation ? schedule.adopted : undefined;
   const backup = parseBackupName(name);
   if (backup === undefined) return false;
@@ -49,7 +57,10 @@ export interface PruneResult {
   readonly problem?: string;
 }
 
-/** Deletes the backups beyond the policy, the files beside them, and its own incomplete files. Never rejects. */
+/**
+ * Deletes the backups that the policy does not retain, their key files and manifests, and this schedule's incomplete
+ * files. Never throws: failures are reported in the result.
+ */
 export async function prune(destination: Destination, retention: Retention, signal: AbortSignal): Promise<PruneResult> {
   const problems: string[] = [];
   const note = (error: unknown) => void problems.push(describeError(error));

@@ -21,12 +21,13 @@ export interface RestoreOptions {
   readonly dataDir: string;
   /** Default: the newest revision in the backup. */
   readonly revision?: number | undefined;
-  /** More files for the data directory, by name. They are durable before the store is. */
+  /** Additional files to write to the data directory, by name. They are made durable before the store is. */
   readonly files?: Readonly<Record<string, Uint8Array>>;
 }
 
 export interface Restored {
   readonly revision: number;
+  /** The number of keys in the restored store. */
   readonly keys: number;
   /** Names of the nodes that the cluster had. */
   readonly nodes: readonly string[];
@@ -38,7 +39,7 @@ const clusterMarkers = ["store", "store.recovering", "cluster-uid", "pki/ca.key"
 const restoreMarkerPath = (dataDir: string) => `${dataDir}/restore-under-way`;
 const nodePrefix = "/registry/core/nodes/";
 
-/** Rejects with BackupError if the directory already contains a cluster. Writes nothing. */
+/** Throws BackupError if the directory already contains a cluster. Writes nothing. */
 export async function checkEmpty(disk: Disk, dataDir: string): Promise<void> {
   const wasInterrupted = await disk.exists(restoreMarkerPath(dataDir));
   for (const marker of wasInterrupted ? clusterMarkers.slice(0, 1) : clusterMarkers)
@@ -49,8 +50,9 @@ export async function checkEmpty(disk: Disk, dataDir: string): Promise<void> {
 }
 
 /**
- * The store is renamed into place only after everything else is durable. If the restore is interrupted before that,
- * `wherry up` does not create a new cluster in the directory, and a second restore accepts the directory.
+ * Writes the backup's credentials and store into the data directory. The store is renamed into place only after
+ * everything else is durable. If the restore is interrupted before that, `wherry up` does not create a new cluster in
+ * the directory, and the restore can be run again.
  */
 export async function restoreBackup(backup: Backup, options: RestoreOptions, env: RestoreEnv): Promise<Restored> {
   const { disk } = env;

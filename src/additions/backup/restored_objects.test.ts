@@ -62,7 +62,7 @@ describe("restoring a namespace", () => {
 test.each([
   ["True", 1],
   ["False", 0],
-])("with ScaledToZero=%s, an autoscaler's target at zero is restored with %d replicas", (status, replicas) => {
+])("with ScaledToZero=%s, a Deployment at zero replicas is restored with %d replicas", (status, replicas) => {
   const deployment = { apiVersion: "apps/v1", kind: "Deployment" };
   const autoscaler = {
     spec: { scaleTargetRef: { ...deployment, name: "worker" } },

@@ -1,4 +1,4 @@
-/** Decides which objects of a backed-up namespace are re-created, in which order and with which fields. Pure. */
+/** Decides which objects of a backed-up namespace are re-created, in which order and with which fields. Does no I/O. */
 
 import { isRecord } from "../../lib/record.ts";
 import type { BackedUpObject } from "./objects.ts";
@@ -18,14 +18,17 @@ const transientResources = new Set([
   "podcertificaterequests",
 ]);
 const defaultObjects: Readonly<Record<string, string>> = { serviceaccounts: "default", configmaps: "kube-root-ca.crt" };
-/** Dependencies are created first, and objects that restrict others last. */
+/** The creation order: resources that others depend on come first, and resources that restrict others come last. */
 const createdFirst = ["namespaces", "serviceaccounts", "secrets", "configmaps", "persistentvolumeclaims", "services"];
 const createdLast = ["pods", "limitranges", "resourcequotas"];
 
 const jobLabels = ["controller-uid", "job-name", "batch.kubernetes.io/controller-uid", "batch.kubernetes.io/job-name"];
 const claimAnnotations = /^(pv\.kubernetes\.io|volume\.(beta\.)?kubernetes\.io)\//;
 
-/** These are restored even if they have an owner, which would generate new passwords that do not fit the old data. */
+/**
+ * Whether objects of this resource may hold generated data, such as passwords. They are restored even if they have a
+ * controller, because it would generate new passwords that do not match the restored volume data.
+ */
 export const hasGeneratedData = (plural: string): boolean => plural === "secrets" || plural === "configmaps";
 
 /** Returns the objects to restore, in creation order. */
@@ -45,7 +48,8 @@ export function restorableObjects(objects: readonly BackedUpObject[]): Restorabl
     .filter(({ plural, object }) => {
       const metadata = record(object.metadata);
       const owners = Array.isArray(metadata.ownerReferences) ? metadata.ownerReferences.map(record) : [];
-      // Its controller re-creates it. A re-created claim would be empty, so only a pod's ephemeral claim is skipped.
+      // Skip an object that its controller will re-create. A re-created PersistentVolumeClaim would be empty, so a
+      // claim is skipped only if it is a pod's ephemeral volume.
       const isControlled =
         !hasGeneratedData(plural) &&
         owners.some(
@@ -70,7 +74,9 @@ export function restorableObjects(objects: readonly BackedUpObject[]): Restorabl
     .sort((a, b) => rank(a.plural) - rank(b.plural));
 }
 
-/** The target of an autoscaler that has scaled it to zero. */
+/**
+ * If the object is an autoscaler that has scaled its target to zero, returns the target's key. Otherwise returns [].
+ */
 function idleTarget({ plural, object: { spec, status } }: BackedUpObject): string[] {
   const { conditions } = record(status);
   if (plural !== "horizontalpodautoscalers" || !Array.isArray(conditions)) return [];
@@ -83,10 +89,13 @@ function targetKey({ apiVersion, kind, name }: AnyRecord): string {
   return `${group}/${kind}/${name}`;
 }
 
-/** A new autoscaler has no status, so it would treat zero replicas as paused by the user and never scale up. */
+/**
+ * Sets the replicas of a workload that an autoscaler had scaled to zero. The restored autoscaler has no status, so it
+ * would assume that a user had paused the workload, and would never scale it up.
+ */
 const withOneReplica = (object: AnyRecord): AnyRecord => ({ ...object, spec: { ...record(object.spec), replicas: 1 } });
 
-/** A finished workload is skipped, because it would run again if it were re-created. */
+/** Whether a pod or Job has finished. It is then not restored, because it would run again. */
 function hasFinished(plural: string, { phase, conditions }: AnyRecord): boolean {
   if (plural === "pods") return phase === "Succeeded" || phase === "Failed";
   if (plural !== "jobs" || !Array.isArray(conditions)) return false;
@@ -102,7 +111,10 @@ function without(value: unknown, ...names: readonly string[]): Record<string, un
   return Object.fromEntries(Object.entries(record(value)).filter(([name]) => !names.includes(name)));
 }
 
-/** Removes the object's identity, node and binding. The caller decides which volume a claim gets. */
+/**
+ * Removes the fields that the cluster assigned, such as the UID, the status, a pod's node and a claim's volume. The
+ * caller decides which volume a restored claim is bound to.
+ */
 function withoutClusterState(plural: string, object: AnyRecord): AnyRecord {
   const { name, namespace, labels, annotations, finalizers } = record(object.metadata);
   const metadata = { name, namespace, labels, annotations, finalizers };

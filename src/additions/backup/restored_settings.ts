@@ -1,2 +1,2 @@
-/** In a restored data directory: the backup's network settings that differ from the defaults, as a JSON object. */
+/** The name of a JSON file in a restored data directory. It holds the backup's non-default network settings. */
 export const restoredSettingsFile = "restored-settings.json";

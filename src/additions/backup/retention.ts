@@ -1,4 +1,4 @@
-/** The retention policy of a schedule: the newest backups, and one for each of the last days, weeks and months. */
+/** A schedule's retention policy: keep the newest backups, plus one backup for each recent day, week and month. */
 import { parseBackupName } from "./names.ts";
 import type { BackupSchedule } from "./schedule.ts";
 
@@ -8,20 +8,29 @@ type RetentionFields = Pick<BackupSchedule, "keep" | "retention">;
 export const policyOf = ({ keep, retention }: RetentionFields): RetentionPolicy =>
   retention ?? { last: keep, daily: 0, weekly: 0, monthly: 0 };
 
-/** Earlier releases read only `keep`. It is raised, so that a leader of such a release deletes no monthly backup. */
+/**
+ * Converts a policy to the schedule's fields. Earlier releases read only `keep`. If the policy has daily, weekly or
+ * monthly backups, `keep` is set very high, so that a leader that runs an earlier release does not delete them.
+ */
 export function retentionFields(policy: RetentionPolicy): RetentionFields {
   return policy.daily + policy.weekly + policy.monthly === 0 ? { keep: policy.last } : { keep: 1e6, retention: policy };
 }
 
 const dayMs = 86_400_000;
-/** In UTC. Weeks start on Monday, and 1 January 1970 was a Thursday. */
+/**
+ * Maps a backup's time to its day, week or month, in UTC. Weeks start on Monday. The offset of 3 days is needed because
+ * 1 January 1970 was a Thursday.
+ */
 const periods = {
   daily: (created: string) => created.slice(0, 10),
   weekly: (created: string) => String(Math.floor((Date.parse(created) / dayMs + 3) / 7)),
   monthly: (created: string) => created.slice(0, 7),
 } as const;
 
-/** Only periods that have a backup count, so nothing expires while backups fail. */
+/**
+ * Returns the backups that the policy retains. Days, weeks and months without a backup are not counted, so old backups
+ * do not expire while new backups are failing.
+ */
 export function retainedBackups(newestFirst: readonly string[], policy: RetentionPolicy): Set<string> {
   const retained = new Set(newestFirst.slice(0, policy.last));
   for (const unit of ["daily", "weekly", "monthly"] as const) {
@@ -31,7 +40,7 @@ export function retainedBackups(newestFirst: readonly string[], policy: Retentio
   return retained;
 }
 
-/** "the 7 newest", or "the 2 newest, 7 daily and 6 monthly backups". */
+/** Describes the policy, for example "the 7 newest" or "the 2 newest, 7 daily and 6 monthly backups". */
 export function describeRetention(schedule: RetentionFields): string {
   const policy = policyOf(schedule);
   const units = (["daily", "weekly", "monthly"] as const).filter((unit) => policy[unit] > 0);

@@ -20,7 +20,7 @@ async function write(destination: Destination, file: string, bytes = 10): Promis
 }
 
 describe("uploads", () => {
-  test.each([10, 17 << 20])("of %d bytes carry checksums, and survive a failure of every request", async (bytes) => {
+  test.each([10, 17 << 20])("of %d bytes succeed even if every request fails once", async (bytes) => {
     const { bucket, destination } = setUp();
     bucket.intercept = () =>
       bucket.requests.length % 2 === 1 ? s3Failure(503, "SlowDown", "Slow down", { "retry-after": "7" }) : undefined;
@@ -33,7 +33,7 @@ describe("uploads", () => {
     [200, "InternalError"],
     [400, "RequestTimeout"],
     [500, "InternalError"],
-  ])("are retried after status %d with %s, but not for ever", async (status, code) => {
+  ])("are retried a limited number of times after status %d with %s", async (status, code) => {
     const { bucket, destination } = setUp();
     let failures = 1;
     bucket.intercept = ({ method }) => (method === "PUT" && failures-- > 0 ? s3Failure(status, code) : undefined);
@@ -51,7 +51,7 @@ describe("uploads", () => {
 });
 
 test.each(["it's", 'a&b <"c">', "a+b c%20", "größe (1)*"])(
-  "the prefix %s is listed over several pages",
+  "a listing with the prefix %s follows pagination",
   async (prefix) => {
     const { bucket, destination } = setUp(`s3://harbour/${prefix}`);
     for (const file of ["a", "b", "c"]) await write(destination, file);
@@ -81,7 +81,7 @@ describe("in a versioned bucket", () => {
     return { bucket, destination };
   }
 
-  test("a deletion frees every version of the object, and of no other", async () => {
+  test("a deletion removes every version of the object and leaves other objects alone", async () => {
     const { bucket, destination } = await versioned();
     await destination.remove("a");
     expect(bucket.versions.map(({ key }) => key)).toEqual(["p/a.copy"]);
@@ -135,7 +135,7 @@ test("errors name the invalid setting", async () => {
   await expect(destination.list()).rejects.toThrow("the bucket is in eu-west-1: check AWS_REGION");
 });
 
-test("a repository is found where restic puts it if the prefix has repeated slashes", async () => {
+test("finds the restic repository if the prefix has repeated slashes", async () => {
   const { bucket, destination } = setUp("s3://harbour/a//b");
   bucket.put("a/b/repository/config");
   await write(destination, "archive");

@@ -7,10 +7,13 @@ import { elements, escapeXml, textIn } from "./s3_xml.ts";
 
 export type { S3Access };
 
-/** S3 requires at least 5 MiB for every part but the last, and accepts 10,000 parts. */
+/**
+ * The part size of multipart uploads. S3 requires at least 5 MiB for every part but the last, and accepts at most
+ * 10,000 parts.
+ */
 const partBytes = 16 * 1024 * 1024;
 
-/** `url` is s3://BUCKET/PREFIX. `signal` cancels requests in flight. */
+/** Returns a destination for `url`, which has the form s3://BUCKET/PREFIX. `signal` cancels requests in flight. */
 export function s3Destination(
   httpClient: HttpClient,
   url: string,
@@ -83,7 +86,7 @@ async function upload(client: S3Client, key: string, content: AsyncIterable<Uint
       await client.send({ method: "PUT", key, body: first.value ?? new Uint8Array() });
     else await uploadParts(client, key, [[first.value, second.value], parts]);
   } finally {
-    // Releases the store's snapshot if the upload failed early.
+    // Close the source stream. This releases the cluster store's snapshot if the upload failed early.
     await parts.return(undefined);
   }
 }
@@ -117,8 +120,9 @@ async function uploadParts(
 }
 
 /**
- * In a versioned bucket, which every Backblaze B2 bucket is, a plain DELETE only hides the object, so its versions are
- * deleted instead. A locked object stays visible, so that it is deleted once its retention period is over.
+ * Deletes an object. In a versioned bucket (all Backblaze B2 buckets are versioned), a plain DELETE only hides the
+ * object, so its versions are deleted instead. An object under Object Lock is left visible, so that a later run deletes
+ * it once the lock has expired.
  */
 async function remove(client: S3Client, key: string): Promise<void> {
   const versions = await versionsOf(client, key);

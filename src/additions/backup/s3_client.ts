@@ -6,7 +6,7 @@ import { BackupError } from "./backup_error.ts";
 import { textIn } from "./s3_xml.ts";
 
 export interface S3Access {
-  /** "https://s3.example.com:9000", without the bucket. */
+  /** The store's URL without the bucket, such as "https://s3.example.com:9000". */
   readonly endpoint: string;
   readonly region: string;
   readonly accessKeyId: string;
@@ -14,7 +14,7 @@ export interface S3Access {
   readonly sessionToken?: string | undefined;
   /** Whether the bucket goes into the path or the host name. Default: "path". */
   readonly addressingStyle?: "path" | "virtual" | "auto" | undefined;
-  /** The CA of the store's certificate, PEM. Default: the system's CAs. */
+  /** The CA certificate to verify the store with, in PEM format. Default: the system's CAs. */
   readonly caPem?: string | undefined;
 }
 
@@ -24,14 +24,14 @@ export interface S3Request {
   readonly key?: string;
   readonly query?: Readonly<Record<string, string>>;
   readonly body?: Uint8Array<ArrayBuffer> | string;
-  /** Sent even after the operation was cancelled. */
+  /** If true, the request is sent even after the operation was cancelled. */
   readonly isCleanup?: boolean;
 }
 
 /** An error response from the store. */
 export class S3Error extends BackupError {
   readonly status: number;
-  /** "AccessDenied", or "" if the response had no code. */
+  /** The S3 error code, such as "AccessDenied", or "" if the response had no code. */
   readonly code: string;
   readonly reason: string;
 
@@ -43,7 +43,10 @@ export class S3Error extends BackupError {
   }
 }
 
-/** Allows 16 MiB at 200 kbit/s, and is shorter than the 15 minutes for which a signature is valid. */
+/**
+ * The timeout for uploading one part. It is long enough for 16 MiB at 200 kbit/s, and shorter than the 15 minutes for
+ * which a signature is valid.
+ */
 const uploadTimeoutMs = 12 * 60_000;
 /** Transient errors that S3 reports with status 200 or 400, which the HTTP client does not retry. */
 const transientCodes = new Set(["RequestTimeout", "InternalError", "SlowDown", "BadDigest", "IncompleteBody"]);
@@ -87,7 +90,7 @@ export class S3Client {
     this.#signal = signal;
   }
 
-  /** Rejects with S3Error for an error response, and with BackupError if there is no response. */
+  /** Sends a request. Throws S3Error for an error response, and BackupError if there is no response. */
   async send(request: S3Request): Promise<{ readonly headers: Headers; readonly text: string }> {
     for (let attempt = 1; ; attempt++) {
       const response = await this.#fetch(request, false);
@@ -134,7 +137,8 @@ export class S3Client {
         headers: signed.headers,
         isOutside: true,
         redirect: "manual",
-        // Repeating either POST is safe: at worst it leaves an empty multipart upload behind.
+        // Retry POST requests too. Starting or completing a multipart upload twice is safe: at worst, an empty
+        // multipart upload is left behind.
         limits: { retry: "always", stream, ...(body === undefined ? {} : { totalMs: uploadTimeoutMs }) },
         ...(this.#signal === undefined || isCleanup ? {} : { signal: this.#signal }),
         ...(caPem === undefined ? {} : { tls: { caPem } }),

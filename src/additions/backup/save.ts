@@ -6,7 +6,7 @@ import { type Encryption, encryptBackup } from "./encryption.ts";
 import { backupName, type Owner, parseBackupName } from "./names.ts";
 
 export interface StoredBackup extends StoredFile {
-  /** RFC 3339. */
+  /** When the backup was taken, in RFC 3339 format. */
   readonly created: string;
 }
 
@@ -27,7 +27,7 @@ export interface SaveOptions {
   readonly nowMs: number;
   /** Set for scheduled backups. */
   readonly owner?: Owner;
-  /** Called after each chunk, to yield to other work. If it rejects, the backup is abandoned. */
+  /** Called after each chunk, to yield to other work. If it throws, the backup is abandoned. */
   readonly yieldToOthers?: () => Promise<void>;
 }
 

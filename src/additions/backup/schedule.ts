@@ -16,7 +16,10 @@ export const scheduleKey = "schedule.json";
 
 export const VolumeSettings = z.object({
   memoryLimitBytes: z.int().positive().optional(),
-  /** Whether Compose's bind mounts are saved. Absent in a schedule of an earlier release, which saves none. */
+  /**
+   * Whether the bind mounts of Compose projects are backed up. Absent in a schedule set by an earlier release, in which
+   * case they are not.
+   */
   bindMounts: z.boolean().optional(),
   /** Upper limits for the duration of a pod's backup command and the size of its dump. Pods cannot raise them. */
   commandLimitMs: z.int().positive().optional(),
@@ -26,35 +29,44 @@ export type VolumeSettings = z.infer<typeof VolumeSettings>;
 
 export const BackupSchedule = z.object({
   version: z.literal(1),
-  /** RFC 3339: when the schedule was last set. Setting it triggers an immediate backup. */
+  /** When the schedule was last set, in RFC 3339 format. Setting the schedule triggers an immediate backup. */
   set: z.string(),
-  /** Stays the same when the schedule is changed. If absent, `set` identifies the schedule. */
+  /** The schedule's ID, which stays the same when the schedule is changed. If absent, `set` serves as the ID. */
   id: z.string().optional(),
   /** A cron expression, as in a CronJob. */
   schedule: z.string(),
+  /** The destination: a directory or an s3:// URL. */
   to: z.string(),
   /** The number of backups to retain. */
   keep: z.int().min(1),
-  /** Replaces `keep` (retention.ts). */
+  /** The retention policy. If present, it is used instead of `keep` (retention.ts). */
   retention: z
     .object({ last: z.int().min(1), daily: z.int().min(0), weekly: z.int().min(0), monthly: z.int().min(0) })
     .optional(),
-  /** False after --no-volumes, and absent in a schedule of an earlier release. Both save only the objects. */
+  /**
+   * The settings for backing up volume data. False after --no-volumes, and absent in a schedule set by an earlier
+   * release. In both cases, only Kubernetes objects are backed up.
+   */
   volumes: z.union([z.literal(false), VolumeSettings]).optional(),
-  /** While `volumes` is false: the settings that apply again after --volumes. */
+  /** The volume settings from before --no-volumes. They apply again after --volumes. */
   pausedVolumes: VolumeSettings.optional(),
-  /** Backups that retention may delete although they are the last good backup of an item (`--release`). */
+  /**
+   * Backups that the user has released with `--release`. They may be pruned even if they are the last good backup of a
+   * volume or other item.
+   */
   released: z.array(z.string()).optional(),
   /** Backups in `to` that the schedule did not write but may prune (`wherry backup adopt`). */
   adopted: z
     .object({
       /** The store's cluster ID at the time of the adoption. */
       incarnation: z.string(),
-      /** RFC 3339: this cluster's scheduled backups up to this time. */
+      /** This cluster's scheduled backups up to this time (RFC 3339) are adopted. */
       until: z.string().optional(),
+      /** Further adopted backups, by file name. */
       files: z.array(z.string()),
     })
     .optional(),
+  /** The passphrase or the age public keys to encrypt backups with. */
   seal: z.union([z.object({ passphrase: z.string() }), z.object({ recipients: z.array(z.string()).min(1) })]),
   s3: z
     .object({
@@ -74,9 +86,9 @@ export const scheduleIdOf = ({ id, set }: BackupSchedule) => id ?? set;
 
 export const isSameDestination = (a: string, b: string): boolean => a.replace(/\/+$/, "") === b.replace(/\/+$/, "");
 
-/** The ConfigMap's data. */
+/** The results of the scheduled backups, as stored in the ConfigMap's data. */
 export const BackupState = z.object({
-  /** `BackupSchedule.set` of the schedule that this state belongs to. */
+  /** When the schedule that this state belongs to was set (`BackupSchedule.set`). */
   set: z.string(),
   to: z.string(),
   /** When the next backup is due. It may be in the past. */
@@ -84,35 +96,39 @@ export const BackupState = z.object({
   /** The time and the file name of the last successful backup. */
   last: z.string().optional(),
   file: z.string().optional(),
-  /** Set if the cluster was restored from that backup. The next one is then due at once. */
+  /** Set if the cluster was restored from the backup in `file`. The next backup is then due immediately. */
   restored: z.literal("true").optional(),
   /** The error and the time of the last attempt, if it failed. */
   problem: z.string().optional(),
   tried: z.string().optional(),
   /** Why old backups could not be deleted after the last backup. */
   pruneProblem: z.string().optional(),
-  /** A count: `PrunePlan.unadopted`. */
+  /** The number of old backups that the schedule has not adopted (`PrunePlan.unadopted`). */
   unadopted: z.string().optional(),
-  /** Renewed every ten minutes while a long backup is in progress. */
+  /** A heartbeat timestamp, updated every ten minutes while a long backup is in progress. */
   active: z.string().optional(),
   /** Whether the schedule saves volume data. Absent for a schedule of an earlier release. */
   volumes: z.enum(["on", "off"]).optional(),
-  /** Whether it saves bind mounts too. Absent for a schedule of an earlier release. */
+  /** Whether the schedule also saves bind mounts. Absent for a schedule of an earlier release. */
   bindMounts: z.enum(["on", "off"]).optional(),
-  /** `KeptBackup[]` as JSON. */
+  /** The backups that are kept beyond the retention policy: a `KeptBackup[]` as JSON. */
   kept: z.string().optional(),
   /** The first volume, dump or image that the last backup did not save, or saved inconsistently. */
   volumeProblem: z.string().optional(),
-  /** When part of the volume data was last read back successfully, and the number of that part. */
+  /**
+   * Volume data is verified one part at a time. These are the time and the part number of the last successful check.
+   */
   checked: z.string().optional(),
   checkedPart: z.string().optional(),
-  /** Why the volume data could not be read back since then. */
+  /** The error of the latest check of the volume data, if it failed. */
   checkProblem: z.string().optional(),
 });
 export type BackupState = z.infer<typeof BackupState>;
 export type VolumeState = Pick<BackupState, "volumeProblem" | "checked" | "checkedPart" | "checkProblem">;
 
-/** A backup that stays although the policy alone would delete it. `reason` completes "It is kept because ...". */
+/**
+ * A backup that is kept although the policy would delete it. `reason` completes the sentence "It is kept because ...".
+ */
 const KeptBackup = z.object({ backup: z.string(), reason: z.string(), namespace: z.string().optional() });
 export type KeptBackup = z.infer<typeof KeptBackup>;
 
@@ -124,7 +140,10 @@ export function keptBackupsOf(state: BackupState | undefined): KeptBackup[] {
   }
 }
 
-/** The fields of the state that repeat the schedule, for readers who may not read its Secret. */
+/**
+ * Returns the state fields that are copied from the schedule, for users who are not allowed to read the schedule's
+ * Secret.
+ */
 export function stateOfSchedule({ set, to, volumes }: BackupSchedule) {
   const onOrOff = (isOn: boolean) => (isOn ? ("on" as const) : ("off" as const));
   return {

@@ -8,7 +8,7 @@ export type ScheduleSettings = Omit<BackupSchedule, "version" | "id" | "set" | "
 type Optional<T> = { readonly [Key in keyof T]?: T[Key] | undefined };
 type BucketAccess = NonNullable<BackupSchedule["s3"]>;
 
-/** A setting that is absent stays as it is. */
+/** The settings to change. Absent settings keep their current values. */
 export interface ScheduleChange extends Optional<Pick<BackupSchedule, "schedule" | "to" | "seal">> {
   readonly retention?: Optional<RetentionPolicy> | undefined;
   readonly volumes?: boolean | undefined;
@@ -24,12 +24,15 @@ export interface RememberedSettings {
 
 const defaultPolicy: RetentionPolicy = { last: 7, daily: 0, weekly: 0, monthly: 0 };
 
-/** `base` with the values that `change` defines. */
+/** Returns a copy of `base`, overridden by the values in `change` that are not undefined. */
 function overlay<T extends object>(base: T, change: Optional<NoInfer<T>> | undefined): T {
   return { ...base, ...Object.fromEntries(Object.entries(change ?? {}).filter(([, value]) => value !== undefined)) };
 }
 
-/** Throws BackupError if the change is incomplete, or has a setting that would have no effect. */
+/**
+ * Returns the schedule's settings after the change. Throws BackupError if a required setting is missing, or if a
+ * setting would have no effect.
+ */
 export function applyChange(
   before: BackupSchedule | undefined,
   change: ScheduleChange,
@@ -55,7 +58,8 @@ function volumesAfter(
   { volumes, volumeSettings }: ScheduleChange,
   remembered: RememberedSettings,
 ): Pick<BackupSchedule, "volumes" | "pausedVolumes"> {
-  // Bind mounts can be whole media libraries, so a schedule of an earlier release saves them only on request.
+  // Bind mounts can be as large as a media library. A new schedule saves them by default, but a schedule set by an
+  // earlier release saves them only on request.
   const settings =
     before === undefined
       ? overlay<VolumeSettings>({ bindMounts: true }, remembered.volumes)
@@ -72,7 +76,7 @@ function volumesAfter(
   };
 }
 
-/** Stored credentials are used only with the endpoint that they were given for. */
+/** Returns the S3 settings after the change. Stored credentials are reused only if the endpoint is unchanged. */
 function bucketAccess(to: string, given: ScheduleChange["s3"], stored: BackupSchedule["s3"]): BackupSchedule["s3"] {
   if (!to.startsWith("s3://")) {
     if (given !== undefined) throw new BackupError(`${to} is a directory, so it takes no S3 settings`);
@@ -84,7 +88,7 @@ function bucketAccess(to: string, given: ScheduleChange["s3"], stored: BackupSch
   }
   const { endpoint, accessKeyId, secretAccessKey } = given;
   const known = stored?.endpoint === endpoint ? stored : undefined;
-  // A session token belongs to its key.
+  // A session token is valid only with the key it was issued for, so a new key discards the stored token.
   if (secretAccessKey !== undefined) {
     const base = { region: "us-east-1", ...known, endpoint, accessKeyId, secretAccessKey, sessionToken: undefined };
     return overlay<BucketAccess>(base, given);

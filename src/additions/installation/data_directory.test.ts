@@ -12,7 +12,7 @@ test.each([
   "pki/ca.crt pki/ca.key kubeconfig.yaml",
   "pki/kubelet.key pods/1/volume",
   "installation.json agent.json history/log upgrade/run.sh",
-])("a directory with only %s has no node", async (paths) => {
+])("a directory that contains only %s is not treated as a data directory", async (paths) => {
   expect(await ownEntriesIn(await diskOf(paths), "/srv/d")).toEqual([]);
 });
 
@@ -28,25 +28,25 @@ test.each([
   ["upgrade/backups/passphrase", "upgrade"],
   ["kubelet/pods/1 pulled-images.json", "kubelet pulled-images.json"],
   ["kubelet/pods/1 proxy/ports.json proxy/state.json", "kubelet proxy"],
-])("an earlier release's directory with %s is recognized, and its signature is removed last", async (paths, order) => {
+])("recognizes an earlier release's data directory that contains %s", async (paths, order) => {
   const disk = await diskOf(paths);
   expect(await protectExistingEntries(disk, "/srv/d")).toBeUndefined();
   expect((await ownEntriesIn(disk, "/srv/d")).join(" ")).toBe(order);
 });
 
-test("leftovers in the default directory are Wherry's", async () => {
+test("leftover entries in the default data directory are removed", async () => {
   const disk = await diskOf(`upgrade/backups/passphrase ${trashIndexName}`, "/var/lib/wherry");
   expect(await ownEntriesIn(disk, "/var/lib/wherry")).toEqual([trashIndexName, "upgrade"]);
 });
 
-test("a provided CA and an empty disk become the node's, and other entries do not", async () => {
+test("uninstall removes a provided CA and an empty store directory, but keeps other existing entries", async () => {
   const disk = await diskOf("pki/ca.crt pki/ca.key store/lost+found/1 history/log");
   expect(await protectExistingEntries(disk, "/srv/d")).toContain("already contains history.");
   await disk.writeFileAtomic("/srv/d/cluster-uid", new Uint8Array());
   expect(await ownEntriesIn(disk, "/srv/d")).toEqual(["store", "pki", "cluster-uid"]);
 });
 
-test("a node does not start where it would take over another program's pods directory", async () => {
+test("a node refuses to start if another program created the pods directory", async () => {
   await expect(protectExistingEntries(await diskOf("pods/web.yaml"), "/srv/d")).rejects.toThrow('"pods"');
 });
 
@@ -64,7 +64,7 @@ test("the node's keys and objects are removed from directories that existed befo
   );
 });
 
-test("an entry that was moved away is the node's once the node creates it", async () => {
+test("uninstall removes an existing entry if it was deleted and the node then re-created it", async () => {
   const disk = await diskOf("wireguard.key history/log");
   await protectExistingEntries(disk, "/srv/d");
   await write(disk, "cluster-uid");
@@ -74,7 +74,7 @@ test("an entry that was moved away is the node's once the node creates it", asyn
   expect(await ownEntriesIn(disk, "/srv/d")).toEqual(["wireguard.key", "cluster-uid"]);
 });
 
-test("entries that may be an earlier node's are reported", async () => {
+test("warns about entries that an earlier node may have left", async () => {
   const describe = async (paths: string) => describeUnrecognizedEntries(await diskOf(paths), "/srv/d");
   expect(await describe("kubeconfig.yaml lock notes")).toContain("are kept: kubeconfig.yaml.");
   expect(await describe("kubeconfig.yaml cluster-uid")).toBeUndefined();

@@ -38,7 +38,10 @@ const ownNames = [
 /** Copies of the store that a restore or a recovery leaves. They contain the cluster's objects too. */
 const storeCopy = /^store\.(restoring|recovering|damaged-\d+)$/;
 
-/** The node's keys, objects and Secrets. They are removed even from a directory that existed before the node. */
+/**
+ * By subdirectory, the names of the files that hold the node's keys, objects and Secrets. Uninstall removes these files
+ * even if the subdirectory existed before the node.
+ */
 const ownChildren: Readonly<Record<string, RegExp>> = {
   kubelet: /^(pods|memory)$/,
   pki: /^((ca|apiserver|peer|node|front-proxy-client)\.(crt|key)|ca\.sha256|apiserver\.names|admin\.token|encryption\.keys|added-names|token-warning|etcd)$/,
@@ -47,10 +50,16 @@ const ownChildren: Readonly<Record<string, RegExp>> = {
   witness: /^(record|members\.json|place-lost)$/,
 };
 
-/** Lists the paths that had one of these names before the node's first start. It outlives the node. */
+/**
+ * The file that lists the paths that uninstall must keep: they have names that a node uses, but existed before the
+ * node's first start. Uninstall does not remove this file.
+ */
 export const keepFile = ".wherry-keep";
 
-/** Names such as `store` and `pki` are common. Only a node leaves all the paths of one of these groups. */
+/**
+ * Groups of paths that identify a data directory. Single names such as `store` and `pki` are too common, but only a
+ * node creates all the paths in a group.
+ */
 const signatures = [
   ["cluster-uid"],
   ["restore-under-way"],
@@ -63,7 +72,10 @@ const signatures = [
   ["proxy/ports.json", "proxy/state.json", "kubelet"],
 ];
 const joinFile = /^(peer\.(key|crt)|node\.key|ca\.sha256)$/;
-/** Removed last and in this order, so that the directory is still recognized after an interrupted uninstall. */
+/**
+ * The entries that uninstall removes last, in this order, so that the directory is still recognized after an
+ * interrupted uninstall.
+ */
 const removedLast = ["pki", "cluster-uid", recordFile];
 
 export class UnusableDirectory extends Error {
@@ -122,7 +134,7 @@ async function forgetMissingPaths(disk: Disk, dataDir: string): Promise<void> {
   if (present.length < listed.length) await saveKeptPaths(disk, dataDir, present);
 }
 
-/** The entries that the directory had before the node, and that the node may have written to. */
+/** Returns the entries that existed before the node's first start. The node may have written to them since. */
 export async function keptEntriesIn(disk: DiskReader, dataDir: string): Promise<string[]> {
   return (await keptPathsIn(disk, dataDir)).filter(isOwnName);
 }
@@ -138,7 +150,7 @@ export async function ownEntriesIn(disk: DiskReader, dataDir: string): Promise<s
   return paths.filter((path) => !kept.includes(path));
 }
 
-/** A warning about entries that uninstall leaves because it cannot tell whether a node created them. */
+/** Returns a warning about the entries that uninstall leaves because it cannot tell whether a node created them. */
 export async function describeUnrecognizedEntries(disk: DiskReader, dataDir: string): Promise<string | undefined> {
   const entries = await entriesWithOwnNames(disk, dataDir).catch(() => []);
   if (entries.length === 0 || (await isDataDirectory(disk, dataDir, entries))) return undefined;
@@ -149,16 +161,16 @@ export async function describeUnrecognizedEntries(disk: DiskReader, dataDir: str
 }
 
 /**
- * Call this before a node or a restore first writes to the directory. It records the entries that uninstall must keep,
- * and resolves to a warning about them. Rejects with UnusableDirectory if the node itself would delete one.
+ * Records the existing entries that uninstall must keep, and returns a warning about them. Call this before a node or a
+ * restore first writes to the directory. Throws UnusableDirectory if a running node would delete an existing entry.
  */
 export async function protectExistingEntries(disk: Disk, dataDir: string): Promise<string | undefined> {
-  // The caller reports a directory that it cannot use.
+  // Ignore I/O errors here. If the directory is unusable, the caller reports that.
   await forgetMissingPaths(disk, dataDir).catch(() => undefined);
   const entries = await entriesWithOwnNames(disk, dataDir).catch(() => []);
   if (entries.length === 0 || (await isDataDirectory(disk, dataDir, entries))) return undefined;
   const existing: string[] = [];
-  // The node replaces these files, so they are its own afterwards.
+  // Skip the files that the node overwrites, because they belong to the node afterwards.
   for (const name of entries.filter((entry) => !["lock", "kubeconfig.yaml", recordFile].includes(entry))) {
     const files = await disk.list(`${dataDir}/${name}`).catch(() => undefined);
     const isEmpty = files?.every((file) => file === "lost+found");

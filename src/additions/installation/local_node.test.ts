@@ -28,12 +28,12 @@ test.each<[string, Record<string, string>]>([
   expect(await find(files)).toMatchObject({ dataDir: "/srv/my data", isService: true });
 });
 
-test("a host without a service has the defaults, and the shell's DOCKER_HOST", async () => {
+test("without a service, the default data directory and the shell's DOCKER_HOST are used", async () => {
   expect(await find({})).toMatchObject({ dataDir: "/var/lib/wherry", dockerHost: defaultDockerHost, isService: false });
   expect((await find({}, { DOCKER_HOST: "tcp://192.0.2.1:1" })).dockerHost).toBe("tcp://192.0.2.1:1");
 });
 
-test("the node's Docker overrides the shell's DOCKER_HOST", async () => {
+test("the node's Docker host takes precedence over the shell's DOCKER_HOST", async () => {
   const shell = { DOCKER_HOST: "tcp://192.0.2.1:1" };
   const record = (settings: object) => ({
     "/var/lib/wherry/installation.json": JSON.stringify({ role: "server", settings }),
@@ -48,7 +48,7 @@ test("another node on the host does not get the service's settings", async () =>
   expect(node).toMatchObject({ dataDir: "/srv/other", dockerHost: defaultDockerHost, isService: false });
 });
 
-test("concurrent updates of the record keep each other's changes, and unknown fields", async () => {
+test("concurrent updates of the record lose neither changes nor unknown fields", async () => {
   const disk = await diskWith({ "/data/installation.json": '{"future":1}' });
   await Promise.all([
     updateRecord(disk, "/data", (record) => ({ ...record, role: "agent" })),
@@ -57,12 +57,12 @@ test("concurrent updates of the record keep each other's changes, and unknown fi
   expect(await readRecord(disk, "/data")).toMatchObject({ future: 1, role: "agent", version: "1.0.0" });
 });
 
-test("a damaged record counts as absent", async () => {
+test("a damaged record is treated as absent", async () => {
   expect(await readRecord(await diskWith({ "/data/installation.json": "{" }), "/data")).toBeUndefined();
 });
 
 test.each(["plain=a:b,c", "", " two words ", `"'\\$\`#`, "a\nb"])(
-  "the value %j survives an environment file",
+  "the value %j round-trips through an environment file",
   (value) => {
     expect(parseEnvironmentFile(`${formatAssignment("A", value)}\nB=1\n`)).toEqual({ A: value, B: "1" });
   },

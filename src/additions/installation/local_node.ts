@@ -5,11 +5,11 @@ import { nodeService, readPointer, readService, type ServiceKind, type Settings 
 
 export const defaultDockerHost = "unix:///var/run/docker.sock";
 
-/** A CliEnv satisfies this. */
+/** The access to this host that `findLocalNode` needs. `CliEnv` satisfies this interface. */
 export interface LocalHost {
   readonly disk: DiskReader;
   readonly environment: Readonly<Record<string, string | undefined>>;
-  /** The data directory of the node that is running. */
+  /** Returns the data directory of the node that is running on this host, if any. */
   runningNode?(): Promise<string | undefined>;
 }
 
@@ -17,7 +17,7 @@ export interface InstalledNode {
   /** Where the node's data is, or would be. The directory may not exist. */
   readonly dataDir: string;
   readonly dockerHost: string;
-  /** By flag name, such as `settings["write-kubeconfig"]`. A setting at its default is absent. */
+  /** The node's settings by flag name, such as `settings["write-kubeconfig"]`. A setting at its default is absent. */
   readonly settings: Settings;
   readonly record: InstallationRecord | undefined;
   /** Whether the host's service runs this node. */
@@ -30,7 +30,10 @@ export interface NodeFlags {
   readonly dockerHost?: string | undefined;
 }
 
-/** DESIGN.md lists the sources and their order. Pass `witnessService` to find the host's witness. */
+/**
+ * Finds this host's node from flags, environment variables, the running process and the systemd service. DESIGN.md
+ * gives the order of precedence. Pass `witnessService` to find the host's witness instead.
+ */
 export async function findLocalNode(
   host: LocalHost,
   flags: NodeFlags = {},
@@ -49,7 +52,8 @@ export async function findLocalNode(
     flags.dockerHost ??
     (environment.WHERRY_DOCKER_HOST ||
       settings["docker-host"] ||
-      // A record without the setting means that the node uses the default, whatever this shell uses.
+      // If the node has an installation record without this setting, it uses the default Docker host, so ignore the
+      // shell's DOCKER_HOST.
       (record?.role === undefined && environment.DOCKER_HOST) ||
       defaultDockerHost);
   return { dataDir, dockerHost, settings, record, isService };

@@ -7,16 +7,19 @@ export const recordFile = "installation.json";
 
 const EarlierVersion = z.looseObject({
   version: z.string(),
-  /** Absent if an earlier release did not record it. */
+  /** The version that replaced this one. Absent if an earlier release did not record it. */
   replacedBy: z.string().optional(),
-  /** The saved executable. Only the newest entry has one, until the node is rolled back. */
+  /** The path of the saved executable. Only the newest entry has one, and a rollback clears it. */
   executable: z.string().optional(),
-  /** The cluster's backup from before the upgrade. The node that took it retains the last three. */
+  /** The cluster backup taken before the upgrade. The node that took it keeps only the last three such backups. */
   backup: z.object({ node: z.string(), path: z.string(), passphraseFile: z.string() }).optional(),
 });
 export type EarlierVersion = z.infer<typeof EarlierVersion>;
 
-/** Loose, so that a release keeps the fields of a later one when it rewrites the record after a rollback. */
+/**
+ * The schema is loose, so that after a rollback, an older release preserves a newer release's fields when it rewrites
+ * the record.
+ */
 const InstallationRecord = z.looseObject({
   role: z.enum(["server", "agent", "witness"]).optional(),
   /** The executable and the version of the last start. */
@@ -26,14 +29,14 @@ const InstallationRecord = z.looseObject({
   settings: z.record(z.string(), z.string()).default({}),
   /** The files outside the data directory that start and configure this node. */
   files: z.array(z.string()).default([]),
-  /** A first start from a shell has begun, but has not saved its flags for the service yet. */
+  /** True if the node's first start was from a shell, and has not yet saved its flags for the systemd service. */
   isSetupPending: z.boolean().optional(),
   /** The versions that `wherry upgrade` replaced, newest first. See upgrade/DESIGN.md. */
   earlierVersions: z.array(EarlierVersion).optional(),
 });
 export type InstallationRecord = z.infer<typeof InstallationRecord>;
 
-/** Undefined if there is no usable record, as in the data directory of an earlier release. */
+/** Reads the record. Returns undefined if there is no usable record, as in the data directory of an earlier release. */
 export async function readRecord(disk: DiskReader, dataDir: string): Promise<InstallationRecord | undefined> {
   const text = await readText(disk, `${dataDir}/${recordFile}`);
   if (text === undefined) return undefined;
@@ -45,7 +48,7 @@ export async function readRecord(disk: DiskReader, dataDir: string): Promise<Ins
   }
 }
 
-/** The last update on each disk. Updates run in turn, so that none overwrites another. */
+/** The latest update on each disk. Updates are chained, so that they cannot overwrite each other's changes. */
 const updates = new WeakMap<Disk, Promise<unknown>>();
 
 /** Changes the record atomically and durably, and creates it if necessary. The data directory must exist. */

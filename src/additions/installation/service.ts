@@ -4,11 +4,11 @@ import { expandArguments, parseEnvironmentFile, serviceDirectives, splitArgument
 
 export interface ServiceKind {
   readonly unit: string;
-  /** The command of Wherry that the unit runs. */
+  /** The Wherry subcommand that the unit runs. */
   readonly command: string;
   readonly defaultDataDir: string;
   readonly environmentFile: string;
-  /** The file that contains the data directory of this service's node, where the node's record is stored. */
+  /** A file that contains the path of this service's data directory. The installation record is in that directory. */
   readonly pointer: string;
 }
 
@@ -37,25 +37,25 @@ export interface Service {
   /** The paths that EnvironmentFile names, whether they exist or not. */
   readonly environmentFiles: readonly string[];
   readonly environment: Readonly<Record<string, string>>;
-  /** By flag name, from ExecStart and the variables. They are not validated. */
+  /** The settings from ExecStart and the environment variables, by flag name. They are not validated. */
   readonly given: Settings;
-  /** `given`, and the contents of the configuration file. */
+  /** The settings in `given`, merged over those in the configuration file. */
   readonly settings: Settings;
 }
 
-/** In systemd's order of precedence. */
+/** The directories that contain unit files, in systemd's order of precedence. */
 const unitDirectories = ["/etc", "/run", "/usr/local/lib", "/lib", "/usr/lib"].map((base) => `${base}/systemd/system`);
 
 export function variableOf(name: string): string {
   return `WHERRY_${name.toUpperCase().replaceAll("-", "_")}`;
 }
 
-/** A value of a configuration file, as it would be written in a flag. */
+/** Formats a value from a configuration file as it would be written in a flag. */
 export function settingText(value: unknown): string {
   return Array.isArray(value) ? value.join(",") : String(value);
 }
 
-/** Undefined if the unit is not installed, or does not run the command of `kind`. */
+/** Reads the service's definition. Returns undefined if the unit is not installed, or does not run `kind.command`. */
 export async function readService(disk: DiskReader, kind: ServiceKind): Promise<Service | undefined> {
   const files = await unitFiles(disk, kind.unit);
   const directives: [string, string][] = [];
@@ -75,7 +75,7 @@ export async function readService(disk: DiskReader, kind: ServiceKind): Promise<
     Object.assign(environment, parseEnvironmentFile(text ?? ""));
   }
   const args = expandArguments(splitArguments(valuesOf("ExecStart")[0] ?? ""), environment);
-  // Wherry may follow a wrapper such as nice.
+  // The Wherry executable may not be the first argument, because ExecStart may use a wrapper such as nice.
   const commandAt = args.indexOf(kind.command, 1);
   const executable = args[commandAt - 1]?.replace(/^[-@:+!]+/, "");
   if (executable === undefined) return undefined;
@@ -111,7 +111,7 @@ function settingsInEnvironment(environment: Readonly<Record<string, string>>): S
   );
 }
 
-/** The settings whose flags may be given several times. Of other flags, the last one wins. */
+/** The settings whose flags may be repeated. If any other flag is repeated, the last value wins. */
 export const repeatableSettings: ReadonlySet<string> = new Set([
   "disable",
   "dns-forward",

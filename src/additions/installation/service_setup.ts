@@ -16,12 +16,15 @@ export async function containsNode(disk: DiskReader, dataDir: string): Promise<b
   return false;
 }
 
-/** Whether the process with this /proc/PID/cgroup belongs to the service. */
+/** Whether a process belongs to the service. `cgroups` is the content of its /proc/PID/cgroup. */
 export function isInService(cgroups: string, { unit }: ServiceKind): boolean {
   return cgroups.split("\n").some((line) => line.endsWith(`/${unit}`));
 }
 
-/** Why the service must not create a cluster in `dataDir`. Undefined if it may, or if the directory has a node. */
+/**
+ * Returns the reason why the service must not create a new cluster in `dataDir`. Returns undefined if it may create
+ * one, or if the directory already contains a node.
+ */
 export async function whyNoNewCluster(disk: DiskReader, dataDir: string): Promise<string | undefined> {
   if (await containsNode(disk, dataDir)) return undefined;
   const { pointer, defaultDataDir, environmentFile } = nodeService;

@@ -1,6 +1,6 @@
 /**
- * The result of each item's backups. A volume's is an annotation on its PersistentVolume. Those of the other items are
- * in one ConfigMap, because they have no object that outlives their pods.
+ * The backup status of each inventory item. A volume's status is an annotation on its PersistentVolume. All other items
+ * have no object that outlives their pods, so their statuses are stored together in one ConfigMap.
  */
 import * as z from "zod/mini";
 import { backupStatusOf, VolumeBackupStatus } from "../wherry_api/storage/volume_backup.ts";
@@ -11,11 +11,14 @@ export const itemStatusObject = { namespace: "kube-system", name: "wherry-backup
 /** The key in the ConfigMap's data. Its value is `ItemStatuses` as JSON. */
 export const itemStatusKey = "items.json";
 
-/** By item ID. `title` is recorded because only a backup finds out which images are local. */
+/**
+ * The backup statuses by item ID. `title` is stored too, because the list of local images is only known during a
+ * backup.
+ */
 export const ItemStatuses = z.record(z.string(), z.object({ ...VolumeBackupStatus.shape, title: z.string() }));
 export type ItemStatuses = z.infer<typeof ItemStatuses>;
 
-/** Data that cannot be read counts as no backup at all. */
+/** Parses the ConfigMap's data. If the data is malformed, every item is treated as never backed up. */
 export function parseItemStatuses(data: Readonly<Record<string, string>> | undefined): ItemStatuses {
   try {
     return ItemStatuses.parse(JSON.parse(data?.[itemStatusKey] ?? "{}"));
@@ -28,7 +31,10 @@ export function backupStatusOfItem({ id, volume }: Item, statuses: ItemStatuses)
   return volume === undefined ? statuses[id] : backupStatusOf(volume);
 }
 
-/** The objects that only the backup findings need. Without them, workloads that have no pod are not considered. */
+/**
+ * The objects that are needed only to diagnose backup problems. If they are omitted, workloads that have no pod are not
+ * checked.
+ */
 export interface BackupObjects
   extends Pick<InventoryInput, "deployments" | "statefulSets" | "daemonSets" | "cronJobs" | "namespaces"> {
   readonly itemStatuses?: ItemStatuses | undefined;

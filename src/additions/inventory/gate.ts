@@ -7,6 +7,7 @@ export interface DataCopy {
   readonly isGood: boolean;
 }
 
+/** A planned deletion or overwrite of one copy, the target. */
 export interface Destruction {
   readonly target: DataCopy;
   /** The other copies of the same data that are known to exist afterwards. */
@@ -24,15 +25,17 @@ export function whyKeep({ target, remaining, replacement, isReleased }: Destruct
   if (isReleased === true) return undefined;
   if (replacement !== undefined && !replacement.descends)
     return target.timeMs > replacement.timeMs ? "newer-than-replacement" : "not-an-ancestor";
-  // Clocks may differ, so a descendant counts whatever its time is.
+  // A good replacement that derives from the target supersedes it. Timestamps are not compared, because the nodes'
+  // clocks may differ.
   if (replacement?.isGood === true) return undefined;
-  // A damaged copy is better than none.
+  // A good target is superseded only by a good copy that is at least as new. A damaged target is superseded by any good
+  // copy, or by a damaged copy that is at least as new.
   const supersedes = ({ isGood, timeMs }: DataCopy) =>
     target.isGood ? isGood && timeMs >= target.timeMs : isGood || timeMs >= target.timeMs;
   return remaining.some(supersedes) ? undefined : "last-good-copy";
 }
 
-/** Completes "It is kept because ...". */
+/** Returns text that completes the sentence "It is kept because ...". */
 export function describeKeepReason(reason: KeepReason): string {
   if (reason === "last-good-copy") return "it is the last good copy";
   if (reason === "newer-than-replacement") return "it is newer than the data that replaced it";

@@ -1,13 +1,18 @@
-/** The items for the directories and files of a node that workloads write to. */
+/** Inventory items for host paths: the directories and files on a node that workloads write to. */
 import type { Namespace } from "../../kinds/core/namespace.ts";
 import type { Observed } from "../../kinds/kind.ts";
 import { exactPattern, isBelow, isSystemPath } from "../wherry_api/storage/host_paths.ts";
 import { type Coverage, excludeAnnotation, listOf, type UngroupedItem, whyInvalidExcludes } from "./item.ts";
 import { pinnedNodeOf, type Workload } from "./workloads.ts";
 
-/** On a pod: the host paths to save. Each entry is a path in the container, a path on the node or a volume's name. */
+/**
+ * A pod annotation that lists the host paths to back up. Each entry is a path in the container, a path on the node or a
+ * volume's name.
+ */
 export const includeMountsAnnotation = "wherry.io/backup-mounts";
-/** On a pod: the host paths and bind mounts to leave out, named in the same way. */
+/**
+ * A pod annotation that lists the host paths and bind mounts to exclude from backups. Its entries have the same form.
+ */
 export const skipMountsAnnotation = "wherry.io/backup-skip-mounts";
 
 const normalized = (path: string): string =>
@@ -20,13 +25,13 @@ interface Mount {
   readonly workload: Workload;
   readonly path: string;
   readonly type: string;
-  /** The names by which an annotation can refer to it. */
+  /** The names by which an annotation can refer to this mount. */
   readonly names: readonly string[];
 }
 
 /**
- * Whether Pod Security allows the workload's host paths. It checks only pods, so a template could otherwise make root
- * read and write any directory.
+ * Whether Pod Security admission allows the workload's host paths. Admission checks only pods, not pod templates.
+ * Without this check, a user could write a template that makes backups and restores access any directory as root.
  */
 function mayMountHostPaths({ pod, namespace }: Workload, namespaces: readonly Observed<Namespace>[]): boolean {
   if (pod !== undefined) return true;
@@ -51,7 +56,8 @@ export function writableMounts(workload: Workload): Mount[] {
 
 function idOf({ workload: { namespace, service, spec, node }, path }: Mount): string {
   if (service === undefined) return `host-path/${namespace}${path}${node === undefined ? "" : `@${node}`}`;
-  // A service that is tied to one node keeps its identity if it is restored on a node with another name.
+  // If a Compose service is pinned to one node, its ID omits the node name, so that the ID stays the same after a
+  // restore on a different node.
   const suffix = pinnedNodeOf(spec) !== undefined || node === undefined ? "" : `@${node}`;
   return `bind-mount/${namespace}/${service.project}${path}${suffix}`;
 }
@@ -83,7 +89,10 @@ export function isNestedIn(inner: UngroupedItem, outer: UngroupedItem): boolean 
   return inner.namespace === outer.namespace && inner.node === outer.node && isBelow(inner.path, outer.path);
 }
 
-/** A mount that a workload leaves out, such as a media library, must not be saved as part of its parent directory. */
+/**
+ * Returns exclude patterns for the excluded mounts inside `outer`, such as a media library. Otherwise they would be
+ * backed up as part of their parent directory.
+ */
 function skippedInside(outer: UngroupedItem, items: readonly UngroupedItem[]): string[] {
   return items
     .filter((inner) => inner.coverage.action === "excluded" && isNestedIn(inner, outer))
@@ -91,12 +100,12 @@ function skippedInside(outer: UngroupedItem, items: readonly UngroupedItem[]): s
     .map(({ path = "" }) => exactPattern(path.slice((outer.path ?? "").length + 1)));
 }
 
-/** A message for each entry of the workload's mount annotations that has no effect. */
+/** Returns a message for each entry in the workload's mount annotations that matches no mount. */
 export function mountAnnotationProblems(workload: Workload): string[] {
   const { namespace, name, annotations, spec } = workload;
   const writable = writableMounts(workload).flatMap(({ names }) => names);
   const mounts = [...spec.containers, ...(spec.initContainers ?? [])].flatMap(({ volumeMounts = [] }) => volumeMounts);
-  // Claims are always saved and read-only mounts never are, so such entries are redundant but not errors.
+  // It is redundant, but not an error, to include a claim (always saved) or to skip a read-only mount (never saved).
   const namesOf = (isHostPath: boolean) =>
     (spec.volumes ?? [])
       .filter(({ hostPath, persistentVolumeClaim }) => (isHostPath ? hostPath : persistentVolumeClaim) !== undefined)

@@ -14,7 +14,7 @@ const coverage = (input: Parameters<typeof takeInventory>[0]) =>
 const membersOf = (input: Parameters<typeof takeInventory>[0], name: string) =>
   groupOfVolume(takeInventory(input), `pv-${name}`)?.items.map(({ id }) => id.split("/").at(-1));
 
-test("volumes are in one group if workloads connect them, also without a pod", () => {
+test("groups the volumes that a workload uses together, even if the workload has no pod", () => {
   const input = {
     ...bound("a", "b", "c", "d"),
     pods: [pod("one", podSpec(["b", "c"])), pod("done", podSpec(["c", "d"]), {}, "Succeeded")],
@@ -32,7 +32,7 @@ test("each ordinal of a StatefulSet that is scaled to zero has its own group", (
   expect(membersOf(input, "wal-db-1")).toEqual(["data-db-1", "wal-db-1"]);
 });
 
-test("only the claim in a volume's claimRef owns it", () => {
+test("only the claim named in a volume's claimRef owns the volume", () => {
   const off = { annotations: { "wherry.io/backup": "false" } };
   const pointer = claim("data", { ...off, namespace: "tenant", uid: "other" });
   expect(coverage({ volumes: [volume("data")], claims: [claim("data"), pointer] })).toEqual({
@@ -60,7 +60,7 @@ test("an image volume's ID does not depend on its generated names", () => {
   expect([idOf("abc"), idOf("xyz")]).toEqual(["image-volume/shop/shop/db/state", "image-volume/shop/shop/db/state"]);
 });
 
-test("Compose's bind mounts are saved, other host paths on request, and system paths never", () => {
+test("saves Compose bind mounts by default, other host paths only on request, and system paths never", () => {
   const paths = ["/srv/pg", "/srv/media/", "/var/run/docker.sock", "/etc", "/opt/x.sock"];
   const pinned = podSpec(paths, { nodeSelector: { "kubernetes.io/hostname": "n1" } });
   const skip = { "wherry.io/backup-skip-mounts": "/mnt/1" };
@@ -79,7 +79,7 @@ test("Compose's bind mounts are saved, other host paths on request, and system p
   });
 });
 
-test("a template's host paths count only where Pod Security would admit its pods", () => {
+test("includes a template's host paths only if Pod Security would admit its pods", () => {
   const spec = podSpec(["/srv/pg"], { nodeSelector: { "kubernetes.io/hostname": "n1" } });
   const deployments = [deployment("db", spec, { labels: compose })];
   expect(takeInventory({ deployments, namespaces: namespaces() })).toHaveLength(1);
@@ -89,7 +89,7 @@ test("a template's host paths count only where Pod Security would admit its pods
     ).toEqual([]);
 });
 
-test("a dump keeps its ID when the pod is replaced, and is missed if the pod does not run", () => {
+test("a database dump keeps its ID across pod replacements and requires a running pod", () => {
   const annotations = { "wherry.io/backup-dump-command": "pg_dumpall" };
   const replica = (hash: string, phase: string) => {
     const ownerReferences = [{ kind: "ReplicaSet", name: `db-${hash}`, controller: true }];
@@ -108,7 +108,7 @@ test("a dump keeps its ID when the pod is replaced, and is missed if the pod doe
   expect(coverage({ deployments: [deployment("db", podSpec([]), { annotations }, 0)] })).toEqual({ [id]: "excluded" });
 });
 
-test("the gate keeps the last good copy, a newer one, and one that is not an ancestor", () => {
+test("whyKeep protects a copy unless a good copy supersedes it or the user released it", () => {
   const [good, bad] = [(timeMs: number) => ({ timeMs, isGood: true }), (timeMs: number) => ({ timeMs, isGood: false })];
   expect(whyKeep({ target: good(2), remaining: [good(1), bad(3)] })).toBe("last-good-copy");
   expect(whyKeep({ target: good(2), remaining: [good(3)] })).toBeUndefined();

@@ -7,17 +7,20 @@ import { type Coverage, dumpAnnotation, type Item, type UngroupedItem } from "./
 import { volumeItems } from "./volume_items.ts";
 import { type Workload, type WorkloadObjects, workloadsOf } from "./workloads.ts";
 
-/** An image that a node has, and that no registry can provide. */
+/** An image that exists on a node but cannot be pulled from any registry. */
 export interface LocalImageOnNode {
   readonly node: string;
   readonly image: string;
   readonly imageId: string;
 }
 
-/** The live objects, or those in a backup. A list that is absent counts as empty. */
+/** The objects to take the inventory from, either live or from a backup. An absent list is treated as empty. */
 export interface InventoryInput extends WorkloadObjects {
   readonly volumes?: readonly Observed<PersistentVolume>[] | undefined;
-  /** Without its namespace, the host paths of a workload that has no pod are left out. */
+  /**
+   * Needed for the Pod Security check. If a workload has no pod and its namespace is not listed, its host paths are
+   * omitted.
+   */
   readonly namespaces?: readonly Observed<Namespace>[] | undefined;
   readonly localImages?: readonly LocalImageOnNode[] | undefined;
 }
@@ -29,7 +32,7 @@ export interface Group {
   readonly workloads: readonly Workload[];
 }
 
-/** Sorted by ID. */
+/** Returns all items, sorted by ID. */
 export function takeInventory(input: InventoryInput): Item[] {
   const workloads = workloadsOf(input);
   const storage = [
@@ -56,7 +59,10 @@ export function groupOfVolume(items: readonly Item[], volumeName: string): Group
   return groupsOf(items.filter(({ group }) => group === id))[0];
 }
 
-/** Two items are in one group if a workload uses both, such as a database's data and its write-ahead log. */
+/**
+ * Assigns each item to a group. Two items are in the same group if one workload uses both, such as a database's data
+ * and its write-ahead log.
+ */
 function grouped(items: readonly UngroupedItem[]): Item[] {
   const parents = new Map<string, string>();
   const rootOf = (id: string): string => {
@@ -68,7 +74,7 @@ function grouped(items: readonly UngroupedItem[]): Item[] {
     const [low = one, high = one] = [rootOf(one), rootOf(other)].sort();
     if (low !== high) parents.set(high, low);
   };
-  // Unrelated workloads share Docker's socket, log directories and file servers.
+  // Do not group by Docker's socket, log directories or file servers, because unrelated workloads share them.
   const members = items.filter(({ coverage }) => !["system", "on-request", "unsupported"].includes(coverage.action));
   const lastItems = new Map<Workload, string>();
   for (const { id, workloads } of members)
@@ -76,15 +82,18 @@ function grouped(items: readonly UngroupedItem[]): Item[] {
       join(id, lastItems.get(workload) ?? id);
       lastItems.set(workload, id);
     }
-  // A directory's backup contains the mounts inside it, so both must be of one instant.
+  // A directory's backup includes the mounts inside it, so group them to capture them at the same instant.
   const paths = members.filter(({ volume, coverage }) => volume === undefined && coverage.action !== "excluded");
   for (const outer of paths) for (const inner of paths) if (isNestedIn(inner, outer)) join(inner.id, outer.id);
   return items.map((item) => ({ ...item, group: rootOf(item.id) }));
 }
 
-/** The replicas of one controller are numbered by name, from the second one on. */
+/**
+ * Returns an item for each workload that has a dump command. If a controller has several replicas, they are sorted by
+ * name, and all but the first get an ID suffix: #1, #2 and so on.
+ */
 function dumpItems(input: InventoryInput): UngroupedItem[] {
-  // If a pod is being deleted, its controller's template takes its place.
+  // Ignore terminating pods. The controller's template represents the workload instead.
   const pods = input.pods?.filter(({ metadata }) => metadata.deletionTimestamp === undefined);
   const dumped = workloadsOf({ ...input, pods }).filter(({ annotations }) => annotations[dumpAnnotation] !== undefined);
   return [...Map.groupBy(dumped, ({ namespace, name }) => `dump/${namespace}/${name}`)].flatMap(([id, replicas]) =>
@@ -99,7 +108,7 @@ function dumpItems(input: InventoryInput): UngroupedItem[] {
   );
 }
 
-/** During a rollout, the pod that still runs has a Deployment's data. */
+/** Omits a Deployment's pending pods if one of its pods is running. During a rollout, the running pod has the data. */
 function withoutStarting(replicas: readonly Workload[]): readonly Workload[] {
   const isServed = replicas.some(({ name, pod }) => name.startsWith("deployment/") && pod?.status.phase === "Running");
   return isServed ? replicas.filter(({ pod }) => pod?.status.phase !== "Pending") : replicas;
@@ -111,7 +120,10 @@ function dumpCoverage({ pod, isIdle }: Workload): Coverage {
   return { action: "invalid", reason: "its pod is not running" };
 }
 
-/** An image that several nodes have is one item, on the first of them. Different images with one name are numbered. */
+/**
+ * Returns one item per distinct image. If several nodes have the image, the item names the first node. If different
+ * images have the same name, all but the first get an ID suffix: #1, #2 and so on.
+ */
 function imageItems(images: readonly LocalImageOnNode[]): UngroupedItem[] {
   return [...Map.groupBy(images, ({ image }) => image)].flatMap(([name, copies]) =>
     [...Map.groupBy(copies, ({ imageId }) => imageId)].map(

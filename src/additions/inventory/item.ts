@@ -1,4 +1,4 @@
-/** One piece of state that a workload keeps. DESIGN.md describes the identities. */
+/** An inventory item is one piece of a workload's persistent state. DESIGN.md describes the format of item IDs. */
 import type { PersistentVolume } from "../../kinds/core/persistent_volume.ts";
 import type { PersistentVolumeClaim } from "../../kinds/core/persistent_volume_claim.ts";
 import type { Observed } from "../../kinds/kind.ts";
@@ -8,29 +8,29 @@ import type { Workload } from "./workloads.ts";
 export const itemKinds = ["claim", "volume", "image-volume", "bind-mount", "host-path", "dump", "image"] as const;
 export type ItemKind = (typeof itemKinds)[number];
 
-/** Whether a backup should contain the item. `reason` completes "It is left out because ...". */
+/** Whether a backup should contain the item. `reason` completes the sentence "It is left out because ...". */
 export type Coverage =
   | { readonly action: "save" }
-  /** The user chose to leave it out. */
+  /** The user excluded the item. */
   | { readonly action: "excluded"; readonly reason: string }
   /** A host path that is saved only if the user asks for it. */
   | { readonly action: "on-request"; readonly reason: string }
-  /** Part of the host, or a socket. It is not the workload's state. */
+  /** A system directory, socket or device, which is not the workload's state. */
   | { readonly action: "system"; readonly reason: string }
   /** Storage that Wherry cannot read, such as NFS, CSI and block volumes. */
   | { readonly action: "unsupported"; readonly reason: string }
-  /** It should be saved, but its settings are wrong or its node is unknown. */
+  /** The item should be saved, but its settings are invalid or its node is unknown. */
   | { readonly action: "invalid"; readonly reason: string };
 
 export interface Item {
-  /** Stays the same if the objects are deleted and created again. Unique in an inventory. */
+  /** Unique within an inventory. The ID stays the same if the Kubernetes objects are deleted and re-created. */
   readonly id: string;
   readonly kind: ItemKind;
-  /** For people: "volume shop/data" or "bind mount /srv/shop/pgdata of shop". */
+  /** A human-readable name, such as "volume shop/data" or "bind mount /srv/shop/pgdata of shop". */
   readonly title: string;
   /** Absent for images, and for a volume that never had a claim. */
   readonly namespace?: string | undefined;
-  /** The smallest ID in its group. Items that one workload uses together are in one group. */
+  /** The group's ID, which is the smallest item ID in the group. Items that one workload uses together form a group. */
   readonly group: string;
   /** The node that has the data, if it is known. */
   readonly node?: string | undefined;
@@ -39,7 +39,7 @@ export interface Item {
   readonly excludes: readonly string[];
   readonly workloads: readonly Workload[];
   readonly volume?: Observed<PersistentVolume> | undefined;
-  /** The owner: the claim that the volume is bound to. A claim that merely names the volume is not its owner. */
+  /** The claim that the volume is bound to, according to its `claimRef`. A claim's `volumeName` alone is not enough. */
   readonly claim?: Observed<PersistentVolumeClaim> | undefined;
   /** The directory or file on the node. Absent for replicated volumes, dumps and images. */
   readonly path?: string | undefined;
@@ -49,14 +49,17 @@ export interface Item {
 /** An item before its group is known. */
 export type UngroupedItem = Omit<Item, "group">;
 
-/** On a claim or a PersistentVolume: patterns of files to leave out. On a pod: the same for its host paths. */
+/**
+ * An annotation with patterns of files to exclude from backups. On a claim or a PersistentVolume, it applies to that
+ * volume. On a pod, it applies to the pod's host paths.
+ */
 export const excludeAnnotation = "wherry.io/backup-exclude";
-/** On a pod: the command whose output is saved. */
+/** A pod annotation with a command, such as pg_dumpall, whose output is backed up. */
 export const dumpAnnotation = "wherry.io/backup-dump-command";
 
 export const claimItemId = (namespace: string, name: string): string => `claim/${namespace}/${name}`;
 
-/** The entries of an annotation that are separated by commas or lines. */
+/** Splits an annotation's value at commas and line breaks. */
 export const listOf = (text: string | undefined): string[] =>
   (text ?? "")
     .split(/[,\n]/)

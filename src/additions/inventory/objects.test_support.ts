@@ -1,4 +1,4 @@
-/** Objects for tests of the inventory and its users. */
+/** Builders of Kubernetes objects, for tests of the inventory and of the modules that use it. */
 
 const meta = (name: string, more = {}) => ({ name, namespace: "shop", uid: `uid-${name}`, ...more });
 
@@ -23,7 +23,10 @@ export const volume = (name: string, { annotations = {}, spec = {}, phase = "Bou
     status: { phase },
   }) as never;
 
-/** A source that starts with "/" is a host path, and any other is a claim. Each is mounted at /mnt/INDEX. */
+/**
+ * Builds a pod spec with one volume per source. A source that starts with "/" is a host path, and any other source is a
+ * claim name. Each volume is mounted at /mnt/INDEX.
+ */
 export const podSpec = (sources: readonly string[], more = {}, container = {}) => ({
   volumes: sources.map((source, index) => ({
     name: `v${index}`,

@@ -1,4 +1,4 @@
-/** The items for PersistentVolumes, and the one rule for who owns a volume. */
+/** Inventory items for PersistentVolumes, and the rule that decides which claim owns a volume. */
 import type { PersistentVolume } from "../../kinds/core/persistent_volume.ts";
 import type { PersistentVolumeClaim } from "../../kinds/core/persistent_volume_claim.ts";
 import type { Observed } from "../../kinds/kind.ts";
@@ -34,13 +34,19 @@ export function isReservedFor(
   return claimRef?.namespace === namespace && claimRef?.name === name && !claimRef.uid;
 }
 
-/** The claim's own volume among `volumes`. Its `volumeName` may name the volume of any other claim. */
+/**
+ * Returns the volume that is bound to or reserved for the claim. The claim's `volumeName` is not trusted on its own,
+ * because it could name another claim's volume.
+ */
 export function volumeOfClaim(claim: Claim, volumes: readonly Volume[]): Volume | undefined {
   const volume = volumes.find(({ metadata }) => metadata.name === claim.spec.volumeName);
   return volume !== undefined && (isOwner(claim, volume) || isReservedFor(volume, claim.metadata)) ? volume : undefined;
 }
 
-/** The node that has the data: the holder of a replicated volume, or the only node that the node affinity names. */
+/**
+ * Returns the node that has the volume's data: the node with the primary copy of a replicated volume, or else the only
+ * node in the volume's node affinity.
+ */
 export function nodeOfVolume(volume: Volume): string | undefined {
   const named = (volume.spec.nodeAffinity?.required?.nodeSelectorTerms ?? [])
     .flatMap(({ matchExpressions = [], matchFields = [] }) => [...matchExpressions, ...matchFields])
@@ -49,7 +55,7 @@ export function nodeOfVolume(volume: Volume): string | undefined {
   return replicaRecordOf(volume)?.holder ?? (named.length === 1 ? named[0] : undefined);
 }
 
-/** A volume that is on its way to the trash is no longer a workload's state. */
+/** Whether the volume is being deleted. Such a volume is no longer a workload's state. */
 function isReclaimed({ metadata, spec, status }: Volume): boolean {
   if (status.phase === "Released" && spec.persistentVolumeReclaimPolicy === "Delete") return true;
   return metadata.deletionTimestamp !== undefined && status.phase !== "Bound";
@@ -100,7 +106,8 @@ export function volumeItems(
     if (claim === undefined) return [{ ...common, kind: "volume", id: `volume/${metadata.name}` }];
     if (image === undefined)
       return [{ ...common, kind: "claim", id: claimItemId(namespace ?? "", claim.metadata.name) }];
-    // Each replica of a service has its own volumes. They are numbered by age, from the second one on.
+    // Each replica of a service has its own image volumes. They are sorted by age, and all but the oldest get an ID
+    // suffix: #1, #2 and so on.
     const rank = claimedImageVolumes.filter(
       (other) => isSameService(other, image) && other.path === image.path && other.slot < image.slot,
     ).length;

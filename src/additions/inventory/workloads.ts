@@ -1,4 +1,4 @@
-/** The workloads that can keep state: every pod, and the pods that controllers would create if they had none. */
+/** Lists the workloads that can have persistent state: every pod, and the pod templates of controllers without pods. */
 import type { DaemonSet } from "../../kinds/apps/daemon_set.ts";
 import type { Deployment } from "../../kinds/apps/deployment.ts";
 import type { StatefulSet } from "../../kinds/apps/stateful_set.ts";
@@ -24,21 +24,24 @@ export interface WorkloadObjects {
 /** One pod, or the template of a controller that has no pod at the moment. */
 export interface Workload {
   readonly namespace: string;
-  /** "deployment/web" or "pod/db-0". It survives the replacement of the pod. A StatefulSet's pods go by their names. */
+  /**
+   * A name that stays the same when the pod is replaced, such as "deployment/web". A StatefulSet's pods use their own
+   * names, such as "pod/db-0".
+   */
   readonly name: string;
   readonly labels: Texts;
   readonly annotations: Texts;
   readonly spec: DeepReadonly<PodSpec>;
-  /** The names of the claims in its spec. */
+  /** The names of the PersistentVolumeClaims that the workload uses. */
   readonly claims: readonly string[];
   readonly service: ComposeService | undefined;
-  /** The node that it runs on, or else the node that its node selector names. */
+  /** The node that the pod runs on, or else the node that its node selector names. */
   readonly node: string | undefined;
   /** The `nodeName` in its controller's template, which bypasses the scheduler. */
   readonly boundNode?: string | undefined;
   /** Absent for a template. */
   readonly pod?: Observed<Pod>;
-  /** True for the template of a controller that is meant to have no pod now: it is scaled to zero, or is a CronJob. */
+  /** True if the controller is not expected to have a pod now: it is scaled to zero, or is a CronJob or a DaemonSet. */
   readonly isIdle: boolean;
 }
 
@@ -47,7 +50,10 @@ export const pinnedNodeOf = (spec: DeepReadonly<PodSpec>): string | undefined =>
 
 const isFinished = ({ status }: Observed<Pod>): boolean => status.phase === "Succeeded" || status.phase === "Failed";
 
-/** Pods come first. A pod that has finished is left out, and its controller's template takes its place. */
+/**
+ * Returns the workloads, with pods before templates. A finished pod is omitted, and its controller's template is listed
+ * instead.
+ */
 export function workloadsOf(objects: WorkloadObjects): Workload[] {
   const { pods = [], deployments = [], statefulSets = [], daemonSets = [], cronJobs = [], claims = [] } = objects;
   const running = pods.filter((pod) => !isFinished(pod)).map(workloadOfPod);
@@ -130,7 +136,10 @@ function ofTemplate(
   ];
 }
 
-/** One workload for each ordinal that has claims, and for the first one. The claims outlive a scale-down. */
+/**
+ * Returns a workload for the first ordinal, and for every other ordinal that has claims. Claims remain after a
+ * scale-down, so these ordinals may no longer have pods.
+ */
 function ofStatefulSet(
   { metadata, spec }: Observed<StatefulSet>,
   claims: readonly Observed<PersistentVolumeClaim>[],

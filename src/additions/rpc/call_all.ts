@@ -6,7 +6,7 @@ export type Outcome<Result> =
   | { readonly nodeName: string; readonly ok: true; readonly result: Result }
   | { readonly nodeName: string; readonly ok: false; readonly error: unknown };
 
-/** `callAll` for a given set of nodes. */
+/** A function like `callAll`, bound to a fixed set of nodes. */
 export type GroupCall = <Request, Result>(
   operation: Operation<Request, Result>,
   request: Request,

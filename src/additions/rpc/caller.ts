@@ -1,4 +1,6 @@
-/** The caller's side: sends a request over any transport, enforces the idle timeout and decodes the response. */
+/**
+ * The client side of node RPC: sends a request over any transport, enforces the idle timeout and decodes the response.
+ */
 import type { Clock } from "../../env/clock.ts";
 import { describeError } from "../../env/log.ts";
 import { StatusError } from "../../kinds/meta/status_error.ts";
@@ -9,7 +11,7 @@ import { decodeFrames, decodeMessages, errorOf, frameType, idleTimeoutMs } from 
 
 type Call = Pick<NodeOperationRequest, "nodeName" | "operation" | "body">;
 
-/** Delivers a request to a node, and resolves to the response body. Rejects with StatusError for an error response. */
+/** Delivers a request to a node, and resolves to the response body. Throws StatusError for an error response. */
 export type NodeTransport = (request: Call & { readonly signal: AbortSignal }) => Promise<AsyncIterable<Uint8Array>>;
 
 export function nodeCaller(transport: NodeTransport, clock: Clock): NodeCaller {
@@ -73,7 +75,10 @@ function unavailable({ nodeName, operation }: Call, why: string, cause?: unknown
   return new StatusError(503, "ServiceUnavailable", message, undefined, cause);
 }
 
-/** The idle timeout runs only while the caller waits for the node, so a slow reader does not trigger it. */
+/**
+ * Sends the request and returns the response body. The idle timeout runs only while the caller is waiting for the node,
+ * so a slow reader does not trigger it.
+ */
 async function open(
   transport: NodeTransport,
   clock: Clock,
@@ -103,7 +108,8 @@ async function open(
     }
   };
   const body = await wait(() => transport({ ...call, signal: connection.signal })).catch((error: unknown) => {
-    // Handlers report their errors inside the body, so 404 means that a server does not have the route.
+    // Handlers report their errors inside the response body. A 404 status therefore means that a server runs a release
+    // without this route.
     if (!(error instanceof StatusError) || error.code !== 404) throw error;
     const problem = `node "${call.nodeName}" or the server in use runs a release without volume operations`;
     throw new StatusError(501, "NotImplemented", `${problem}: upgrade Wherry there`);

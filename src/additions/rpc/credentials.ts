@@ -1,4 +1,7 @@
-/** The credential with which one server calls another. It is valid for one request at one server, for a short time. */
+/**
+ * The credential that authenticates a call from one server to another. It is valid only briefly, and only for one
+ * request to one server.
+ */
 import { createHash, createHmac, hkdfSync, timingSafeEqual } from "node:crypto";
 import type { Clock } from "../../env/clock.ts";
 import { StatusError } from "../../kinds/meta/status_error.ts";
@@ -12,17 +15,18 @@ export interface SignedRequest {
   readonly url: URL;
 }
 
-/** A credential is accepted this long before and after its time, by the receiver's clock. */
+/** The maximum difference between a credential's timestamp and the receiver's clock. */
 export const validMs = 300_000;
 
 /**
- * The response header with the receiver's time, in milliseconds since 1970. Sent if a credential's time is out of
- * range.
+ * The response header with the receiver's time, in milliseconds since 1970. It is sent if a credential's timestamp is
+ * out of range.
  */
 export const timeHeader = "wherry-rpc-time";
 
 /**
- * The signature is valid, but its time is out of range. The caller can sign again with `nowMs`, the receiver's time.
+ * The credential's signature is valid, but its timestamp is out of range. The caller can sign the request again with
+ * `nowMs`, the receiver's time.
  */
 export class ExpiredCredential extends StatusError {
   readonly nowMs: number;
@@ -45,14 +49,18 @@ export class CallCredentials {
   readonly #offsetsMs = new Map<string, number>();
 
   /**
-   * The key is derived from the CA's key, which only servers have, so it needs neither a quorum nor a writable disk.
+   * Derives the signing key from the CA's private key, which only servers have. This needs neither a quorum nor a
+   * writable disk.
    */
   constructor(caKeyPem: string, clock: Pick<Clock, "now">) {
     this.#key = new Uint8Array(hkdfSync("sha256", caKeyPem, "", "wherry rpc 1", 32));
     this.#clock = clock;
   }
 
-  /** Call this with the headers of a 401 response. Later credentials for that server use that server's time. */
+  /**
+   * Records a server's clock offset from the headers of its 401 response. Later credentials for that server are
+   * timestamped by its clock.
+   */
   learnTime(server: string, headers: Headers): void {
     const time = headers.get(timeHeader) ?? "";
     if (/^\d{1,15}$/.test(time)) this.#offsetsMs.set(server, Number(time) - this.#clock.now());
@@ -65,7 +73,10 @@ export class CallCredentials {
     return `Wherry-RPC ${time}.${digest}.${this.#signature(server, request, time, digest)}`;
   }
 
-  /** Resolves to the body, which is read only if the signature is valid. Rejects with StatusError 401. */
+  /**
+   * Verifies the credential and returns the request body. The body is read only if the signature is valid. Throws a 401
+   * StatusError if the credential is invalid.
+   */
   async verify(
     server: string,
     request: SignedRequest,

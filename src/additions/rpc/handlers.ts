@@ -1,4 +1,4 @@
-/** The node's side: runs the registered handlers and encodes their responses. */
+/** The server side of node RPC: runs the registered handlers and encodes their responses. */
 import type { Clock } from "../../env/clock.ts";
 import { badRequest, StatusError } from "../../kinds/meta/status_error.ts";
 import { abortedWith } from "../../lib/abort.ts";
@@ -6,7 +6,7 @@ import type { NodeOperationRequest } from "../wherry_api/storage/node_operations
 import type { Download, Operation, OperationContext, OperationHandlers } from "./operation.ts";
 import { encodeFrame, encodeMessage, failureOf, frameType, heartbeatMs } from "./wire.ts";
 
-/** If the caller reads more slowly than the handler reports, the oldest reports are dropped. */
+/** The maximum number of queued progress reports. If the caller reads too slowly, the oldest reports are dropped. */
 const maxQueuedReports = 256;
 
 type Responder = (request: NodeOperationRequest) => AsyncIterable<Uint8Array>;
@@ -31,7 +31,10 @@ export class NodeOperations implements OperationHandlers {
     this.#unavailable = undefined;
   }
 
-  /** For a server that has no volumes. Requests fail with 503 and this reason. */
+  /**
+   * Makes requests fail with 503 and this reason, except for always-available operations. Used on a server that has no
+   * volumes.
+   */
   disable(reason: string): void {
     this.#unavailable = reason;
   }
@@ -100,7 +103,8 @@ export class NodeOperations implements OperationHandlers {
     caller.addEventListener("abort", abort, { once: true });
     try {
       for await (const chunk of respond(own.signal)) {
-        // The caller sees a cut stream (503), rather than whichever error the abort caused in the handler.
+        // End the stream early, which the caller reports as 503. Do not send the error that the abort caused in the
+        // handler.
         if (own.signal.aborted) return;
         yield chunk;
       }
@@ -143,7 +147,10 @@ async function* messages(
   }
 }
 
-/** Takes a chunk from the handler only when the caller wants one, so a slow caller slows the handler down. */
+/**
+ * Encodes a download as frames. It pulls a chunk from the handler only when the caller reads, so a slow caller applies
+ * backpressure to the handler.
+ */
 async function* frames(clock: Clock, open: () => Promise<AsyncIterable<Uint8Array>>): AsyncGenerator<Uint8Array> {
   const source = (async function* () {
     yield* await open();

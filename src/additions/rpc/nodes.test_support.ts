@@ -7,9 +7,9 @@ import { NodeOperations } from "./handlers.ts";
 import type { NodeCaller, OperationHandlers } from "./operation.ts";
 
 export class FakeNodes {
-  /** Has the rights of a server. */
+  /** A caller with a server's permissions. */
   readonly caller: NodeCaller;
-  /** Has the rights of an administrator, as the CLI does. */
+  /** A caller with an administrator's permissions, like the CLI. */
   readonly adminCaller: NodeCaller;
   /** Every request so far, as "NODE OPERATION". */
   readonly calls: string[] = [];

@@ -1,14 +1,17 @@
 /**
- * Operations on one node, which the CLI, the leader or another node requests through any server's API.
- * The caller and the node share a definition; `handlers.ts` serves it and `caller.ts` calls it.
+ * Node RPC: operations that run on one node. The CLI, the leader or another node can request them through any server's
+ * API. Both sides share the operation's definition: `handlers.ts` serves it and `caller.ts` calls it.
  */
 import type { z } from "zod";
 
 /** A request with a JSON result. It may run for hours and report progress; it is aborted if the caller disconnects. */
 export interface Operation<Request, Result, Progress = never> {
-  /** Part of the URL, such as "backup". Servers of different releases call each other, so a name never changes. */
+  /**
+   * The operation's name in the URL, such as "backup". Never change a name, because servers of different releases call
+   * each other.
+   */
   readonly name: string;
-  /** "admins" includes the servers. */
+  /** Who may call the operation. "admins" also allows the servers. */
   readonly allowed: "admins" | "servers";
   readonly request: z.ZodType<Request>;
   readonly result: z.ZodType<Result>;
@@ -17,7 +20,7 @@ export interface Operation<Request, Result, Progress = never> {
   readonly progress?: z.ZodType<Progress>;
 }
 
-/** A request whose response is a stream of bytes. Data is always pulled by the node that stores it. */
+/** A request whose response is a stream of bytes. There are no uploads: the node that receives data always pulls it. */
 export interface Download<Request> {
   readonly name: string;
   readonly allowed: "admins" | "servers";
@@ -46,15 +49,16 @@ export interface OperationHandlers {
 export interface CallOptions<Progress> {
   readonly signal?: AbortSignal;
   /**
-   * The timeout for the entire call, which then fails with 503. Without it, a call lasts as long as the node responds.
+   * The timeout for the entire call, after which it fails with 503. Without a timeout, a call continues for as long as
+   * the node responds.
    */
   readonly timeoutMs?: number;
   readonly onProgress?: (progress: Progress) => void;
 }
 
 /**
- * Calls a node. Rejects with StatusError: the handler's own, 503 if the node is unreachable or stops responding, or 501
- * if its release does not have the operation.
+ * Calls operations on a node. A failed call throws StatusError: the handler's own error, 503 if the node is unreachable
+ * or stops responding, or 501 if the node's release does not have the operation.
  */
 export interface NodeCaller {
   call<Request, Result, Progress>(
@@ -63,7 +67,10 @@ export interface NodeCaller {
     request: Request,
     options?: CallOptions<Progress>,
   ): Promise<Result>;
-  /** The iteration throws if the stream is cut short or the handler fails, so a stream that ends is complete. */
+  /**
+   * Starts a download. Iterating throws if the stream is truncated or the handler fails, so a stream that ends normally
+   * is complete.
+   */
   stream<Request>(
     nodeName: string,
     download: Download<Request>,

@@ -35,7 +35,7 @@ function setUp() {
   return { clock, nodes, n1: nodes.node("n1"), run, failure, read };
 }
 
-test("an operation that is silent for hours delivers its progress and its result", async () => {
+test("an operation does not time out if it reports progress only once an hour", async () => {
   const { clock, nodes, n1, run } = setUp();
   n1.handle(count, async ({ to }, { report }) => {
     for (let at = 1; at <= to; at++) await sleep(clock, hourMs).then(() => report(at));
@@ -57,7 +57,7 @@ test("each kind of failure has its own status code", async () => {
   expect(await failure(nodes.adminCaller.stream("n1", bytes, {}, never))).toMatchObject({ code: 403 });
 });
 
-test("a handler is aborted when its caller gives up or its node stops", async () => {
+test("a handler is aborted when the caller aborts or the node stops", async () => {
   const { clock, nodes, n1, failure } = setUp();
   const signals: AbortSignal[] = [];
   n1.handle(count, async (_, { signal }) => {
@@ -74,7 +74,7 @@ test("a handler is aborted when its caller gives up or its node stops", async ()
   expect(signals.map((signal) => signal.aborted)).toEqual([true, true]);
 });
 
-test("a node that stops responding fails the call after 30 s", async () => {
+test("a call fails after 30 s if the node stops responding", async () => {
   const { clock, failure } = setUp();
   const caller = nodeCaller(() => new Promise(() => {}), clock);
   expect(await failure(caller.call("n1", count, { to: 1 }))).toMatchObject({ code: 503 });
@@ -92,7 +92,7 @@ test("a download throws if it is truncated at any offset", async () => {
   }
 });
 
-test("a download waits for a slow reader and a slow handler, and delivers the handler's error", async () => {
+test("a slow download applies backpressure and delivers the handler's error", async () => {
   const { clock, nodes, n1, failure } = setUp();
   let produced = 0;
   n1.serve(bytes, async () =>

@@ -3,15 +3,17 @@ import { z } from "zod";
 import { describeError } from "../../env/log.ts";
 import { StatusError } from "../../kinds/meta/status_error.ts";
 
-/** A node sends something at least this often while its handler runs. */
+/** How often a node sends a heartbeat while its handler has nothing else to send. */
 export const heartbeatMs = 5000;
-/** A caller gives up after waiting this long for the next byte. */
+/** How long a caller waits for the next byte before it fails the call. */
 export const idleTimeoutMs = 30_000;
 
 const Failure = z.object({ code: z.number(), reason: z.string(), message: z.string() });
 type Failure = z.infer<typeof Failure>;
 
-/** A caller ignores other types, so that a later release can add some. */
+/**
+ * One line of an operation's response. A caller ignores unknown message types, so that later releases can add types.
+ */
 const Message = z.object({ type: z.string(), value: z.unknown().optional() });
 export type Message = z.infer<typeof Message>;
 
@@ -28,7 +30,7 @@ export function errorOf(value: unknown): StatusError {
 export const encodeMessage = (type: "progress" | "heartbeat" | "result" | "error", value?: unknown): Uint8Array =>
   new TextEncoder().encode(`${JSON.stringify({ type, value })}\n`);
 
-/** An incomplete last line is dropped. */
+/** Decodes newline-delimited JSON messages. An incomplete last line is dropped. */
 export async function* decodeMessages(chunks: AsyncIterable<Uint8Array>): AsyncGenerator<Message> {
   const decoder = new TextDecoder();
   let rest = "";
@@ -43,7 +45,7 @@ export async function* decodeMessages(chunks: AsyncIterable<Uint8Array>): AsyncG
 export const frameType = { data: 1, heartbeat: 2, end: 3, error: 4 } as const;
 const headerBytes = 5;
 
-/** One byte for the type, four for the length (big-endian), and the payload. */
+/** Encodes a frame: one byte for the type, four bytes for the length (big-endian), and the payload. */
 export function encodeFrame(type: number, payload: Uint8Array = new Uint8Array()): Uint8Array {
   const frame = new Uint8Array(headerBytes + payload.length);
   frame[0] = type;
@@ -59,7 +61,7 @@ export interface FramePart {
   readonly isLast: boolean;
 }
 
-/** Yields payloads as they arrive, without collecting or copying them. */
+/** Decodes frames. Payloads are yielded in parts as they arrive, without buffering or copying. */
 export async function* decodeFrames(chunks: AsyncIterable<Uint8Array>): AsyncGenerator<FramePart> {
   const header = new Uint8Array(headerBytes);
   let [filled, left] = [0, 0];

@@ -5,23 +5,28 @@ import type { NodeProgress, Upgrade } from "./status.ts";
 
 export type UpgradeNode = Pick<NodeProgress, "name" | "role">;
 
-/** The dependencies of the upgrade service and the coordinator, which their server provides. */
+/** The access to the cluster that the upgrade service and the coordinator need. The server they run on provides it. */
 export interface UpgradeCluster {
   readonly nodeName: string;
   readonly client: Client;
   readonly clock: Clock;
   clusterId(): string;
-  /** Servers, witnesses and agents. */
+  /** Lists all servers, witnesses and agents. */
   nodes(): Promise<UpgradeNode[]>;
-  /** Rejects with StatusError: 422 is the node's own verdict, and any other code may be temporary. */
+  /**
+   * Sends a request to a node. Throws StatusError: 422 means that the node rejected the request, and any other code may
+   * be temporary.
+   */
   call(node: UpgradeNode, request: NodeRequest): Promise<NodeStatus>;
-  /** Whether the member is connected to this server. True for a node that is not a member. */
+  /**
+   * Whether the node is connected to this server as a store member. Always true for a node that is not a store member.
+   */
   isConnected(node: UpgradeNode): boolean;
   load(): Promise<{ readonly upgrade: Upgrade | undefined; readonly revision: number }>;
-  /** Resolves to false if the state has changed since `revision`. */
+  /** Stores the upgrade's state. Resolves to false if the state has changed since `revision`. */
   save(upgrade: Upgrade, revision: number): Promise<boolean>;
-  /** Absent with an external etcd. */
+  /** Takes a backup of the cluster. Undefined if the cluster uses an external etcd. */
   readonly backUp: (() => Promise<NonNullable<Upgrade["backup"]>>) | undefined;
-  /** Absent with an external etcd. */
+  /** Transfers Raft leadership to a node. Undefined if the cluster uses an external etcd. */
   readonly moveLeader: ((nodeName: string) => Promise<void>) | undefined;
 }

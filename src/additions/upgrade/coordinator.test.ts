@@ -28,10 +28,10 @@ interface FakeNode extends UpgradeNode {
   fault?: "crashes" | "crashes after 15 s" | "shares its executable" | "vanishes" | "full disk" | undefined;
 }
 
-/** Nodes that follow the protocol, and take two seconds for each start. */
+/** A cluster of fake nodes that implement the upgrade protocol. Each restart takes two seconds. */
 class FakeCluster {
   readonly restarts: string[] = [];
-  /** When each node was restarted and confirmed. */
+  /** When each node last received each type of request, keyed by "TYPE NODE". */
   readonly timesMs: Record<string, number> = {};
   readonly nodes: FakeNode[];
   upgrade: Upgrade | undefined;
@@ -158,11 +158,15 @@ scenario("a single server upgrades itself", ["s1"], async (cluster) => {
   expect(cluster.versions()).toEqual([next]);
 });
 
-scenario("each new leader continues, and no node restarts twice", ["s1", "s2", "s3"], async (cluster, sim) => {
-  for (let at = 1; at <= 8; at++) sim.clock.schedule(at * 3100, () => cluster.elect(`s${(at % 3) + 1}`));
-  expect((await cluster.run({ archive })).phase).toBe("succeeded");
-  expect([cluster.restarts.sort(), cluster.maxDown]).toEqual([["s1", "s2", "s3"], 1]);
-});
+scenario(
+  "an upgrade continues across leader changes without restarting a node twice",
+  ["s1", "s2", "s3"],
+  async (cluster, sim) => {
+    for (let at = 1; at <= 8; at++) sim.clock.schedule(at * 3100, () => cluster.elect(`s${(at % 3) + 1}`));
+    expect((await cluster.run({ archive })).phase).toBe("succeeded");
+    expect([cluster.restarts.sort(), cluster.maxDown]).toEqual([["s1", "s2", "s3"], 1]);
+  },
+);
 
 scenario("a failed upgrade stops, and can be continued", ["s1", "s2", "s3"], async (cluster) => {
   cluster.node("s3").fault = "crashes";
@@ -180,7 +184,7 @@ scenario("a rollback restarts only the nodes that were upgraded", ["s1", "s2", "
   expect([cluster.restarts, cluster.versions()]).toEqual([["s2", "s3", "s2"], Array(3).fill(old)]);
 });
 
-scenario("no other node restarts if one never returns", ["s1", "s2", "s3"], async (cluster) => {
+scenario("no other node restarts if a restarted node never comes back", ["s1", "s2", "s3"], async (cluster) => {
   cluster.node("s2").fault = "vanishes";
   expect((await cluster.run({ archive })).error).toContain('node "s2": it did not come back');
   expect(cluster.restarts).toEqual(["s2"]);
@@ -192,18 +196,24 @@ scenario("no node restarts while another member is not ready", ["s1", "s2", "s3"
   expect(cluster.restarts).toEqual([]);
 });
 
-scenario("no node restarts if one has a full disk", ["s1", "s2", "s3"], async (cluster) => {
+scenario("no node restarts if any node has a full disk", ["s1", "s2", "s3"], async (cluster) => {
   cluster.node("s3").fault = "full disk";
   expect((await cluster.run({ archive })).error).toBe('node "s3": no space');
   expect(cluster.restarts).toEqual([]);
 });
 
-scenario("an upgrade does not start if a node is down or forbids it", ["s1", "s2", "s3"], async (cluster) => {
-  cluster.node("s2").isDown = true;
-  cluster.node("s3").status.blocker = "upgrades are turned off";
-  expect(await failureOf(cluster.run({ archive }))).toMatch(/s2: connection refused.*\n.*s3: upgrades are turned off/);
-  expect(cluster.upgrade).toBeUndefined();
-});
+scenario(
+  "an upgrade does not start if a node is down or has upgrades turned off",
+  ["s1", "s2", "s3"],
+  async (cluster) => {
+    cluster.node("s2").isDown = true;
+    cluster.node("s3").status.blocker = "upgrades are turned off";
+    expect(await failureOf(cluster.run({ archive }))).toMatch(
+      /s2: connection refused.*\n.*s3: upgrades are turned off/,
+    );
+    expect(cluster.upgrade).toBeUndefined();
+  },
+);
 
 for (const names of [["s1"], ["s1", "s2"], ["a1", "s1"]])
   scenario(`a release that crashes after 15 s reaches only one of ${names.join(", ")}`, names, async (cluster) => {
@@ -212,25 +222,29 @@ for (const names of [["s1"], ["s1", "s2"], ["a1", "s1"]])
     expect([cluster.restarts.length, cluster.versions()]).toEqual([1, names.map(() => old)]);
   });
 
-scenario("each node is soaked, except the last if a node like it has passed", ["s1", "s2", "s3"], async (cluster) => {
+scenario("every node but the last must stay ready for the full soak time", ["s1", "s2", "s3"], async (cluster) => {
   await cluster.run({ archive, soakSeconds: 600, timeoutSeconds: 10 });
   const soaked = ["s1", "s2", "s3"].map((name) => cluster.secondsBetween(`try ${name}`, `confirm ${name}`) >= 600);
   expect([cluster.upgrade?.phase, soaked]).toEqual(["succeeded", [false, true, true]]);
 });
 
-scenario("a node whose executable another node installed is soaked too", ["a1", "s1", "w1"], async (cluster) => {
-  cluster.node("a1").fault = "shares its executable";
-  expect((await cluster.run({ archive })).phase).toBe("succeeded");
-  expect(cluster.secondsBetween("try a1", "try s1")).toBeGreaterThan(20);
-});
+scenario(
+  "the soak time also applies to a node that shares its executable with another node",
+  ["a1", "s1", "w1"],
+  async (cluster) => {
+    cluster.node("a1").fault = "shares its executable";
+    expect((await cluster.run({ archive })).phase).toBe("succeeded");
+    expect(cluster.secondsBetween("try a1", "try s1")).toBeGreaterThan(20);
+  },
+);
 
-scenario("the upgrade stops if a node crashes after its soak", ["s1", "s2", "s3"], async (cluster, sim) => {
+scenario("the upgrade stops if a node crashes after its soak time", ["s1", "s2", "s3"], async (cluster, sim) => {
   sim.clock.schedule(35_000, () => Object.assign(cluster.node("s2").status, { crashes: 1 }));
   expect((await cluster.run({ archive })).error).toContain('node "s2": version 0.3.0 crashed after it was installed');
   expect(cluster.restarts).toEqual(["s2", "s3"]);
 });
 
-scenario("the overview shows a node that has rolled itself back since", ["s1", "s2"], async (cluster) => {
+scenario("the overview reports a node that rolled itself back after the upgrade", ["s1", "s2"], async (cluster) => {
   const { id } = await cluster.run({ archive });
   Object.assign(cluster.node("s2").status, { version: old, attempt: { id, phase: "failed", error: "it crashed" } });
   expect(await cluster.overview()).toMatchObject({
@@ -257,14 +271,14 @@ for (const down of ["a1", "s3", "w1"])
     },
   );
 
-scenario("a rollback continues without a node that goes down before its staging", ["a1", "s1"], async (cluster) => {
+scenario("a rollback skips a node that goes down before its executable is staged", ["a1", "s1"], async (cluster) => {
   await cluster.run({ archive });
   cluster.onBackup = () => Object.assign(cluster.node("a1"), { isDown: true });
   const { nodes } = await cluster.run({ rollback: true });
   expect([nodes[0]?.skipped, cluster.versions()]).toEqual([expect.stringContaining("cannot stage"), [next, old]]);
 });
 
-scenario("a rollback leaves a node that was upgraded manually", ["s1", "s2"], async (cluster) => {
+scenario("a rollback does not change a node that was upgraded manually", ["s1", "s2"], async (cluster) => {
   await cluster.run({ archive });
   cluster.node("s2").status.version = "0.4.0";
   await cluster.run({ archive: laterArchive });
@@ -272,14 +286,18 @@ scenario("a rollback leaves a node that was upgraded manually", ["s1", "s2"], as
   expect(cluster.versions()).toEqual([next, "0.4.0"]);
 });
 
-scenario("a rollback includes the nodes of every run of the upgrade", ["s1", "s2", "s3"], async (cluster) => {
-  cluster.node("s3").fault = "crashes";
-  await cluster.run({ archive });
-  cluster.node("s3").fault = undefined;
-  for (const _ of ["continued", "repeated"]) await cluster.run({ archive });
-  await cluster.run({ rollback: true });
-  expect(cluster.versions()).toEqual([old, old, old]);
-});
+scenario(
+  "a rollback also reverts nodes that an earlier run of the same upgrade changed",
+  ["s1", "s2", "s3"],
+  async (cluster) => {
+    cluster.node("s3").fault = "crashes";
+    await cluster.run({ archive });
+    cluster.node("s3").fault = undefined;
+    for (const _ of ["continued", "repeated"]) await cluster.run({ archive });
+    await cluster.run({ rollback: true });
+    expect(cluster.versions()).toEqual([old, old, old]);
+  },
+);
 
 for (const arm of ["s1", "s2", "a1"])
   scenario(

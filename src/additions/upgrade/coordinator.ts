@@ -9,22 +9,29 @@ import type { NodeStatus } from "./node_protocol.ts";
 import { chunkBytes, isRunning, type NodeProgress, soakWithinMs, type Upgrade } from "./status.ts";
 
 const pollMs = 500;
-/** How long a node must stay ready with a version that is known to work. */
+/** How long a node must stay ready if its version is already known to work, such as in a rollback. */
 const settleMs = 2000;
-/** The time for a node to shut down twice. It is added to the timeout of each of the node's two starts. */
+/**
+ * The time allowed for a node's two shutdowns. An upgrade restarts a node twice: first to try the new version, and then
+ * to install it.
+ */
 const shutdownMs = 60_000;
 
-/** Ends the upgrade. Other errors are retried until the step's deadline. */
+/** An error that fails the upgrade. Other errors are retried until the step's deadline. */
 class UpgradeFailed extends Error {}
 
 /** A step's deadline has passed. */
 class TimedOut extends UpgradeFailed {}
 
-/** Resolves when no upgrade is running, or when `signal` is aborted. Rejects if the store is unavailable. */
+/**
+ * Runs the stored upgrade. Resolves when no upgrade is running, or when `signal` is aborted. Throws if the store is
+ * unavailable.
+ */
 export async function runUpgrade(cluster: UpgradeCluster, log: Log, signal: AbortSignal): Promise<void> {
   while (!signal.aborted) {
     const { upgrade, revision } = await cluster.load();
-    // A cluster that was restored from a backup may contain a pin without an upgrade.
+    // Unpin the storage formats even without an upgrade, because a cluster that was restored from a backup may still
+    // have the pin.
     if (upgrade === undefined || !isRunning(upgrade)) return unpinFormats(cluster.client);
     const next = await new Step(cluster, upgrade, signal).run();
     if (signal.aborted) return;
@@ -40,15 +47,15 @@ export async function runUpgrade(cluster: UpgradeCluster, log: Log, signal: Abor
   }
 }
 
-/** Followers first, then witnesses, agents and the leader. */
+/** Returns the next node to restart. The order is followers, witnesses, agents, and finally the leader. */
 function nextToRestart({ nodes }: Upgrade, leader: string): NodeProgress | undefined {
   const rank = ({ name, role }: NodeProgress) => (name === leader ? 3 : ["server", "witness", "agent"].indexOf(role));
   return nodes.filter(({ state }) => state === "staged").sort((a, b) => rank(a) - rank(b))[0];
 }
 
 /**
- * How long the node must stay ready before the upgrade continues. The last node gets only `settleMs` if a node with the
- * same role and architecture has passed.
+ * Returns the node's soak time: how long it must stay ready before the upgrade continues. The last node waits only
+ * `settleMs` if a node with the same role and architecture has already been upgraded.
  */
 function soakMsOf(node: NodeProgress, { archive, nodes, soakSeconds, timeoutSeconds }: Upgrade): number {
   if (archive === undefined) return settleMs;
@@ -138,7 +145,10 @@ class Step {
     throw new UpgradeFailed(`it staged version ${staged} instead of ${node.to}${advice}`);
   }
 
-  /** A rollback continues without a node that has gone down since it began. */
+  /**
+   * Handles a staging error. In a rollback, a node that does not respond in time is skipped. Any other error is
+   * rethrown.
+   */
   #skip(node: NodeProgress, error: unknown): Upgrade {
     if (this.#upgrade.archive !== undefined || !(error instanceof TimedOut)) throw error;
     return this.#with(node, "unchanged", { skipped: error.message });
@@ -171,8 +181,9 @@ class Step {
   }
 
   /**
-   * A restart must not cost the quorum, so every member has to be ready first. A rollback waits only for the members
-   * that it has restarted, because the release may keep the others down.
+   * Waits until every store member is ready, so that restarting `next` does not lose the quorum. A rollback waits only
+   * for the members that it has already restarted, because the faulty release may prevent the other members from
+   * becoming ready.
    */
   async #waitForMembers(next: NodeProgress): Promise<void> {
     const cluster = this.#cluster;
@@ -228,7 +239,7 @@ class Step {
     return this.#with(node, "done");
   }
 
-  /** Repeats `action` until it succeeds. */
+  /** Retries `action` until it succeeds. After `limitMs`, throws TimedOut with a message that starts with `failure`. */
   async #until<T>(failure: string, limitMs: number, action: () => Promise<T>): Promise<T> {
     const { clock } = this.#cluster;
     const deadlineMs = clock.monotonicMs() + limitMs;

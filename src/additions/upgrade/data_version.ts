@@ -17,7 +17,7 @@ async function read(disk: Disk, dataDir: string): Promise<Requirement | "damaged
   }
 }
 
-/** Why `version` must not open the directory. Undefined if it may. */
+/** Returns the reason why `version` must not open the data directory, or undefined if it may. */
 export async function whyTooOld(disk: Disk, dataDir: string, version: string): Promise<string | undefined> {
   const required = await read(disk, dataDir);
   if (required === "damaged")
@@ -26,7 +26,7 @@ export async function whyTooOld(disk: Disk, dataDir: string, version: string): P
   return `Wherry ${version} is too old for the data directory ${dataDir}: the data uses ${required.format}, which requires ${required.release} or later. Install that version, or restore an older backup into an empty directory`;
 }
 
-/** Never lowers the requirement. */
+/** Records the minimum version for the data directory, unless the recorded minimum is already at least as high. */
 export async function requireVersion(disk: Disk, dataDir: string, requirement: Requirement): Promise<void> {
   if (releaseOf(requirement.release) === undefined) return;
   const present = await read(disk, dataDir);

@@ -1,19 +1,26 @@
-/** The requests that a server sends to one node. Releases call each other, so fields may only be added. */
+/**
+ * The upgrade requests that a server sends to one node. The two may run different releases, so fields may only be
+ * added.
+ */
 import { z } from "zod";
 import { ArchiveChunk, ArchiveInfo, Sha256, UpgradeBackup } from "./status.ts";
 
-/** Every request can be repeated. */
+/** Every request is idempotent. */
 export const NodeRequest = z.discriminatedUnion("type", [
   z.object({ type: z.literal("status") }),
   ArchiveChunk.extend({ type: z.literal("write") }),
   z.object({ type: z.literal("read"), sha256: Sha256, offset: z.int().min(0) }),
-  /** Reads the architecture of an archive. Only nodes that report their own `architecture` know this request. */
+  /**
+   * Reads the architecture of an archive. Only nodes that report `architecture` in their status support this request.
+   */
   z.object({ type: z.literal("inspect"), sha256: Sha256 }),
   /** Verifies and unpacks the archive. Without an archive, stages the previous executable. */
   z.object({ type: z.literal("stage"), archive: ArchiveInfo.optional() }),
   z.object({ type: z.literal("try"), id: z.string(), version: z.string(), timeoutMs: z.number() }),
   /**
-   * Earlier releases do not soak, and omit `isSoaked`. The node then ignores the request until it has soaked itself.
+   * Tells the node to install the version on trial. `isSoaked` means that the node has stayed ready for the soak time.
+   * Leaders of earlier releases do not wait and omit the field. The node then ignores the request until it has waited
+   * for the soak time itself.
    */
   z.object({
     type: z.literal("confirm"),
@@ -32,22 +39,27 @@ export const timeoutMsOf = ({ type }: NodeRequest): number =>
 export const NodeStatus = z.object({
   version: z.string(),
   isReady: z.boolean(),
-  /** Earlier releases omit it, and exist only for amd64. */
+  /** The node's CPU architecture. Earlier releases omit it, and were built only for amd64. */
   architecture: z.string().optional(),
   /** Why this node's executable cannot be replaced, and what to do. */
   blocker: z.string().optional(),
-  /** The version that replaced the executable while the node ran. `blocker` does not apply to a change to it. */
+  /**
+   * The version of the executable on disk, if it was replaced while the node was running. `blocker` does not prevent a
+   * change to this version.
+   */
   replacement: z.string().optional(),
   staged: z.string().optional(),
   previous: z.string().optional(),
-  /** How often this version has crashed since it was installed, while it is on probation. */
+  /**
+   * How often this version has crashed since it was installed. Set only during the probation period after an upgrade.
+   */
   crashes: z.number().optional(),
   attempt: z
     .object({
       id: z.string(),
       phase: z.enum(["requested", "trying", "confirmed", "installed", "failed"]),
       error: z.string().optional(),
-      /** There was no trial, because another node on the host had installed the executable. */
+      /** True if there was no trial run, because another node on the same host had already installed the executable. */
       isUntried: z.boolean().optional(),
     })
     .optional(),
@@ -56,12 +68,18 @@ export const NodeStatus = z.object({
 });
 export type NodeStatus = z.infer<typeof NodeStatus>;
 
-/** A node's executable. Rejects with StatusError 422 if the request cannot succeed without a user's help. */
+/**
+ * Handles upgrade requests for one node's executable. Throws a 422 StatusError if a request cannot succeed until a user
+ * intervenes.
+ */
 export interface Installation {
   handle(request: NodeRequest): Promise<NodeStatus>;
 }
 
-/** The definition for `rpc/`. Administrators cannot call it, so they cannot skip the service's checks. */
+/**
+ * The RPC operation for these requests. Only servers may call it, so that administrators cannot bypass the upgrade
+ * service's checks.
+ */
 export const upgradeOperation = {
   name: "upgrade",
   allowed: "servers",

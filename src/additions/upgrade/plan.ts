@@ -10,7 +10,7 @@ export const rejected = (message: string) => new StatusError(409, "Conflict", me
 
 type Plan = Pick<Upgrade, "version" | "nodes" | "archive">;
 
-/** A node's status, or else the error. */
+/** A node's status, or the error if the status request failed. */
 interface Report {
   readonly node: UpgradeNode;
   readonly status?: NodeStatus;
@@ -28,7 +28,7 @@ async function survey(cluster: UpgradeCluster): Promise<Report[]> {
 
 const architectureOf = (status: NodeStatus) => status.architecture ?? "amd64";
 
-/** `holder` is the server that has the uploaded archives. */
+/** Plans an upgrade. `holder` is the name of the server that stores the uploaded archives. */
 export async function planUpgrade(
   cluster: UpgradeCluster,
   holder: string,
@@ -40,7 +40,8 @@ export async function planUpgrade(
   const archives = new Map<string, ArchiveInfo>();
   for (const { sha256, size } of uploaded) {
     const found = sourceStatus.architecture && (await cluster.call(source, { type: "inspect", sha256 })).data;
-    // Staging rejects a file of no known architecture, unless it runs on the node.
+    // If the architecture is unknown, assume that it matches this server's. Staging fails later if the executable does
+    // not run.
     const architecture = found ?? architectureOf(sourceStatus);
     if (archives.has(architecture))
       throw rejected(`nothing was changed, because two of the archives are for ${architecture}; specify one of them`);
@@ -50,7 +51,7 @@ export async function planUpgrade(
     `it needs an archive for ${architecture}, but got only ${[...archives.keys()].join(" and ")}; specify wherry-VERSION-linux-${architecture}.tar.xz`;
   const reports = await survey(cluster);
   const archive = archives.get(architectureOf(sourceStatus));
-  // Only an executable that runs on the holder can report the version.
+  // The version is found by running the executable, so stage the archive for the holder's own architecture.
   const version = archive && (await cluster.call(source, { type: "stage", archive })).staged;
 
   const problems: string[] = [];
@@ -107,11 +108,14 @@ export async function planRollback(cluster: UpgradeCluster, last: Upgrade | unde
   return { version, nodes };
 }
 
-/** The version that the node ran before it was upgraded to `last.version`. Null if no such upgrade changed it. */
+/**
+ * Returns the version that the node ran before it was upgraded to `last.version`, or null if the upgrade did not change
+ * the node.
+ */
 function originOf(last: Upgrade, name: string, status: NodeStatus | undefined): string | null {
   const node = last.nodes.find((one) => one.name === name);
   if (node === undefined) return null;
-  // Earlier releases record no origin, so only the node knows whether an earlier run changed it.
+  // Earlier releases do not record `origin`. In that case, use the previous version that the node reports.
   if (node.state === "unchanged") return node.origin === undefined ? (status?.previous ?? null) : node.origin;
   if (last.archive === undefined) return node.state === "done" ? null : node.to;
   return node.state === "pending" || node.state === "staged" ? null : node.from;

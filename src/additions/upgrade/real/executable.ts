@@ -24,7 +24,10 @@ async function architectureOfFile(path: string): Promise<string | undefined> {
   return executableArchitecture(await file.read(0, elfHeaderBytes).finally(() => file.close()));
 }
 
-/** Extracting to standard output means that the archive cannot choose a path, an owner or a mode. */
+/**
+ * Starts tar to extract the executable from an archive. It extracts to standard output, so that the archive cannot
+ * control the file's path, owner or mode.
+ */
 function extract(archive: string, output: number | "pipe") {
   const args = ["-xOf", archive, "--wildcards", "--no-wildcards-match-slash", "wherry-*/wherry"];
   // Decompression takes most of the staging time, and xz before 5.6 uses one thread by default.
@@ -43,7 +46,9 @@ function extract(archive: string, output: number | "pipe") {
   return { tar, finished };
 }
 
-/** The architecture of an executable, or of the one in an archive. Undefined if it is not known. */
+/**
+ * Returns the architecture of an executable, or of the executable in an archive. Returns undefined if it is unknown.
+ */
 export async function architectureIn(archive: string): Promise<string | undefined> {
   const own = await architectureOfFile(archive);
   if (own !== undefined) return own;
@@ -91,7 +96,7 @@ export async function versionOf(executable: string): Promise<string> {
   return version;
 }
 
-/** Why the executable cannot be replaced. Undefined if it can. */
+/** Returns the reason why the executable cannot be replaced, or undefined if it can. */
 export async function whyIrreplaceable(
   executable: string,
   packageFiles = "/var/lib/dpkg/info/wherry.list",
@@ -117,9 +122,9 @@ export async function keepCopy(from: string, to: string): Promise<void> {
 }
 
 /**
- * Replaces `executable` atomically and durably with a copy of `source`. It must be a copy, because a hard link would
- * have the SELinux label of the data directory, which systemd may not execute. `beforeRename` runs once the copy
- * exists.
+ * Replaces `executable` atomically and durably with a copy of `source`. A hard link would not work: it would have the
+ * data directory's SELinux label, and systemd may not execute files with that label. `beforeRename` runs after the copy
+ * is written.
  */
 export async function replace(executable: string, source: string, beforeRename = async () => {}): Promise<void> {
   // Nodes that share an executable must not share the temporary file.
@@ -143,7 +148,7 @@ const copiedAttributes = ["security.selinux", "security.capability", "system.pos
 /** Gives `to` the owner, mode, SELinux label, capabilities and ACL of `from`. */
 export async function copyAttributes(from: string, to: string): Promise<void> {
   const [wanted, present] = [await stat(from), await stat(to)];
-  // A change of the owner clears the set-ID bits and the capabilities, so it comes first.
+  // Change the owner first, because chown clears the set-ID bits and the capabilities.
   if (wanted.uid !== present.uid || wanted.gid !== present.gid) await chown(to, wanted.uid, wanted.gid);
   await chmod(to, wanted.mode & 0o7777);
   const libc = await loadLibc();

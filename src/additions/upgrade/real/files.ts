@@ -1,5 +1,6 @@
 /**
- * The files of an upgrade in `DATA-DIR/upgrade`: the archives, the staged and previous executables, and the attempt.
+ * Manages the files in `DATA-DIR/upgrade`: the archives, the staged and previous executables, and the record of the
+ * current upgrade attempt.
  */
 import { createHash } from "node:crypto";
 import { createReadStream, existsSync } from "node:fs";
@@ -19,11 +20,16 @@ const Attempt = NodeStatus.shape.attempt
   .extend({ version: z.string(), timeoutMs: z.number(), backup: UpgradeBackup.optional() });
 export type Attempt = z.infer<typeof Attempt>;
 
-/** `source` is the archive's checksum, or "previous". */
+/**
+ * The metadata that is stored next to an executable. `source` is the archive's checksum, or "previous" in a rollback.
+ */
 const Executable = z.object({ version: z.string(), source: z.string().optional() });
 type Executable = z.infer<typeof Executable>;
 
-/** For the new and the previous executable, and so that an upgrade does not take the store's last free space. */
+/**
+ * The free space required in addition to the archive. It holds the new and the previous executable, and leaves space
+ * for the store.
+ */
 const reserveBytes = 512 * 1024 * 1024;
 const retainedVersions = 10;
 
@@ -32,7 +38,10 @@ export class UpgradeFiles {
   /** The staged executable. It is named "wherry", because that name appears in process lists. */
   readonly next: string;
   readonly #previous: string;
-  /** The running executable, which another node on this host may replace before this node's trial. */
+  /**
+   * A copy of the running executable. It is needed because another node on this host may replace the original before
+   * this node is upgraded.
+   */
   readonly #outgoing: string;
   readonly #archives: string;
   readonly #dataDir: string;
@@ -74,7 +83,10 @@ export class UpgradeFiles {
 
   architectureOf = (sha256: string) => architectureIn(join(this.#archives, sha256));
 
-  /** The record is written last, so an executable that has one is complete and has run on this host. */
+  /**
+   * Unpacks the archive, or without an archive, stages the previous executable. The metadata file is written last, so
+   * its presence shows that the executable is complete and runs on this host.
+   */
   async stage(archive: ArchiveInfo | undefined): Promise<Executable> {
     const source = archive?.sha256 ?? "previous";
     const staged = await this.staged();
@@ -96,7 +108,7 @@ export class UpgradeFiles {
     const actual = hash.digest("hex");
     if (actual !== sha256)
       throw new Error(`the archive is damaged: its SHA-256 checksum is ${actual}, not ${sha256}; upload it again`);
-    // Other nodes are sent this file, also after a power cut.
+    // Make the archive durable, because other nodes may still need to download it after a power failure.
     await syncPath(archive);
     await realDisk.syncDirectory(this.#archives);
     await unpack(archive, this.next);
@@ -116,19 +128,20 @@ export class UpgradeFiles {
     await realDisk.syncDirectory(this.directory);
   }
 
-  /** Replaces `executable` atomically with the staged one. It can be repeated until the rename has happened. */
+  /** Atomically replaces `executable` with the staged executable. Safe to retry until the final rename has happened. */
   async install(executable: string, version: string): Promise<void> {
     if ((await this.staged())?.source === "previous") {
       await replace(executable, this.next);
-      // The rollback has happened, and the next start discards the file too.
+      // Ignore errors: the rollback has succeeded, and the next start also deletes the previous executable.
       return this.discardPrevious().catch(() => undefined);
     }
     await replace(executable, this.next, () => this.#keep(executable, version, this.#previous));
   }
 
-  /** Run by the new version at its first start. */
+  /** Finishes an installation. The new version calls this at its first start. */
   async completeInstallation(executable: string, version: string, isUntried: boolean): Promise<void> {
-    // Earlier releases install a hard link, which has the data directory's SELinux label.
+    // Earlier releases install a hard link, which has the data directory's SELinux label. Restore the original
+    // attributes.
     if ((await isSameFile(executable, this.next)) && (await this.staged())?.source !== "previous")
       await copyAttributes(this.#previous, executable);
     const outgoing = await readJson(`${this.#outgoing}.json`, Executable);
@@ -139,8 +152,8 @@ export class UpgradeFiles {
   }
 
   /**
-   * The version that `version` replaced, if its executable is still here. After a manual installation there is none,
-   * because the executable that is here belongs to an earlier upgrade.
+   * Returns the version that `version` replaced, if its executable is still saved. Returns undefined after a manual
+   * installation, because the saved executable then belongs to an earlier upgrade.
    */
   async previous(version: string): Promise<EarlierVersion | undefined> {
     const latest = (await this.#unrecorded()) ?? (await readRecord(realDisk, this.#dataDir))?.earlierVersions?.[0];
@@ -149,7 +162,10 @@ export class UpgradeFiles {
       : undefined;
   }
 
-  /** Every release leaves a note beside the executable that it has replaced. Earlier releases have no other record. */
+  /**
+   * Returns the previous version if it is not in the installation record yet. It is read from the metadata file that
+   * every release writes next to the replaced executable. Earlier releases write only that file.
+   */
   async #unrecorded(): Promise<EarlierVersion | undefined> {
     const note = await readJson(`${this.#previous}.json`, Executable);
     if (note === undefined) return undefined;
@@ -159,7 +175,10 @@ export class UpgradeFiles {
     return { version, executable: this.#previous, replacedBy: installed?.version, backup: installed?.backup };
   }
 
-  /** Moves the note into the installation record, and deletes a previous executable that is the running version. */
+  /**
+   * Moves the previous version's metadata into the installation record. Deletes the previous executable if it has the
+   * same version as the running one.
+   */
   async recordPrevious(executable: string, version: string): Promise<void> {
     const added = await this.#unrecorded();
     if (added !== undefined && added.version !== version) {
@@ -197,7 +216,10 @@ export class UpgradeFiles {
 
 const withoutExecutable = ({ executable: _, ...rest }: EarlierVersion): EarlierVersion => rest;
 
-/** A missing or damaged record must never keep a node from starting. */
+/**
+ * Reads a JSON file. Returns undefined if it is missing or damaged, because that must never prevent a node from
+ * starting.
+ */
 export async function readJson<T>(path: string, schema: z.ZodType<T>): Promise<T | undefined> {
   try {
     return schema.parse(JSON.parse(await readFile(path, "utf8")));
