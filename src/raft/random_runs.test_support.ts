@@ -147,7 +147,7 @@ export function runTrial(trial: Trial): Cluster {
     },
     write: (id) => cluster.completeWrite(id),
     propose: (id) => cluster.act(id, (raft) => raft.propose(bytes(`p${++proposal}`))),
-    // Prefer members that believe they are the leader, because stale reads would happen there.
+    // Prefer members in the leader role, because a deposed leader is where a stale read would happen.
     read: (id) => cluster.read(dice.pick(cluster.alive.filter(({ raft }) => raft?.role === "leader"))?.id ?? id),
     crash: (id) => cluster.crash(id),
     restart: (id) => {

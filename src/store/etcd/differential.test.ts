@@ -132,7 +132,7 @@ class Requests {
   }
 }
 
-/** The response or the error code, normalized for comparison. */
+/** Awaits a request, and returns its response or error code in a form that can be compared. */
 async function outcome(work: Promise<unknown>): Promise<unknown> {
   try {
     return plain(await work);
@@ -152,7 +152,7 @@ function plain(value: unknown): unknown {
     if (name === "revision" && "succeeded" in value) return false;
     return member !== undefined;
   });
-  // Compare only the public fields, because the embedded store's versions have more.
+  // Compare only the public fields, because the embedded store's key-value objects also have internal ones.
   if (value.constructor !== Object && "key" in value && "modRevision" in value) {
     const kv = Object.fromEntries(
       ["key", "value", "createRevision", "modRevision", "version", "lease"].map((name) => [

@@ -154,7 +154,7 @@ describe.skipIf(Bun.which("etcd") === null)("The store on an etcd (needs etcd)",
     expect(watched.batches.map(({ revision }) => revision)).toEqual([2, 3]);
   });
 
-  test("an outage is logged once with its reason, and so is the recovery", async () => {
+  test("logs an outage and its recovery once each", async () => {
     const logged: string[] = [];
     const note = (message: string, fields?: Readonly<Record<string, unknown>>) =>
       logged.push(`${message} ${fields?.reason ?? ""}`);
@@ -170,7 +170,7 @@ describe.skipIf(Bun.which("etcd") === null)("The store on an etcd (needs etcd)",
     expect(logged.slice(1)).toEqual([expect.stringMatching(/^etcd is responding again/)]);
   });
 
-  test("a write whose response is lost has an unknown outcome and is not repeated; a read is retried", async () => {
+  test("after a lost response, retries a read but not a write", async () => {
     const proxy = await TcpProxy.to(etcd.port);
     cleanups.push(() => proxy.close());
     const direct = await open(etcd.url);
@@ -188,7 +188,7 @@ describe.skipIf(Bun.which("etcd") === null)("The store on an etcd (needs etcd)",
     expect(kv?.version).toBe(1);
   });
 
-  test("a write with an oversized response has an unknown outcome; an oversized read or request fails with TooLarge", async () => {
+  test("an oversized response makes a write's outcome unknown, and fails a read with TooLarge", async () => {
     const maxResponseBytes = 100_000;
     const store = await open(etcd.url, { openChannel: (options) => openChannel({ ...options, maxResponseBytes }) });
     await store.txn(of(put("k1", new Uint8Array(200_000))));
@@ -212,7 +212,7 @@ describe.skipIf(Bun.which("etcd") === null)("The store on an etcd (needs etcd)",
     expect(watched.batches.every(({ events }) => events.length === 4)).toBe(true);
   });
 
-  test("one of two servers leads, and the other takes over immediately with a higher term when it stops", async () => {
+  test("a second server takes over with a higher term when the leader closes", async () => {
     const [first, second] = [await open(etcd.url, { name: "first" }), await open(etcd.url, { name: "second" })];
     const terms: (number | undefined)[][] = [[], []];
     first.onLeadership((term) => terms[0]?.push(term));
@@ -232,7 +232,7 @@ describe.skipIf(Bun.which("etcd") === null)("The store on an etcd (needs etcd)",
     expect((await second.range({ key: bytes("k1") })).kvs.map((kv) => kv.version)).toEqual([2]);
   });
 
-  test("a partitioned leader steps down before another is elected, and its term's writes are rejected", async () => {
+  test("a partitioned leader steps down before another server is elected", async () => {
     const proxy = await TcpProxy.to(etcd.port);
     cleanups.push(() => proxy.close());
     const leaderTtlSeconds = 2;
@@ -265,7 +265,7 @@ describe.skipIf(Bun.which("etcd") === null)("The store on an etcd (needs etcd)",
     expect(await codeOf(store.txn({ ...of(put("k1", "1")), term: first ?? 0 }))).toBe("Unavailable");
   });
 
-  test("only one leader compacts, to the revision of the previous round", async () => {
+  test("only one server compacts in each round", async () => {
     const [store, other] = [await open(etcd.url), await open(etcd.url)];
     let leads = true;
     const make = (of: Store) =>
@@ -325,7 +325,7 @@ describe.skipIf(Bun.which("etcd") === null)("The store on an etcd (needs etcd)",
   });
 });
 
-describe.skipIf(Bun.which("etcd") === null)("An etcd of three members (needs etcd)", () => {
+describe.skipIf(Bun.which("etcd") === null)("A three-member etcd cluster (needs etcd)", () => {
   let members: RealEtcd[];
   beforeEach(async () => {
     members = await RealEtcd.startCluster(3);
@@ -379,7 +379,7 @@ describe.skipIf(Bun.which("etcd") === null)("An etcd of three members (needs etc
     for (const revision of revisions) expect(seen).toContain(revision);
   });
 
-  test("closes the watch stream of a member without quorum, and watches resume when quorum returns", async () => {
+  test("watches resume after etcd loses and regains quorum", async () => {
     const [first, ...others] = members;
     const reasons: string[] = [];
     const store = await open(first?.url ?? "", {
@@ -485,7 +485,7 @@ describe.skipIf(Bun.which("etcd") === null)("An etcd with TLS (needs etcd)", () 
     expect((await store.range(all)).kvs).toHaveLength(1);
   });
 
-  test("fails immediately if its certificate is from another CA", async () => {
+  test("fails immediately if etcd's certificate is from an untrusted CA", async () => {
     const other = await pki.createCa("other-ca", 30);
     await expect(open(etcd.url, { tls: { authority: other.certificatePem } })).rejects.toThrow(/certificate/);
   });

@@ -68,7 +68,7 @@ function operationMessage(operation: Operation): kv.RequestOpInput {
   }
 }
 
-/** Ignores `request.term`. */
+/** Converts a transaction to etcd's message. Ignores `request.term`, which the caller must enforce. */
 export function txnMessage(request: TxnRequest): kv.TxnRequestInput {
   return {
     compare: request.compare.map(compareMessage),
@@ -82,7 +82,10 @@ export function rangeResult(response: Decoded<typeof kv.rangeResponse>): RangeRe
   return { revision: header?.revision ?? 0, kvs, count, more };
 }
 
-/** `revision` is that of the outermost transaction, because etcd reports none for nested transactions. */
+/**
+ * Converts etcd's transaction response. `revision` comes from the outermost transaction, because etcd does not report
+ * one for nested transactions.
+ */
 export function txnResult(response: kv.TxnResponse, revision: number): TxnResponse {
   const results = response.responses.map((result): OperationResult => {
     const { responseRange, responsePut, responseDeleteRange, responseTxn } = result;
@@ -97,7 +100,7 @@ export function txnResult(response: kv.TxnResponse, revision: number): TxnRespon
   return { revision, succeeded: response.succeeded, results };
 }
 
-/** Returns undefined for an event without a key, which etcd never sends. */
+/** Converts etcd's watch event. Returns undefined for an event without a key, which etcd never sends. */
 export function watchEvent(event: Decoded<typeof kv.event>): WatchEvent | undefined {
   if (event.kv === undefined) return undefined;
   const kv: KeyValue = event.kv;

@@ -16,7 +16,7 @@ const openOn = (etcd: RealEtcd): Promise<Store> =>
   openEtcdStore({ ...realEffects, endpoints: [etcd.url], name: "test", compaction: "off" });
 
 describe.skipIf(Bun.which("etcd") === null)("on a real server (needs etcd)", () => {
-  storeContract("The store on an etcd", async () => {
+  storeContract("The etcd store against a real etcd", async () => {
     const etcd = await supply.take();
     let store = await openOn(etcd);
     return {
@@ -38,7 +38,7 @@ describe.skipIf(Bun.which("etcd") === null)("on a real server (needs etcd)", () 
 });
 
 /** Runs Wherry's etcd client against Wherry's etcd server, so that each tests the other. */
-storeContract("The store on a Wherry's etcd port", async () => {
+storeContract("The etcd store against Wherry's etcd server", async () => {
   const etcdServer = await serverUnderTest();
   const store = await openEtcdStore({
     ...realEffects,

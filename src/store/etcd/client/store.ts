@@ -35,7 +35,7 @@ export interface EtcdStoreOptions {
   readonly requestTimeoutMs?: number;
   /** How long to wait for etcd at startup. Default 30 s. */
   readonly startTimeoutMs?: number;
-  /** A failed leader is replaced after about this time. Default 10. */
+  /** The TTL of the leader's lease, and so about how long it takes to replace a failed leader. Default 10. */
   readonly leaderTtlSeconds?: number;
   /**
    * The compaction interval, which is also the minimum history retained. Only the leader compacts. Default 5 minutes.
@@ -43,7 +43,7 @@ export interface EtcdStoreOptions {
   readonly compaction?: { readonly everyMs: number } | "off";
   /** How often etcd's status is polled. Default 15 s. */
   readonly statusEveryMs?: number;
-  /** For tests. */
+  /** Overrides how the gRPC channel is opened. For tests. */
   readonly openChannel?: (options: OpenChannelOptions) => GrpcChannel;
 }
 
@@ -51,8 +51,8 @@ export interface EtcdStoreOptions {
 const slowStartWarningMs = 2000;
 
 /**
- * Opens a Store backed by an external etcd v3 cluster. Resolves when etcd responds and has a quorum. Rejects with
- * Unavailable after `startTimeoutMs`, or with InvalidArgument if etcd denies access or is older than 3.4.
+ * Opens a Store backed by an external etcd v3 cluster. Resolves when etcd responds and has a quorum. Throws Unavailable
+ * after `startTimeoutMs`, or InvalidArgument if etcd denies access or is older than 3.4.
  */
 export async function openEtcdStore(options: EtcdStoreOptions): Promise<Store> {
   const store = new EtcdStore(options);
@@ -249,8 +249,8 @@ class EtcdStore implements Store {
   // Status
 
   /**
-   * The status of the connected etcd member. All fields but the revision can be `statusEveryMs` old. `term` and
-   * `isLeader` describe this server's election (election.ts), not etcd's Raft state.
+   * Returns the status of the connected etcd member. All fields except the revision can be up to `statusEveryMs` old.
+   * `term` and `isLeader` describe the election among Wherry servers (election.ts), not etcd's Raft state.
    */
   status(): StoreStatus {
     const { revision, clusterId, memberId } = this.#client;

@@ -20,14 +20,16 @@ export interface WatchesOptions {
   readonly seen: (header: Decoded<typeof responseHeader>) => void;
   /** Switches to another member, because the current one has lost quorum. */
   readonly leave: () => void;
-  /** Writes the fence key and returns the revision of that write. */
+  /**
+   * Writes the fence key, a marker used to report watch progress (see `EtcdWatches`), and returns the write's revision.
+   */
   readonly fence: () => Promise<number>;
 }
 
 interface Watcher {
   readonly request: WatchRequest;
   readonly listener: WatchListener;
-  /** All events in the range before this revision have been delivered. */
+  /** The next revision to deliver. All earlier events in the range have been delivered. */
   next: number;
   /** The watch ID on the server. Each create request uses a new one. */
   id: number;
@@ -37,7 +39,7 @@ interface Watcher {
   wasRequested: boolean;
   /** Whether the server has confirmed the current ID. */
   isCreated: boolean;
-  /** The events of a revision that continues in the next fragment. */
+  /** Buffered events of a revision that continues in the next fragment. */
   held: WatchEvent[];
   /** Progress was requested, and the fence has not been written yet. */
   wantsProgress: boolean;
@@ -58,9 +60,10 @@ const maxBackoffMs = 1000;
  * Listeners are called immediately, so only an incomplete revision is ever buffered, and the stream's flow control
  * provides backpressure.
  *
- * WatchProgressRequest is not used. Before etcd 3.4.25 and 3.5.8 its response can overtake events (etcd #15220), and
- * later versions omit it for a watch that has had no events (#17507). Instead, the client writes a fence key and widens
- * the watch to include that key. Every etcd version delivers the events of one watch in revision order.
+ * Progress is not requested with WatchProgressRequest. Before etcd 3.4.25 and 3.5.8, its response can overtake events
+ * (etcd #15220), and later versions omit it for a watch that has had no events (#17507). Instead, the client writes a
+ * marker key (the fence) and widens the watch to include that key. Events arrive in revision order in every etcd
+ * version, so once the fence's event arrives, all earlier events have arrived too.
  */
 export class EtcdWatches {
   readonly #options: WatchesOptions;
@@ -188,8 +191,8 @@ export class EtcdWatches {
       filters,
       prevKv: previous,
       watchId: watcher.id,
-      // Advances a quiet watch, so that it does not resume at a compacted revision. These notifications arrive in
-      // order.
+      // Periodic progress notifications advance an idle watch, so that it does not resume at a compacted revision.
+      // Unlike responses to WatchProgressRequest, they never overtake events.
       progressNotify: true,
       fragment: true,
     };
@@ -277,7 +280,7 @@ export class EtcdWatches {
     }
   }
 
-  /** Returns false if the watch has ended. */
+  /** Delivers one revision's events to the listener. Returns false if the watch has ended. */
   #deliver(watcher: Watcher, revision: number, all: readonly WatchEvent[], response: Response): boolean {
     const { request, listener } = watcher;
     const events = watcher.isWide ? all.filter((event) => isWanted(request, event)) : all;

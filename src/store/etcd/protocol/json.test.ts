@@ -8,7 +8,7 @@ import * as kv from "./kv_messages.ts";
 const bytes = (text: string) => new Uint8Array(Buffer.from(text));
 
 describe("messages as JSON", () => {
-  test("uses the .proto field names, strings for 64-bit integers and base64 for bytes, and omits defaults", () => {
+  test("follows the proto3 JSON mapping, with the .proto field names", () => {
     const header = { clusterId: 2n ** 64n - 1n, memberId: 0n, revision: 7, raftTerm: 2 };
     const value = { header, kvs: [{ key: bytes("a"), value: bytes(""), lease: -1n }], more: true, count: 1 };
     expect(JSON.stringify(toJson(kv.rangeResponse, value))).toBe(

@@ -13,7 +13,10 @@ function isMembers(value: unknown): value is Members {
   return typeof value === "object" && value !== null && !Array.isArray(value) && !(value instanceof Uint8Array);
 }
 
-/** Omits default values. Encodes 64-bit integers as strings, bytes as base64, and enums by name. */
+/**
+ * Converts a message to JSON. Omits default values, and encodes 64-bit integers as strings, bytes as base64 and enums
+ * by name.
+ */
 export function toJson(message: Message, value: unknown): Members {
   const members: Record<string, unknown> = {};
   if (!isMembers(value)) throw new TypeError(`Cannot write ${typeof value} as ${message.name}`);
@@ -44,8 +47,8 @@ function valueToJson(of: FieldType, value: unknown): unknown {
 }
 
 /**
- * Accepts field names as in the .proto files or in lowerCamelCase, enums by name or number, and 64-bit integers with or
- * without quotes.
+ * Parses a message from JSON. Accepts field names as in the .proto files or in lowerCamelCase, enums by name or number,
+ * and 64-bit integers with or without quotes.
  */
 export function fromJson(message: Message, json: unknown, path = ""): Members {
   if (!isMembers(json)) throw new MalformedJson(`${path || message.name} must be an object`);

@@ -110,7 +110,10 @@ export const compare = message("Compare", {
   rangeEnd: bytes(64),
 });
 
-/** Exactly one field is set. These types are written by hand because nested transactions make them recursive. */
+/**
+ * One operation of a transaction. Exactly one field is set. The transaction types are written by hand, because nested
+ * transactions make them recursive.
+ */
 export interface RequestOp {
   readonly requestRange?: Decoded<typeof rangeRequest> | undefined;
   readonly requestPut?: Decoded<typeof putRequest> | undefined;

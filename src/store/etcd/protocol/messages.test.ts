@@ -168,7 +168,7 @@ describe("messages", () => {
     });
   });
 
-  test("a oneof field is encoded even with its default value, because unset means something else", () => {
+  test("encodes a oneof field even if it has its default value", () => {
     const bytes = kv.compare.encode({ target: "VALUE", key: text("a"), value: new Uint8Array() });
     expect([...bytes]).toEqual([0x10, 3, 0x1a, 1, 0x61, 0x3a, 0]);
     expect(kv.compare.decode(bytes).value).toEqual(new Uint8Array());
@@ -188,7 +188,7 @@ describe("messages", () => {
     expect([...kv.putRequest.encode({ key: text("a") })]).toEqual([0x0a, 1, 0x61]);
   });
 
-  test("a frame is a flag, the length and the message", () => {
+  test("a gRPC frame consists of a flag byte, the length and the message", () => {
     expect([...kv.putRequest.encodeFrame({ key: text("a") })]).toEqual([0, 0, 0, 0, 3, 0x0a, 1, 0x61]);
     const large = kv.putRequest.encodeFrame({ value: new Uint8Array(3_000_000).fill(7) });
     expect(new DataView(large.buffer, large.byteOffset).getUint32(1)).toBe(large.length - 5);
@@ -202,7 +202,8 @@ describe("messages", () => {
   });
 });
 
-// The files spell enum values differently from etcd, so only the numbers are compared. See testdata/proto/README.md.
+// The test copies of the .proto files name enum values differently from etcd, so only the enum numbers are compared.
+// See testdata/proto/README.md.
 const protoDirectory = join(import.meta.dirname, "testdata", "proto");
 
 describe("etcd's .proto files", () => {

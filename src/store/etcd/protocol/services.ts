@@ -9,7 +9,7 @@ import * as recipe from "./concurrency_messages.ts";
 import * as kv from "./kv_messages.ts";
 
 export interface Method<Request extends Message = Message, Response extends Message = Message> {
-  /** Such as "/etcdserverpb.KV/Range". */
+  /** The gRPC path, such as "/etcdserverpb.KV/Range". */
   readonly path: string;
   readonly request: Request;
   readonly response: Response;

@@ -76,7 +76,7 @@ describe("Cluster", () => {
     expect(failure?.text).toContain("wherry token create");
   });
 
-  test("members can be removed, updated and promoted, and invalid changes fail with etcd's errors", async () => {
+  test("removes, updates and promotes members, and rejects invalid changes with etcd's errors", async () => {
     const done: string[] = [];
     const cannot = () => Promise.reject(new StoreError("InvalidArgument", "it cannot be"));
     const members = [member(1n, "voter"), member(2n, "learner")];
@@ -167,7 +167,7 @@ describe("Maintenance", () => {
     });
   });
 
-  test("hashes are those of the store", async () => {
+  test("Hash and HashKV return the store's hash", async () => {
     const own = await etcdServer.store.hashKv(0);
     expect(await callUnary(etcdServer, methods.hashKv, {})).toMatchObject({ hash: own.hash, compactRevision: 0 });
     expect((await callUnary(etcdServer, methods.hash, {})).hash).toBe(own.hash);
