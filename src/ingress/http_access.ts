@@ -116,7 +116,7 @@ export interface ClientCertificate {
   readonly crl?: string;
   /** "any" admits every client, and only reports the result to the backend. */
   readonly verify: "on" | "optional" | "optional_no_ca" | "any";
-  /** If every route of the host has this, a client without a valid certificate is disconnected in the handshake. */
+  /** If every route of the host has this and the same CA, a client without a valid certificate is disconnected. */
   readonly inHandshake?: true;
   /** The maximum number of intermediate CAs. */
   readonly depth: number;
@@ -125,8 +125,6 @@ export interface ClientCertificate {
   /** Where a client with a missing or invalid certificate is redirected instead of getting 400. */
   readonly errorPage?: string;
   readonly passCertificate: boolean;
-  /** When the Ingress or Gateway was created. If the routes of a host have different CAs, the oldest one applies. */
-  readonly createdAt?: string;
 }
 
 export const clientCertificateHeaders: readonly string[] = [

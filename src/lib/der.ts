@@ -1,6 +1,7 @@
 /** The subset of ASN.1 DER (X.690) that certificate requests need. Only single-byte tags are supported. */
 
 export const derTags = {
+  boolean: 0x01,
   integer: 0x02,
   bitString: 0x03,
   null: 0x05,

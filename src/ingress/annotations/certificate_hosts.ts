@@ -47,22 +47,7 @@ export function certificateHosts(
           const other = describeIngress(requirement.cause, ingress.metadata.namespace);
           reportRequirement(host, other, requirement.filter, own, reporter(ingress));
         }
-  reportDefaultHostConflicts([...requirements.values()], reporter);
   return (hosts, isSecure) => protect(hosts, requirementsOf, isSecure);
-}
-
-/** The default host has no owner, so its handshake uses the oldest CA of any namespace. */
-function reportDefaultHostConflicts(all: readonly Requirement[], reporter: (ingress: Observed<Ingress>) => Report) {
-  let oldestCa: string | undefined;
-  for (const { cause, filter } of new Map(all.map((candidate) => [candidate.cause, candidate])).values()) {
-    if (filter.type !== "clientCertificate" || !hostsOf(cause).includes("")) continue;
-    oldestCa ??= filter.ca;
-    if (filter.ca !== oldestCa)
-      reporter(cause)(
-        "ClientCertificateConflict",
-        "the rules without a host admit no client, because an older Ingress of another namespace has another CA for the default host. Add a host to the rules",
-      );
-  }
 }
 
 /** Returns the requirements of the namespace itself, followed by those of the host's owner. */
@@ -92,7 +77,7 @@ function reportRequirement(
   else if (own !== undefined && !isSame(own, filter))
     report(
       "ClientCertificateConflict",
-      `the older ${other} has other auth-tls-* settings for ${name}. Both apply, and a different CA admits no client. Use the same settings`,
+      `the older ${other} has other auth-tls-* settings for ${name}. Both apply, so a client must satisfy both. Use the same settings`,
     );
 }
 
@@ -126,11 +111,10 @@ function isOpenOverHttp({ key, path, backends }: HttpRoute): boolean {
   return key.startsWith("acme/") || backends.length === 0 || isChallengePath(path.value);
 }
 
-/** The filter goes first, because the ingress proxy takes a host's CA from the first such filter. */
+/** The filter goes first, because the route's own filter must be the last one to set the ssl-client-* headers. */
 function withFilter(route: HttpRoute, filter: HttpFilter): HttpRoute {
   if (filter === closed) return { key: route.key, path: route.path, filters: [closed], backends: [] };
   return { ...route, filters: [filter, ...(route.filters ?? []).filter((own) => !isSame(own, filter))] };
 }
 
-const settingsOf = (filter: HttpFilter): string => JSON.stringify({ ...filter, createdAt: undefined });
-const isSame = (a: HttpFilter, b: HttpFilter): boolean => a.type === b.type && settingsOf(a) === settingsOf(b);
+const isSame = (a: HttpFilter, b: HttpFilter): boolean => a.type === b.type && JSON.stringify(a) === JSON.stringify(b);

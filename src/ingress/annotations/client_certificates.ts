@@ -50,11 +50,10 @@ export function clientCertificateFilter(annotations: Annotations, context: Annot
     );
   const settings = {
     verify: verify === undefined || verify === "off" ? "on" : verify,
-    depth: depthOf(annotations),
+    depth: annotations.read("auth-tls-verify-depth", wholeNumber) || 1,
     ...defined("subjectPattern", subjectPatternOf(annotations)),
     ...defined("errorPage", errorPageOf(annotations)),
     passCertificate: annotations.flag("auth-tls-pass-certificate-to-upstream") === true,
-    ...defined("createdAt", context.ingress.metadata.creationTimestamp),
   } satisfies Partial<ClientCertificate>;
   const trust = trustOf(secret ?? "", context);
   if (!("problem" in trust)) return { type: "clientCertificate", ...trust, ...settings };
@@ -87,16 +86,6 @@ function isCertificate(pem: string): boolean {
   } catch {
     return false;
   }
-}
-
-function depthOf(annotations: Annotations): number {
-  const depth = annotations.read("auth-tls-verify-depth", wholeNumber);
-  if (depth !== undefined)
-    annotations.ignore(
-      "auth-tls-verify-depth",
-      `${depth} is enforced only for the intermediate CAs that ca.crt contains`,
-    );
-  return depth || 1;
 }
 
 function subjectPatternOf(annotations: Annotations): string | undefined {

@@ -193,7 +193,7 @@ const maxIntermediateCas = 8;
 
 /** The Gateway's `tls.frontend`, which applies to its HTTPS listeners and those of its ListenerSets. */
 function clientValidationOf(
-  { metadata: { namespace = "", creationTimestamp: createdAt = "" }, spec: { tls } }: Observed<Gateway>,
+  { metadata: { namespace = "" }, spec: { tls } }: Observed<Gateway>,
   { protocol, port }: Spec,
   objects: GatewayObjects,
 ): { readonly filter?: ClientCertificate; readonly problem?: GatewayCondition | undefined } {
@@ -207,7 +207,7 @@ function clientValidationOf(
       ? ({ verify: "any" } as const)
       : ({ verify: "on", inHandshake: true } as const);
   return {
-    filter: { type: "clientCertificate", ca, ...mode, depth: maxIntermediateCas, passCertificate: false, createdAt },
+    filter: { type: "clientCertificate", ca, ...mode, depth: maxIntermediateCas, passCertificate: false },
     problem,
   };
 }

@@ -34,15 +34,6 @@ export interface RouteReport {
 
 type Parent = AttachedRoute["parents"][number];
 
-const unavailable: Pick<HttpRoute, "filters" | "backends"> = {
-  filters: [{ type: "answer", status: 503, body: "Service Unavailable\n" }],
-  backends: [],
-};
-
-const clientCaConflict = ({ port }: LiveListener, host: string) =>
-  `this route returns 503 for ${host || "every host"} on port ${port}, because an older route's Gateway has ` +
-  "another CA in tls.frontend: use the same CA, or another host or port";
-
 /** Routes must be added in their order of precedence, and HTTPRoutes and GRPCRoutes before TLSRoutes. */
 export class Placements {
   readonly routes: ListenerRoute[] = [];
@@ -53,8 +44,6 @@ export class Placements {
   readonly #httpHosts = new Set<string>();
   /** The UID of the route that gets the traffic, by "LISTENER DECLARED-HOST". */
   readonly #streamOwners = new Map<string, string>();
-  /** The client CA of the oldest route that has one, by "NODE-PORT HOST". */
-  readonly #clientCas = new Map<string, string>();
   readonly #objects: GatewayObjects;
   readonly #owners: HostOwners;
   readonly #clientCertificates: ReadonlyMap<Observed<Gateway>, string>;
@@ -101,12 +90,6 @@ export class Placements {
         });
         if (routes.length === 0 && read.routes.length > 0) continue;
         const placement = { listener, host, declaredHost: declared.find((name) => coversHost(name, host)) ?? "" };
-        if (!this.#takeClientCa(listener, host)) {
-          rejection ??= { reason: "ClientCertificateConflict", message: clientCaConflict(listener, host) };
-          // The rules stay in the table, so that their requests do not reach a route without client certificates.
-          for (const route of routes) this.routes.push({ ...placement, route: { ...route, ...unavailable } });
-          continue;
-        }
         isPlaced = true;
         this.#attached.set(
           listener,
@@ -135,17 +118,6 @@ export class Placements {
       withRemark(verdict ?? accepted, isShadowed ? "an older route on the same listener gets the traffic" : undefined),
       findProblem("ResolvedRefs", "False") ?? trueCondition("ResolvedRefs"),
     ];
-  }
-
-  /**
-   * Returns false if an older route has another CA. A host's handshake has only one CA, so one of the two routes would
-   * admit no client.
-   */
-  #takeClientCa({ clientValidation, isProgrammed, awaitsService, nodePort }: LiveListener, host: string): boolean {
-    if (clientValidation === undefined || !isProgrammed || awaitsService) return true;
-    const key = `${nodePort} ${host}`;
-    if (!this.#clientCas.has(key)) this.#clientCas.set(key, clientValidation.ca);
-    return this.#clientCas.get(key) === clientValidation.ca;
   }
 
   /** The claim of another namespace that a rule without a host would take requests from. */

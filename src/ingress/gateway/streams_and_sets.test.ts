@@ -308,11 +308,7 @@ test.each([
   expect(found.routes[0]?.parents[0]?.conditions[0]).toMatchObject({ status: "True", message });
 });
 
-test.each([
-  ["ca", 443, ["", ""]],
-  ["other", 8443, ["", ""]],
-  ["other", 443, ["", "ClientCertificateConflict"]],
-])("a later Gateway with the client CA %p on port %d does not change a host's CA", (name, port, expected) => {
+test("Gateways on the same port and host each keep their own client CA", () => {
   const otherPem = atob(certificateSecret("other", "other.test").data?.["tls.crt"] ?? "");
   const other = stored<ConfigMap>({ metadata: { name: "other" }, data: { "ca.crt": otherPem } });
   const tlsOf = (ref: string) => ({
@@ -327,14 +323,14 @@ test.each([
       },
     });
   const found = translate({
-    gateways: [gatewayOf("shop", [https], tlsOf("ca")), gatewayOf("team", [{ ...https, port }], tlsOf(name))],
+    gateways: [gatewayOf("shop", [https], tlsOf("ca")), gatewayOf("team", [https], tlsOf("other"))],
     httpRoutes: [pathRoute("shop", "/a"), pathRoute("team", "/longer")],
     configMap: (_namespace, ref) => (ref === "ca" ? ca : other),
   });
-  expect(routeFailures(found)).toEqual(expected);
+  expect(routeFailures(found)).toEqual(["", ""]);
   const hosts = found.listeners.find((item) => item.port === 443)?.hosts ?? [];
-  const filters = hosts.flatMap(({ routes }) => routes.flatMap((route) => route.filters ?? []));
-  expect(new Set(filters.flatMap((item) => (item.type === "clientCertificate" ? item.ca : []))).size).toBe(1);
-  if (expected[1] !== "")
-    expect(routeFor(hosts, "x", "/longer")).toMatchObject({ filters: [{ status: 503 }], backends: [] });
+  const [shopCa, teamCa] = ["/a", "/longer"].map((path) =>
+    routeFor(hosts, "x", path)?.filters?.flatMap((item) => (item.type === "clientCertificate" ? item.ca.trim() : [])),
+  );
+  expect([shopCa, teamCa]).toEqual([[ca.data?.["ca.crt"]?.trim() ?? ""], [otherPem.trim()]]);
 });

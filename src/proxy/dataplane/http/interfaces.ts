@@ -1,5 +1,5 @@
 import type { Headers, Spellings } from "./messages/fields.ts";
-import type { ClientTrust, PeerCertificate, Wire } from "./transport/wire.ts";
+import type { ClientCa, PeerCertificate, Wire } from "./transport/wire.ts";
 
 /** The two sides of an exchange: the client, and the connection to an endpoint. Each uses HTTP/1.1 or HTTP/2. */
 
@@ -36,7 +36,7 @@ export interface Client {
   readonly publicListener: PublicListener;
   /** The client's address. Behind a trusted proxy, this is the address that the proxy reports. */
   address(): string;
-  peerCertificate(trust: ClientTrust): PeerCertificate;
+  peerCertificate(ca: ClientCa): PeerCertificate;
   /** Sends a 1xx response other than 101. */
   sendInformational(status: number, headers: Headers): void;
   /**

@@ -139,6 +139,23 @@ test("a Gateway's client validation disconnects clients without a valid certific
   }
 });
 
+test("a Gateway's client validation does not disconnect the clients of another Gateway on the same host", async () => {
+  bench = new HttpBench();
+  const to = [bench.backend(() => new Response())];
+  const strict = {
+    type: "clientCertificate",
+    verify: "on",
+    inHandshake: true,
+    depth: 8,
+    passCertificate: false,
+  } as const;
+  // The TLS library cannot load these two CAs together, because they lack a final newline.
+  const other = { to, path: { type: "prefix", value: "/other" }, filters: [{ ...strict, ca: podPair.cert }] } as const;
+  await bench.apply({ "": [other, { to, filters: [{ ...strict, ca: clientPair.cert }] }] }, [proxyPair]);
+  const replies = await Promise.all([clientPair, podPair, {}].map((pair) => get("app.example.com", pair)));
+  expect(replies.map((reply) => reply.split(" ").at(-1))).toEqual(["200", "400", "400"]);
+});
+
 test("a ClientHello is parsed however it is split into packets and records, and corrupt input never throws", async () => {
   bench = new HttpBench();
   const first = Promise.withResolvers<Buffer>();

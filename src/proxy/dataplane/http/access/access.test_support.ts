@@ -30,6 +30,7 @@ export function annotated(name: string, annotations: Texts, path: Partial<PathSp
 export class AccessBench extends HttpBench {
   /** By Service name. "app" responds with the request's headers as JSON. */
   readonly services = new Map<string, Endpoint[]>();
+  /** By "NAME" in the namespace "shop", or by "NAMESPACE/NAME". */
   readonly secrets = new Map<string, Texts>();
   readonly configMaps = new Map<string, Texts>();
 
@@ -42,9 +43,10 @@ export class AccessBench extends HttpBench {
 
   /** Returns the events that the Ingresses get. */
   async serve(...ingresses: ReturnType<typeof annotated>[]): Promise<string[]> {
-    const secrets = [...this.secrets].map(([name, texts]) => {
+    const secrets = [...this.secrets].map(([reference, texts]) => {
+      const [name = "", namespace = "shop"] = reference.split("/").reverse();
       const data = Object.entries(texts).map(([key, text]) => [key, Buffer.from(text).toString("base64")]);
-      return stored<Secret>({ metadata: { name }, data: Object.fromEntries(data) });
+      return stored<Secret>({ metadata: { namespace, name }, data: Object.fromEntries(data) });
     });
     const objects = {
       ...clusterOf(ingresses, { secrets }),

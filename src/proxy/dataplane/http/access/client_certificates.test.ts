@@ -1,32 +1,18 @@
 import { afterAll, afterEach, beforeAll, beforeEach, expect, test } from "bun:test";
-import { execFileSync } from "node:child_process";
-import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
-import { tmpdir } from "node:os";
-import { join } from "node:path";
+import { once } from "node:events";
+import { connect as connectHttp2 } from "node:http2";
 import { connect } from "node:tls";
 import { ingressRoutes } from "../../../../ingress/ingress_routes.ts";
 import { clusterOf, stored } from "../../../../ingress/objects.test_support.ts";
 import type { Secret } from "../../../../kinds/core/secret.ts";
 import { address } from "../ingress_proxy.test_support.ts";
-import { ClientTrusts } from "../tls/client_trust.ts";
+import { caExtension as ca, TestPki } from "../tls/pki.test_support.ts";
 import { AccessBench, annotated, type Texts } from "./access.test_support.ts";
 
-const directory = mkdtempSync(join(tmpdir(), "wherry-client-certificates-"));
-const read = (name: string) => readFileSync(join(directory, name), "utf8");
-const openssl = (...args: string[]) => execFileSync("openssl", args, { cwd: directory, stdio: "pipe" }).toString();
-
-function issue(name: string, subject: string, issuer?: string, extension = "basicConstraints=CA:FALSE"): void {
-  const key = ["-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:prime256v1", "-nodes", "-keyout", `${name}.key`];
-  const signer = issuer === undefined ? [] : ["-CA", `${issuer}.crt`, "-CAkey", `${issuer}.key`];
-  const content = ["-utf8", "-subj", subject, "-addext", extension, "-config", "openssl.cnf"];
-  openssl("req", "-x509", ...key, ...signer, ...content, "-out", `${name}.crt`);
-}
+const pki = new TestPki();
+const { issue, openssl, read } = pki;
 
 beforeAll(() => {
-  const config = "[req]\ndistinguished_name=dn\n[dn]\n[ca]\ndefault_ca=it\n[it]\ndatabase=index\ndefault_md=sha256\n";
-  writeFileSync(join(directory, "openssl.cnf"), config);
-  writeFileSync(join(directory, "index"), "");
-  const ca = "basicConstraints=critical,CA:TRUE";
   issue("root", "/O=Shop/CN=Root", undefined, ca);
   issue("first", "/CN=First", "root", ca);
   issue("second", "/CN=Second", "first", ca);
@@ -36,11 +22,14 @@ beforeAll(() => {
   issue("depth1", "/CN=one", "first");
   issue("depth2", "/CN=two", "second");
   issue("stranger", "/CN=ann");
-  const signer = ["-config", "openssl.cnf", "-cert", "root.crt", "-keyfile", "root.key"];
-  openssl("ca", ...signer, "-revoke", "bob.crt");
-  openssl("ca", ...signer, "-gencrl", "-crldays", "1", "-out", "root.crl");
-});
-afterAll(() => rmSync(directory, { recursive: true }));
+  pki.write("root.crl", pki.revocationList("root", ["bob"]));
+  // Another tenant's CA, with the same name as the first.
+  issue("rival", "/O=Shop/CN=Root", undefined, ca);
+  issue("eve", "/CN=ann", "rival");
+  pki.write("sent.key", read("depth1.key"));
+  pki.write("sent.crt", read("depth1.crt") + read("first.crt"));
+}, 30_000);
+afterAll(() => pki.remove());
 
 let bench: AccessBench;
 beforeEach(() => {
@@ -48,6 +37,12 @@ beforeEach(() => {
   bench.secrets.set("ca", { "ca.crt": `\uFEFF${read("root.crt").replaceAll("\n", "\r\n")}` });
 });
 afterEach(() => bench.close());
+
+type TestIngress = ReturnType<typeof annotated>;
+const inNamespace = (namespace: string, ingress: TestIngress): TestIngress => ({
+  ...ingress,
+  metadata: { ...ingress.metadata, namespace },
+});
 
 const settings = { "auth-tls-secret": "shop/ca" };
 
@@ -180,10 +175,6 @@ test("cert-manager's HTTP-01 solver stays reachable", async () => {
 });
 
 test.each(["team.test", "*.team.test"])("the CA of the shared host %s does not replace a guest's CA", (host) => {
-  const inNamespace = (namespace: string, ingress: ReturnType<typeof annotated>) => ({
-    ...ingress,
-    metadata: { ...ingress.metadata, namespace },
-  });
   const secret = (namespace: string, ca: string) =>
     stored<Secret>({ metadata: { namespace, name: "ca" }, data: { "ca.crt": btoa(read(ca)) } });
   const shared = inNamespace("team", annotated("shared", { "auth-tls-secret": "ca" }, { host, path: "/team" }));
@@ -200,17 +191,116 @@ test.each(["team.test", "*.team.test"])("the CA of the shared host %s does not r
   expect(cas).toEqual([read("stranger.crt"), read("root.crt")]);
 });
 
-test("another namespace's later CA does not lock out the clients of an Ingress without a host", () => {
-  const tenant = (namespace: string, ca: string, path: string) => {
-    const ingress = annotated("web", { "auth-tls-secret": "ca" }, { host: "", path });
-    const secret = stored<Secret>({ metadata: { namespace, name: "ca" }, data: { "ca.crt": btoa(read(ca)) } });
-    return { ingress: { ...ingress, metadata: { ...ingress.metadata, namespace } }, secret };
-  };
-  const tenants = [tenant("shop", "root.crt", "/a"), tenant("team", "stranger.crt", "/longer")];
-  const [ingresses, secrets] = [tenants.map((one) => one.ingress), tenants.map((one) => one.secret)];
-  const { secure, findings } = ingressRoutes(clusterOf(ingresses, { secrets }), 0);
-  expect(new ClientTrusts([{ port: 443, tls: true, hosts: secure }]).for("any.test")?.ca).toBe(read("root.crt"));
-  expect(findings).toMatchObject([
-    { reason: "ClientCertificateConflict", ingress: { metadata: { namespace: "team" } } },
+const ownCa = { "auth-tls-secret": "ca" };
+
+function sharedWithAll(ingress: TestIngress): TestIngress {
+  const annotations = { ...ingress.metadata.annotations, "wherry.io/share-hosts-with": "*" };
+  return { ...ingress, metadata: { ...ingress.metadata, annotations } };
+}
+
+/** Serves /team for the namespace "team", whose Ingress is the older one, and /shop for the namespace "shop". */
+function serveTenants(teamSecret: Texts, { owned = "", team = "", shop = "" }: Partial<Texts> = {}) {
+  bench.secrets.set("team/ca", teamSecret);
+  const owner = owned === "" ? [] : [sharedWithAll(inNamespace("owner", annotated("web", {}, { host: owned })))];
+  return bench.serve(
+    ...owner.map((ingress) => ({ ...ingress, spec: { rules: [{ host: owned }] } })),
+    inNamespace("team", annotated("web", ownCa, { host: team, path: "/team" })),
+    annotated("web", ownCa, { host: shop, path: "/shop" }),
+  );
+}
+const statusesAt = (path: string, ...users: (string | undefined)[]) =>
+  Promise.all(users.map(async (user) => (await send(user, { path })).status));
+
+test.each([
+  { owned: "", team: "", shop: "" },
+  { owned: "app.test", team: "app.test", shop: "app.test" },
+  { owned: "*.test", team: "*.test", shop: "*.test" },
+  { owned: "app.test", team: "app.test", shop: "" },
+  { owned: "app.test", team: "app.test", shop: "*.test" },
+  { owned: "app.test", team: "", shop: "app.test" },
+])("each namespace's routes admit only its own clients, with the hosts %j", async (hosts) => {
+  await serveTenants({ "ca.crt": read("rival.crt") }, hosts);
+  expect(await statusesAt("/shop", "ann", "sent", "eve", undefined)).toEqual([200, 200, 400, 400]);
+  expect(await statusesAt("/team", "ann", "sent", "eve", undefined)).toEqual([400, 400, 200, 400]);
+});
+
+test("another namespace's Secret does not change which clients a route admits", async () => {
+  const crossSigned = ["-key", "root.key", "-subj", "/O=Shop/CN=Root", "-CA", "first.crt", "-CAkey", "first.key"];
+  const cycle = read("first.crt") + openssl("req", "-x509", ...crossSigned, "-addext", ca, "-config", "openssl.cnf");
+  for (const secret of [
+    { "ca.crt": read("root.crt"), "ca.crl": pki.revocationList("root", ["ann"]) },
+    { "ca.crt": read("rival.crt"), "ca.crl": "-----BEGIN X509 CRL-----\nAAAA\n-----END X509 CRL-----" },
+    { "ca.crt": read("rival.crt").repeat(1000) },
+    { "ca.crt": read("eve.crt") },
+    { "ca.crt": cycle },
+    {},
+  ]) {
+    await serveTenants(secret);
+    expect(await statusesAt("/shop", "ann", "sent", "eve", undefined)).toEqual([200, 200, 400, 400]);
+  }
+});
+
+test("another namespace's copy of a CA does not lift a revocation", async () => {
+  bench.secrets.set("ca", { "ca.crt": read("root.crt"), "ca.crl": read("root.crl") });
+  await serveTenants({ "ca.crt": read("root.crt") });
+  expect([...(await statusesAt("/shop", "ann", "bob")), ...(await statusesAt("/team", "bob"))]).toEqual([
+    200, 400, 200,
   ]);
+});
+
+const tlsOptionsOf = (user: string) => ({
+  servername: "app.test",
+  rejectUnauthorized: false,
+  cert: read(`${user}.crt`),
+  key: read(`${user}.key`),
+});
+
+test("each request of an HTTP/2 connection is checked against its own route's CA", async () => {
+  await serveTenants({ "ca.crt": read("rival.crt") });
+  const session = connectHttp2(`https://${address}:${bench.securePort}`, tlsOptionsOf("eve"));
+  const statuses: number[] = [];
+  for (const path of ["/team", "/shop", "/team"]) {
+    const [headers] = await once(session.request({ ":path": path, ":authority": "app.test" }).end(), "response");
+    statuses.push(headers[":status"]);
+  }
+  session.destroy();
+  expect(statuses).toEqual([200, 400, 200]);
+});
+
+test.each(["TLSv1.2", "TLSv1.3"] as const)("a resumed %s session is checked again", async (maxVersion) => {
+  const sessions = new Map<string, Buffer>();
+  const request = async (user: string, path: string) => {
+    const options = { ...tlsOptionsOf(user), maxVersion, session: sessions.get(user) };
+    const socket = connect({ host: address, port: bench.securePort, ...options });
+    socket.on("session", (session: Buffer) => sessions.set(user, session));
+    socket.write(`GET ${path} HTTP/1.1\r\nhost: app.test\r\n\r\n`);
+    const [response] = await once(socket, "data");
+    const result = `${socket.isSessionReused() ? "resumed" : "new"} ${String(response).split(" ")[1]}`;
+    socket.destroy();
+    return result;
+  };
+  await serveTenants({ "ca.crt": read("rival.crt") });
+  expect([await request("eve", "/team"), await request("eve", "/shop")]).toEqual(["new 200", "resumed 400"]);
+  expect([await request("sent", "/team"), await request("sent", "/shop")]).toEqual(["new 400", "resumed 200"]);
+  expect(await request("bob", "/shop")).toBe("new 200");
+  bench.secrets.set("ca", { "ca.crt": read("root.crt"), "ca.crl": read("root.crl") });
+  await serveTenants({ "ca.crt": read("rival.crt") });
+  expect(await request("bob", "/shop")).toEndWith("400");
+});
+
+test("the CA of a host's owner does not vouch for a client to a guest's services", async () => {
+  let seen: string | null = null;
+  const service = bench.backend(({ headers }) => {
+    seen = headers.get("ssl-client-verify");
+    return new Response();
+  });
+  bench.services.set("auth", [service]);
+  bench.secrets.set("team/ca", { "ca.crt": read("rival.crt") });
+  const lenient = { ...ownCa, "auth-tls-verify-client": "optional_no_ca", "auth-url": "http://auth.shop.svc/" };
+  await bench.serve(
+    sharedWithAll(inNamespace("team", annotated("web", ownCa, { path: "/team" }))),
+    annotated("web", lenient, { path: "/shop" }),
+  );
+  const { received } = await send("eve", { path: "/shop" });
+  expect([seen, received["ssl-client-verify"]]).toEqual(Array(2).fill("FAILED:unable to get local issuer certificate"));
 });

@@ -1,7 +1,6 @@
 import { Buffer } from "node:buffer";
-import { X509Certificate } from "node:crypto";
+import type { X509Certificate } from "node:crypto";
 import { type ClientCertificate, clientCertificateHeaders } from "../../../../ingress/http_access.ts";
-import { pemBlocks } from "../../../../ingress/pem.ts";
 import type { Client } from "../interfaces.ts";
 import { compilePattern, patternsLoading } from "../routing/pattern.ts";
 import { type AccessRequest, type AccessVerdict, denied, spellingsOf } from "./verdict.ts";
@@ -11,17 +10,9 @@ type Header = { readonly name: string; readonly value: string };
 /** "misdirected" means that the handshake did not request a certificate from this CA. */
 type Outcome = { readonly subject: string; readonly headers: readonly Header[] } | "rejected" | "misdirected";
 
-/** The verification errors that optional_no_ca tolerates, with OpenSSL's messages. */
-const unknownIssuer: ReadonlyMap<string, string> = new Map([
-  ["DEPTH_ZERO_SELF_SIGNED_CERT", "self-signed certificate"],
-  ["SELF_SIGNED_CERT_IN_CHAIN", "self-signed certificate in certificate chain"],
-  ["UNABLE_TO_GET_ISSUER_CERT_LOCALLY", "unable to get local issuer certificate"],
-  ["UNABLE_TO_VERIFY_LEAF_SIGNATURE", "unable to verify the first certificate"],
-  ["CERT_UNTRUSTED", "certificate not trusted"],
-]);
 const anonymous: Outcome = { subject: "", headers: [{ name: "ssl-client-verify", value: "NONE" }] };
 
-/** Applies a route's requirements to the certificate that the TLS library has verified. */
+/** Applies a route's requirements to the certificate of a client's connection. */
 export class ClientCertificates {
   /** A cache, so that a connection's certificate is examined once rather than for each request. */
   readonly #outcomes = new WeakMap<ClientCertificate, WeakMap<X509Certificate, Outcome>>();
@@ -39,9 +30,9 @@ export class ClientCertificates {
     return patternsLoading()?.then(verdict) ?? verdict();
   }
 
-  /** The ssl-client-* headers of a request whose route verifies client certificates. */
+  /** The ssl-client-* headers from the route's own client certificate filter, which is the last one. */
   headers({ client, match }: AccessRequest): readonly Header[] {
-    const filter = match.route.filters?.find((candidate) => candidate.type === "clientCertificate");
+    const filter = match.route.filters?.findLast((candidate) => candidate.type === "clientCertificate");
     const outcome = filter && this.#outcome(filter, client);
     return typeof outcome === "object" ? outcome.headers : [];
   }
@@ -54,16 +45,12 @@ export class ClientCertificates {
       return isRequired || (client.publicListener.isSecure && !admitsAll) ? "misdirected" : anonymous;
     if (peer.status === "none") return isRequired ? "rejected" : anonymous;
     const { certificate } = peer;
-    if (peer.status === "failed") {
-      if (admitsAll)
-        return outcomeWithHeaders(certificate, `FAILED:${unknownIssuer.get(peer.reason) ?? peer.reason}`, filter);
-      const message = filter.verify === "optional_no_ca" ? unknownIssuer.get(peer.reason) : undefined;
-      return message === undefined ? "rejected" : outcomeWithHeaders(certificate, `FAILED:${message}`, filter);
+    if (peer.status !== "verified") {
+      const isTolerated = admitsAll || (filter.verify === "optional_no_ca" && peer.status === "untrusted");
+      return isTolerated ? outcomeWithHeaders(certificate, `FAILED:${peer.reason}`, filter) : "rejected";
     }
     const outcomes = this.#outcomes.get(filter) ?? new WeakMap<X509Certificate, Outcome>();
-    const outcome =
-      outcomes.get(certificate) ??
-      (isWithinDepth(certificate, filter) ? outcomeWithHeaders(certificate, "SUCCESS", filter) : "rejected");
+    const outcome = outcomes.get(certificate) ?? outcomeWithHeaders(certificate, "SUCCESS", filter);
     this.#outcomes.set(filter, outcomes.set(certificate, outcome));
     return outcome;
   }
@@ -99,20 +86,4 @@ function distinguishedName(lines: string | undefined): string {
     .reverse()
     .join(",")
     .replace(/[^ -~]+/g, escaped);
-}
-
-/** The runtime does not expose the intermediates that the client sent, so they count as one. */
-function isWithinDepth(leaf: X509Certificate, { ca, depth }: ClientCertificate): boolean {
-  const trusted = pemBlocks(ca, "CERTIFICATE").map((pem) => new X509Certificate(pem));
-  const reachesRoot = (certificate: X509Certificate, intermediates: number): boolean => {
-    const issuers = trusted.filter(
-      (candidate) => candidate.subject === certificate.issuer && certificate.verify(candidate.publicKey),
-    );
-    if (issuers.length === 0) return certificate !== leaf || intermediates > 0;
-    return issuers.some(
-      (candidate) =>
-        candidate.subject === candidate.issuer || (intermediates > 0 && reachesRoot(candidate, intermediates - 1)),
-    );
-  };
-  return reachesRoot(leaf, Math.min(depth, trusted.length));
 }

@@ -8,7 +8,7 @@ import { BadMessage, chunkedBody, noBody, parseRequestHead, type RequestHead, un
 import { HeadReader } from "../messages/head_reader.ts";
 import { headerLines, lengthLine, writeChunk, writeLastChunk } from "../messages/serialize.ts";
 import { statusText } from "../messages/status_text.ts";
-import type { ClientTrust, PeerCertificate, Wire } from "../transport/wire.ts";
+import type { ClientCa, PeerCertificate, Wire } from "../transport/wire.ts";
 import type { ClientLink, ClientOwner } from "./client_link.ts";
 import type { Origin } from "./trusted_proxy.ts";
 
@@ -83,8 +83,8 @@ export class Http1Client implements StreamEvents, Client, ClientConnection, Body
     return this.#origin.address;
   }
 
-  peerCertificate(trust: ClientTrust): PeerCertificate {
-    return this.#link.wire.peerCertificate(trust);
+  peerCertificate(ca: ClientCa): PeerCertificate {
+    return this.#link.wire.peerCertificate(ca);
   }
 
   buffered(): void {

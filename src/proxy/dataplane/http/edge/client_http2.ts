@@ -14,7 +14,7 @@ import { areValidHttp2Fields, type Headers } from "../messages/fields.ts";
 import { noBody } from "../messages/head.ts";
 import { maxHeadBytes } from "../messages/head_reader.ts";
 import { type Http2RequestResult, readHttp2Request } from "../messages/request_http2.ts";
-import type { ClientTrust, PeerCertificate } from "../transport/wire.ts";
+import type { ClientCa, PeerCertificate } from "../transport/wire.ts";
 import { WireBytes } from "../transport/wire_bytes.ts";
 import type { ClientLink, ClientOwner } from "./client_link.ts";
 import type { Origin } from "./trusted_proxy.ts";
@@ -173,8 +173,8 @@ class Http2Request implements StreamOwner, Client {
     return this.#origin.address;
   }
 
-  peerCertificate(trust: ClientTrust): PeerCertificate {
-    return this.#connection.link.wire.peerCertificate(trust);
+  peerCertificate(ca: ClientCa): PeerCertificate {
+    return this.#connection.link.wire.peerCertificate(ca);
   }
 
   get bufferedBytes(): number {

@@ -1,32 +1,33 @@
 import { expect, test } from "bun:test";
+import type { HttpRoute } from "../../../../ingress/http_state.ts";
 import { ClientTrusts } from "./client_trust.ts";
 
-const route = (ca: string, createdAt: string) => ({
+const settings = { type: "clientCertificate", verify: "on", depth: 1, passCertificate: false } as const;
+
+const route = (ca: string, extra: { readonly inHandshake?: true } = {}): HttpRoute => ({
   key: ca,
-  path: { type: "prefix" as const, value: `/${ca}` },
-  filters: [
-    { type: "clientCertificate" as const, ca, createdAt, verify: "on" as const, depth: 1, passCertificate: false },
-  ],
+  path: { type: "prefix", value: "/" },
+  filters: [{ ...settings, ca, ...extra }],
   backends: [],
 });
-const [older, newer] = [route("older", "2026-01-01T00:00:00Z"), route("newer", "2026-02-01T00:00:00Z")];
+const trustsOf = (routes: readonly HttpRoute[], previous?: ClientTrusts) =>
+  new ClientTrusts([{ port: 443, tls: true, hosts: [{ name: "", routes }] }], previous);
+const trustOf = (...routes: HttpRoute[]) => trustsOf(routes).for("app.test");
 
-test.each(["", "*.test", "app.test"])(
-  "the oldest CA of the host %p applies, whatever the order of its routes",
-  (name) => {
-    for (const routes of [
-      [older, newer],
-      [newer, older],
-    ])
-      expect(new ClientTrusts([{ port: 443, tls: true, hosts: [{ name, routes }] }]).for("app.test")?.ca).toBe("older");
-  },
-);
+test("the handshake names each CA once, and names none if they are too large", () => {
+  expect(trustOf(route("a"), route("b"), route("a"))?.advertisedCas).toBe("ab");
+  expect(trustOf(route("a"), route("b".repeat(32 << 10)))?.advertisedCas).toBe("");
+});
 
-test.each(["", "*.test"])("a route that is copied from the host %p does not replace an exact host's CA", (name) => {
-  const hosts = [
-    { name, routes: [older] },
-    { name: "app.test", routes: [older, newer] },
-  ];
-  const trusts = new ClientTrusts([{ port: 443, tls: true, hosts }]);
-  expect([trusts.for("app.test")?.ca, trusts.for("other.test")?.ca]).toEqual(["newer", "older"]);
+test("invalid clients are disconnected only if every route requires the same CA", () => {
+  const strict = (ca: string) => route(ca, { inHandshake: true });
+  expect(trustOf(strict("a"), strict("a"))?.required?.ca).toBe("a");
+  for (const other of [strict("b"), route("a"), { ...route("a"), filters: [] }])
+    expect(trustOf(strict("a"), other)?.required).toBeUndefined();
+});
+
+test("unchanged CAs keep their object, so that the TLS context is reused", () => {
+  const before = trustsOf([route("a"), route("b")]);
+  expect(trustsOf([route("a"), route("b")], before).for("app.test")).toBe(before.for("app.test"));
+  expect(trustsOf([route("a"), route("c")], before).for("app.test")).not.toBe(before.for("app.test"));
 });

@@ -1,30 +1,25 @@
-import type { HttpHost, HttpListener, HttpRoute } from "../../../../ingress/http_state.ts";
-import type { ClientTrust } from "../transport/wire.ts";
+import type { HttpHost, HttpListener } from "../../../../ingress/http_state.ts";
+import { type ClientCa, type ClientTrust, notRequested } from "../transport/wire.ts";
+import { ClientVerifier } from "./client_verifier.ts";
 
-/** The hosts whose TLS handshakes request a client certificate. */
+/** The limit for the CAs that a handshake names, as PEM. Java clients reject handshake messages over 32 KiB. */
+const maxAdvertisedBytes = 32 << 10;
+
+/** The client CAs of each host. src/ingress/DESIGN.md explains how namespaces share a handshake. */
 export class ClientTrusts {
   /** By host name. Hosts without a CA are included, because only the most specific name applies. */
   readonly #hosts = new Map<string, ClientTrust | undefined>();
   /** The wildcards that match more than one label, as ".example.com". */
   readonly #deepSuffixes: string[] = [];
+  /** By CA, and then by revocation list. */
+  readonly #verifiers = new Map<string, Map<string | undefined, ClientVerifier>>();
   readonly #byContent = new Map<string, ClientTrust>();
 
-  /** An unchanged CA remains the same object as in `previous`, so that its TLS context is reused. */
+  /** Unchanged objects are taken from `previous`, so that parsed CAs and TLS contexts are reused. */
   constructor(listeners: readonly HttpListener[], previous?: ClientTrusts) {
-    const before = previous === undefined ? undefined : previous.#byContent;
-    const secureHosts = listeners.flatMap(({ tls, hosts }) => (tls ? hosts : []));
-    const specificityOf = routeSpecificity(secureHosts);
-    for (const host of secureHosts) {
+    for (const host of listeners.flatMap(({ tls, hosts }) => (tls ? hosts : []))) {
       if (host.wildcardLabels === "many") this.#deepSuffixes.push(host.name.slice(1));
-      const wanted = trustOf(host, specificityOf);
-      if (wanted === undefined || this.#hosts.get(host.name) !== undefined) {
-        this.#hosts.set(host.name, this.#hosts.get(host.name));
-        continue;
-      }
-      const content = `${wanted.ca}\0${wanted.crl}\0${wanted.isRequired}`;
-      const trust = this.#byContent.get(content) ?? before?.get(content) ?? wanted;
-      this.#byContent.set(content, trust);
-      this.#hosts.set(host.name, trust);
+      this.#hosts.set(host.name, this.#hosts.get(host.name) ?? this.#trustOf(host, previous ?? this));
     }
     this.#deepSuffixes.sort((a, b) => b.length - a.length);
   }
@@ -35,34 +30,35 @@ export class ClientTrusts {
     const suffix = this.#deepSuffixes.find((candidate) => serverName.endsWith(candidate));
     return this.#hosts.get(name ?? (suffix === undefined ? "" : `*${suffix}`));
   }
+
+  #trustOf({ routes }: HttpHost, previous: ClientTrusts): ClientTrust | undefined {
+    const byRoute = routes.map(({ filters = [] }) => filters.filter((filter) => filter.type === "clientCertificate"));
+    const filters = byRoute.flat();
+    if (filters.length === 0) return undefined;
+    const verifiers = [...new Set(filters.map((filter) => this.#verifierOf(filter, previous)))];
+    const isRequired = verifiers.length === 1 && byRoute.every((own) => own.some(({ inHandshake }) => inHandshake));
+    const required = isRequired ? filters.find(({ inHandshake }) => inHandshake) : undefined;
+    const content = `${verifiers.map(({ id }) => id)} ${required?.depth}`;
+    const trust = this.#byContent.get(content) ?? previous.#byContent.get(content) ?? sharedTrust(verifiers, required);
+    this.#byContent.set(content, trust);
+    return trust;
+  }
+
+  #verifierOf({ ca, crl }: ClientCa, previous: ClientTrusts): ClientVerifier {
+    const byCrl = this.#verifiers.get(ca) ?? new Map<string | undefined, ClientVerifier>();
+    const verifier = byCrl.get(crl) ?? previous.#verifiers.get(ca)?.get(crl) ?? new ClientVerifier(ca, crl);
+    this.#verifiers.set(ca, byCrl.set(crl, verifier));
+    return verifier;
+  }
 }
 
-/**
- * The routes of the default host and of wildcards are copied into the tables of more exact hosts. A route's specificity
- * is the length of the shortest such name that has it.
- */
-function routeSpecificity(hosts: readonly HttpHost[]): (route: HttpRoute) => number {
-  const exact = Number.MAX_SAFE_INTEGER;
-  const byKey = new Map<string, number>();
-  for (const { name, routes } of hosts.filter(({ name }) => name === "" || name.startsWith("*.")))
-    for (const { key } of routes) byKey.set(key, Math.min(name.length, byKey.get(key) ?? exact));
-  return ({ key }) => byKey.get(key) ?? exact;
-}
-
-/**
- * A handshake has one CA. It is that of the most specific route, and among equals that of the oldest object, so that
- * neither a copied route nor a later one can lock out the host's clients.
- */
-function trustOf({ routes }: HttpHost, specificityOf: (route: HttpRoute) => number): ClientTrust | undefined {
-  const [{ filter } = {}] = routes
-    .flatMap((route) => {
-      const first = route.filters?.find((candidate) => candidate.type === "clientCertificate");
-      return first ? { filter: first, specificity: specificityOf(route), createdAt: first.createdAt ?? "" } : [];
-    })
-    .sort((a, b) => b.specificity - a.specificity || a.createdAt.localeCompare(b.createdAt));
-  if (filter === undefined) return undefined;
-  const isRequired = routes.every(({ filters }) =>
-    filters?.some((candidate) => candidate.type === "clientCertificate" && candidate.inHandshake),
-  );
-  return { ca: filter.ca, crl: filter.crl, ...(isRequired && { isRequired }) };
+function sharedTrust(verifiers: readonly ClientVerifier[], required: ClientCa | undefined): ClientTrust {
+  const cas = [...new Set(verifiers.map(({ ca }) => ca))];
+  const bytes = cas.reduce((sum, ca) => sum + ca.length, 0);
+  return {
+    advertisedCas: bytes <= maxAdvertisedBytes ? cas.join("") : "",
+    required,
+    verify: (chain, { ca, crl, depth }) =>
+      verifiers.find((verifier) => verifier.ca === ca && verifier.crl === crl)?.verify(chain, depth) ?? notRequested,
+  };
 }

@@ -41,8 +41,8 @@ export interface AcceptedWire extends Wire {
    * handshake fails, the wire closes and `secured` is not called. Without `offersHttp`, ALPN is not offered.
    */
   startTls(first: Uint8Array, secured: () => void, options?: { readonly offersHttp: boolean }): void;
-  /** The client's certificate, if the handshake requested one for this CA. */
-  peerCertificate(trust: ClientTrust): PeerCertificate;
+  /** Verifies the client's certificate against this CA, if the handshake requested a certificate for it. */
+  peerCertificate(ca: ClientCa): PeerCertificate;
 }
 
 /** Both fields are in PEM format. */
@@ -51,12 +51,22 @@ export interface KeyPair {
   readonly key: string;
 }
 
-/** The CA and revocation list that client certificates are verified against, in PEM format. */
-export interface ClientTrust {
+/** The CAs and revocation lists that a route verifies client certificates against, in PEM format. */
+export interface ClientCa {
   readonly ca: string;
   readonly crl?: string | undefined;
-  /** A client without a valid certificate is disconnected after the handshake. */
-  readonly isRequired?: boolean;
+  /** The maximum number of intermediate CAs. */
+  readonly depth: number;
+}
+
+/** The client CAs of all routes of one host. */
+export interface ClientTrust {
+  /** The CAs whose names the handshake sends to the client, in PEM format. They do not decide what is trusted. */
+  readonly advertisedCas: string;
+  /** If set, a client without a valid certificate from this CA is disconnected after the handshake. */
+  readonly required: ClientCa | undefined;
+  /** Verifies the chain that a client sent, which starts with the client's own certificate. */
+  verify(chain: readonly X509Certificate[], ca: ClientCa): PeerCertificate;
 }
 
 export type PeerCertificate =
@@ -64,7 +74,8 @@ export type PeerCertificate =
   | { readonly status: "notRequested" }
   | { readonly status: "none" }
   | { readonly status: "verified"; readonly certificate: X509Certificate }
-  | { readonly status: "failed"; readonly certificate: X509Certificate; readonly reason: string };
+  /** "untrusted" means that the chain does not lead to the CA. `reason` is OpenSSL's message for the error. */
+  | { readonly status: "untrusted" | "invalid"; readonly certificate: X509Certificate; readonly reason: string };
 
 /** The certificates for one host's handshakes. Wires cache TLS contexts by the identity of both objects. */
 export interface TlsHost {

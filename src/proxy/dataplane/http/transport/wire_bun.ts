@@ -1,5 +1,6 @@
 import { Buffer } from "node:buffer";
 import { X509Certificate } from "node:crypto";
+import type { DetailedPeerCertificate } from "node:tls";
 import type { Socket, TLSOptions, TLSUpgradeOptions } from "bun";
 import { abi } from "../../../../env/real/linux_abi.ts";
 import { type Libc, loadLibc } from "../../../../env/real/net/libc.ts";
@@ -9,6 +10,7 @@ import { identityProblem } from "../tls/backend_identity.ts";
 import { SecureContexts } from "../tls/secure_contexts.ts";
 import {
   type AcceptedWire,
+  type ClientCa,
   type ClientTrust,
   closeTimeoutMs,
   noEvents,
@@ -24,6 +26,7 @@ import {
  * - An accepted socket starts with a timeout of 120 s that traffic does not renew.
  * - A listener gets the context for a handshake from its `serverName` handler, which node:tls also uses.
  * - `handshake` is also called on failure. A TLS session is not resumed under a context with another client CA.
+ * - `getPeerCertificate(false)` returns the client's chain, unlike in node:tls, and then issuers from the context.
  * - With TLS, `end()` waits for the peer's close_notify, and `close()` does not.
  * - After `upgradeTLS`, the plain socket's handlers still see the encrypted bytes.
  */
@@ -83,9 +86,8 @@ class BunWire implements AcceptedWire {
     this.tls.upgrade?.(this, first, offersHttp);
   }
 
-  peerCertificate({ ca, crl }: ClientTrust): PeerCertificate {
-    const { trust, peer = notRequested } = this.tls ?? {};
-    return trust?.ca === ca && trust.crl === crl ? peer : notRequested;
+  peerCertificate(ca: ClientCa): PeerCertificate {
+    return this.tls?.trust?.verify(this.tls.chain ?? [], ca) ?? notRequested;
   }
 
   writeText(text: string): void {
@@ -226,7 +228,7 @@ interface ServerTls {
   secured?: () => void;
   /** Set if the handshake requested a client certificate. */
   trust?: ClientTrust;
-  peer?: PeerCertificate;
+  chain?: readonly X509Certificate[];
 }
 
 let reportError: (error: unknown) => void = () => {};
@@ -282,12 +284,19 @@ const handlers = {
   },
 };
 
-function peerCertificateOf(socket: Socket<BunWire>, error: Error | null): PeerCertificate {
-  const { raw } = socket.getPeerCertificate() ?? {};
-  if (raw === undefined) return { status: "none" };
-  const certificate = new X509Certificate(raw);
-  if (!error) return { status: "verified", certificate };
-  return { status: "failed", certificate, reason: "code" in error ? String(error.code) : error.message };
+const maxChainLength = 10;
+
+/** The client's certificate followed by its unverified issuers. Empty if the client sent no certificate. */
+function peerChainOf(socket: Socket<BunWire>): X509Certificate[] {
+  // Safe cast: Bun's types omit the parameter.
+  const detailed = socket as { getPeerCertificate(isAbbreviated: boolean): Partial<DetailedPeerCertificate> | null };
+  const chain: X509Certificate[] = [];
+  let entry = detailed.getPeerCertificate(false);
+  while (entry?.raw !== undefined && chain.length < maxChainLength) {
+    chain.push(new X509Certificate(entry.raw));
+    entry = entry.issuerCertificate === entry ? null : (entry.issuerCertificate ?? null);
+  }
+  return chain;
 }
 
 /** The options and handlers of a server's TLS sockets. */
@@ -305,7 +314,7 @@ function serverTls(tlsHost: (serverName: string) => TlsHost) {
       }
       return contexts.of(host).context;
     },
-    handshake(socket: Socket<BunWire>, succeeded: boolean, error: Error | null) {
+    handshake(socket: Socket<BunWire>, succeeded: boolean) {
       const { data: wire } = socket;
       const { tls } = wire;
       const secured = tls?.secured;
@@ -314,8 +323,9 @@ function serverTls(tlsHost: (serverName: string) => TlsHost) {
       delete tls.secured;
       wire.protocol = socket.alpnProtocol || "";
       dispatch(wire, () => {
-        if (tls.trust !== undefined) tls.peer = peerCertificateOf(socket, error);
-        if (tls.trust?.isRequired && tls.peer?.status !== "verified") wire.reset();
+        if (tls.trust !== undefined) tls.chain = peerChainOf(socket);
+        const required = tls.trust?.required;
+        if (required !== undefined && wire.peerCertificate(required).status !== "verified") wire.reset();
         else secured();
       });
     },

@@ -1,0 +1,154 @@
+import { afterAll, afterEach, beforeAll, expect, setSystemTime, test } from "bun:test";
+import { X509Certificate } from "node:crypto";
+import { ClientVerifier } from "./client_verifier.ts";
+import { caExtension, TestPki } from "./pki.test_support.ts";
+
+const pki = new TestPki();
+const { issue, openssl } = pki;
+const pemOf = (names: readonly string[]) => names.map((name) => pki.read(`${name}.crt`)).join("");
+
+beforeAll(() => {
+  issue("root", "/CN=Root", undefined, caExtension);
+  issue("namesake", "/CN=Root", undefined, caExtension);
+  issue("middle", "/CN=Middle", "root", caExtension);
+  issue("ann", "/CN=ann", "root");
+  issue("bob", "/CN=bob", "middle");
+}, 30_000);
+afterEach(() => setSystemTime());
+afterAll(() => pki.remove());
+
+function verify(chain: readonly string[], trusted = ["root"], crl?: string, depth = 8) {
+  const certificates = chain.map((name) => new X509Certificate(pemOf([name])));
+  return new ClientVerifier(pemOf(trusted), crl).verify(certificates, depth);
+}
+
+/** Expects the same verdict from the verifier and from `openssl verify`. */
+function expectVerdict(isValid: boolean, chain: readonly string[], trusted = ["root"], crl?: string): void {
+  pki.write("trusted.pem", pemOf(trusted));
+  pki.write("lists.pem", crl ?? "");
+  pki.write("chain.pem", pemOf(chain));
+  const options = ["-no-CApath", "-no-CAstore", "-trusted", "trusted.pem", "-untrusted", "chain.pem"];
+  let byOpenssl = true;
+  try {
+    openssl(
+      "verify",
+      ...options,
+      "-purpose",
+      "sslclient",
+      ...(crl ? ["-crl_check_all", "-CRLfile", "lists.pem"] : []),
+      `${chain[0]}.crt`,
+    );
+  } catch {
+    byOpenssl = false;
+  }
+  const byVerifier = verify(chain, trusted, crl).status === "verified";
+  expect({ byVerifier, byOpenssl }).toEqual({ byVerifier: isValid, byOpenssl: isValid });
+}
+
+test("a path must end at a self-signed CA of the route", () => {
+  expectVerdict(true, ["ann"]);
+  expectVerdict(true, ["bob", "namesake", "middle"]);
+  expectVerdict(true, ["bob"], ["middle", "root"]);
+  expectVerdict(false, ["bob"]);
+  expectVerdict(false, ["bob", "middle"], ["middle"]);
+  expectVerdict(false, ["ann", "root"], ["namesake"]);
+});
+
+test("a certificate that only names the CA is rejected", () => {
+  issue("forged", "/CN=ann", "namesake", "authorityKeyIdentifier=none");
+  expectVerdict(false, ["forged", "namesake"]);
+  expectVerdict(true, ["forged"], ["namesake", "root"]);
+});
+
+test("the depth counts the intermediate CAs that the client sends", () => {
+  issue("lower", "/CN=Lower", "middle", caExtension);
+  issue("deep", "/CN=deep", "lower");
+  const statuses = [1, 2].map((depth) => verify(["deep", "lower", "middle"], ["root"], undefined, depth).status);
+  expect(statuses).toEqual(["invalid", "verified"]);
+});
+
+test.each([-1, 31])("a certificate is rejected outside its validity period, on day %d", (day) => {
+  setSystemTime(Date.now() + day * 86_400_000);
+  expect(verify(["ann"]).status).toBe("invalid");
+});
+
+test.each([
+  [true, "extendedKeyUsage=critical,serverAuth,clientAuth"],
+  [false, "extendedKeyUsage=serverAuth"],
+  [true, "keyUsage=critical,digitalSignature"],
+  [false, "keyUsage=keyEncipherment"],
+  [false, "nsCertType=server"],
+  [true, "1.2.3.4=DER:ff"],
+  [false, "1.2.3.4=critical,DER:0500"],
+])("the verdict is %p for a leaf with %s", (isValid, extension) => {
+  issue("leaf", "/CN=leaf", "root", extension);
+  expectVerdict(isValid, ["leaf"]);
+});
+
+test.each([
+  [false, ["basicConstraints=CA:FALSE"]],
+  [false, ["keyUsage=keyCertSign"]],
+  [true, [`${caExtension},pathlen:1`]],
+  [false, [`${caExtension},pathlen:0`]],
+  [false, [caExtension, "keyUsage=digitalSignature"]],
+  [false, [caExtension, "extendedKeyUsage=serverAuth"]],
+  [false, [caExtension, "1.2.3.4=critical,DER:0500"]],
+])("the verdict is %p below an intermediate CA with %j", (isValid, extensions) => {
+  issue("upper", "/CN=Upper", "root", ...extensions);
+  issue("lower", "/CN=Lower", "upper", caExtension);
+  issue("leaf", "/CN=leaf", "lower");
+  expectVerdict(isValid, ["leaf", "lower", "upper"]);
+});
+
+test.each([
+  ["DNS:shop.test", "/CN=a", "DNS:a.SHOP.test", "/CN=a", "DNS:workshop.test"],
+  ["DNS:shop.test", "/CN=a.shop.test", "IP:10.0.0.1", "/CN=a.team.test", "IP:10.0.0.1"],
+  ["email:shop.test", "/CN=a", "email:a@shop.test", "/CN=a", "email:a@sub.shop.test"],
+  ["email:.test", "/emailAddress=a@shop.test", "DNS:a", "/emailAddress=a@shop.example", "DNS:a"],
+  ["URI:shop.test", "/CN=a", "URI:spiffe://shop.test/a", "/CN=a", "URI:spiffe://team.test/shop.test"],
+  ["IP:10.0.0.0/255.0.0.0", "/CN=a", "IP:10.1.2.3", "/CN=a", "IP:11.1.2.3"],
+  ["dirName:shop", "/O=SHOP/CN=a", "DNS:a", "/O=Shopping/CN=a", "DNS:a"],
+])("the name constraint %s applies", (constraint, insideSubject, insideName, outsideSubject, outsideName) => {
+  for (const kind of ["permitted", "excluded"]) {
+    issue("limited", "/CN=Limited", "root", caExtension, `nameConstraints=critical,${kind};${constraint}`);
+    issue("inside", insideSubject, "limited", `subjectAltName=${insideName}`);
+    issue("outside", outsideSubject, "limited", `subjectAltName=${outsideName}`);
+    expectVerdict(kind === "permitted", ["inside", "limited"]);
+    expectVerdict(kind === "excluded", ["outside", "limited"]);
+  }
+});
+
+test("with revocation lists, every CA of the path needs a current list that does not name the path", () => {
+  const [ofRoot, ofMiddle] = [pki.revocationList("root", ["ann"]), pki.revocationList("middle", [])];
+  const expired = ["-crl_lastupdate", "20200101000000Z", "-crl_nextupdate", "20200102000000Z"];
+  expectVerdict(true, ["bob", "middle"], ["root"], ofRoot + ofMiddle);
+  expectVerdict(false, ["ann"], ["root"], ofRoot);
+  for (const crl of [
+    ofRoot,
+    ofMiddle,
+    ofRoot + pki.revocationList("middle", ["bob"]),
+    ofRoot + pki.revocationList("middle", [], ...expired),
+    ofMiddle + pki.revocationList("root", ["middle"]),
+    ofMiddle + pki.revocationList("namesake", []),
+  ])
+    expectVerdict(false, ["bob", "middle"], ["root"], crl);
+  expect(verify(["ann"], ["root"], "-----BEGIN X509 CRL-----\nAAAA\n-----END X509 CRL-----").status).toBe("invalid");
+});
+
+test("a revocation list with a distribution point covers only the certificates that name it", () => {
+  issue("scoped", "/CN=scoped", "middle", "crlDistributionPoints=URI:http://crl.test/1");
+  const crl = pki.revocationList("root", []) + pki.revocationList("middle", [], "-crlexts", "scoped");
+  expectVerdict(true, ["scoped", "middle"], ["root"], crl);
+  expectVerdict(false, ["bob", "middle"], ["root"], crl);
+});
+
+test.each([
+  ["rsa:2048", []],
+  ["rsa:2048", ["-sigopt", "rsa_padding_mode:pss"]],
+  ["ed25519", []],
+])("a CA can sign with %s %j", (type, options) => {
+  const files = ["-nodes", "-keyout", "other.key", "-out", "other.crt", "-config", "openssl.cnf"];
+  openssl("req", "-x509", "-newkey", type, "-subj", "/CN=Other", "-addext", caExtension, ...files);
+  issue("leaf", "/CN=leaf", "other");
+  expectVerdict(true, ["leaf"], ["other"], pki.revocationList("other", [], ...options));
+});
