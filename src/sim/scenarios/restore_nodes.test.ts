@@ -237,6 +237,25 @@ test.each(["newer", "saved"])("a claim that was re-created waits until the user 
   }),
 );
 
+test("after an uninstall, a volume that was moved stays on a node that is expected back", () =>
+  simulate(1, async (sim) => {
+    const { server, agent, complete, wherry, write, restoreStore } = await backedUp(sim, app("db"));
+    await wherry(`volume move db --to ${server.name}`);
+    await sim.clock.advance(60_000);
+    await wherry("backup now --to /mnt/backups --volumes");
+    await wherry("volume move db --to a1");
+    await sim.clock.advance(60_000);
+    await write(agent, "newer");
+    await complete(agent.stop());
+    await complete(server.files.removeTree(`${dataDir}/kubelet`));
+    await restoreStore(" --map-node a1=a1");
+    await sim.clock.advance(30_000);
+    expect(containerData(server)).toEqual([]);
+    await complete(agent.start());
+    await sim.clock.advance(240_000);
+    expect([containerData(server), containerData(agent)]).toEqual([[], ["db newer"]]);
+  }));
+
 test("status reports the backup that was restored", () =>
   simulate(1, async (sim) => {
     const { agent, run, wherry, restoreStore } = await backedUp(sim, pinnedToAgent, "--no-volumes");

@@ -1,5 +1,5 @@
 /** Tests undeletes and moves of workloads with several volumes, through the command line on simulated servers. */
-import { expect, setDefaultTimeout, test } from "bun:test";
+import { describe, expect, setDefaultTimeout, test } from "bun:test";
 import { sleep } from "../../env/clock.ts";
 import { persistentVolumeKind } from "../../kinds/core/persistent_volume.ts";
 import { replicaRecordOf } from "../../kinds/storage/replicated.ts";
@@ -420,23 +420,29 @@ const pool = {
   ...{ provisioner: "replicated.wherry.io", volumeBindingMode: "WaitForFirstConsumer" },
 };
 
-test.each([
-  ["a replicated", [pool, claim("data", "pool"), workload(["data"])]],
-  ["an image", [workload([], { labels: compose })]],
-])("a cluster restore waits for the user if %s volume was re-created after the backup", (kind, objects) =>
-  simulate(1, async (sim) => {
-    const shop = await boot(sim, 1, { hasDocker: kind === "an image" });
-    const { nodes, start, wherry, install, remove, sees, seen, volumes, complete, clock } = shop;
+/** What each event removes from the data directory. The kubelet's directory identifies a former node. */
+const losses = {
+  "the loss of the store": ["store", "pki", "cluster-uid"],
+  "an uninstall": ["store", "pki", "cluster-uid", "kubelet"],
+};
+
+describe.each(Object.entries(losses))("after %s, a cluster restore on the same host", (_, lost) => {
+  type Shop = Awaited<ReturnType<typeof boot>>;
+
+  /** Backs up the text "saved", runs `change`, and restores the cluster. */
+  async function restoreAfter(sim: Simulation, shop: Shop, objects: object[], change: Change, flag = "--volumes") {
+    const { nodes, start, wherry, install, complete, clock } = shop;
     const [node] = nodes as [SimulatedNode];
     await install("saved", ...objects);
     await clock.advance(5000);
-    await wherry("backup now --to /mnt/backups --volumes");
-    await remove();
-    await install("newer", ...objects);
+    await wherry(`backup now --to /mnt/backups ${flag}`);
+    await clock.advance(2000);
+    await change(shop, objects);
     await complete(node.stop());
     node.engine.restart();
-    for (const name of ["store", "pki", "cluster-uid"])
-      await complete(node.disk.rename(`/var/lib/wherry/${name}`, `/var/lib/wherry/old-${name}`));
+    for (const name of lost)
+      if (name === "kubelet") await complete(node.files.removeTree(`/var/lib/wherry/${name}`));
+      else await complete(node.disk.rename(`/var/lib/wherry/${name}`, `/var/lib/wherry/old-${name}`));
     // Keep a timer pending. Without one, and with no server running, the clock would skip to its limit while a module
     // is loaded.
     void (async () => {
@@ -445,13 +451,101 @@ test.each([
     await wherry("restore /mnt/backups");
     await start(node);
     await clock.advance(120_000);
-    expect(seen()).toEqual([]);
-    const [hold] = (await complete(volumes())).map(holdOf);
-    expect(hold?.reason).toContain("with newer data in");
-    await wherry(hold?.finish.replace("wherry ", "") ?? "");
-    await sees("saved");
-  }),
-);
+  }
+
+  type Change = (shop: Shop, objects: object[]) => Promise<void>;
+  const recreate: Change = async ({ remove, install }, objects) => {
+    await remove();
+    await install("newer", ...objects);
+  };
+  const undoRestore =
+    (swaps: number): Change =>
+    async ({ wherry, write, sees }) => {
+      await write("changed");
+      await wherry("restore /mnt/backups -n default --volume data --in-place");
+      await sees("saved");
+      for (let swap = 0; swap < swaps; swap++) {
+        await wherry("undelete pvc data --replace");
+        await sees(swap % 2 === 0 ? "changed" : "saved");
+      }
+      await write("newer");
+    };
+  const local = [claim("data"), workload(["data"])];
+
+  test.each([
+    ["a replicated", [pool, claim("data", "pool"), workload(["data"])]],
+    ["an image", [workload([], { labels: compose })]],
+  ])("waits for the user if %s volume was re-created", (kind, objects) =>
+    simulate(1, async (sim) => {
+      const shop = await boot(sim, 1, { hasDocker: kind === "an image" });
+      await restoreAfter(sim, shop, objects, recreate);
+      expect(shop.seen()).toEqual([]);
+      const [hold] = (await shop.complete(shop.volumes())).map(holdOf);
+      expect(hold?.reason).toContain("with newer data in");
+      await shop.wherry(hold?.finish.replace("wherry ", "") ?? "");
+      await shop.sees("saved");
+    }),
+  );
+
+  test.each([
+    ["was re-created", recreate, "--volumes"],
+    ["was re-created, and has no backup", recreate, "--no-volumes"],
+    ["was restored in place and undeleted", undoRestore(1), "--volumes"],
+    ["was restored in place and undeleted three times", undoRestore(3), "--volumes"],
+  ])("names the newest directory of a claim that %s", (_, change, flag) =>
+    simulate(1, async (sim) => {
+      const shop = await boot(sim, 1);
+      const [{ files }] = shop.nodes as [SimulatedNode];
+      await restoreAfter(sim, shop, local, change, flag);
+      expect(shop.seen()).toEqual([]);
+      const [hold] = (await shop.complete(shop.volumes())).map(holdOf);
+      const [, newer = "", own = ""] =
+        /newer data in (\S+) on boat.* directory to (\S+) /.exec(hold?.reason ?? "") ?? [];
+      expect(files.text(`${newer}/file`)).toBe("newer");
+      await files.writeFile(`${own}/file`, Buffer.from("newer"), 0o644);
+      await files.removeTree(newer);
+      await shop.sees("newer");
+    }),
+  );
+
+  test.each([0, 2])("keeps the data of a claim that was restored in place and undeleted %d times", (swaps) =>
+    simulate(1, async (sim) => {
+      const shop = await boot(sim, 1);
+      await restoreAfter(sim, shop, local, undoRestore(swaps));
+      expect(shop.seen()).toEqual(["newer"]);
+    }),
+  );
+
+  test.each(["rancher.io/local-path", "replicated.wherry.io"])(
+    "warns if it keeps a retained volume of %s whose claim was re-created",
+    (provisioner) =>
+      simulate(1, async (sim) => {
+        const shop = await boot(sim, 1);
+        const objects = [{ ...pool, provisioner, reclaimPolicy: "Retain" }, claim("data", "pool"), workload(["data"])];
+        await restoreAfter(sim, shop, objects, async ({ wherry, install, clock }) => {
+          await wherry("delete deployment/db pvc/data");
+          await clock.advance(40_000);
+          await install("newer", ...objects);
+        });
+        expect(shop.seen()).toEqual(["saved"]);
+        expect(sim.trace.lines.join("\n")).toContain("another directory of this claim may be newer");
+      }),
+  );
+
+  test("warns about later data in the trash, and an undelete does not claim to have brought it back", () =>
+    simulate(1, async (sim) => {
+      const shop = await boot(sim, 1);
+      await restoreAfter(sim, shop, local, async ({ write, remove }) => {
+        await write("newer");
+        await remove();
+      });
+      expect(shop.seen()).toEqual(["saved"]);
+      expect(sim.trace.lines.join("\n")).toContain("the trash has later data");
+      const { code, text } = await shop.attempt("undelete pvc data --replace");
+      const [, directory] = /copy the files from (\S+)/.exec(text) ?? [];
+      expect([code, shop.nodes[0]?.files.text(`${directory}/file`)]).toEqual([1, "newer"]);
+    }));
+});
 
 test("retained claims of a deleted workload come back together, and without its pod's ephemeral volume", () =>
   simulate(1, async (sim) => {

@@ -17,7 +17,7 @@ import { titleOf } from "./cluster_choice.ts";
 import { findMisplacement } from "./cluster_node.ts";
 import { type ClusterPlan, type PendingPath, type PendingVolume, successorOf, type Takeover } from "./cluster_plan.ts";
 import { fitsNowhere } from "./group_node.ts";
-import { findLaterData, findMovedData } from "./moved_data.ts";
+import { findLaterData, findMovedData, findTrashedData } from "./moved_data.ts";
 import { mappedNode } from "./node_map.ts";
 import { inspectTarget, type RestoreProgress } from "./operations.ts";
 import { hostPathUse, inspectHostPath } from "./paths/operations.ts";
@@ -118,8 +118,7 @@ export async function bringBackGroup(context: GroupContext, group: PendingGroup)
   const home = await context.readyNode(successor);
   if (!(await claimPaths(context, group, paths, { successor, nodeName: home })))
     return [...group.volumes, ...group.paths].map(titleOf);
-  const mayHaveMoved =
-    takeover.isSameHost && group.paths.length === 0 && !group.volumes.some((each) => context.hasBegun(keyOf(each)));
+  const mayHaveMoved = group.paths.length === 0 && !group.volumes.some((each) => context.hasBegun(keyOf(each)));
   const movedTo = mayHaveMoved
     ? await findMovedData(
         context,
@@ -143,7 +142,8 @@ export async function bringBackGroup(context: GroupContext, group: PendingGroup)
 
   const kept = members.filter(isKept);
   const restored = members.filter((member) => !isKept(member) && member.pending.snapshot !== undefined);
-  if (takeover.isSameHost) await checkLaterDirectories(context, members, nodeName);
+  // Also check on a host that looks new, because an uninstall leaves nothing but the volumes' data.
+  await checkLaterDirectories(context, members, nodeName);
   for (const member of kept) await member.adopt();
   rejectIfMixed(kept, restored, nodeName);
   if (nodeName !== home) {
@@ -152,6 +152,7 @@ export async function bringBackGroup(context: GroupContext, group: PendingGroup)
     await stopGroupPods(context, held, { force: true, signal: context.signal });
   }
   if (kept.length > 0) await checkNoOrphans(context, nodeName);
+  for (const { pending } of restored) await warnAboutTrashedData(context, pending);
   if (restored.length > 0) await restoreMembers(context, restored, nodeName);
   for (const member of members) {
     const item = titleOf(member.pending);
@@ -207,15 +208,15 @@ async function chooseNode(context: GroupContext, group: PendingGroup, members: r
 /** Rejects rather than start a pod on the backup's data while a node has the data of a later claim of the same name. */
 async function checkLaterDirectories(context: GroupContext, members: readonly Member[], nodeName: string) {
   const problems: string[] = [];
+  const placed = members.flatMap(({ volume }) => volume ?? []);
   for (const { pending, hasData, volume } of members) {
     if (volume === undefined || context.hasBegun(keyOf(pending))) continue;
     // For replicated and image volumes, the user cannot choose the data by renaming a directory.
     const isManaged = isReplicated(volume) || imageVolumeOf(volume) !== undefined;
-    if (isManaged && (hasData || pending.snapshot === undefined)) continue;
-    const found = await findLaterData(context, volume);
+    const found = await findLaterData(context, volume, placed);
     if (found.length === 0) continue;
     const [item, directories] = [titleOf(pending), found.join(", ")];
-    if (hasData)
+    if (hasData || (isManaged && pending.snapshot === undefined))
       context.log.warn("another directory of this claim may be newer, and is not used", { item, directories });
     else if (isManaged)
       problems.push(
@@ -227,6 +228,16 @@ async function checkLaterDirectories(context: GroupContext, members: readonly Me
       );
   }
   if (problems.length > 0) throw new NeedsDecision(problems.join(". "));
+}
+
+/** The restore does not wait for data in the trash, because the user has deleted, replaced or moved that data. */
+async function warnAboutTrashedData(context: GroupContext, pending: Member["pending"]): Promise<void> {
+  const entries = "volume" in pending ? await findTrashedData(context, pending) : [];
+  if (entries.length === 0) return;
+  context.log.warn(`using the backup's data, but the trash has later data of this claim, which may expire`, {
+    item: titleOf(pending),
+    directories: entries.map(({ path, nodeName, reason }) => `${path} on ${nodeName} (${reason})`).join(", "),
+  });
 }
 
 /** True if no backup has the item, and it stays on a node that has survived. */

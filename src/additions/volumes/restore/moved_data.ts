@@ -1,4 +1,5 @@
 /** Finds the data of volumes that were moved or re-created after the backup, whose restored records are out of date. */
+import { abortAfter } from "../../../env/clock.ts";
 import { type Node, nodeKind } from "../../../kinds/core/node.ts";
 import { persistentVolumeKind } from "../../../kinds/core/persistent_volume.ts";
 import type { Observed } from "../../../kinds/kind.ts";
@@ -12,7 +13,8 @@ import { inspectDirectory } from "../move/operations.ts";
 import { lastSegment } from "../move/relocate.ts";
 import { parentOf } from "../paths.ts";
 import { poolVolumes } from "../replication/operations.ts";
-import type { PendingVolume } from "./cluster_plan.ts";
+import { listDeletions, type NodeEntry } from "../trash/deletions.ts";
+import type { PendingVolume, Takeover } from "./cluster_plan.ts";
 import { findClaimDirectories, findServiceDirectories, inspectTarget } from "./operations.ts";
 import type { Volume } from "./placement.ts";
 
@@ -24,8 +26,9 @@ type Context = VolumeCluster & { readonly signal: AbortSignal };
 /**
  * The data on ready nodes, as "PATH on NODE", that no volume owns and that may be a later version of this volume's. A
  * directory is recognized by its name. A pool does not know the claims of its volumes, so all unowned ones count.
+ * `placed` are the volumes of its group, with the paths that they are about to get.
  */
-export async function findLaterData(context: Context, volume: Volume): Promise<string[]> {
+export async function findLaterData(context: Context, volume: Volume, placed: readonly Volume[]): Promise<string[]> {
   const { client } = context;
   const found: { readonly path: string; readonly node: string }[] = [];
   for (const { metadata } of (await client.list(nodeKind)).items.filter(isReady)) {
@@ -37,7 +40,7 @@ export async function findLaterData(context: Context, volume: Volume): Promise<s
   }
   if (found.length === 0) return [];
   const { items } = await client.listAll(persistentVolumeKind);
-  const owned = [volume, ...items].map(({ metadata, spec }) => spec.local?.path ?? poolPath(metadata.name));
+  const owned = [...placed, ...items].map(({ metadata, spec }) => spec.local?.path ?? poolPath(metadata.name));
   return found.filter((each) => !owned.includes(each.path)).map((each) => `${each.path} on ${each.node}`);
 }
 
@@ -67,12 +70,28 @@ async function candidatesOn({ caller, signal }: Context, node: string, volume: V
   return paths.filter((each) => lastSegment(each) !== lastSegment(path));
 }
 
+const trashTimeoutMs = 5000;
+
+/** The claim's data that went to the trash after its backup was taken. Nodes that do not respond are skipped. */
+export async function findTrashedData(context: Context, { volume, snapshot }: PendingVolume): Promise<NodeEntry[]> {
+  const { namespace, name } = volume.spec.claimRef ?? {};
+  if (!name) return [];
+  const savedMs = Date.parse(snapshot?.time ?? "") || 0;
+  const { signal, cancel } = abortAfter(context.clock, trashTimeoutMs);
+  const { deletions } = await listDeletions(context, false, signal).finally(cancel);
+  return deletions
+    .flatMap(({ entries }) => entries)
+    .filter(({ volume: { spec } }) => spec.claimRef?.namespace === namespace && spec.claimRef?.name === name)
+    .filter(({ trashedAtMs, isEmpty }) => trashedAtMs > savedMs && !isEmpty);
+}
+
 /**
  * The node that has the data of a group whose directories are all missing on `home`. If the group's own node has
- * survived without them, they have probably moved, so this rejects while another node is not ready.
+ * survived without them, they have probably moved, so this rejects while another node is not ready. After an uninstall,
+ * only the trash shows that the node has survived.
  */
 export async function findMovedData(
-  context: Context & { readyNode(wanted: string): Promise<string> },
+  context: Context & { readonly takeover: Takeover; readyNode(wanted: string): Promise<string> },
   group: readonly PendingVolume[],
   home: string,
 ): Promise<string | undefined> {
@@ -87,7 +106,6 @@ export async function findMovedData(
       }),
     );
   if (movable.length === 0 || (await statesOn(home)).some((state) => state !== "missing")) return undefined;
-  const hasSurvived = movable.some(({ oldNode }) => oldNode === home);
   const absent: string[] = [];
   for (const node of (await client.list(nodeKind)).items) {
     const { name } = node.metadata;
@@ -95,7 +113,11 @@ export async function findMovedData(
     if (!isReady(node)) absent.push(name);
     else if ((await statesOn(name)).includes("data")) return name;
   }
-  for (const node of hasSurvived ? absent : [])
-    if ((await statesOn(await context.readyNode(node))).includes("data")) return node;
+  if (absent.length === 0) return undefined;
+  const atHome = movable.filter(({ oldNode }) => oldNode === home);
+  const wasMoved = async (pending: PendingVolume) =>
+    context.takeover.isSameHost || (await findTrashedData(context, pending)).some(({ reason }) => reason === "moved");
+  if (!(await Promise.all(atHome.map(wasMoved))).includes(true)) return undefined;
+  for (const node of absent) if ((await statesOn(await context.readyNode(node))).includes("data")) return node;
   return undefined;
 }

@@ -129,10 +129,11 @@ export const clusterHoldData = { scope: "cluster" };
 /**
  * Whether the volume must be held. A local volume without a backup needs no hold on a new host, because its missing
  * directory stops the pod. An image volume does, because Docker would create it empty. On the original host, any volume
- * may have moved, or be in use by a pod that the store lacks.
+ * may have moved, or be in use by a pod that the store lacks. A host with the name of the volume's node may be the
+ * original one after an uninstall.
  */
-export const needsHold = ({ snapshot, volume }: PendingVolume, { isSameHost }: Takeover): boolean =>
-  snapshot !== undefined || isSameHost || imageVolumeOf(volume) !== undefined;
+export const needsHold = ({ snapshot, volume, oldNode }: PendingVolume, { isSameHost, nodeName }: Takeover): boolean =>
+  snapshot !== undefined || isSameHost || oldNode === nodeName || imageVolumeOf(volume) !== undefined;
 
 /** The command that restores the path and the rest of its group in a running cluster. */
 export const pathCommand = (source: string, { namespace, path }: PendingPath): string =>

@@ -171,6 +171,11 @@ function planPresent(state: ClaimState, present: Volume, entry: NodeEntry | unde
     return { action: "wait", why: `its volume ${name} is still being deleted` };
   if (current?.spec.volumeName === name && current.metadata.deletionTimestamp !== undefined)
     return { action: "wait", why: "it is still being deleted, which finishes when no pod uses it" };
+  // Only a cluster restore brings back a deleted claim's UID. Its volume then has the backup's data.
+  if (entry !== undefined && current?.metadata.uid === state.key)
+    return missingBecause(
+      `a cluster restore has brought it back with the backup's data. To use the later data, stop its pods, and copy the files from ${entry.path} on node ${entry.nodeName}`,
+    );
   return { action: "rebind", volume: present, recovery };
 }
 
