@@ -19,6 +19,7 @@ import type { Config } from "./config/config.ts";
 import { backupArchive } from "./datastore/backup_archive.ts";
 import { runBackupSchedule } from "./datastore/backup_schedule.ts";
 import type { BackupSources } from "./datastore/scheduled_backup.ts";
+import { reportUnsupportedSchedule } from "./datastore/unsupported_schedule.ts";
 import { runWhileLeader } from "./leadership.ts";
 import type { Lifecycle } from "./lifecycle.ts";
 import { isHostUnreachable } from "./members/host_probe.ts";
@@ -58,12 +59,16 @@ export function startScheduledBackups(
   /** The schedule starts when this resolves. */
   restored: Promise<void>,
 ): void {
-  if (cluster === undefined) return;
   const { admin: client } = api;
+  const log = env.log.with({ area: "backup" });
+  if (cluster === undefined) {
+    const report = (_term: number, signal: AbortSignal) => reportUnsupportedSchedule({ ...env, client, log }, signal);
+    lifecycle.run("scheduled backups", runWhileLeader(store, lifecycle.stopSignal, report));
+    return;
+  }
   const archive = (hasVolumeData: boolean) =>
     backupArchive({ ...api, ...env, config, client, store: cluster }, hasVolumeData);
   const incarnation = () => idText(cluster.status().clusterId);
-  const log = env.log.with({ area: "backup" });
   const volumes: NonNullable<BackupSources["volumes"]> = async (backup) => {
     const { prepareScheduledVolumes } = await import("./datastore/scheduled_volumes.ts");
     return prepareScheduledVolumes({ ...backup, client, caller, clock: env.clock, random: env.random });

@@ -19,6 +19,7 @@ import type { Config } from "../server/config/config.ts";
 import { readConfig } from "../server/config/read_config.ts";
 import { type Server, startServer } from "../server/server.ts";
 import { version } from "../server/version.ts";
+import type { Store } from "../store/store.ts";
 import { simDirectoryCopies } from "./devices/directory_copies.ts";
 import { SimulatedDisk } from "./devices/disk.ts";
 import { SimDocker } from "./devices/docker.ts";
@@ -108,6 +109,8 @@ export class SimulatedNode {
   consoleApp: AppFiles | undefined;
   /** A test that needs the upgrade routes sets this before `start`. */
   installation: Installation | undefined;
+  /** A test of `--datastore-endpoint` sets this before `start`. */
+  externalEtcd: Store | undefined;
   readonly backups: BackupShare;
   /** The file system that processes see, which combines `disk`, the directories in `files`, and `backups`. */
   readonly hostDisk: Disk;
@@ -276,7 +279,7 @@ export class SimulatedNode {
         directoryCopies: async () => lifetime.bind(simDirectoryCopies(this.files)),
         storageDirectories: lifetime.bind(this.storageDirectories),
         dialer: lifetime.bind(this.#dialer),
-        openEtcdStore: () => Promise.reject(new Error("There is no gRPC in the simulator")),
+        openEtcdStore: async () => this.externalEtcd ?? Promise.reject(new Error("There is no gRPC in the simulator")),
         startEtcdServer: () => Promise.reject(new Error("There is no gRPC in the simulator")),
         webSocketClient: { connect: () => Promise.reject(new Error("There are no WebSockets in the simulator")) },
         mailer: { send: () => Promise.reject(new Error("There is no mail in the simulator")) },

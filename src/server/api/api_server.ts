@@ -19,6 +19,7 @@ import { KindRegistry } from "../../kinds/registry.ts";
 import type { AgentHub } from "../agent_hub/agent_hub.ts";
 import type { Config } from "../config/config.ts";
 import { KeyRing, keyBytes, loadEncryptionKeys } from "../datastore/encryption.ts";
+import { rejectBackupSchedules } from "../datastore/unsupported_schedule.ts";
 import { recordChanges } from "../history/changes.ts";
 import { runWhileLeader } from "../leadership.ts";
 import type { Lifecycle } from "../lifecycle.ts";
@@ -55,7 +56,7 @@ export interface ApiServer {
 
 /** Rejects if the credentials cannot be read or created, and with ConfigError if a configured file cannot be used. */
 export async function openApiServer(
-  { store, servers }: Datastore,
+  { store, servers, cluster }: Datastore,
   config: Config,
   env: Env,
   credentials: CredentialOptions,
@@ -86,6 +87,7 @@ export async function openApiServer(
     tolerationSeconds: config.tolerationSeconds,
     isServerReachable: (nodeName) => agents.tunnels.isConnected(nodeName) ?? servers.reachability(nodeName),
     nodeRules: agents.nodeRules,
+    admission: cluster === undefined ? [rejectBackupSchedules] : [],
     cipher,
     httpClient: env.httpClient,
     kubelets: rpc.kubelets,

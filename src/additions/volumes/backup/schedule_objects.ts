@@ -47,6 +47,12 @@ export async function findBackupState(client: Client): Promise<BackupState | und
   return found && BackupState.safeParse(found.data).data;
 }
 
+export function writeBackupState(client: Client, state: BackupState): Promise<void> {
+  const data: Record<string, string> = {};
+  for (const [name, value] of Object.entries(state)) if (value !== undefined) data[name] = value;
+  return put(client, configMapKind, { metadata: scheduleObject, data });
+}
+
 export function writeSchedule(client: Client, schedule: BackupSchedule): Promise<void> {
   return put(client, secretKind, { metadata: scheduleObject, stringData: { [scheduleKey]: JSON.stringify(schedule) } });
 }
@@ -95,10 +101,8 @@ export async function setSchedule(
   if (before !== undefined) await saveToHistory(client, before);
   if (acceptMissing === true) await updateRecord(client, settings.to, { acceptsMissing: true });
   const kept = sameDestinationSchedule && (await findBackupState(client))?.kept;
-  const fields = { ...stateOfSchedule(schedule), ...(await lastCheck(client, settings.to)), kept, due: setAt };
-  const data: Record<string, string> = {};
-  for (const [name, value] of Object.entries(fields)) if (value !== undefined) data[name] = value;
-  await put(client, configMapKind, { metadata: scheduleObject, data });
+  const check = await lastCheck(client, settings.to);
+  await writeBackupState(client, { ...stateOfSchedule(schedule), ...check, kept, due: setAt });
   await writeSchedule(client, schedule);
   return schedule;
 }

@@ -1,0 +1,52 @@
+/** With an external etcd, Wherry takes no backups. New schedules are rejected, and an existing one is reported. */
+import { BackupState, scheduleKey, scheduleObject, stateOfSchedule } from "../../additions/backup/schedule.ts";
+import { findBackupState, findSchedule, writeBackupState } from "../../additions/volumes/backup/schedule_objects.ts";
+import { type AdmissionPlugin, admissionForbidden } from "../../api/admission/admission.ts";
+import type { Client } from "../../client/client.ts";
+import { nextAlignedTick } from "../../env/clock.ts";
+import type { Env } from "../../env/env.ts";
+import { describeError } from "../../env/log.ts";
+import { isRecord } from "../../lib/record.ts";
+
+const reason =
+  "scheduled backups do not run with an external etcd (--datastore-endpoint). Use etcdctl snapshot save for the objects, and another tool for the volumes";
+const problem = `${reason}. To remove the schedule, run: wherry backup schedule --off`;
+const pollMs = 60_000;
+
+/** Rejects a new or changed schedule, and a state that reports no problem. Both objects can still be deleted. */
+export const rejectBackupSchedules: AdmissionPlugin = {
+  name: "BackupSchedule",
+  validate(request) {
+    const { kind, namespace, object, old } = request;
+    if (object?.metadata.name !== scheduleObject.name || namespace !== scheduleObject.namespace || kind.group !== "")
+      return;
+    const [data, oldData] = [object.data, old?.data].map((each) => (isRecord(each) ? each : {}));
+    const isNewSchedule = kind.plural === "secrets" && data?.[scheduleKey] !== oldData?.[scheduleKey];
+    const state = kind.plural === "configmaps" ? BackupState.safeParse(data).data : undefined;
+    if (isNewSchedule || (state !== undefined && state.problem === undefined))
+      throw admissionForbidden(request, reason);
+  },
+};
+
+/**
+ * Runs on the leader until `signal` is aborted. Records a schedule that an earlier release has accepted as failed, so
+ * that `status`, `doctor`, the alerts and the console show it.
+ */
+export async function reportUnsupportedSchedule(
+  { client, clock, log }: Pick<Env, "clock" | "log"> & { readonly client: Client },
+  signal: AbortSignal,
+): Promise<void> {
+  while (!signal.aborted) {
+    try {
+      const schedule = await findSchedule(client);
+      const state = schedule && (await findBackupState(client));
+      if (schedule !== undefined && state?.problem !== problem) {
+        await writeBackupState(client, { ...state, ...stateOfSchedule(schedule), due: schedule.set, problem });
+        log.error("the cluster is not backed up", { error: problem });
+      }
+    } catch (error) {
+      log.warn("cannot check the backup schedule; retrying", { error: describeError(error) });
+    }
+    await nextAlignedTick(clock, pollMs, signal);
+  }
+}
