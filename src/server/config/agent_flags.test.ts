@@ -24,3 +24,8 @@ test("an agent rejects the settings that it would ignore", () => {
   expect(() => read(["--agent", "--disable", "kubelet"])).toThrow("an agent exists to run pods");
   expect(read(["--agent", "--disable", "ingress", "--pod-network", "wireguard"]).disable).toEqual(["ingress"]);
 });
+
+test("an agent accepts a watchdog device, but not the other settings for node failures", () => {
+  expect(read(["--agent", "--watchdog-device", "/dev/watchdog1"]).watchdogDevice).toBe("/dev/watchdog1");
+  expect(() => read(["--agent", "--default-unreachable-toleration-seconds", "5"])).toThrow("only to servers");
+});

@@ -29,7 +29,9 @@ export function checkAgentSettings(
     new ConfigError(`${what} cannot be used with ${sourceOf("agent")}: ${why}`);
   const serverGroupSettings = groups
     .filter(({ title }) => serverGroups.includes(title))
-    .flatMap(({ settings }) => settings);
+    .flatMap(({ settings }) => settings)
+    // An agent fences its pods as a server does.
+    .filter(({ name }) => name !== "watchdog-device");
   for (const name of givenSettingNames) {
     if (clusterSettings.includes(name)) throw reject(sourceOf(name), "an agent gets this setting from the servers");
     if (

@@ -146,6 +146,8 @@ test("servers discover each other, and detect when one stops", async () => {
   const bRunning = b.maintainMembership(stopB.signal);
   await until(() => a.servers.reachability("b") === true && b.servers.reachability("a") === true);
   expect(a.servers.urlOf("b")).toBe("https://192.0.2.98:6443");
+  await until(() => a.servers.urlOf("a") !== undefined);
+  expect(a.servers.others()).toEqual(["https://192.0.2.98:6443"]);
   expect(b.servers.apiAddresses()).toEqual(["192.0.2.97", "192.0.2.98"]);
   expect(a.servers.reachability("elsewhere")).toBeUndefined();
   // A different server with the name of a running one is rejected.

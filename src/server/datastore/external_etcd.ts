@@ -190,9 +190,9 @@ export class EtcdServers implements Servers {
     return this.#servers.get(nodeName)?.url;
   }
 
-  /** The URLs of the running servers. Unlike with the embedded store, the list includes this server. */
+  /** Unlike with the embedded store, the list lacks the servers that are down. */
   others(): string[] {
-    return [...this.#servers.values()].flatMap((server) => (server === undefined ? [] : [server.url]));
+    return this.otherNames().flatMap((name) => this.urlOf(name) ?? []);
   }
 
   otherNames(): string[] {
@@ -210,8 +210,7 @@ export class EtcdServers implements Servers {
   }
 
   apiAddresses(): string[] {
-    const others = [...this.#servers.values()].flatMap((server) => (server === undefined ? [] : [server.url]));
-    return [...new Set([this.#thisServer.url, ...others].map((url) => new URL(url).hostname))].sort();
+    return [...new Set([this.#thisServer.url, ...this.others()].map((url) => new URL(url).hostname))].sort();
   }
 
   problem(): string | undefined {

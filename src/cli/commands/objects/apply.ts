@@ -78,6 +78,9 @@ export function define(cli: Cli) {
         ...{ filename, recursive, isOffline, selector: flags.selector },
         compose: { profiles: profile, manifestOnlyFlag, isOffline, onLocated, onConverted },
       });
+      if (project === undefined && converted.size === 0 && broken.length === 0)
+        for (const [flag, isGiven] of Object.entries({ "--build": flags.build, "--profile": profile.length > 0 }))
+          if (isGiven) await cli.warn(`Warning: ${flag} has no effect without a Compose file`);
       const isConverted = ({ given }: Manifest) => converted.has(given);
       const write = async (manifest: Manifest): Promise<Applied> =>
         flags.serverSide === true
