@@ -2,12 +2,15 @@ import { ConnectionFailed } from "../client/rest/errors.ts";
 import { describeError } from "../env/log.ts";
 import { StatusError } from "../kinds/meta/status_error.ts";
 
-/** Incorrect usage: exit code 2. The message gives the invalid value, the reason and the next step. */
+/** A usage error, which exits with code 2. The message should state the invalid value, the reason and the next step. */
 export class UsageError extends Error {
   override readonly name = "UsageError";
 }
 
-/** Exits with this code and prints nothing: for a container's exit code, or for failures that were already printed. */
+/**
+ * Makes the CLI exit with `code` without printing anything. Used to pass on a container's exit code, or if the failure
+ * was already printed.
+ */
 export class ExitError extends Error {
   override readonly name = "ExitError";
   readonly code: number;

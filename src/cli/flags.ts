@@ -5,8 +5,8 @@ const trueValues = new Set(["true", "1", "t", "T", "TRUE", "True"]);
 const falseValues = new Set(["false", "0", "f", "F", "FALSE", "False"]);
 
 /**
- * Rewrites kubectl's flag syntax for commander: `--wait=false`, `-l=app=web`, and optional values (`--dry-run`), which
- * are accepted only after "=". Arguments after "--" are left unchanged.
+ * Rewrites kubectl's flag syntax into a form that commander can parse. Handles `--wait=false`, `-l=app=web`, and flags
+ * such as `--dry-run`, whose optional value must follow "=". Arguments after "--" are left unchanged.
  */
 export function normaliseFlags(argv: readonly string[], command: CommandUnknownOpts, endsEarly = false): string[] {
   const normalised: string[] = [];
@@ -31,7 +31,7 @@ export function normaliseFlags(argv: readonly string[], command: CommandUnknownO
       else if (at + 1 < argv.length) normalised.push(name, argv[++at] ?? "");
       else normalised.push(name);
     } else if (option.optional) {
-      // Sound: our options with an optional value carry a string preset.
+      // Safe cast: every option with an optional value has a string preset.
       normalised.push(`${option.long ?? name}=${equals ? equals[2] : (option.presetArg as string)}`);
     } else if (equals === null || trueValues.has(equals[2] ?? "")) {
       enabled.set(normalised.length, option);

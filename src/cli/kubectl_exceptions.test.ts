@@ -7,11 +7,11 @@ async function expectRejection(argv: readonly string[], message: RegExp): Promis
   expect({ argv, code, err, requests }).toEqual({ argv, code: 2, err: expect.stringMatching(message), requests: [] });
 }
 
-test("every missing command points to kubectl", async () => {
+test("suggests kubectl for every unsupported kubectl command", async () => {
   for (const command of missingCommands) await expectRejection(command.split(" "), /has no ".+" command; use kubectl/);
 });
 
-test("every missing flag points to kubectl", async () => {
+test("suggests kubectl for every unsupported kubectl flag", async () => {
   for (const [command, flags] of Object.entries(missingFlags))
     for (const flag of flags.split(/[ ,]/).filter(Boolean))
       await expectRejection(
@@ -20,7 +20,7 @@ test("every missing flag points to kubectl", async () => {
       );
 });
 
-test("every missing global flag points to kubectl, before or after the command", async () => {
+test("suggests kubectl for an unsupported global flag, before or after the command", async () => {
   for (const flag of missingGlobalFlags.split(/[ ,]/))
     for (const argv of [
       ["get", "pods", `${flag}=6`],
@@ -30,7 +30,7 @@ test("every missing global flag points to kubectl, before or after the command",
       await expectRejection(argv, new RegExp(`has no ${flag} flag; use kubectl`));
 });
 
-test("other unknown flags, and the flags of Wherry's own commands, do not point to kubectl", async () => {
+test("does not suggest kubectl for other unknown flags, or for Wherry-only commands", async () => {
   await expectRejection(["get", "pods", "--boat"], /unknown option '--boat'/);
   await expectRejection(["status", "--cache-dir=x"], /unknown option/);
 });

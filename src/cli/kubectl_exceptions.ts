@@ -35,7 +35,10 @@ export const missingGlobalFlags =
 /** kubectl adds these flags to every command that can print an object. */
 export const printerFlags = "--allow-missing-template-keys --show-managed-fields --template";
 
-/** Has an entry for every command that both programs have. */
+/**
+ * The kubectl flags that Wherry lacks, by command. Has an entry for every command that exists in both kubectl and
+ * Wherry.
+ */
 export const missingFlags: Readonly<Record<string, string>> = {
   annotate: `--field-manager -k,--kustomize --list --local --resource-version ${printerFlags}`,
   "api-resources": "--cached --show-managed-fields",

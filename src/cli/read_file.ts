@@ -1,6 +1,6 @@
 import { type Disk, DiskError } from "../env/disk.ts";
 
-/** Reads a file that the user named. Rejects with the path and a readable reason. */
+/** Reads a file that the user named. On failure, throws an error with the path and a readable reason. */
 export async function readNamedFile(disk: Pick<Disk, "readFile">, path: string): Promise<Uint8Array> {
   try {
     return await disk.readFile(path);

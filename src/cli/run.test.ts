@@ -16,7 +16,7 @@ describe("the command line", () => {
     expect(err).toBe('error: unknown command "git" for "wherry"\n\nDid you mean this?\n\tget\n\nSee wherry --help.\n');
   });
 
-  test("a command that only kubectl has points to kubectl", async () => {
+  test("suggests kubectl for a command that only kubectl has", async () => {
     const { code, err } = await wherry(["kustomize", "boat"]);
     expect(code).toBe(2);
     expect(err).toContain('wherry has no "kustomize" command; use kubectl instead');
@@ -27,7 +27,7 @@ describe("the command line", () => {
     expect([code, out, requests]).toEqual([0, expect.stringMatching(/^Client Version: wherry .+\n$/), []]);
   });
 
-  test("an unknown create subcommand gets a suggestion even if flags follow, and --help lists the subcommands", async () => {
+  test("suggests the closest create subcommand even if flags follow", async () => {
     const { code, err } = await wherry(["create", "deploymnt", "web", "--image=nginx"]);
     expect(code).toBe(2);
     expect(err).toContain('unknown command "deploymnt" for "wherry create"\n\nDid you mean this?\n\tdeployment');
@@ -105,7 +105,7 @@ describe("the command line", () => {
     expect(requests[0]?.path).toBe("/api/v1/namespaces/harbour/pods?limit=500");
   });
 
-  test("the --as flags set impersonation headers, and the others require --as", async () => {
+  test("the --as flags set impersonation headers", async () => {
     const args = "get pods --as=joe --as-group a --as-group b --as-uid=7 --as-user-extra=ship=wherry".split(" ");
     const { requests } = await wherry(args);
     const sent = ["user", "group", "uid", "extra-ship"].map((header) =>
@@ -130,7 +130,7 @@ describe("the command line", () => {
     expect(err).toContain("/nowhere");
   });
 
-  test("finds the running node's kubeconfig in any data directory, unless the environment overrides it", async () => {
+  test("finds the running node's kubeconfig unless the environment overrides it", async () => {
     const kubeconfig = (server: string) =>
       `current-context: c\ncontexts: [{name: c, context: {cluster: c}}]\nclusters: [{name: c, cluster: {server: "https://${server}"}}]\n`;
     const files = {

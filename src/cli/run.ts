@@ -17,7 +17,7 @@ import { textWidth } from "./output/word_wrap.ts";
 import { openSession } from "./session.ts";
 import { suggestionsFor } from "./suggestions.ts";
 
-/** Commands that import the command table, and so cannot be in it. Completion scripts call `__complete`. */
+/** Commands that cannot be in the command table, because they import it. Shell completion scripts call `__complete`. */
 const metaCommands = [
   { name: "__complete", summary: "", load: () => import("./commands/cluster/complete.ts") },
   { name: "manual", summary: "", load: () => import("./commands/admin/manual.ts") },
@@ -151,7 +151,8 @@ function resolveCommand(argv: readonly string[]): ResolvedCommand {
       const found = table.find(({ name, aliases }) => name === arg || aliases?.includes(arg) === true);
       if (entry?.missing !== undefined && Object.hasOwn(entry.missing, arg))
         throw new UsageError(`wherry ${path.join(" ")} has no "${arg}" command. Instead, use: ${entry.missing[arg]}`);
-      // An argument of a command without subcommands may be a subcommand in kubectl.
+      // If the command has no subcommands in Wherry, check the next argument too, because it may be a subcommand in
+      // kubectl.
       const typed = found === undefined ? [arg] : found.subcommands ? [] : [found.name, argv[at + 1] ?? ""];
       const onlyInKubectl = missingCommandError([...path, ...typed]);
       if (onlyInKubectl !== undefined) throw onlyInKubectl;

@@ -11,8 +11,8 @@ import { clusterAccess, type KubeconfigSource } from "./kubeconfig/parse.ts";
 import { absolutePath, directoryOf } from "./path.ts";
 
 /**
- * Finds the kubeconfig: --kubeconfig, then the first existing file in KUBECONFIG, then that of a node on this host,
- * then ~/.kube/config.
+ * Finds the kubeconfig. Tries --kubeconfig, then the first existing file in KUBECONFIG, then the local node's
+ * kubeconfig, then ~/.kube/config.
  */
 export async function findKubeconfig(env: CliEnv, flags: GlobalFlags): Promise<string> {
   if (flags.kubeconfig !== undefined) {

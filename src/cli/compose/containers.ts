@@ -1,4 +1,4 @@
-/** A project's pods, seen as Compose's containers. */
+/** Presents the containers of a project's pods in the way that Docker Compose presents its containers. */
 
 import { objectName } from "../../additions/compose/names.ts";
 import { oneOffLabel } from "../../additions/wherry_api/deploy/compose_label.ts";
@@ -19,10 +19,10 @@ export interface Container {
   readonly pod: Observed<Pod>;
   /** The container's name in the pod, which is the service's object name. */
   readonly name: string;
-  /** Counts a service's replicas from 1, oldest first. 0 for a one-off container. */
+  /** The replica number within the service, starting at 1 for the oldest replica. 0 for a one-off container. */
   readonly index: number;
   readonly state: ContainerState;
-  /** Docker's ID of the latest run; empty before the first one. */
+  /** The Docker container ID of the latest run. Empty if the container has never started. */
   readonly id: string;
   readonly imageId: string;
   readonly restarts: number;
@@ -31,7 +31,7 @@ export interface Container {
   /** The exit code of the latest run that has finished. */
   readonly exitCode: number | undefined;
   readonly isReady: boolean;
-  /** Why it is not running, such as ImagePullBackOff. */
+  /** Why the container is not running, such as ImagePullBackOff. */
   readonly reason: string;
 }
 
@@ -87,10 +87,16 @@ export function containerOf(pod: Observed<Pod>, name: string, index: number): Co
 export const specOf = ({ pod, name }: Container) =>
   [...(pod.spec.initContainers ?? []), ...pod.spec.containers].find((one) => one.name === name);
 
-/** The time allowed for an image's own HEALTHCHECK, whose settings are not in the pod's spec. */
+/**
+ * How long an image's built-in HEALTHCHECK may take to pass. A fixed value, because the check's settings are not in the
+ * pod spec.
+ */
 const imageCheckMs = 300_000;
 
-/** Docker's health status. Empty if the spec has no health check and the container is ready. */
+/**
+ * Returns the health status as Docker would report it. Empty if the container is not running, or is ready and has no
+ * health check.
+ */
 export function healthOf(
   container: Container,
   nowMs: number,
@@ -100,7 +106,7 @@ export function healthOf(
   if (container.state !== "running") return "";
   if (container.isReady) return probe === undefined ? "" : "healthy";
   const { periodSeconds = 10, failureThreshold = 3, timeoutSeconds = 1 } = probe ?? {};
-  // One check may be slow, and the pod's status lags a little.
+  // Add a margin, because a check may run until its timeout and the pod status is updated with a delay.
   const checksMs = probe === undefined ? imageCheckMs : (periodSeconds * failureThreshold + timeoutSeconds + 5) * 1000;
   return nowMs - container.sinceMs > startPeriodMs + checksMs ? "unhealthy" : "starting";
 }
@@ -110,14 +116,14 @@ export async function listContainers(cli: Cli, { name, namespace }: Target): Pro
   return containersOf(await readList(api, podKind, namespace, { labelSelector: projectSelector(name) }));
 }
 
-/** The containers of `compose run`, each named after its service. */
+/** Lists the one-off containers that `compose run` created. Each is named after its service. */
 export async function listOneOffs(cli: Cli, { name, namespace }: Target): Promise<Container[]> {
   const { api } = await cli.session();
   const pods = await readList(api, podKind, namespace, { labelSelector: `${projectSelector(name)},${oneOffLabel}` });
   return pods.map((pod) => containerOf(pod, pod.metadata.labels?.[oneOffLabel] ?? "", 0));
 }
 
-/** Lists a service's running containers, and rejects if it has none. `index` selects one replica. */
+/** Lists a service's running containers. Throws if there are none. `index` selects one replica. */
 export async function runningContainers(
   cli: Cli,
   target: Target,
@@ -134,7 +140,7 @@ export async function runningContainers(
 /** A project's workloads in the cluster, and the services that a command selects. */
 export interface Services {
   readonly workloads: readonly ProjectObject[];
-  /** The name in the Compose file, for a service's object name. */
+  /** Maps a service's Kubernetes object name to its name in the Compose file. */
   nameOf(objectName: string): string;
   /** The object names of the requested services, or of all services if none was named. */
   readonly selected: ReadonlySet<string>;
@@ -142,8 +148,8 @@ export interface Services {
 }
 
 /**
- * Rejects for an unknown service. With `isLimitedToFile`, "all" leaves out orphans and the services of disabled
- * profiles.
+ * Finds the project's workloads and selects the `wanted` services, or all services if `wanted` is empty. Throws if a
+ * service is unknown. With `isLimitedToFile`, "all" excludes orphans and the services of disabled profiles.
  */
 export async function findServices(
   cli: Cli,
@@ -155,7 +161,7 @@ export async function findServices(
   const objects = await listObjects(cli, target, [...workloadKinds, serviceKind]);
   const workloads = objects.filter(({ kind }) => kind !== serviceKind);
   const present = workloads.flatMap(({ object }) => serviceNamesIn(object));
-  // Without the file, a name such as my_db is known from the DNS aliases of the Service my-db.
+  // If there is no Compose file, the original name (my_db) is recovered from the DNS aliases of the Service (my-db).
   const aliases = objects.flatMap(({ object }) =>
     dnsAliasesOf({ metadata: object.metadata ?? {} }).filter((alias) => /[a-z\d]/.test(alias)),
   );

@@ -7,7 +7,7 @@ import { absolutePath, directoryOf } from "../path.ts";
 import { projectFiles } from "./files.ts";
 import type { ProjectFlags } from "./project_flags.ts";
 
-/** The first existing file of each list is used. */
+/** The Compose file names to search for. From each of these two lists, the first file that exists is used. */
 const defaultNames = ["compose.yaml", "compose.yml", "docker-compose.yml", "docker-compose.yaml"];
 const overrideNames = ["compose", "docker-compose"].flatMap((base) => [
   `${base}.override.yml`,
@@ -23,11 +23,11 @@ export interface Definition {
   readonly paths: readonly string[];
   /** The project with the services of all profiles. */
   readonly fullProject: Project;
-  /** The project with the enabled profiles and the profiles of `services`. Rejects for an unknown service. */
+  /** Returns the project with the enabled profiles plus the profiles of `services`. Throws if a service is unknown. */
   enabled(services?: readonly string[]): Promise<Project>;
   renamed(name: string): Promise<Definition>;
   readonly texts: readonly string[];
-  /** The values of variables such as SERVICE_PASSWORD_DB, which a deploy stores. */
+  /** The generated values of variables such as SERVICE_PASSWORD_DB. They are stored in the cluster on deploy. */
   readonly generated: Readonly<Record<string, string>>;
   withGenerated(values: Definition["generated"]): Promise<Definition>;
 }
@@ -52,7 +52,7 @@ export async function findDefinition(cli: Cli, flags: ProjectFlags): Promise<Def
   const envFiles = (flags.envFile ?? (shell.COMPOSE_ENV_FILES || undefined)?.split(","))?.map(absolute);
   const directory = flags.projectDirectory === undefined ? undefined : absolute(flags.projectDirectory);
   const start = directory ?? workingDirectory;
-  // These variables are read before the project's directory is known, because they may name its files.
+  // Read the env files before the project directory is known, because they may set COMPOSE_FILE.
   const early: Record<string, string> = {};
   if (flags.file === undefined)
     for (const path of envFiles ?? [`${start}/.env`])

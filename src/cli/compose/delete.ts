@@ -1,4 +1,7 @@
-/** `wherry delete -f` for a Compose file: removes as `compose down --remove-orphans` does, with kubectl's output. */
+/**
+ * `wherry delete -f` for a Compose file. Removes the project like `compose down --remove-orphans`, but prints
+ * kubectl-style output.
+ */
 
 import type { DeployEvent } from "../../additions/deploy/context.ts";
 import type { ObjectRef } from "../../additions/deploy/manifest.ts";
@@ -14,7 +17,7 @@ import { withHazardHints } from "./hazards.ts";
 import { checkRemoval, deletedBy, isClaim, noteKeptVolumes, remove, removeOneOffs } from "./take_down.ts";
 
 export interface ProjectDeleteOptions {
-  /** If undefined, the user is prompted on a terminal. */
+  /** Whether to delete the volumes too. If undefined, the user is prompted when stdin is a terminal. */
   readonly volumes: boolean | undefined;
   readonly allow: readonly string[] | undefined;
   readonly isDry: boolean;
@@ -24,7 +27,7 @@ export interface ProjectDeleteOptions {
   show(object: ObjectRef): Promise<void>;
 }
 
-/** Resolves to false if the project has nothing to delete. */
+/** Deletes the project. Returns false if there was nothing to delete. */
 export async function deleteProject(cli: Cli, deployment: Deployment, options: ProjectDeleteOptions): Promise<boolean> {
   const { target, composed } = deployment;
   const context = await deployContext(cli);

@@ -43,7 +43,10 @@ type Leniency = { readonly isLenient?: boolean | undefined };
 export const convert = (cli: Cli, project: Project, leniency: Leniency = {}) =>
   composedObjects(project, { files: projectFiles(cli), directories: localDirectories(cli) }, leniency);
 
-/** The whole project is converted, because a service's objects depend on the other services. */
+/**
+ * Plans the deployment of `services`. The whole project is converted, because a service's objects depend on the other
+ * services.
+ */
 export async function planDeployment(
   cli: Cli,
   target: DefinedTarget,
@@ -80,7 +83,10 @@ export function withReplicas(project: Project, counts: ReadonlyMap<string, numbe
   return { ...project, services: Object.fromEntries(services) };
 }
 
-/** Selects the objects that the chosen workloads use, and the objects that no workload uses. */
+/**
+ * Returns a filter for the objects to apply: objects used by the chosen workloads, and objects not used by any
+ * workload.
+ */
 export function selection({ bundle, workloads, alsoApplies }: Deployment): (manifest: Manifest) => boolean {
   const all = bundle.manifests.map(({ object }) => object).filter(isWorkload);
   const chosen = workloads.map(({ object }) => object);
@@ -88,7 +94,7 @@ export function selection({ bundle, workloads, alsoApplies }: Deployment): (mani
     belongsToAny(manifest.object, chosen) || !belongsToAny(manifest.object, all) || alsoApplies?.(manifest) === true;
 }
 
-/** Rejects if an import or Docker Compose is using the project's data. The apply engine cannot detect that. */
+/** Throws if an import or Docker Compose is using the project's data. The apply engine cannot detect either case. */
 export async function checkHost(cli: Cli, { target, composed, workloads }: Deployment): Promise<void> {
   await checkNoImportInProgress(cli, target);
   const directories = composed.services
@@ -98,7 +104,7 @@ export async function checkHost(cli: Cli, { target, composed, workloads }: Deplo
   await checkNotWrittenByDocker(cli, target.name, directories);
 }
 
-/** Rejects if the namespace that is named after a new project is in use for something else. */
+/** Throws if the project is new and the namespace with its name is already used for something else. */
 async function checkOwnNamespace(cli: Cli, target: DefinedTarget): Promise<void> {
   const { name, namespace } = target;
   const { api } = await cli.session();
@@ -119,7 +125,7 @@ async function checkOwnNamespace(cli: Cli, target: DefinedTarget): Promise<void>
   }
 }
 
-/** Previews the deployment without changing anything. Rejects if the project cannot be applied. */
+/** Previews the deployment without changing anything. Throws if the project cannot be applied. */
 export async function checkDeployment(cli: Cli, deployment: Deployment, options: DeployOptions = {}): Promise<Preview> {
   await checkOwnNamespace(cli, deployment.target);
   const context = await deployContext(cli);
@@ -147,7 +153,10 @@ export interface DeployOptions
   readonly isQuiet?: boolean | undefined;
 }
 
-/** As in Compose, progress goes to standard error, and names only services, volumes and routes. */
+/**
+ * Returns a deploy context that reports progress like Compose: on stderr, and only for services, volumes, Ingresses and
+ * namespaces.
+ */
 export async function composeContext(cli: Cli, recreated: ReadonlySet<string> = new Set()): Promise<DeployContext> {
   const context = await deployContext(cli);
   const report: DeployContext["report"] = (event) => {
@@ -163,7 +172,7 @@ export async function composeContext(cli: Cli, recreated: ReadonlySet<string> = 
   return { ...context, report };
 }
 
-/** Resolves to false if a service did not start. The reasons are printed. */
+/** Applies the deployment. If a service does not start, prints the reason and returns false. */
 export async function applyDeployment(cli: Cli, deployment: Deployment, options: DeployOptions = {}): Promise<boolean> {
   const { allow, awaited, prunes, signal, isQuiet } = options;
   const { target, bundle } = deployment;

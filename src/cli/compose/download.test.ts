@@ -22,7 +22,7 @@ const file = (path: string) => [
 const directory = (path: string) => [tarHeader({ path, type: "directory", mode: 0o755, size: 0 })];
 const link = (path: string, target: string) => [tarHeader({ path, type: "symlink", mode: 0, size: 0, target })];
 
-/** Copies the container's /a. */
+/** Unpacks `entries` to `local`, as if they were a download of /a from a container. */
 function copy(local: string, ...entries: Uint8Array[][]): Promise<void> {
   async function* archive() {
     yield* [...entries.flat(), tarEnd];
@@ -42,7 +42,7 @@ test("copying a file requires the destination directory, and copying a directory
   for (const path of ["new/b", "out/a", "named"]) expect(await readFile(`${home}/${path}`, "utf8")).toBe("ahoy");
 });
 
-test("links are copied as links, also over an earlier copy", async () => {
+test("copies symlinks as symlinks, even over an earlier copy", async () => {
   await copy("out", directory("a"), file("a/b"), link("a/c", "b"));
   await copy("out", directory("a"), link("a/b", "/missing"), link("a/c", "../d"));
   await copy("single", link("a", "b"));
@@ -50,7 +50,7 @@ test("links are copied as links, also over an earlier copy", async () => {
   expect(targets).toEqual(["/missing", "../d", "b"]);
 });
 
-test("nothing is written through a link of this copy or of an earlier one", async () => {
+test("never writes through a symlink from the same or an earlier copy", async () => {
   for (const [first, second] of [
     [link("a/b", `${home}/private`), file("a/b/key")],
     [link("a/b", `${home}/private`), link("a/b/key", "other")],
@@ -65,7 +65,7 @@ test("nothing is written through a link of this copy or of an earlier one", asyn
     }
 });
 
-test("a hard link is copied, and can name only an earlier entry", async () => {
+test("copies a hard link only if it points to an earlier archive entry", async () => {
   const hardLink = (path: string, target: string) => link(path, target).map((header) => header.fill(49, 156, 157));
   await copy("out", directory("a"), file("a/b"), hardLink("a/c", "a/b"), link("a/d", "b"), hardLink("a/e", "a/d"));
   expect([await readFile(`${home}/out/a/c`, "utf8"), await readlink(`${home}/out/a/e`)]).toEqual(["ahoy", "b"]);

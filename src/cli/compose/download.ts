@@ -7,13 +7,16 @@ export interface Download {
   readonly workingDirectory: string;
   /** The destination, as the user wrote it. */
   readonly local: string;
-  /** The name that the source gets in an existing directory. Empty if only its contents are copied. */
+  /**
+   * The name to give the copy if the destination is an existing directory. Empty if only the source's contents are
+   * copied.
+   */
   readonly name: string;
 }
 
 /**
- * A symbolic link can point anywhere, and may come from this archive or from an earlier one. Links in the copy are
- * therefore replaced, and never written through.
+ * Writes the archive entries to the destination. Symbolic links inside the copy are replaced and never followed,
+ * because a link from this archive or an earlier download can point anywhere.
  */
 export async function unpackDownload(
   files: LocalFiles,
@@ -42,7 +45,7 @@ export async function unpackDownload(
 }
 
 interface Destination {
-  /** An existing directory that the user named, so links in its path are followed. */
+  /** An existing directory. Symbolic links in this path are followed, because the user specified it. */
   readonly directory: string;
   /** The copy's name in `directory`. Empty if only the contents are copied. */
   readonly parts: readonly string[];

@@ -20,7 +20,10 @@ export function projectFiles({ env }: Cli): ProjectFiles {
   };
 }
 
-/** The last applied configuration is also stored in an annotation, and annotations are limited to 256 KiB in total. */
+/**
+ * The maximum total size of a local directory whose files are embedded in an object. The last applied configuration is
+ * also stored in an annotation, and annotations are limited to 256 KiB in total.
+ */
 const maxBytes = 150_000;
 const maxFiles = 500;
 
@@ -50,7 +53,10 @@ export function localDirectories(cli: Cli): LocalDirectories {
   };
 }
 
-/** The name of the node on this host. The file's bind mounts refer to this node's directories. */
+/**
+ * Returns the name of the node that runs on this host, if any. Bind mounts in a Compose file refer to directories on
+ * that node.
+ */
 export async function localNodeName(cli: Cli): Promise<string | undefined> {
   const { disk, hostInspector } = cli.env;
   const dataDir = await cli.env.runningNode();

@@ -11,19 +11,25 @@ import { locate, withGeneratedValues } from "./target.ts";
 
 export interface ComposeOptions {
   readonly profiles: readonly string[];
-  /** A flag that the user gave and that works only with manifests. A Compose file is then rejected. */
+  /** The name of a flag on the command line that works only with manifests. If set, Compose files are rejected. */
   readonly manifestOnlyFlag?: string | undefined;
-  /** The objects are not applied, so differences from Compose do not matter. */
+  /** Tolerate differences from Docker Compose's behaviour. For commands that do not apply the objects. */
   readonly isLenient?: boolean;
   /** Only convert the project, without looking it up in the cluster. */
   readonly isOffline?: boolean;
-  /** Called with each object of a project that is only converted. */
+  /** Called with each object if the project is converted without a cluster lookup. */
   readonly onConverted?: (object: ComposedObject) => void;
-  /** Receives the project, which the caller then handles. Its objects are left out of the result. */
+  /**
+   * If set, receives the planned deployment for the caller to handle, and the project's objects are omitted from the
+   * result.
+   */
   readonly onLocated?: (deployment: Deployment) => void;
 }
 
-/** `namespace` is used for a new project. The result has the project's actual namespace. */
+/**
+ * Converts Compose files to Kubernetes objects. `namespace` applies only if the project is new; the result has the
+ * namespace that the project actually uses.
+ */
 export async function readComposeObjects(
   cli: Cli,
   given: readonly Source[],

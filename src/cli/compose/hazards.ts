@@ -1,4 +1,7 @@
-/** How the command line shows hazards, and how a user confirms them. */
+/**
+ * Shows hazards, and lets the user accept them with --allow. A hazard is a possible loss, such as of data, that blocks
+ * a deploy until it is accepted.
+ */
 import { Option } from "@commander-js/extra-typings";
 import { DeployError, HazardError } from "../../additions/deploy/context.ts";
 import type { Hazard } from "../../additions/deploy/plan/hazard.ts";
@@ -16,7 +19,9 @@ type Identified = Pick<Hazard, "id">;
 export const unconfirmed = <T extends Identified>(hazards: readonly T[], allow: readonly string[] = []) =>
   hazards.filter(({ id }) => !allow.includes(id));
 
-/** The last line of an error. Empty if there is nothing to confirm. */
+/**
+ * Returns the hint to append to an error, with the --allow flags that accept `hazards`. Empty if there are no hazards.
+ */
 export const allowHint = (hazards: readonly Identified[]) =>
   hazards.length === 0 ? "" : `\nTo go ahead anyway, add: ${hazards.map(({ id }) => `--allow ${id}`).join(" ")}`;
 

@@ -1,6 +1,7 @@
 /**
- * A node holds a port for up to five minutes after its process has exited, in case that process is only restarting. A
- * project that has just been stopped in Docker Compose needs its ports at once.
+ * Releases host ports that a node has reserved. After a host process stops listening on a port, the node keeps the port
+ * reserved for up to five minutes, in case the process is only restarting. That would delay a project that was just
+ * stopped in Docker Compose and needs the same ports now.
  */
 
 import type { Manifest } from "../../additions/deploy/manifest.ts";
@@ -17,8 +18,8 @@ import { localNodeName } from "./files.ts";
 const maxAttempts = 3;
 
 /**
- * Releases the published ports that this host's node holds, if no process listens on them. Does nothing on other hosts.
- * A failure is only a note, because the hold expires by itself.
+ * Releases the local node's reservations of the ports that `manifests` publish, unless a process is listening on them.
+ * Does nothing if this host is not a node. A failure only prints a note, because the reservation expires anyway.
  */
 export async function releaseHeldPorts(cli: Cli, manifests: readonly Manifest[]): Promise<void> {
   const wanted = manifests
@@ -39,17 +40,18 @@ export async function releaseHeldPorts(cli: Cli, manifests: readonly Manifest[])
 
 async function release(cli: Cli, nodeName: string, wanted: readonly string[]): Promise<void> {
   const { api } = await cli.session();
-  // A user who may deploy may still lack permission to read Nodes.
+  // A user who is allowed to deploy may still lack permission to read Nodes.
   const node = await readObject(api, nodeKind, undefined, nodeName).catch(() => undefined);
   const report = node && hostReportOf(node);
   if (node === undefined || !report?.ports.some((port) => wanted.includes(port))) return;
   const listening = (await cli.env.listeningPorts?.()) ?? [];
-  // The node itself listens, so an empty list means that the kernel's tables cannot be read.
+  // The node process always listens on some port, so an empty list means that the kernel's socket tables cannot be
+  // read.
   if (listening.length === 0) return;
   const used = listening.map(({ port, protocol }) => `${port}/${protocol}`);
   const ports = report.ports.filter((port) => !wanted.includes(port) || used.includes(port));
   if (ports.length === report.ports.length) return;
-  // The version keeps this patch from removing a port that the node has reported since the read.
+  // Send the resourceVersion, so that the patch cannot remove a port that the node reported after the read above.
   const { resourceVersion } = node.metadata;
   await api.json({
     method: "PATCH",

@@ -16,7 +16,7 @@ export function ignoreNotFound(error: unknown): void {
   if (!isNotFound(error)) throw error;
 }
 
-/** Notes the other services that are affected because they share a pod with a selected service. */
+/** Prints a note for each unselected service that is affected because it shares a pod with a selected service. */
 export async function noteSharedPods(cli: Cli, { selected, selectedWorkloads, nameOf }: Services): Promise<void> {
   for (const { name, object } of selectedWorkloads)
     for (const other of serviceNamesIn(object).filter((one) => !selected.has(one)))

@@ -1,4 +1,4 @@
-/** Prints the logs of a project's containers, each line with its service. */
+/** Prints the logs of a project's containers, and prefixes each line with the service name. */
 import { query, resourcePath } from "../../client/rest/api_connection.ts";
 import { readLines } from "../../client/rest/watch.ts";
 import { rfc3339, sleep } from "../../env/clock.ts";
@@ -30,10 +30,10 @@ export class LogPrinter {
   readonly #target: Target;
   readonly #services: Pick<Services, "nameOf" | "selected">;
   readonly #options: LogOptions;
-  /** By container ID: the timestamp of the last line printed, from which a broken stream continues. */
+  /** The timestamp of the last printed line, by container ID. An interrupted stream resumes from there. */
   readonly #lastLine = new Map<string, string>();
   readonly #streams = new Map<string, Promise<void>>();
-  /** Runs that have exited, and whose logs were read to the end. */
+  /** The IDs of exited containers whose logs have been read to the end. */
   readonly #finished = new Set<string>();
   #failure: unknown;
 
@@ -50,7 +50,7 @@ export class LogPrinter {
     return all.filter((one) => this.#services.selected.has(one.name) && (index ?? one.index) === one.index);
   }
 
-  /** Leaves out these runs, by container ID, when following. */
+  /** Excludes these container IDs from `follow`. */
   ignore(ids: readonly string[]): void {
     for (const id of ids) this.#finished.add(id);
   }
@@ -68,8 +68,8 @@ export class LogPrinter {
   }
 
   /**
-   * Follows the containers, including those that start later, until `signal` is aborted or `shouldStop` returns true.
-   * It survives a restart of the server.
+   * Follows the logs of all containers, including containers that start later, until `signal` is aborted or
+   * `shouldStop` returns true. Reconnects if the server restarts.
    */
   async follow(shouldStop: (containers: readonly Container[]) => Promise<boolean>, signal: AbortSignal): Promise<void> {
     const { clock } = this.#cli.env;
@@ -100,7 +100,7 @@ export class LogPrinter {
     const { id, state, exitCode } = container;
     if (id === "" || this.#streams.has(id) || this.#finished.has(id)) return;
     const hasExited = state === "exited" || state === "restarting";
-    // Lines that --tail has left out must not appear when the stream is opened again.
+    // Track the position, so that lines skipped by --tail do not appear when the stream is reopened.
     const isResumed = this.#lastLine.has(id);
     if (tail === 0) this.#lastLine.set(id, new Date(this.#cli.env.clock.now()).toISOString().replace("Z", "000000Z"));
     const stream = this.#copy(container, { tail: isResumed ? undefined : tail, follow: !hasExited }, signal)

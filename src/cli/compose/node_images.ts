@@ -1,4 +1,4 @@
-/** The images in the nodes' Docker daemons: pulling them, and noticing that a tag has moved. */
+/** Pulls images into the nodes' Docker daemons, and detects when a tag refers to a new image. */
 import type { RunningCommand } from "../../env/command_runner.ts";
 import { describeError } from "../../env/log.ts";
 import type { Cli } from "../cli.ts";
@@ -10,7 +10,7 @@ import { type Container, specOf } from "./containers.ts";
 import { localNodeName } from "./files.ts";
 import { reportStep } from "./lifecycle.ts";
 
-/** Rejects if Docker does not respond in time. */
+/** Returns the output of a Docker command. Throws if Docker does not respond in time. */
 export function dockerOutput(cli: Cli, running: RunningCommand, action: string, timeoutMs?: number): Promise<string> {
   return withTimeout(cli, readOutput(running, action), action, timeoutMs);
 }
@@ -25,8 +25,8 @@ function withTimeout<T>(cli: Cli, result: Promise<T>, action: string, timeoutMs 
 }
 
 /**
- * The daemons that this user can reach, each under its node's name. Empty if there is none, because most commands work
- * with only the API.
+ * Returns the nodes' Docker daemons, each named after its node. If they cannot be reached, returns an empty list
+ * instead of throwing, because most commands need only the API.
  */
 export async function reachableHosts(cli: Cli): Promise<DockerHost[]> {
   try {
@@ -42,7 +42,10 @@ export async function reachableHosts(cli: Cli): Promise<DockerHost[]> {
   }
 }
 
-/** Docker's ID of the container's image. An injected sidecar's status can have the registry's digest instead. */
+/**
+ * Returns Docker's ID for the container's image. The status of an injected sidecar may contain a registry digest
+ * instead, so the ID is then looked up in Docker.
+ */
 export async function localImageId(host: DockerHost, { id, imageId }: Container): Promise<string | undefined> {
   if (!imageId.includes("@")) return imageId;
   const inspection = host.docker(["container", "inspect", "--format", "{{.Image}}", "--", id]);
@@ -50,7 +53,7 @@ export async function localImageId(host: DockerHost, { id, imageId }: Container)
   return text.trim() || (await inspectImage(host, imageId))?.Id;
 }
 
-/** The containers whose image tag now refers to a different image than the one that they run. */
+/** Finds the containers that run an outdated image, because their tag now refers to a different image. */
 export async function outdatedContainers(hosts: readonly DockerHost[], containers: readonly Container[]) {
   const outdated: { readonly container: Container; readonly host: DockerHost; readonly newId: string }[] = [];
   for (const host of hosts) {
@@ -74,7 +77,10 @@ async function notePull(cli: Cli, host: DockerHost, image: string): Promise<void
   if (host.nodeName && id) await recordPull(cli, host.nodeName, image, id);
 }
 
-/** Pulls with the Docker CLI, which has the user's `docker login`. Resolves to the images that failed. */
+/**
+ * Pulls images with the Docker CLI, so that the user's `docker login` credentials apply. Returns the images that failed
+ * to pull.
+ */
 export async function pullImages(
   cli: Cli,
   hosts: readonly DockerHost[],
@@ -93,7 +99,7 @@ export async function pullImages(
       await report("Pulling");
       try {
         await readOutput(host.docker(["image", "pull", "--quiet", "--", image]), `pull ${image} on ${host.name}`);
-        // If this fails, the image counts as local, so it is kept and backed up.
+        // If the pull cannot be recorded, the image is treated as locally built, so it is retained and backed up.
         await notePull(cli, host, image).catch(() => {});
         await report("Pulled");
       } catch (error) {

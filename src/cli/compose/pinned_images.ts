@@ -1,4 +1,7 @@
-/** Pins images (deploy/execute/pinned_images.ts) with the nodes' Docker and the project's current containers. */
+/**
+ * Finds the images to pin (see deploy/execute/pinned_images.ts), using the nodes' Docker daemons and the project's
+ * current containers.
+ */
 import { type InspectImage, inspectThroughApi, pinnedImages } from "../../additions/deploy/execute/pinned_images.ts";
 import type { LiveObject } from "../../additions/deploy/plan/plan.ts";
 import { sourcesOf } from "../../lib/images/inspection.ts";

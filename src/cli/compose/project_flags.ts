@@ -11,7 +11,7 @@ export interface ProjectFlags {
   readonly profile?: readonly string[] | undefined;
 }
 
-/** A flag of Docker Compose, such as "--rmi <type>", with the reason why Wherry cannot honour it. */
+/** Maps each unsupported Docker Compose flag, such as "--rmi <type>", to the reason why it is not supported. */
 export type Unsupported = Readonly<Record<string, string>>;
 
 /** A hidden output flag that accepts only `values`, because progress is always printed as plain text. */

@@ -1,4 +1,4 @@
-/** Waits until a project's services run, or are healthy. */
+/** Waits until a project's services are running or healthy. */
 
 import { objectName } from "../../additions/compose/names.ts";
 import { seconds } from "../../additions/compose/units.ts";
@@ -16,7 +16,7 @@ import { listObjects, type ProjectObject, type Target, workloadKinds } from "./t
 export interface Goal {
   /** "started" means that every container has started, even if it has exited since. */
   readonly level: "started" | "healthy" | "completed";
-  /** A container without a health check must have run for this long. */
+  /** How long a container without a health check must run before it counts as healthy. */
   readonly stableMs?: number | undefined;
   /** Keep waiting for an unhealthy container, because it may recover before the timeout. */
   readonly toleratesUnhealthy?: boolean | undefined;
@@ -87,7 +87,7 @@ function verdictOf(
   return verdicts.find((one) => typeof one !== "string") ?? (verdicts.includes("pending") ? "pending" : "met");
 }
 
-/** Waits until the workloads reach the goal. Rejects as soon as one of them fails, or after the timeout. */
+/** Waits until the workloads reach the goal. Throws as soon as a workload fails, or when the timeout expires. */
 export async function awaitWorkloads(cli: Cli, target: Target, names: readonly string[], goal: Goal): Promise<void> {
   const { clock } = cli.env;
   const deadlineMs = clock.monotonicMs() + goal.timeoutMs;
@@ -95,7 +95,7 @@ export async function awaitWorkloads(cli: Cli, target: Target, names: readonly s
     new Error(`${problem}. For details, run: wherry why ${name} -n ${target.namespace}`);
   for (let round = 1; names.length > 0; round++) {
     goal.signal?.throwIfAborted();
-    // Read after the workloads, so that the pods are at least as recent as the workloads' status.
+    // Read the pods after the workloads, so that the pods are at least as recent as the workloads' status.
     const workloads = await listObjects(cli, target, workloadKinds);
     const containers = await listContainers(cli, target);
     const pending = names.filter((name) => {

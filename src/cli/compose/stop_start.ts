@@ -1,4 +1,4 @@
-/** Hands `stop`, `start` and `restart` to the engine, and prints their progress as Compose does. */
+/** Runs `stop`, `start` and `restart` through the apply engine, and prints progress in Compose's format. */
 import type { DeployContext } from "../../additions/deploy/context.ts";
 import type { RunRequest } from "../../additions/deploy/plan/run_state.ts";
 import { servicesOf } from "../../additions/deploy/record/services.ts";
@@ -23,7 +23,7 @@ const requestOf = ({ name: project, namespace }: Target, request: ServiceRequest
   workloads: request.workloads.map(({ name }) => name),
 });
 
-/** Rejects if Docker Compose is running the project again, which the apply engine cannot detect. */
+/** Throws if Docker Compose is running the project again, which the apply engine cannot detect. */
 async function checkDocker(cli: Cli, { name }: Target, { action, workloads }: ServiceRequest): Promise<void> {
   if (action === "stop") return;
   const directories = workloads
@@ -40,7 +40,7 @@ export async function checkServiceChange(cli: Cli, target: Target, request: Serv
   await withHazardHints(checkRunState((await cli.session()).api, requestOf(target, request)));
 }
 
-/** Resolves when the services have stopped, or when their containers have started. */
+/** Stops or starts the services, and waits until they have stopped or their containers have started. */
 export async function changeServices(cli: Cli, target: Target, request: ServiceRequest, signal?: AbortSignal) {
   if (request.workloads.length === 0) return;
   await checkDocker(cli, target, request);

@@ -11,7 +11,10 @@ function merged(target: unknown, patch: unknown): unknown {
   return { ...target, ...Object.fromEntries(changes) };
 }
 
-/** `initial` maps paths to objects. Every object gets `status`, whose `succeeded` count simulates finished pods. */
+/**
+ * Creates the fake server. `initial` maps API paths to objects. `status` is merged into every object; its `succeeded`
+ * count simulates finished pods.
+ */
 export function storedObjects(
   initial: Readonly<Record<string, object>> = {},
   status: object = { availableReplicas: 1, updatedReplicas: 1, replicas: 1, observedGeneration: 1, succeeded: 1 },

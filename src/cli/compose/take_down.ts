@@ -1,4 +1,4 @@
-/** Hands a project's removal to the engine. Shared by `down`, `wait`, `up -V`, `import` and `delete -f`. */
+/** Removes a project through the apply engine. Shared by `down`, `wait`, `up -V`, `import` and `delete -f`. */
 import { objectName } from "../../additions/compose/names.ts";
 import type { Project } from "../../additions/compose/project.ts";
 import type { DeployContext } from "../../additions/deploy/context.ts";
@@ -82,7 +82,7 @@ export const deletedBy = ({ changes }: Preview) =>
 
 export const isClaim = ({ kind }: { readonly kind: string }) => kind === "PersistentVolumeClaim";
 
-/** The workloads and the mounts that the files have for these services (default: all). */
+/** Returns the workloads and mounts that the Compose files declare for `services` (default: all services). */
 async function declaredIn(cli: Cli, project: Project, services?: ReadonlySet<string>) {
   const composed = await convert(cli, project, { isLenient: true });
   const chosen = composed.services.filter(({ name }) => services?.has(name) !== false);
@@ -92,14 +92,14 @@ async function declaredIn(cli: Cli, project: Project, services?: ReadonlySet<str
   return { workloads, mounts: chosen.flatMap(({ mounts }) => mounts) };
 }
 
-/** Previews the removal without changing anything. Rejects if the removal would be rejected. */
+/** Previews the removal without changing anything. Throws if the removal would be rejected. */
 export async function checkRemoval(cli: Cli, request: RemovalRequest): Promise<Preview> {
   const preview = await previewRemoval(await deployContext(cli), request);
   checkPreview(preview, request.allow);
   return preview;
 }
 
-/** Rejects with ExitError if a step fails. The engine has then reported why. */
+/** Performs the removal. Throws ExitError if a step fails, because the apply engine has already printed the reason. */
 export async function remove(context: DeployContext, request: RemovalRequest, graceSeconds?: number): Promise<Preview> {
   const { isOk, preview } = await withHazardHints(applyRemoval(context, request, { graceSeconds }));
   if (!isOk) throw new ExitError(1);

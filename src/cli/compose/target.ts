@@ -1,4 +1,4 @@
-/** Finds the project that a command refers to in the cluster. */
+/** Locates the Compose project that a command refers to: its exact name and its namespace. */
 
 import { projectLabel } from "../../additions/compose/context.ts";
 import { objectName } from "../../additions/compose/names.ts";
@@ -45,7 +45,10 @@ export const workloadKinds: readonly AnyKind[] = [deploymentKind, daemonSetKind,
 
 export const projectSelector = (name: string) => `${projectLabel}=${objectName(name)}`;
 
-/** The project's objects of these kinds, in that order. Without a namespace, those of the whole cluster. */
+/**
+ * Lists the project's objects of the given kinds, in the order of `kinds`. If `namespace` is undefined, searches all
+ * namespaces.
+ */
 export async function listObjects(
   cli: Cli,
   { name, namespace }: { readonly name: string; readonly namespace: string | undefined },
@@ -74,7 +77,7 @@ export async function findDefinedTarget(cli: Cli, flags: ProjectFlags): Promise<
   return withGeneratedValues(cli, await locate(cli, await requireDefinition(cli, flags)));
 }
 
-/** Gives variables such as SERVICE_PASSWORD_DB their stored values, or new ones. */
+/** Sets generated variables such as SERVICE_PASSWORD_DB to their stored values, or generates new values. */
 export async function withGeneratedValues(cli: Cli, target: DefinedTarget): Promise<DefinedTarget> {
   const { name, namespace, definition } = target;
   if (!definition.texts.some((text) => text.includes("SERVICE_"))) return target;
@@ -88,19 +91,22 @@ export async function withGeneratedValues(cli: Cli, target: DefinedTarget): Prom
     cli.env.random,
     given,
   );
-  // Generated values override .env, as shell variables do, so pass only those that are not set.
+  // Pass only the variables that are not set yet, because generated values would override .env.
   const missing = Object.fromEntries(Object.entries(values).filter(([variable]) => !given[variable]));
   return { ...target, definition: await definition.withGenerated(missing) };
 }
 
-/** As in Compose, a project that is named without -f is taken from the cluster, whatever files are nearby. */
+/**
+ * Finds the project for a command that works without Compose files. As in Compose, -p without -f selects a project in
+ * the cluster and ignores local files.
+ */
 export async function findTarget(cli: Cli, flags: ProjectFlags): Promise<Target> {
   const isOnlyNamed = flags.projectName !== undefined && flags.file === undefined;
   const definition = isOnlyNamed ? undefined : await findDefinition(cli, flags);
   if (definition !== undefined) return locate(cli, definition);
   const name = flags.projectName ?? cli.env.environment.COMPOSE_PROJECT_NAME;
   if (name === undefined) throw noFileError();
-  // A name that -p does not accept, such as My.App, can be given as its label.
+  // Also match a project such as My.App by its label value, because -p does not accept its exact name.
   const matchesName = (exact: string) => exact === name || exact !== normalisedProjectName(exact);
   const [found] = await deployments(cli, checkedProjectName(name), cli.flags.namespace, matchesName);
   const exact = found?.name ?? name;
@@ -108,8 +114,8 @@ export async function findTarget(cli: Cli, flags: ProjectFlags): Promise<Target>
 }
 
 /**
- * Finds the namespaces in which the project has workloads, volumes or a record, and its exact name in each. The name
- * can differ, because my_app and my-app have the same label.
+ * Finds the namespaces in which the project has workloads, volumes or a deploy record, and returns the project's exact
+ * name in each. The exact name can differ from `name`, because my_app and my-app have the same label value.
  */
 async function deployments(
   cli: Cli,
@@ -131,12 +137,14 @@ async function deployments(
 }
 
 /**
- * Finds the project of the files, for every command. A project that exists keeps its name and its namespace, because
- * its data is there. `fallback` is the current namespace of a kubectl command, in which a new project starts.
+ * Determines the name and namespace of the project that the Compose files define. An existing project keeps its name
+ * and namespace, because its data is there. `fallback` is the current namespace of a kubectl-style command, and is used
+ * for a new project.
  */
 export async function locate(cli: Cli, given: Definition, fallback?: string): Promise<DefinedTarget> {
   const chosen = cli.flags.namespace ?? (fallback === "default" ? undefined : fallback);
-  // `up` uses Compose's naming rules, so a project that it created under another name is a different project.
+  // Finds a project that `wherry apply` deployed under another name. Ignores projects created by `up`, because `up`
+  // follows Compose's naming rules, so a different name means a different project.
   const applied = async (name: string | undefined) => {
     if (name === undefined || name === given.name) return [];
     const own = await readNamespace(cli, projectNamespace(name));
@@ -171,7 +179,7 @@ async function namespaceOf(cli: Cli, name: string, chosen: string | undefined): 
   const { api } = await cli.session();
   const namespace = chosen ?? (await findProjectNamespace(api, name));
   const owner = await projectNameIn(api, namespace, name);
-  // my_app and my-app have the same label, so a command for one would change the other.
+  // my_app and my-app have the same label value, so a command for either project would also change the other.
   if (owner !== undefined && normalisedProjectName(owner) !== normalisedProjectName(name))
     throw new Error(
       `the project ${name} cannot use the namespace ${namespace}, because it belongs to the project ${owner}. If both are the same project, use the name ${owner}. Otherwise choose another name, with -p or COMPOSE_PROJECT_NAME`,

@@ -20,11 +20,17 @@ export interface ImageFlags {
   readonly build?: boolean | undefined;
   readonly pull?: string | undefined;
   readonly quietPull?: boolean | undefined;
-  /** Also pulls the missing images, because the services are removed before the engine would pull them. */
+  /**
+   * Also pull missing images now. Needed if the services are removed first, because the apply engine would pull the
+   * images only after that.
+   */
   readonly pullsMissing?: boolean | undefined;
 }
 
-/** `hosts` are the daemons that can be reached. The nodes pull other missing images by themselves. */
+/**
+ * Pulls and builds the services' images according to `flags`. `hosts` are the reachable Docker daemons. Any image that
+ * is still missing is pulled later by the nodes.
+ */
 export async function prepareImages(
   cli: Cli,
   hosts: readonly DockerHost[],

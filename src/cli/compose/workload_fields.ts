@@ -1,11 +1,14 @@
-/** Reads the fields of a project's workloads. Works on converted objects and on stored ones. */
+/**
+ * Reads the fields of a project's workloads, whether they were just converted from a Compose file or read from the
+ * cluster.
+ */
 
 import { composeSettingsOf } from "../../additions/wherry_api/deploy/compose_settings.ts";
 import type { AnyObject } from "../../client/rest/object.ts";
 import { fieldOf, isRecord } from "../../lib/record.ts";
 import { podSpecOf } from "../objects/pod_owner.ts";
 
-/** The services that run in the workload's pods, by their object names. Containers that a user added do not count. */
+/** Returns the object names of the services that run in the workload's pods. Excludes containers that a user added. */
 export function serviceNamesIn(workload: AnyObject): string[] {
   const template = fieldOf(workload, "spec", "template");
   const names = Object.keys((isRecord(template) ? composeSettingsOf(template) : undefined)?.containers ?? {});

@@ -205,7 +205,7 @@ Events:
     expect(out).toMatch(/\n {2}default +crash {4}0 \(0%\) /);
   });
 
-  test("a secret shows sizes, never contents", async () => {
+  test("shows the sizes of a Secret's values, but not their contents", async () => {
     const secret = {
       metadata: { name: "s", namespace: "default" },
       type: "Opaque",

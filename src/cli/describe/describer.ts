@@ -1,7 +1,7 @@
 import type { AnyKind } from "../../kinds/kind.ts";
 import type { Describer } from "./target.ts";
 
-/** Loads a kind's describer on demand. Kinds without one use the generic describer. */
+/** Loads the `describe` implementation for a kind on demand. Falls back to the generic describer. */
 export async function describerOf(kind: AnyKind): Promise<Describer> {
   switch (`${kind.group}/${kind.kind}`) {
     case "/Pod":

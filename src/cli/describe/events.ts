@@ -13,7 +13,7 @@ interface InvolvedObject {
   readonly uids: readonly string[];
 }
 
-/** The lines for an object's events, oldest first. */
+/** Formats an object's events, oldest first. */
 export async function eventLines(api: ApiConnection, involvedObject: InvolvedObject, nowMs: number): Promise<string[]> {
   const found: Observed<Event>[] = [];
   for (const uid of involvedObject.uids) {

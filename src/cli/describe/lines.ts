@@ -1,7 +1,7 @@
 import { lastAppliedAnnotation } from "../../additions/deploy/patch/last_applied.ts";
 import type { AnyMeta } from "../../client/rest/object.ts";
 
-/** RFC 1123 with a zone, as kubectl writes times: "Mon, 23 Nov 2026 22:05:00 +0000". */
+/** Formats a time as kubectl does, in RFC 1123 with a numeric zone: "Mon, 23 Nov 2026 22:05:00 +0000". */
 export function formatRfc1123(timestamp: string | undefined): string {
   if (timestamp === undefined || timestamp === "") return "";
   const time = Date.parse(timestamp);
@@ -19,7 +19,7 @@ export function pairLines(
   return keys.map((key, at) => `${at === 0 ? `${indent}${title}:` : ""}\t${key}=${pairs?.[key]}`);
 }
 
-/** A longer annotation value is printed below its key, and truncated. */
+/** The maximum width of an annotation line. A longer value is printed below its key, and truncated. */
 const annotationWidth = 140;
 
 /** Formats annotations. Like kubectl, it omits the last-applied-configuration annotation. */

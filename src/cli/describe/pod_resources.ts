@@ -8,7 +8,10 @@ import {
   type Quantity,
 } from "../../kinds/machinery/quantity.ts";
 
-/** The sum of the requests or limits of a pod's containers, or the amount of an init container if that is larger. */
+/**
+ * Returns a pod's effective request or limit: the sum over its containers, or the largest init container's value if
+ * that is higher.
+ */
 export function podAmount({ spec }: Observed<Pod>, resource: string, kind: "requests" | "limits"): Quantity {
   const amountOf = (container: {
     readonly resources?: { readonly [K in typeof kind]?: Readonly<Record<string, string>> | undefined } | undefined;

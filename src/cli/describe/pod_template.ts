@@ -62,7 +62,7 @@ export function commandLines({ command = [], args = [] }: ReadonlyContainer, ind
   return [...block("Command", command), ...block("Args", args)];
 }
 
-/** Resources, probes, environment and mounts. */
+/** Formats a container's resources, probes, environment and mounts. */
 export function settingLines(container: ReadonlyContainer, indent: string, pod?: AnyMeta): string[] {
   const lines: string[] = [];
   const amounts = (title: string, values: Readonly<Record<string, string>> | undefined) => {

@@ -7,7 +7,7 @@ import { eventLines } from "./events.ts";
 import { annotationLines, pairLines } from "./lines.ts";
 import type { DescribeTarget } from "./target.ts";
 
-/** The number of addresses to list. The rest are only counted. */
+/** The maximum number of endpoint addresses to list. Further addresses are shown only as a count. */
 const shownEndpoints = 3;
 
 export async function describeService({ api, namespace, name, nowMs }: DescribeTarget): Promise<string[]> {
@@ -43,7 +43,7 @@ export async function describeService({ api, namespace, name, nowMs }: DescribeT
   return [...lines, ...(await eventLines(api, involvedObject, nowMs))];
 }
 
-/** The first ready addresses of a Service's named port, and the number of further addresses. */
+/** Returns a function that formats the ready addresses of a Service port, given the port's name. */
 export async function endpointsOf(
   api: ApiConnection,
   namespace: string | undefined,

@@ -1,7 +1,7 @@
 import type { ApiConnection } from "../../client/rest/api_connection.ts";
 import type { AnyKind } from "../../kinds/kind.ts";
 
-/** Describes one object as lines of tab-separated cells. Rejects with StatusError. */
+/** Describes one object as lines of tab-separated cells. Throws StatusError if an API request fails. */
 export type Describer = (subject: DescribeTarget) => Promise<string[]>;
 
 export interface DescribeTarget {

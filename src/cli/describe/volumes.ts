@@ -171,7 +171,10 @@ function sourceLines(spec: Observed<PersistentVolume>["spec"]): string[] {
   ];
 }
 
-/** The location of the data. For a local volume, also the disk's free space and the total requested on that disk. */
+/**
+ * Formats the location of a volume's data. For a local-path volume, also shows the disk's free space and the total size
+ * requested by the volumes on that disk.
+ */
 async function locationLines(api: ApiConnection, volume: Observed<PersistentVolume>): Promise<string[]> {
   const { local, hostPath, nfs, csi } = volume.spec;
   const location = localPathLocation(volume);
@@ -209,7 +212,10 @@ async function locationLines(api: ApiConnection, volume: Observed<PersistentVolu
 /** Formats a quantity such as "61.3Gi". */
 const gibibytes = (quantity: string) => `${(integerValue(parseQuantity(quantity)) / 2 ** 30).toFixed(1)}Gi`;
 
-/** Returns undefined if the read is forbidden or the resource is not found, so that the rest can still be shown. */
+/**
+ * Returns undefined if the read is forbidden or the resource is not found, so that the other sections can still be
+ * shown.
+ */
 async function readIfAllowed<T>(reading: Promise<T>): Promise<T | undefined> {
   try {
     return await reading;

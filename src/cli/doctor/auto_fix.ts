@@ -3,7 +3,7 @@ import { readLines } from "../../client/rest/watch.ts";
 import type { Cli } from "../cli.ts";
 import { UsageError } from "../errors.ts";
 
-/** Runs the automatic fixes, asking for confirmation of each. Resolves to the findings that remain. */
+/** Runs the automatic fixes, and prompts before each fix unless `yes` is set. Returns the findings that remain. */
 export async function applyFixes(cli: Cli, findings: readonly Finding[], yes: boolean): Promise<readonly Finding[]> {
   const { terminal, hostInspector } = cli.env;
   const fixable = findings.filter(({ autoFixable }) => autoFixable);

@@ -51,18 +51,18 @@ async function closedFindings(respond: Responder): Promise<Finding[]> {
   return findings.filter(({ id }) => id === "RouteClosed");
 }
 
-test("doctor lists closed routes with their cause and a fix", async () => {
+test("doctor lists routes that are closed to traffic, with the cause and a fix", async () => {
   expect(await closedFindings(cluster())).toMatchObject([
     { about: "default/jwt", finding: expect.stringContaining("wherry.io/serve-without=nginx.com/jwt-key") },
     { about: "default/no-secret", finding: expect.stringContaining("missing") },
   ]);
 });
 
-test("doctor lists none if the ingress proxy is disabled", async () => {
+test("doctor lists no closed routes if the ingress proxy is disabled", async () => {
   expect(await closedFindings(cluster([]))).toEqual([]);
 });
 
-test("why names the closed Ingress in front of a Service", async () => {
+test("`wherry why` reports that a Service's Ingress is closed to traffic", async () => {
   const causes = async (name: string) => {
     const { out } = await wherry(["why", `service/${name}`, "-o", "json"], { respond: cluster() });
     const diagnosis: Diagnosis = JSON.parse(out);

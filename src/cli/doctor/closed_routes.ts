@@ -4,7 +4,10 @@ import { findClosedRoutes, type ObjectReader } from "../../ingress/closed_routes
 import { StatusError } from "../../kinds/meta/status_error.ts";
 import type { Cli } from "../cli.ts";
 
-/** Returns nothing if the user may not read all that the routes depend on. */
+/**
+ * Lists the closed routes: routes that the ingress proxy refuses to serve, for example because it cannot enforce their
+ * access control. Returns an empty list if the user may not read every object that the routes depend on.
+ */
 export async function readClosedRoutes(cli: Cli, namespace?: string): Promise<ClosedRoute[]> {
   const { api } = await cli.session();
   const reader: ObjectReader = {

@@ -30,7 +30,10 @@ const emptySnapshot = {
   certificates: [],
 };
 
-/** Rejects if the API is unreachable. Omits objects that the user may not read. */
+/**
+ * Reads the cluster state that `wherry doctor` checks. Omits objects that the user may not read. Throws if the API is
+ * unreachable.
+ */
 export async function readClusterInfo(cli: Cli): Promise<ClusterSnapshot> {
   const { api } = await cli.session();
   await api.json({ method: "GET", path: "/version" });

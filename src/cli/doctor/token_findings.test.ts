@@ -1,7 +1,7 @@
 import { expect, test } from "bun:test";
 import { tokenFindings } from "./token_findings.ts";
 
-test("a token that the node did not use is reported with the node's reason", async () => {
+test("reports the node's warning about an unused --token", async () => {
   const readFile = async (path: string) => {
     if (path !== "/warned/pki/token-warning") throw new Error("no such file");
     return new TextEncoder().encode("--token is not used\n");

@@ -1,4 +1,4 @@
-/** Reads the input of the volume findings, for `wherry doctor` and `wherry status`. */
+/** Reads the storage state that `wherry doctor` and `wherry status` check for volume problems. */
 
 import { isUnreachable } from "../../additions/diagnosis/causes/node_causes.ts";
 import type { ClusterSnapshot } from "../../additions/diagnosis/findings/cluster_findings.ts";
@@ -20,7 +20,10 @@ export async function readNodeStorage(cli: Cli, nodes: ClusterSnapshot["nodes"],
 
 const trashTimeoutMs = 3000;
 
-/** Lists the trash entries that do not expire. Sizes are measured only if there are any. */
+/**
+ * Lists the deleted volumes that stay in the trash indefinitely. Sizes are measured in a second request, and only if
+ * there are such volumes.
+ */
 export async function readKeptData(cli: Cli): Promise<KeptData[]> {
   const cluster = await volumeCluster(cli);
   const read = async (sizes: boolean, limitMs: number) => {

@@ -25,7 +25,7 @@ export async function writeBundle(cli: Cli, path: string, { findings, hostInfo, 
   const report = {
     madeAt: rfc3339(clock.now()),
     wherry: version,
-    // `gravity` is the earlier name of `severity`.
+    // Also emit `gravity`, the former name of `severity`, for compatibility.
     findings: findings.map(({ id, severity, finding }) => ({
       id,
       severity,
@@ -88,7 +88,7 @@ function clusterReport({ servers, nodes, pods, claims, services }: ClusterSnapsh
 }
 
 const maxEvents = 200;
-/** The reasons of events whose messages may contain a container's command or output. */
+/** Event reasons for which the message may contain a container's command or output. */
 const sensitiveReasons = /^(Unhealthy|ProbeWarning|FailedPostStartHook|FailedPreStopHook)$/;
 
 async function events(cli: Cli) {

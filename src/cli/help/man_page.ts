@@ -4,7 +4,10 @@ import { globalFlagSection, groups, otherCommands } from "./pages.ts";
 
 type Entry = Pick<CommandEntry, "name" | "summary" | "subcommands" | "example">;
 
-/** The wherry(1) manual page, in man(7) macros. It leaves the flags of each command to that command's --help. */
+/**
+ * Generates the wherry(1) manual page, in man(7) macros. It omits each command's flags, which are listed by the
+ * command's --help.
+ */
 export function manualPage(version: string): string {
   const commands = groups.flatMap(([group, title]) => [
     `.SS ${text(title)}`,

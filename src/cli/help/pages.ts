@@ -16,7 +16,7 @@ export const groups: readonly [CommandEntry["group"], string][] = [
   ["nodes", "Nodes and images"],
 ];
 
-/** These are not in the command table, because they run the server or depend on the table. */
+/** Commands that are not in the command table, because they either run the server or depend on the table. */
 export const otherCommands = [
   { name: "up", summary: "Run a node in the foreground" },
   { name: "witness", summary: "Run a witness, the third vote of a two-server cluster" },
@@ -57,7 +57,7 @@ export function groupPage(path: string, entry: Entry): HelpPage {
   };
 }
 
-/** Reconfigures the output of `command`, which must not be run afterwards. */
+/** Builds the help page of a command. Changes the output configuration of `command`, so do not run it afterwards. */
 export function commandPage(path: string, entry: Entry, command: CommandUnknownOpts): HelpPage {
   const flags = command.options.filter((option) => !option.hidden && !globalOptions.includes(option));
   const described = command.registeredArguments.filter(({ description }) => description !== "");
@@ -77,7 +77,10 @@ export function commandPage(path: string, entry: Entry, command: CommandUnknownO
   };
 }
 
-/** The text that the command passed to addHelpText. Commander reveals it only by printing the help. */
+/**
+ * Returns the text that the command passed to addHelpText. Commander has no getter for it, so this captures the printed
+ * help.
+ */
 function addedText(command: CommandUnknownOpts): string {
   const printed: string[] = [];
   command.configureHelp({ formatHelp: () => "" });
@@ -99,7 +102,7 @@ function argumentTerm(argument: Argument): string {
   return argument.required ? name : `[${name}]`;
 }
 
-/** An optional value is shown as `--dry-run[=MODE]`, because it is accepted only after "=". */
+/** Builds the help item for a flag. An optional value is shown as `--dry-run[=MODE]`, because it must follow "=". */
 function flagItem({ flags, description, argChoices, defaultValue, defaultValueDescription }: Option): HelpItem {
   const term = flags
     .replace(/ \[(.+)\]$/, (_, name: string) => `[=${name.toUpperCase()}]`)

@@ -2,7 +2,7 @@ import { expect, test } from "bun:test";
 import { wherry } from "../cluster.test_support.ts";
 import { renderHelp } from "./render.ts";
 
-test("descriptions wrap in one column, a long flag gets its own line, and examples stay valid shell", () => {
+test("wraps descriptions, long flags and examples to the terminal width", () => {
   const items = [
     { term: "--port PORT", text: "Port on which it listens (default: 6443)" },
     { term: "--shutdown-grace-period TIME", text: "Time to wait" },
@@ -37,7 +37,7 @@ test("descriptions wrap in one column, a long flag gets its own line, and exampl
   ]);
 });
 
-test("a command's help labels defaults and shows that an optional value needs an equals sign", async () => {
+test("a command's help shows defaults, and optional values as [=VALUE]", async () => {
   const { code, out } = await wherry(["patch", "--help"]);
   expect(code).toBe(0);
   expect(out).toStartWith("Usage: wherry patch ");

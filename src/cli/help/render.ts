@@ -25,7 +25,10 @@ export interface HelpPage {
 }
 
 const minWidth = 60;
-/** A longer term gets a separate line, so that it does not narrow every other description. */
+/**
+ * The maximum width of the term column. A longer term gets its own line, so that it does not narrow the description
+ * column.
+ */
 const maxTermWidth = 26;
 
 export function withDefault(text: string, value: string | undefined): string {
@@ -50,7 +53,10 @@ function paragraph(text: string, width: number): string[] {
   return text === "" ? [] : text.split("\n").flatMap((line) => wrapText(line, width));
 }
 
-/** All flags of a page share one description column, and so do all commands and arguments. */
+/**
+ * Formats a section. The description column is aligned across all flag sections of the page, and separately across all
+ * other sections.
+ */
 function sectionLines({ title, items }: HelpSection, all: readonly HelpSection[], width: number): string[] {
   const hasFlags = (list: readonly HelpItem[]) => list.some(({ term }) => term.startsWith("-"));
   const alike = all.filter((section) => hasFlags(section.items) === hasFlags(items));
@@ -66,7 +72,10 @@ function sectionLines({ title, items }: HelpSection, all: readonly HelpSection[]
   return [`${title}:`, ...items.flatMap(itemLines)];
 }
 
-/** Keeps "(default:" with its value, and breaks a comma-separated value that is longer than a line. */
+/**
+ * Wraps a description. Keeps "(default:" on the same line as its value, and splits a comma-separated value that is
+ * longer than a line.
+ */
 function descriptionLines(text: string, width: number): string[] {
   const noBreak = "\u00a0";
   return text.split("\n").flatMap((line, index) => {
@@ -76,7 +85,10 @@ function descriptionLines(text: string, width: number): string[] {
   });
 }
 
-/** Continues a long command with backslashes, never inside quotes or a comment, so that it can be pasted. */
+/**
+ * Wraps a long example with backslashes. Never breaks inside quotes or a comment, so that the example can be pasted
+ * into a shell.
+ */
 function exampleLines(command: string, width: number): string[] {
   if (command.length + 2 <= width || /(^| )#/.test(command)) return [`  ${command}`];
   const [first = "", ...rest] = command.match(/(?:'[^']*'|"[^"]*"|\S)+/g) ?? [];

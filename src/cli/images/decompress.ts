@@ -7,7 +7,10 @@ import { waitForSuccess } from "../ssh.ts";
 
 const magicNumbers = { gzip: "1f8b08", zstd: "28b52ffd", xz: "fd377a585a00", bzip2: "425a68" };
 
-/** `read` opens the file, and is called twice. The runtime lacks xz and bzip2, so those use external commands. */
+/**
+ * Yields the decompressed bytes of a file. `read` opens the file, and is called twice. xz and bzip2 use external
+ * commands, because Bun does not support them.
+ */
 export async function* decompressed(
   programs: CommandRunner,
   read: () => AsyncIterable<Uint8Array>,
@@ -22,7 +25,7 @@ export async function* decompressed(
   try {
     if (format === "gzip" || format === "zstd") {
       const decoder = format === "gzip" ? zlib.createGunzip() : zlib.createZstdDecompress();
-      // An error reaches the reader through the decoder.
+      // The callback can ignore errors, because iterating over the decoder throws them.
       yield* pipeline(Readable.from(read(), { objectMode: false }), decoder, () => {});
       return;
     }

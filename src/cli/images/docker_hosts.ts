@@ -20,15 +20,15 @@ export interface DockerHost {
   /** True if the user named this host with `--to`. */
   readonly isExplicit?: boolean;
   docker(args: readonly string[], input?: AsyncIterable<Uint8Array>): RunningCommand;
-  /** The paths in the archive that `docker save` writes there. The archive itself stays on the node. */
+  /** Lists the paths in the archive that `docker save` produces on this host, without transferring the archive. */
   savedPaths(image: string): Promise<readonly string[]>;
 }
 
 const Endpoint = z.object({ dockerHost: z.string(), nodeName: z.string().optional() });
 
 /**
- * Falls back to root's default Docker if the node cannot report its endpoint, because it runs an earlier release or
- * Wherry is not on the PATH.
+ * Returns a node's Docker daemon, reached over SSH. Falls back to root's default daemon if the node cannot report its
+ * Docker endpoint, which happens if it runs an earlier release or `wherry` is not on the PATH.
  */
 async function remoteDockerHost(cli: Cli, target: string, node?: string): Promise<DockerHost> {
   const name = node ?? target;
@@ -50,11 +50,12 @@ async function remoteDockerHost(cli: Cli, target: string, node?: string): Promis
 }
 
 /**
- * Returns the Docker daemons of the `named` servers. Without names, returns the local node's daemon if a node runs on
- * this host, and otherwise those of all ready nodes, over SSH as the user saved by `wherry connect`.
+ * Returns the Docker daemons of the `named` servers. If no server is named, returns the daemon of the node on this
+ * host. If this host is not a node, returns the daemons of all ready nodes, reached over SSH with the login that
+ * `wherry connect` saved.
  */
 export async function nodeDockerHosts(cli: Cli, named: readonly string[] = []): Promise<DockerHost[]> {
-  // One at a time, because SSH may prompt.
+  // Connect to one host at a time, because SSH may prompt for input.
   const hosts: DockerHost[] = [];
   for (const target of named) hosts.push(await remoteDockerHost(cli, target));
   if (hosts.length > 0) return hosts;
@@ -88,7 +89,10 @@ export async function nodeDockerHosts(cli: Cli, named: readonly string[] = []): 
   return hosts;
 }
 
-/** The Docker CLI's flags for the daemon of the node on this host. Without a node, the shell's Docker is used. */
+/**
+ * Returns the Docker CLI flags that select the local node's daemon. Empty if this host is not a node, so that the
+ * shell's default daemon is used.
+ */
 export async function localDockerFlags({ env }: Cli): Promise<string[]> {
   return (await env.runningNode()) === undefined ? [] : ["--host", (await findLocalNode(env)).dockerHost];
 }

@@ -40,8 +40,9 @@ export interface Destination extends Daemon {
 }
 
 /**
- * Checks the archive against every node before any of them is changed. In a cluster with several architectures, a node
- * that cannot run the images is skipped, unless `--to` named it or no node would have them.
+ * Checks the archive against every node before changing any, and returns the nodes to load it into. A node with an
+ * incompatible architecture is skipped. That is an error if `--to` named the node, or if no node at all would have the
+ * images.
  */
 export async function destinationsOf(
   cli: Cli,
@@ -65,7 +66,10 @@ export async function destinationsOf(
   return destinations;
 }
 
-/** Resolves to Docker's output. If Docker cannot unpack an image, its tags are reset to the previous image. */
+/**
+ * Loads the archive into a node's Docker, and returns Docker's output. If Docker cannot unpack an image, restores the
+ * previous tags and throws.
+ */
 export async function loadArchive(
   { host, images, usesContainerdStore }: Destination,
   archive: AsyncIterable<Uint8Array>,

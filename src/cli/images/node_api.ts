@@ -1,4 +1,4 @@
-/** Calls the nodes' image route through the API server. */
+/** Calls a node's image endpoint through the API server's node proxy. */
 import { z } from "zod";
 import { query } from "../../client/rest/api_connection.ts";
 import { abortAfter } from "../../env/clock.ts";
@@ -26,7 +26,10 @@ export async function listNodeImages(cli: Cli, node: string, timeoutMs?: number)
   return z.array(NodeImage).parse(await call(cli, node, "GET", {}, timeoutMs));
 }
 
-/** Adds an image that the Docker CLI has pulled to the node's record, so that it can be pruned and is not backed up. */
+/**
+ * Records on the node that the Docker CLI pulled this image from a registry. Pulled images can be pruned and are not
+ * backed up.
+ */
 export async function recordPull(cli: Cli, node: string, name: string, id: string): Promise<void> {
   await call(cli, node, "POST", { name, id });
 }

@@ -79,8 +79,10 @@ interface Transfer {
 }
 
 /**
- * The containerd image store keeps layers by their compressed digest. If it has the same content compressed
- * differently, an image without those layers runs but cannot be saved for another node. Then every layer is sent.
+ * Sends an image to a node, and omits the layers that the node already has.
+ * The containerd image store identifies layers by compressed digest. If it has a layer with different compression, the
+ * loaded image runs, but cannot be saved and copied to another node. In that case the image is sent again with all
+ * layers.
  */
 async function send(cli: Cli, destination: Destination, { image, contents, save }: Transfer): Promise<void> {
   const { host, architecture, usesContainerdStore } = destination;
@@ -88,7 +90,8 @@ async function send(cli: Cli, destination: Destination, { image, contents, save 
   const startMs = cli.env.clock.monotonicMs();
   let bytes = 0;
   const load = async (common: number) => {
-    // An image can contain a layer twice. It is omitted only if the node has every occurrence.
+    // An image can contain the same layer twice. Omit the layer only if all of its occurrences are among the common
+    // layers.
     const needed = layers.slice(common).flatMap((layer) => [layer, contents.links.get(layer)]);
     const omitted = new Set(layers.slice(0, common).filter((layer) => !needed.includes(layer)));
     const total = [...contents.sizes].reduce((sum, [path, size]) => (omitted.has(path) ? sum : sum + size), 0);
@@ -103,7 +106,7 @@ async function send(cli: Cli, destination: Destination, { image, contents, save 
   };
   let common = commonLayers(diffIds, await presentLayers(host));
   if (!usesContainerdStore || common === 0) await load(common);
-  // Archives of Docker 24 and older do not name layers by digest, so that store cannot match them.
+  // Archives from Docker 24 and older do not name layers by digest, so the containerd store cannot match them.
   else if (
     !layers.every((layer) => layer.startsWith("blobs/")) ||
     !(await loadsCompletely(common).catch(() => false))

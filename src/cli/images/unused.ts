@@ -1,7 +1,10 @@
 import { z } from "zod";
 import { normalizeReference } from "./references.ts";
 
-/** An image as its node lists it. The node decides `isRemovable`; a node of an earlier release omits it. */
+/**
+ * An image as reported by a node. `isRemovable` is computed by the node, and is missing if the node runs an earlier
+ * release.
+ */
 export const NodeImage = z.object({
   names: z.array(z.string()),
   sizeBytes: z.number(),
@@ -11,9 +14,11 @@ export const NodeImage = z.object({
 export type NodeImage = z.infer<typeof NodeImage>;
 
 export interface ImagesInUse {
-  /** The IDs of the images that containers use, including exited ones, or that workloads refer to by digest or ID. */
+  /**
+   * The IDs of images that are used by a container (running or exited), or that a workload refers to by digest or ID.
+   */
   readonly ids: ReadonlySet<string>;
-  /** The images that the cluster's pods and workloads name, including those that are scaled to zero. */
+  /** The image names in the cluster's pods and workloads, including workloads that are scaled to zero. */
   readonly names: readonly string[];
 }
 

@@ -1,4 +1,4 @@
-/** Adds the name by which `wherry connect` reached a cluster to the certificates of its servers. */
+/** Adds the hostname that `wherry connect` used to the subject alternative names of the servers' certificates. */
 
 import { tlsSanConfigMap } from "../../additions/wherry_api/cluster/tls_san.ts";
 import { type ApiConnection, resourcePath } from "../../client/rest/api_connection.ts";
@@ -7,7 +7,7 @@ import { isNotFound } from "../../kinds/meta/status_error.ts";
 
 export async function addCertificateName(api: ApiConnection, host: string): Promise<void> {
   const { namespace, name } = tlsSanConfigMap;
-  // A key cannot contain the colons of an IPv6 address.
+  // A ConfigMap key cannot contain the colons of an IPv6 address.
   const data = { [host.replaceAll(":", "_")]: host };
   try {
     const path = resourcePath(configMapKind, namespace, name);

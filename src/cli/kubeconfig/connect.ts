@@ -16,7 +16,7 @@ export interface UserKubeconfig {
   readonly content: Kubeconfig;
 }
 
-/** Reads the user's kubeconfig, not that of a node on this host. The file need not exist. */
+/** Reads the user's kubeconfig, never the local node's. A missing file is treated as empty. */
 export async function readUserKubeconfig({ env, flags }: Cli): Promise<UserKubeconfig> {
   const { KUBECONFIG, HOME } = env.environment;
   const named = flags.kubeconfig ?? KUBECONFIG?.split(":").find((path) => path !== "");
@@ -31,9 +31,9 @@ export interface MergeOptions {
   readonly name: string;
   readonly target: string;
   readonly path: string;
-  /** Default: the address at which the server accepted the SSH connection. */
+  /** The host for the server URL. Defaults to the address at which the server accepted the SSH connection. */
   readonly host?: string | undefined;
-  /** Default: the port in the server's kubeconfig. */
+  /** The port for the server URL. Defaults to the port in the server's kubeconfig. */
   readonly port?: string | undefined;
   /** The `tls-server-name`. */
   readonly serverName?: string | undefined;

@@ -40,7 +40,7 @@ test("reads certificates and tokens from referenced files", async () => {
   });
 });
 
-test("reports a missing context with the available ones, and a context's missing cluster", async () => {
+test("reports an unknown context or cluster", async () => {
   expect(access("three")).rejects.toThrow(
     'has no context "three"; choose one with --context (available: "one", "two", "files")',
   );

@@ -17,7 +17,7 @@ const named = <Shape extends z.core.$ZodLooseShape>(shape: Shape) =>
     .nullish()
     .transform((list) => list ?? []);
 
-/** Unknown fields are preserved, so that rewriting the file does not lose them. */
+/** The kubeconfig schema. Unknown fields are preserved, so that rewriting the file does not lose them. */
 const KubeconfigFile = z.looseObject({
   "current-context": z.string().default(""),
   contexts: named({
@@ -134,7 +134,7 @@ export async function clusterAccess({ path, content, overrides, readText }: Kube
   // As in kubectl, the token is not sent over plain HTTP, where it could be intercepted. A local endpoint such as
   // `wherry proxy` adds its own credentials.
   const isPlainHttp = /^http:/i.test(server);
-  // As in kubectl, --server discards the name that the file has for its own server.
+  // As in kubectl, --server disables the file's tls-server-name, which applies to a different server.
   const serverName = overrides.tlsServerName || (overrides.server === undefined ? cluster["tls-server-name"] : "");
   return {
     server,

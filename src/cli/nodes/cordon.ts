@@ -9,7 +9,7 @@ export interface CordonFlags {
   readonly dryRun?: DryRun | undefined;
 }
 
-/** Parses "node1 node2" or "node/node1" into targets. With -l there are none. */
+/** Converts "node1 node2" or "node/node1" into TYPE and NAME arguments. With -l, no names are required. */
 export function nodeTargets(names: readonly string[], { selector }: CordonFlags, verb: string): string[] {
   if (names.length === 0 && selector === undefined) throw new UsageError(`USAGE: ${verb} NODE [flags]`);
   return names.some((name) => name.includes("/")) ? [...names] : ["nodes", ...names];

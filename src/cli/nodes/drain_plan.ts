@@ -17,7 +17,7 @@ export interface DrainPlan {
 type Verdict = { readonly evict: boolean; readonly error?: string; readonly warning?: string };
 
 /**
- * Selects the pods to evict, and reports those that block the drain, such as unmanaged pods or pods with local data.
+ * Selects the pods to evict, and reports the pods that block the drain, such as unmanaged pods or pods with local data.
  */
 export function drainPlan(pods: readonly Observed<Pod>[], rules: DrainRules): DrainPlan {
   const toEvict: Observed<Pod>[] = [];

@@ -22,7 +22,10 @@ import { trustInternalCa } from "./expose_host.ts";
 const { namespace, name } = consoleIngress;
 const managedSecret = `${name}-tls`;
 
-/** Resolves when the proxy serves the host with its certificate. A rejected input changes nothing. */
+/**
+ * Exposes the web console at a hostname, and waits until the ingress proxy serves it with a certificate. Invalid input
+ * is rejected before anything is changed.
+ */
 export async function publishConsole(cli: Cli, given: string, issuer: string, timeoutMs: number): Promise<void> {
   const host = given.toLowerCase();
   const problem = hostnameProblem(host);
@@ -43,7 +46,8 @@ export async function publishConsole(cli: Cli, given: string, issuer: string, ti
     const body = { metadata, spec: { ...spec, ingressClassName: ownClassName } };
     await api.json({ ...request, method: "POST", path: resourcePath(ingressKind, namespace), body });
   } else {
-    // A patch keeps the user's annotations, such as an allowlist. Repeating the command retries a failed order.
+    // Patch the Ingress to keep the user's annotations, such as an allowlist. The retry annotation makes a repeated
+    // command retry a failed ACME order.
     const retry = tls === "auto" && secretProblem !== undefined ? { [tlsRetryAnnotation]: `${nowMs}` } : {};
     const annotations = { [tlsAnnotation]: null, ...metadata.annotations, ...retry };
     await api.json({
@@ -93,7 +97,10 @@ async function checkHostIsFree(api: ApiConnection, host: string): Promise<void> 
     );
 }
 
-/** Completes the sentence "Secret NAME ...". Undefined if the Secret has the requested certificate. */
+/**
+ * Describes what is wrong with the TLS Secret, as text to follow "Secret NAME". Returns undefined if the Secret has the
+ * requested certificate.
+ */
 async function certificateProblem(api: ApiConnection, host: string, tls: HostTls, nowMs: number) {
   const secretName = typeof tls === "object" ? tls.secretName : managedSecret;
   const secret = await find(api, secretKind, secretName);
@@ -107,7 +114,10 @@ async function certificateProblem(api: ApiConnection, host: string, tls: HostTls
   return typeof tls === "string" && secret.metadata.labels?.[tlsAnnotation] !== tls ? "is from another CA" : undefined;
 }
 
-/** Prints each warning as it occurs. Resolves with the addresses of the nodes that serve the host. */
+/**
+ * Waits until the host is served with a certificate, and prints warning events meanwhile. Returns the addresses of the
+ * nodes that serve it.
+ */
 async function waitUntilServed(cli: Cli, host: string, tls: HostTls, timeoutMs: number): Promise<string[]> {
   const { api } = await cli.session();
   const { clock } = cli.env;
@@ -118,7 +128,8 @@ async function waitUntilServed(cli: Cli, host: string, tls: HostTls, timeoutMs: 
     const addresses = status?.loadBalancer?.ingress?.flatMap(({ ip }) => ip ?? []) ?? [];
     const hasCertificate = (await certificateProblem(api, host, tls, clock.now())) === undefined;
     if (hasCertificate && addresses.length > 0) return addresses;
-    // Events of an earlier attempt would be misleading if this attempt succeeds at once.
+    // Ignore events for the first few rounds, because warnings from an earlier attempt would be misleading if this
+    // attempt succeeds quickly.
     const isLast = clock.monotonicMs() >= deadlineMs;
     if (round >= 3 || isLast) {
       const events = await readList(api, eventKind, namespace, { fieldSelector: `involvedObject.uid=${metadata.uid}` });

@@ -12,7 +12,7 @@ export function editablePodSpec(object: AnyObject): ReturnType<typeof podSpecOf>
   return podSpecOf(object.kind === "CronJob" ? anyObject(fieldOf(object, "spec", "jobTemplate") ?? {}) : object);
 }
 
-/** Wraps `spec` in the fields that lead to the object's pod spec. */
+/** Builds a patch by nesting `spec` at the path of the object's pod spec. */
 export function podSpecPatch({ kind }: AnyObject, spec: object): { readonly spec: object } {
   if (kind === "Pod") return { spec };
   return { spec: kind === "CronJob" ? { jobTemplate: { spec: { template: { spec } } } } : { template: { spec } } };

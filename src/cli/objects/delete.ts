@@ -19,7 +19,7 @@ export const cascadeOption = new Option(
   });
 
 export interface DeletionOptions {
-  /** The grace period in seconds. A negative value uses the object's own. */
+  /** The grace period in seconds. If negative, the object's default grace period is used. */
   readonly grace: number;
   readonly cascade: Cascade | undefined;
   readonly dryRun: DryRun;
@@ -27,7 +27,7 @@ export interface DeletionOptions {
   readonly uid?: string | undefined;
 }
 
-/** Resolves to the UID of the object being deleted, or "" if the server did not return it. */
+/** Deletes an object. Returns its UID, or "" if the server did not return the UID. */
 export async function deleteObject(
   cli: Cli,
   target: SelectedObject,

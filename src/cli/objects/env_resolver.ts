@@ -9,7 +9,7 @@ import type { DeepReadonly } from "../../kinds/schema.ts";
 import { isRecord } from "../../lib/record.ts";
 import type { Cli } from "../cli.ts";
 
-/** A variable's value cannot be resolved. The message is kubectl's. */
+/** Thrown if a variable's value cannot be resolved. The messages match kubectl's. */
 export class UnresolvedVariableError extends Error {}
 
 /**
@@ -24,7 +24,7 @@ export class VariableResolver {
     this.#cli = cli;
   }
 
-  /** Rejects with UnresolvedVariableError if the reference cannot be resolved. */
+  /** Returns the variable's value. Throws UnresolvedVariableError if the reference cannot be resolved. */
   async valueOf(
     { value = "", valueFrom }: DeepReadonly<EnvVar>,
     container: DeepReadonly<Container>,

@@ -36,7 +36,10 @@ export interface KindName {
   readonly kind: string;
 }
 
-/** The schemas of one API group version. Each is parsed on demand, because the document has several megabytes. */
+/**
+ * The schemas of one API group version. Each schema is parsed on demand, because the OpenAPI document is several
+ * megabytes in size.
+ */
 export class Schemas {
   readonly #schemas: Readonly<Record<string, unknown>>;
 
@@ -107,7 +110,7 @@ export function explainText(schemas: Schemas, schema: Schema, field: string | un
   return `${text}${fields}\n`;
 }
 
-/** Lists at most four values, as kubectl does. */
+/** Formats an enum's values. Shows at most four, as kubectl does. */
 function enumText(values: readonly unknown[]): string {
   return values.length > 4 ? `${values.slice(0, 4).join(", ")}, ....` : values.join(", ");
 }

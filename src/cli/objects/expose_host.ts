@@ -52,7 +52,7 @@ export interface HostFlags extends CreateFlags {
   readonly tls?: TlsMode | undefined;
 }
 
-/** The port that an Ingress routes to. Throws UsageError if the user must choose. */
+/** Chooses the port for an Ingress to route to. Throws UsageError if no port fits or the choice is ambiguous. */
 export function httpPort(owner: string, ports: readonly NamedPort[], wanted: number | undefined): number {
   const tcp = tcpPortsOf(ports);
   const listed = tcp.map(({ port }) => port).join(", ");
@@ -67,7 +67,7 @@ export function httpPort(owner: string, ports: readonly NamedPort[], wanted: num
   return found.port;
 }
 
-/** The ports that the image of a Compose service exposes, as its running pods report them. */
+/** Returns the ports exposed by a Compose service's image, as reported by the service's running pods. */
 export async function imagePortsBehind(cli: Cli, object: AnyObject): Promise<{ port: number; protocol: string }[]> {
   const { api, namespace } = await cli.session();
   const selector = selectorOf(object) ?? {};
@@ -80,7 +80,10 @@ export async function imagePortsBehind(cli: Cli, object: AnyObject): Promise<{ p
   return [...numbers].map((port) => ({ port, protocol: "TCP" }));
 }
 
-/** Adds the HTTP port to a Compose service's Service, because an Ingress can use only a port that the Service lists. */
+/**
+ * Adds the HTTP port to the Service that was generated for a Compose service, because an Ingress can only route to a
+ * port that the Service lists. Returns the port.
+ */
 async function listComposePort(cli: Cli, service: AnyObject, listed: readonly NamedPort[], flags: HostFlags) {
   const { api, namespace } = await cli.session();
   const name = service.metadata?.name ?? "";
@@ -104,7 +107,7 @@ async function listComposePort(cli: Cli, service: AnyObject, listed: readonly Na
 /** Creates an Ingress that routes the host to the Service, and reports the status of its certificate. */
 export async function exposeHost(cli: Cli, service: AnyObject, host: string, flags: HostFlags): Promise<void> {
   const name = service.metadata?.name ?? "";
-  // Sound: the server has validated the Service's ports.
+  // Safe cast: the server has validated the Service's ports.
   const ports = (service.spec as { readonly ports?: readonly NamedPort[] } | undefined)?.ports ?? [];
   const number = hasAllPorts(service)
     ? await listComposePort(cli, service, ports, flags)
@@ -131,7 +134,9 @@ export async function exposeHost(cli: Cli, service: AnyObject, host: string, fla
   if (flags.tls === "internal") await cli.warn(trustInternalCa);
 }
 
-/** Rejects if the Ingress's host belongs to another namespace. */
+/**
+ * Waits until the Ingress is served. Throws if it cannot be, for example because its host belongs to another namespace.
+ */
 async function requireServed(cli: Cli, name: string): Promise<void> {
   const { api, namespace } = await cli.session();
   const { clock } = cli.env;
@@ -152,7 +157,7 @@ export const trustInternalCa = `To trust the certificate, install the cluster's 
 type EventFilter = (event: Observed<Event>) => boolean;
 const anyEvent: EventFilter = () => true;
 
-/** Requests a certificate for an Ingress that exists, unless that would affect other hosts or the user's own Secret. */
+/** Requests a certificate for an existing Ingress, unless that would affect other hosts or a user-managed Secret. */
 async function addTls(cli: Cli, name: string, host: string, { tls, port, output, dryRun = "none" }: HostFlags) {
   const { api, namespace } = await cli.session();
   const existing = await readObject(api, ingressKind, namespace, name);
@@ -179,7 +184,10 @@ async function addTls(cli: Cli, name: string, host: string, { tls, port, output,
   return { ingress, isNewEvent };
 }
 
-/** Completes the sentence "the Ingress already exists, and ...". */
+/**
+ * Returns the reason why TLS cannot be added, as text to follow "the Ingress already exists, and". Returns undefined if
+ * it can be added.
+ */
 function tlsObstacle(ingress: Observed<Ingress>, host: string, port: number | undefined, tls: TlsMode | undefined) {
   const { name, namespace, annotations } = ingress.metadata;
   const { rules = [], tls: secrets = [] } = ingress.spec;

@@ -1,6 +1,9 @@
 import type { Cli } from "../cli.ts";
 
-/** kubectl rejects this combination. Earlier releases accepted it, so it must not fail a script. */
+/**
+ * Warns if --force-conflicts is used without --server-side. kubectl rejects this combination, but earlier Wherry
+ * releases accepted it, so an error would break scripts.
+ */
 export async function warnIfForceIsUnused(
   cli: Cli,
   { forceConflicts, serverSide }: { readonly forceConflicts?: boolean; readonly serverSide?: boolean },

@@ -23,7 +23,7 @@ export interface ReadOptions {
   readonly selector?: string | undefined;
   /** Options for the Compose files among the sources. */
   readonly compose?: ComposeOptions | undefined;
-  /** Receives the error for an invalid file or document, and reading continues. If unset, the first error rejects. */
+  /** Receives the error for an invalid file or document, and reading continues. If unset, the first error is thrown. */
   readonly onBroken?: (error: unknown) => void;
 }
 
@@ -34,7 +34,7 @@ export async function readManifests(
   { recursive, namespace, selector, compose, onBroken }: ReadOptions,
 ): Promise<Manifest[]> {
   const manifests: Manifest[] = [];
-  /** All Compose files are merged into one project. */
+  /** The Compose files found so far. They are merged into one project at the end. */
   const composeFiles: { readonly path: string; readonly text: string }[] = [];
   let broken = false;
   const report = (error: unknown) => {
@@ -96,7 +96,7 @@ interface Files {
   readonly isOffline?: boolean | undefined;
 }
 
-/** Returns the objects that could be read, and the errors for the rest. */
+/** Reads the manifests. Returns the valid objects, and an error for each invalid file or document. */
 export async function readManifestsAndErrors(
   cli: Cli,
   { filename, recursive, selector, compose, isOffline }: Files,
@@ -122,8 +122,8 @@ export const errorWhen = (action: string) => (error: unknown, source: string) =>
   formatError(error, `error when ${action} "${source}"`);
 
 /**
- * Calls `work` for each object in the files. Prints each failure as formatted by `textOf`, continues with the other
- * objects, and then rejects with ExitError.
+ * Calls `work` for each object in the files. If an object fails, prints the error as formatted by `textOf` and
+ * continues. Throws ExitError at the end if anything failed.
  */
 export async function forEachManifest(
   cli: Cli,
@@ -146,7 +146,7 @@ export async function forEachManifest(
   return manifests;
 }
 
-/** A Compose file has neither apiVersion nor kind, and has services or includes. */
+/** Whether a document is a Compose file: it has `services` or `include`, and neither apiVersion nor kind. */
 function isCompose({ apiVersion, kind, services, include }: AnyObject): boolean {
   return apiVersion === undefined && kind === undefined && (isRecord(services) || include !== undefined);
 }

@@ -45,7 +45,7 @@ export function splitChanges(args: readonly string[], isChange = /=|-$/): { targ
 
 /**
  * Reads each selected object, patches it with the result of `change`, and prints the outcome. If an object fails,
- * prints the error, continues with the others, and then rejects with ExitError.
+ * prints the error and continues. Throws ExitError at the end if any object failed.
  */
 export async function patchEach(
   cli: Cli,

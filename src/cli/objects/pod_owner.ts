@@ -17,7 +17,7 @@ export { podSpecOf };
 /** The labels that select an object's pods; undefined for a kind that has none. */
 export function selectorOf(object: AnyObject): Readonly<Record<string, string>> | undefined {
   if (object.kind === "Pod") return object.metadata?.labels ?? {};
-  // Sound: a Service's selector is a map, and a workload's is a LabelSelector.
+  // Safe cast: a Service's selector is a map, and a workload's selector is a LabelSelector.
   const spec = object.spec as { readonly selector?: unknown } | undefined;
   if (object.kind === "Service" || object.kind === "ReplicationController")
     return (spec?.selector as Record<string, string> | undefined) ?? {};
@@ -58,7 +58,10 @@ export async function podsOf({ api, namespace }: Session, kind: AnyKind, name: s
   return [...pods].sort((a, b) => (a.metadata.creationTimestamp < b.metadata.creationTimestamp ? -1 : 1));
 }
 
-/** Returns the requested container, or else the one in the default-container annotation, or else the first. */
+/**
+ * Chooses a container: the requested container, otherwise the one named by the default-container annotation, otherwise
+ * the first.
+ */
 export function chooseContainer(pod: Observed<Pod>, requested: string | undefined): string {
   const all = [...(pod.spec.initContainers ?? []), ...pod.spec.containers, ...(pod.spec.ephemeralContainers ?? [])];
   const annotated = pod.metadata.annotations?.["kubectl.kubernetes.io/default-container"];

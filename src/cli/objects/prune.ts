@@ -14,7 +14,7 @@ import { UsageError } from "../errors.ts";
 import { collect } from "../flags.ts";
 import type { SelectedObject } from "./selection.ts";
 
-/** kubectl's list, in its order. */
+/** The kinds to prune by default. Matches kubectl's list and order. */
 const defaultAllowlist = [
   "core/v1/ConfigMap",
   "core/v1/Endpoints",
@@ -63,8 +63,9 @@ export async function kindsToPrune(cli: Cli, allowlist: readonly string[] = defa
 }
 
 /**
- * Yields the objects that an earlier apply wrote, that match `selector`, and that are not in `applied`. It searches the
- * namespaces of `applied` and of -n, and then the cluster-scoped kinds. It warns about each protected object.
+ * Yields the objects to prune: objects that an earlier apply wrote, that match `selector` and that are not in
+ * `applied`. Searches the -n namespace and the namespaces of `applied`, and then the cluster-scoped kinds. Protected
+ * objects are skipped with a warning.
  */
 export async function* objectsToPrune(
   cli: Cli,
@@ -73,7 +74,7 @@ export async function* objectsToPrune(
   applied: readonly LiveObject[],
 ): AsyncGenerator<LiveObject> {
   const { api } = await cli.session();
-  // The UID identifies an object that is served in several API versions.
+  // Compare by UID, because the same object can be served in several API versions.
   const appliedUids = new Set(applied.map(({ object }) => object.metadata?.uid));
   const namespaces = new Set([cli.flags.namespace, ...applied.map((one) => one.namespace)].filter(Boolean));
   for (const namespace of [...namespaces, undefined])
@@ -94,7 +95,10 @@ export async function* objectsToPrune(
       }
 }
 
-/** Compose, Git sources and the console also write the last-applied annotation, but they prune their own objects. */
+/**
+ * Describes the Compose project, Git source or console deployment that owns the object, if any. These owners also write
+ * the last-applied annotation, but prune their objects themselves.
+ */
 function ownerOf(object: AnyObject): string | undefined {
   const { labels, annotations } = object.metadata ?? {};
   if (labels?.[composeProjectLabel] !== undefined) return `the Compose project ${labels[composeProjectLabel]}`;
@@ -104,7 +108,10 @@ function ownerOf(object: AnyObject): string | undefined {
   return labels?.[recordLabel] === undefined ? undefined : "a Compose project, Git source or console deployment";
 }
 
-/** Why the namespace must not be pruned, if it must not. Deleting a namespace deletes all objects in it. */
+/**
+ * Returns the reason why a namespace must not be pruned, or undefined if it may be. Deleting a namespace also deletes
+ * every object in it.
+ */
 async function namespaceProtection(
   cli: Cli,
   namespace: string,

@@ -3,13 +3,16 @@ import type { KindRegistry } from "../../kinds/registry.ts";
 import { UsageError } from "../errors.ts";
 import { didYouMean } from "../suggestions.ts";
 
-/** The objects that the user named: some of a kind, or all of that kind if there are no names. */
+/** The objects of one kind that the user named. Empty `names` means all objects of the kind. */
 export interface Target {
   readonly kind: AnyKind;
   readonly names: readonly string[];
 }
 
-/** The server may have a custom resource of that name; see run.ts. */
+/**
+ * Thrown for a resource type that is not known yet. It may be a custom resource, so run.ts runs discovery and retries
+ * the command.
+ */
 export class UnknownKind extends UsageError {}
 
 export function kindOf(kinds: KindRegistry, resourceType: string): AnyKind {

@@ -8,7 +8,7 @@ export interface ServicePort {
   readonly nodePort?: number;
 }
 
-/** A port's number, or the name of a container's port. */
+/** Parses a target port, which is either a number or the name of a container port. */
 export function portOrName(text: string): number | string {
   return /^\d+$/.test(text) ? Number(text) : text;
 }

@@ -22,7 +22,10 @@ export function parseWaitCondition(text: string): WaitCondition {
   );
 }
 
-/** Ignores a stale condition, whose observedGeneration is older than the object's generation. */
+/**
+ * Whether the object has the status condition with this value. Ignores a stale condition, whose observedGeneration is
+ * older than the object's generation.
+ */
 function hasCondition({ metadata, status }: AnyObject, name: string, value: string): boolean {
   if (!isRecord(status) || !Array.isArray(status.conditions)) return false;
   const condition = status.conditions
@@ -34,7 +37,10 @@ function hasCondition({ metadata, status }: AnyObject, name: string, value: stri
   return String(condition.status).toLowerCase() === value.toLowerCase();
 }
 
-/** Parses "{.status.phase}=Running", or a bare path, which matches any value. "==" belongs to a JSONPath filter. */
+/**
+ * Parses "{.status.phase}=Running" into a predicate. A path without a value matches any value. "==" is part of a
+ * JSONPath filter, so it does not separate the path from the value.
+ */
 function jsonPathMet(text: string): (object: AnyObject) => boolean {
   const equals = /(?<!=)=(?!=)(?=[^}]*$)/.exec(text);
   const path = equals === null ? text : text.slice(0, equals.index);

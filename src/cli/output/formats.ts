@@ -14,7 +14,7 @@ import { alignTabs, tableStops } from "./tab_writer.ts";
 export type OutputFormat =
   | { readonly type: "table"; readonly wide: boolean }
   | { readonly type: "name" }
-  /** The text of one object or of a List. */
+  /** `text` renders a single object or a List. */
   | { readonly type: "text"; readonly text: (object: AnyObject) => Promise<string> | string };
 
 const formats = [
@@ -55,7 +55,7 @@ export async function outputFormat(
   const visible = (object: AnyObject): AnyObject => {
     if (showManagedFields === true) return object;
     const items = object.items;
-    // Sound: items of a List are objects.
+    // Safe cast: the items of a List are objects.
     if (Array.isArray(items)) return { ...object, items: (items as AnyObject[]).map(withoutManagedFields) };
     return withoutManagedFields(object);
   };
@@ -118,7 +118,7 @@ function customColumns(spec: string, headers: boolean): (object: AnyObject) => s
   });
   return (object) => {
     const items = object.items;
-    // Sound: items of a List are objects.
+    // Safe cast: the items of a List are objects.
     const rows = Array.isArray(items) ? (items as AnyObject[]) : [object];
     const lines = rows.map((row) =>
       columns

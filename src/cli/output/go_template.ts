@@ -12,7 +12,9 @@ import { formatGoValue } from "./go_value.ts";
 
 type Operand =
   | { readonly type: "value"; readonly value: unknown }
-  /** `variable` is undefined for the dot; "" is $, the whole object. */
+  /**
+   * `variable` is undefined for a path that starts at the dot, and "" for a path that starts at $ (the root object).
+   */
   | { readonly type: "path"; readonly variable: string | undefined; readonly path: readonly string[] }
   | { readonly type: "function"; readonly name: string }
   | { readonly type: "group"; readonly pipeline: Pipeline; readonly path: readonly string[] };
@@ -181,7 +183,7 @@ function quoted(token: string, action: string): unknown {
   }
 }
 
-/** Returns "break" or "continue" if one of them ended the body early. */
+/** Renders the nodes. Returns "break" or "continue" if that action ended the body early. */
 function render(nodes: readonly Node[], scope: Scope, write: (text: string) => void): "break" | "continue" | undefined {
   const variables = new Map(scope.variables);
   const current: Scope = { dot: scope.dot, variables };

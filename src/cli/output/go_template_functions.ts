@@ -3,7 +3,7 @@ import { isRecord } from "../../lib/record.ts";
 import { UsageError } from "../errors.ts";
 import { formatGoValue } from "./go_value.ts";
 
-/** Arguments are evaluated lazily, so that `and` and `or` can short-circuit. */
+/** A function argument. It is evaluated lazily, so that `and` and `or` can short-circuit. */
 type Argument = () => unknown;
 
 /** Truthiness in text/template: nil, false, 0 and empty strings, lists and maps are false. */
@@ -61,7 +61,10 @@ export function isFunction(name: string): boolean {
   return Object.hasOwn(functions, name);
 }
 
-/** Throws an Error with kubectl's message for invalid arguments, and a UsageError for an unknown function. */
+/**
+ * Calls a template function. Throws an Error with kubectl's message for invalid arguments, and a UsageError for an
+ * unknown function.
+ */
 export function callFunction(name: string, args: readonly Argument[]): unknown {
   const implementation = functions[name];
   if (implementation === undefined) throw new UsageError(`function "${name}" not defined in Go's templates`);
@@ -97,7 +100,9 @@ function order(name: string, a: unknown, b: unknown): number {
   );
 }
 
-/** Go's verbs %s %d %v %q %t %f and %%, with "-", "0", a width and a precision. */
+/**
+ * Implements printf. Supports Go's verbs %s %d %v %q %t %f and %%, with the "-" and "0" flags, a width and a precision.
+ */
 function formatted(format: string, args: readonly Argument[]): string {
   let next = 0;
   return format.replace(/%([-0]*)(\d*)(?:\.(\d+))?([sdvqtf%])/g, (_, flags: string, width: string, digits, verb) => {

@@ -10,16 +10,19 @@ import type { DeepReadonly } from "../../kinds/schema.ts";
 import type { Session } from "../cli.ts";
 import { changeCauseAnnotation, revisionAnnotation, revisionsOf, type Workload } from "./workload.ts";
 
-/** A revision of a workload's pod template that it can be rolled back to. */
+/** A revision of a workload's pod template. The workload can be rolled back to it. */
 export interface RolloutRevision {
   readonly number: number;
   readonly createdAt: string;
-  /** A rollback renumbered this revision, so `createdAt` is that of an earlier revision. Known only for Deployments. */
+  /**
+   * True if a rollback gave this revision a new number, in which case `createdAt` is the time of the original revision.
+   * Set only for Deployments.
+   */
   readonly isReused?: boolean;
   readonly changeCause: string | undefined;
   /** The template that the pods were created from. */
   readonly template: DeepReadonly<PodTemplateSpec>;
-  /** The template as the workload has it, without the pod-template-hash label. */
+  /** The template as it appears in the workload's spec, without the pod-template-hash label. */
   readonly workloadTemplate: DeepReadonly<PodTemplateSpec>;
   /** The patch that rolls the workload back to this revision. */
   readonly undo: { readonly contentType: string; readonly body: unknown };
@@ -39,7 +42,7 @@ export async function rolloutHistory(session: Session, workload: Workload): Prom
   return all
     .filter((revision) => revision.metadata.ownerReferences?.some(({ uid }) => uid === metadata.uid) === true)
     .map(({ metadata: { annotations, creationTimestamp }, revision, data }) => {
-      // Sound: the controllers write a patch of the template, and the API has checked that it is an object.
+      // Safe cast: the controllers store a patch of the template here, and the API has checked that it is an object.
       const patch = data as DeepReadonly<{ spec?: { template?: PodTemplateSpec & { $patch?: string } } }>;
       const { $patch: _replace, ...template } = patch.spec?.template ?? {};
       return {

@@ -9,7 +9,10 @@ export interface RolloutState {
   readonly done: boolean;
 }
 
-/** A rollout's progress, with kubectl's messages. Throws if it has failed, or if the strategy is not RollingUpdate. */
+/**
+ * Returns a rollout's progress, with kubectl's messages. Throws if the rollout has failed, or if the strategy is not
+ * RollingUpdate.
+ */
 export function rolloutState(workload: Workload): RolloutState {
   if (workload.type === "Deployment") return deploymentState(workload.object);
   const { updateStrategy } = workload.object.spec;

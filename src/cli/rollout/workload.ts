@@ -21,7 +21,7 @@ export type Workload =
 const kinds = { Deployment: deploymentKind, DaemonSet: daemonSetKind, StatefulSet: statefulSetKind };
 export const kindOf = ({ type }: Workload) => kinds[type];
 
-/** Reads the workload that the arguments of a rollout command name. */
+/** Reads the workload named in a rollout command's arguments. */
 export async function workloadOf(cli: Cli, args: readonly string[], verb: string): Promise<Workload> {
   const { kind, name } = parseOne(cli.kinds, args, `rollout ${verb}`);
   const { api, namespace } = await cli.session();

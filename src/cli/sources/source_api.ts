@@ -42,7 +42,7 @@ export const printJson = (cli: Cli, value: unknown) => cli.print(JSON.stringify(
 interface SyncOptions {
   readonly timeout: number;
   readonly output?: "json";
-  /** A commit that waits for approval is not a failure of the command. */
+  /** If true, the command succeeds even if the commit is waiting for approval. */
   readonly mayWait?: boolean;
 }
 
@@ -67,7 +67,7 @@ export async function reportSync(
     announced = step;
     await sleep(clock, 250);
     source = await requestSource(cli, "GET", [name]).catch((error: unknown) => {
-      // The next leader continues the apply.
+      // Keep polling during a failover, because the next leader continues the apply.
       if (error instanceof ConnectionFailed || (error instanceof StatusError && error.code >= 500)) return source;
       throw error;
     });
@@ -80,7 +80,8 @@ export async function reportSync(
     throw new Error(`timed out, but the server continues the apply. To check it, run: wherry source show ${name}`);
   }
   const { applied, error, notes, removed } = source.status;
-  // The notes describe the last apply, so they do not belong to an error that prevented this one.
+  // Print the notes only if they are for this revision. If an error prevented the apply, they describe an earlier
+  // revision.
   for (const note of applied?.revision === source.revision ? notes : [])
     await cli.warn(printableLines(`note: ${note}`));
   if (removed.length > 0) await cli.warn(printableLines(`note: no longer in Git, but kept: ${removedText(source)}`));

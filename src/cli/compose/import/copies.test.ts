@@ -8,7 +8,10 @@ const files = { readText: async () => undefined };
 const directories = { read: async () => ({ kind: "directory", files: [] }) as const, node: async () => "boat" };
 const [first, second] = ["a".repeat(64), "b".repeat(64)];
 
-/** Each container is "SERVICE NUMBER SOURCE TARGET". A source that starts with a slash is a bind mount. */
+/**
+ * Plans the copies for the Compose file `text`. Each line describes a container as "SERVICE NUMBER SOURCE TARGET". A
+ * source that starts with a slash is a bind mount.
+ */
 async function plan(text: string, ...lines: string[]) {
   const project = await readProject([{ path: "/shop/compose.yaml", text }], { environment: {}, profiles: [], files });
   const { objects } = await composedObjects(project, { files, directories });
@@ -25,7 +28,7 @@ async function plan(text: string, ...lines: string[]) {
   return planCopies(containers, objects.filter(isWorkload), []);
 }
 
-test("a volume that two services share is copied once, and a bind mount is not copied", async () => {
+test("copies a shared volume once, and does not copy a bind mount", async () => {
   const text =
     "services: {a: {image: x, volumes: ['d:/d/', './b:/b']}, b: {image: x, volumes: ['d:/e']}}\nvolumes: {d: }";
   expect(await plan(text, "a 1 shop_d /d", "a 1 /shop/b /b", "b 1 shop_d /e")).toEqual({
@@ -35,7 +38,7 @@ test("a volume that two services share is copied once, and a bind mount is not c
   });
 });
 
-test("each replica keeps its image volume, also in the pod of another service", async () => {
+test("copies each replica's image volume, even if the service runs in another service's pod", async () => {
   const text = "services: {my_db: {image: x}, side: {image: x, network_mode: 'service:my_db'}}";
   const { copies } = await plan(text, `my_db 2 ${first} /db`, `side 2 ${second} /db`);
   expect(copies.map(({ to }) => to)).toEqual([

@@ -6,7 +6,10 @@ import { podSpecOf } from "../../objects/pod_owner.ts";
 import { containersIn } from "../workload_fields.ts";
 import type { DockerContainer } from "./docker_project.ts";
 
-/** A claim that the pod's spec names, or one replica's volume for a VOLUME of the image. */
+/**
+ * The target of a copy: either a PersistentVolumeClaim in the pod spec, or the volume that backs an image's VOLUME for
+ * one replica.
+ */
 export type Destination =
   | { readonly claim: string }
   | { readonly workload: string; readonly path: string; readonly replica: number };
@@ -30,8 +33,9 @@ const clean = (path: string) =>
     .join("/")}`;
 
 /**
- * Plans from the containers' actual mounts, because the file may have changed since they were created. `declared` has
- * the copies of the file's named volumes, including those that no container currently mounts.
+ * Plans the copies from the containers' actual mounts, because the Compose file may have changed since the containers
+ * were created. `declared` lists the copies for the file's named volumes, including volumes that are not currently
+ * mounted.
  */
 export function planCopies(
   containers: readonly Pick<DockerContainer, "name" | "service" | "number" | "mounts">[],

@@ -3,7 +3,7 @@ import type { CommandRunner } from "../../../env/command_runner.ts";
 import { wherry } from "../../cluster.test_support.ts";
 import { storedObjects } from "../stored_objects.test_support.ts";
 
-test("import looks for the project in the node's Docker, whatever the shell uses", async () => {
+test("import uses the node's Docker daemon and ignores the shell's DOCKER_HOST", async () => {
   const lines: string[] = [];
   const programs: CommandRunner = {
     start(program, args) {

@@ -1,4 +1,4 @@
-/** A project as it exists under Docker Compose on this host. */
+/** Inspects and controls a project that runs under Docker Compose on this host. */
 import { z } from "zod";
 import { sleep } from "../../../env/clock.ts";
 import type { Cli } from "../../cli.ts";
@@ -111,7 +111,10 @@ export async function dockerContainers(cli: Cli, filter: string, host?: DockerHo
     .sort((a, b) => a.service.localeCompare(b.service) || a.number - b.number);
 }
 
-/** Containers inherit the labels of an image that Compose has built, but only Compose's own have a number. */
+/**
+ * Lists the project's containers. Filters by the container-number label, because any container inherits the project
+ * label from an image built by Compose, but only containers created by Compose have a number.
+ */
 export const projectContainers = async (cli: Cli, project: string, host?: DockerHost) =>
   (await dockerContainers(cli, `label=${label("container-number")}`, host)).filter((one) => one.project === project);
 
@@ -151,7 +154,7 @@ export async function noteDockerProject(cli: Cli, project: string): Promise<void
 }
 
 /**
- * Rejects if a Docker Compose container writes to one of these directories, because a second writer could corrupt the
+ * Throws if a Docker Compose container writes to one of these directories, because a second writer could corrupt the
  * data.
  */
 export async function checkNotWrittenByDocker(
@@ -160,7 +163,7 @@ export async function checkNotWrittenByDocker(
   directories: readonly string[],
 ): Promise<void> {
   if (directories.length === 0 || (await cli.env.runningNode()) === undefined) return;
-  // Any daemon on this host can mount the directories.
+  // Check both daemons, because any daemon on this host can mount the directories.
   const hosts = [await localDockerHost(cli), shellDockerHost(cli)];
   const lists = await Promise.all(hosts.map((host) => projectContainers(cli, project, host).catch(() => [])));
   for (const { name, isRunning, mounts } of lists.flat()) {
@@ -174,7 +177,10 @@ export async function checkNotWrittenByDocker(
 
 const startAttempts = 15;
 
-/** Retries, because Wherry's proxy releases a port a moment after its Service is deleted. */
+/**
+ * Starts a Docker container. Retries on failure, because Wherry's proxy keeps a port bound for a moment after its
+ * Service is deleted.
+ */
 export async function startContainer(cli: Cli, { id, name }: Pick<DockerContainer, "id" | "name">): Promise<void> {
   for (let attempt = 1; ; attempt++)
     try {

@@ -44,7 +44,10 @@ export interface Host {
 export interface PlanOptions {
   readonly host: Host;
   readonly allow: readonly string[] | undefined;
-  /** An earlier import of the same containers, which has replaced their restart policies. */
+  /**
+   * The record of an earlier import of the same containers. That import overwrote their restart policies, and the
+   * record has the originals.
+   */
   readonly earlier: ImportRecord | undefined;
 }
 
@@ -60,9 +63,9 @@ export interface ImportPlan {
   readonly copies: readonly SizedCopy[];
   /** The claims to create. */
   readonly claims: readonly AnyObject[];
-  /** Built images that must be tagged, because their name differs from the one in the file. */
+  /** Locally built images to tag, because Docker does not have them under the name that the Compose file specifies. */
   readonly tags: readonly { readonly imageId: string; readonly image: string }[];
-  /** The workloads whose containers are currently healthy. */
+  /** The workloads that must be healthy after the import, because their containers are healthy now. */
   readonly expected: readonly string[];
   readonly notes: readonly string[];
 }
@@ -74,7 +77,8 @@ export interface ImportPlan {
 export async function importedServices(cli: Cli, target: DefinedTarget, all: readonly DockerContainer[]) {
   const { fullProject, enabled } = target.definition;
   const own = all.filter(({ service, isOneOff }) => !isOneOff && service in fullProject.services);
-  // A profile may hold a task such as a reset of the database, which must not run again.
+  // Skip stopped services of optional profiles: such a service may be a one-time task, like a database reset, that must
+  // not run again.
   const byDefault = (await enabled()).services;
   const active = own.filter(
     ({ service }) => service in byDefault || own.some((one) => one.service === service && one.isRunning),
@@ -91,7 +95,7 @@ export async function importedServices(cli: Cli, target: DefinedTarget, all: rea
   return { project, services, containers, counts, deployment: await planDeployment(cli, target, project, services) };
 }
 
-/** Plans the import. If there are problems, rejects with one error that lists them all. */
+/** Plans the import. If there are problems, throws one error that lists them all. */
 export async function planImport(
   cli: Cli,
   target: DefinedTarget,
@@ -151,7 +155,7 @@ export async function planImport(
     throw new Error(
       `cannot import ${target.name}, and nothing was changed:\n  ${problems.join("\n  ")}${allowHint(remainingHazards)}`,
     );
-  // The claims of external volumes are missing only until they are copied.
+  // The claims for external volumes do not exist yet, but the import creates them, so allow the hazards about them.
   const toBeCopied = deployment.composed.services.flatMap(({ name, mounts }) =>
     mounts
       .filter(
@@ -183,7 +187,10 @@ interface Findings {
 
 const updateFirst = 'Run "docker compose up -d" first, or undo the change';
 
-/** The named volumes, including those of disabled profiles, which would otherwise start empty later. */
+/**
+ * Lists the named volumes. Includes the volumes of disabled profiles, which would otherwise be empty when the profile
+ * is enabled later.
+ */
 function namedVolumes(fullProject: Project) {
   return Object.entries(fullProject.volumes).map(([key, entry]) => ({
     volume: dockerName(fullProject, key, entry),
@@ -193,7 +200,10 @@ function namedVolumes(fullProject: Project) {
   }));
 }
 
-/** Checks that each image is the one that its containers run, because a newer image could migrate the data. */
+/**
+ * Checks that each image name still refers to the image that the containers run, because a newer image could migrate
+ * the data.
+ */
 async function checkImages(
   cli: Cli,
   project: Project,
@@ -217,7 +227,8 @@ async function checkImages(
 }
 
 /**
- * Compares each container with the files, because it may have been started with other variables, such as a password.
+ * Compares each container's settings with the Compose files, because the container may have been started with different
+ * variables, such as another password.
  */
 async function checkSettings(
   cli: Cli,
@@ -243,7 +254,7 @@ async function checkSettings(
       // The image may have been replaced, which checkImages reports.
       .catch(() => JSON.stringify(container.config));
     const image = Config.parse(JSON.parse(text) ?? {});
-    // An earlier import has set the restart policy.
+    // Ignore a different restart policy if an earlier import changed it.
     for (const { key, values } of differencesOf(project, spec, container, image))
       if (key !== "restart" || !wasImported)
         hazards.push({
@@ -314,7 +325,7 @@ async function checkSharedVolumes(cli: Cli, target: DefinedTarget, copies: reado
   }
 }
 
-/** Kept free, so that the copies do not make the node evict pods or fail to write its store. */
+/** Disk space to leave free, so that the copies do not cause pod evictions or failed writes to the node's store. */
 const reserveBytes = 512 * 2 ** 20;
 
 async function checkVolumes(
@@ -349,7 +360,8 @@ async function checkVolumes(
     sized.push({ ...copy, directory: volume.Mountpoint, bytes: Number.parseInt(output, 10) || 0 });
   }
   if (problems.length > 0) return sized;
-  // An image's volume stays on Docker's file system.
+  // Sum the required space per file system. Claims are stored in the data directory, and copies of image volumes stay
+  // on Docker's file system.
   const needs = new Map<string, { bytes: number; free: number }>();
   for (const { to, directory, bytes: size } of sized) {
     const text = await run(
@@ -387,7 +399,7 @@ async function checkClaims(
   for (const { to } of copies) {
     if (!("claim" in to)) continue;
     const { isExternal, size = "10g" } = named.find((one) => one.to.claim === to.claim) ?? {};
-    // An external volume has no project label, so that down -v leaves it.
+    // Omit the project label on an external volume, so that `down -v` does not delete it.
     const labels = isExternal ? {} : { [projectLabel]: composed.project };
     const claim = composed.objects.find(
       ({ kind, metadata }) => kind === "PersistentVolumeClaim" && metadata.name === to.claim,

@@ -24,7 +24,7 @@ const ImportRecord = z.object({
   ),
   /** The claims of named volumes that the import creates. */
   claims: z.array(z.string()),
-  /** The number of volumes that it copies, including those of images. */
+  /** The number of volumes to copy, including image volumes. */
   copies: z.number(),
   /** The workloads that must be healthy after the import, because their containers were healthy before it. */
   expected: z.array(z.string()),
@@ -79,7 +79,7 @@ export class RecordStore {
   }
 }
 
-/** Rejects during an import, because a service must not start on a partially copied volume. */
+/** Throws if an import is in progress, because a service must not start on a partially copied volume. */
 export async function checkNoImportInProgress(cli: Cli, target: Target): Promise<void> {
   const record = await new RecordStore(cli, target).read().catch((error: unknown) => {
     if (!isForbidden(error)) throw error;

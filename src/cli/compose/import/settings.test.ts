@@ -29,7 +29,7 @@ async function differences(changes: object) {
   return differencesOf(project, serviceSpec(project, "web"), running, image);
 }
 
-test("the file that created a container does not differ from it", async () => {
+test("reports no differences for an unchanged Compose file", async () => {
   expect(await differences({})).toEqual([]);
 });
 
@@ -52,6 +52,6 @@ test.each(
   expect((await differences({ [key]: value })).map((one) => one.key)).toEqual([key]);
 });
 
-test("a command is not shown, because it may contain a password", async () => {
+test("hides the values of a changed command, because it may contain a password", async () => {
   expect(await differences({ command: "login swordfish" })).toEqual([{ key: "command", values: undefined }]);
 });

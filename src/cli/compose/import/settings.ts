@@ -1,4 +1,7 @@
-/** Compares a container with its service in the Compose files, which may have been interpolated differently. Pure. */
+/**
+ * Compares a container with its service in the Compose files, which may have been interpolated with different
+ * variables. Does no I/O.
+ */
 import { z } from "zod";
 import type { Project } from "../../../additions/compose/project.ts";
 import type { ServiceSpec } from "../../../additions/compose/service_spec.ts";
@@ -53,13 +56,22 @@ const pairsOf = (values: Maybe<Readonly<Record<string, string | null>>>) =>
 const capabilities = (list: Maybe<readonly string[]>) =>
   setOf(list?.map((one) => one.toUpperCase().replace("CAP_", "")));
 const pathOf = (path: string) => path.replaceAll(/\/+/g, "/").replace(/(?<=.)\/$/, "");
-/** Docker stores another container's ID, or its default, in place of the file's value. */
+/**
+ * Normalizes a network, PID or IPC mode for comparison. Docker does not store the file's value, but the other
+ * container's ID or its own default.
+ */
 const modeOf = (mode: Maybe<string>) =>
   /^(service|container):/.test(mode ?? "") ? "shared" : mode === "host" ? mode : "";
-/** For a port range, only the first port is compared, because the file's long form has only that. */
+/**
+ * Formats a port mapping for comparison. Only the first port of a range is used, because the file's parsed long form
+ * has only the first port.
+ */
 const portOf = (ip: Maybe<string>, published: Maybe<string | number>, target: string) =>
   `${ip || "0.0.0.0"}:${Number.parseInt(String(published), 10) || "any"}->${target}`;
-/** Docker stores the contents of a seccomp profile, and adds options for privileged containers. */
+/**
+ * Normalizes security options for comparison. Docker stores the contents of a seccomp profile, and adds options for
+ * privileged containers.
+ */
 const securityOptions = (list: Maybe<readonly string[]>) =>
   setOf(list?.map((one) => one.replace(":", "=").replace(/=true$/, "")).filter((one) => !/^label=disable$/.test(one)));
 const mayBeSecret = ["command", "entrypoint", "healthcheck", "labels"];
@@ -146,7 +158,7 @@ export function differencesOf(
     mem_limit: [host.Memory ?? 0, byteCount(limits?.memory ?? spec.mem_limit ?? 0, "mem_limit")],
     cpus: [Math.round((host.NanoCpus ?? 0) / 1e6) / 1000, Number(Number(limits?.cpus ?? spec.cpus ?? 0).toFixed(3))],
     pids_limit: [Math.max(0, host.PidsLimit ?? 0), Math.max(0, limits?.pids ?? spec.pids_limit ?? 0)],
-    // Without the key, the daemon's defaults apply.
+    // Compare these two only if the file sets them, because the daemon's defaults apply otherwise.
     shm_size: spec.shm_size !== undefined && [host.ShmSize, byteCount(spec.shm_size, "shm_size")],
     ulimits: spec.ulimits !== undefined && [
       setOf(

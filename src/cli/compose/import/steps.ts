@@ -1,4 +1,6 @@
-/** Performs, finishes or reverts an import. ../DESIGN.md describes which side owns the data in each phase. */
+/**
+ * Performs, finishes or reverts an import. ../DESIGN.md describes whether Docker or Wherry owns the data in each phase.
+ */
 import { describeError } from "../../../env/log.ts";
 import { isConflict } from "../../../kinds/meta/status_error.ts";
 import type { Cli } from "../../cli.ts";
@@ -26,7 +28,7 @@ const stableMs = 5000;
 
 /** Performs the import. If a step fails, the original project is started again. */
 export async function performImport(given: Cli, store: RecordStore, plan: ImportPlan, options: ImportOptions) {
-  // The services must come back even if the terminal is gone.
+  // Ignore output errors, so that the services are started again even if the terminal has been closed.
   const cli: Cli = { ...given, warn: (line) => given.warn(line).catch(() => undefined) };
   const { deployment, containers } = plan;
   const { target } = deployment;
@@ -109,7 +111,7 @@ async function printLastLines(cli: Cli, target: Target): Promise<void> {
     .catch(() => undefined);
 }
 
-/** The names of the original containers that have run since their volumes were copied. */
+/** Returns the names of the original containers that have run since their volumes were copied. */
 export async function startedSince(cli: Cli, target: Target, record: ImportRecord): Promise<string[]> {
   const isUnchanged = (id: string, startedAt: string) =>
     record.containers.some((one) => one.id === id && one.startedAt === startedAt);
@@ -160,7 +162,8 @@ export async function revertImport(cli: Cli, store: RecordStore, target: Target,
       failures.push(error);
     }
   if (failures.length > 0) throw failures[0];
-  // This write fails if another import has taken over, which protects that import's volumes.
+  // This write fails if another import has taken over the record. The failure prevents discarding that import's volumes
+  // below.
   await store.write({ ...record, phase: "reverting" });
   await discardVolumes(cli, target, record.claims);
   await store.delete();

@@ -94,7 +94,10 @@ export async function createVolumes(cli: Cli, plan: ImportPlan, { nodeName, data
   return created;
 }
 
-/** Keeps owners, modes, times, links, holes and extended attributes, and follows no symbolic link. */
+/**
+ * Copies the data into the new volume. Preserves owners, modes, times, links, holes and extended attributes, and does
+ * not follow symbolic links.
+ */
 export async function fillVolume(cli: Cli, { copy, directory }: EmptyVolume): Promise<void> {
   if ((await run(cli, `list ${directory}`, "ls", "-A", "--", directory)) !== "")
     throw new Error(`the new volume ${directory} is not empty, so it is not overwritten`);
@@ -104,7 +107,10 @@ export async function fillVolume(cli: Cli, { copy, directory }: EmptyVolume): Pr
   await run(cli, `write the copy of ${copy.volume} to disk`, "sync", "--file-system", "--", directory);
 }
 
-/** The existing claims of an import: those in `named`, and all of the project's, because it had none before. */
+/**
+ * Lists the existing claims that the import created: the claims in `named`, plus every claim with the project's label,
+ * because the project had no claims before the import.
+ */
 export async function importedClaims(cli: Cli, target: Target, named: readonly string[]): Promise<string[]> {
   const labelled = await listObjects(cli, target, [persistentVolumeClaimKind]);
   const present = await readList((await cli.session()).api, persistentVolumeClaimKind, target.namespace);
@@ -119,12 +125,14 @@ export async function discardVolumes(cli: Cli, target: Target, named: readonly s
   const { api } = await cli.session();
   const context = await composeContext(cli);
   await remove(context, { namespace, project: target.name, volumes: true });
-  // The engine keeps external volumes, but these are the import's own copies.
+  // The apply engine does not delete external volumes. Delete them here, because they are copies that this import
+  // created.
   for (const name of await importedClaims(cli, target, named)) {
     await removeAndWait(context, { kind: persistentVolumeClaimKind, namespace, name });
     await reportStep(cli, "Volume", name, "Removed");
   }
-  // A volume that never got its claim is empty, and the node would prefer it to a later copy.
+  // Delete volumes that were never bound to a claim. They are empty, and the node would use them instead of a later
+  // import's copy.
   for (const volume of await readList(api, persistentVolumeKind, undefined, {
     labelSelector: projectSelector(target.name),
   })) {

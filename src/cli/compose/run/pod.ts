@@ -1,4 +1,4 @@
-/** Derives a one-off pod, and the policy for it, from a service's workload. Pure. */
+/** Builds the pod and NetworkPolicy for `compose run` from a service's workload. Does no I/O. */
 
 import { literal } from "../../../additions/compose/environment.ts";
 import type { PortSpec } from "../../../additions/compose/service_spec.ts";
@@ -11,7 +11,7 @@ import { equalJson } from "../../../lib/json/fields.ts";
 import { fieldOf, isRecord } from "../../../lib/record.ts";
 import { containersIn } from "../workload_fields.ts";
 
-/** The pod's own name, by which its policy selects it. */
+/** A label whose value is the pod's name. The pod's NetworkPolicy selects the pod by this label. */
 const runLabel = "compose.wherry.io/run";
 
 export interface ExtraMount {
@@ -25,9 +25,12 @@ export interface Overrides {
   readonly name: string;
   /** If empty, the service's command is used. */
   readonly command: readonly string[];
-  /** An empty list removes the entrypoint, and undefined keeps the service's. */
+  /** An empty list removes the entrypoint. If undefined, the service's entrypoint is used. */
   readonly entrypoint: readonly string[] | undefined;
-  /** The file has `entrypoint: []`, so that the container's `command` is the service's command. */
+  /**
+   * True if the Compose file has `entrypoint: []`. The container's `command` field then holds the service's command,
+   * not its entrypoint.
+   */
   readonly hasNoEntrypoint: boolean;
   readonly variables: Readonly<Record<string, string>>;
   readonly labels: Readonly<Record<string, string>>;
@@ -49,7 +52,7 @@ export function oneOffPod(workload: AnyObject, service: string, overrides: Overr
   if (template === undefined || given === undefined) throw new Error(`the service ${service} has no container`);
   const metadata = fieldOf(workload, "spec", "template", "metadata");
   const stored = composeSettingsOf(isRecord(metadata) ? { metadata } : {});
-  // The service's names must resolve to the service, not to this pod.
+  // Drop `ownHosts`, because the service's hostnames must resolve to the service and not to this pod.
   const { ownHosts: _ownHosts, containers: all = {}, ...hosts } = stored ?? {};
   const { staysExited: _stays, imageHealthCheck: _check, ...own } = all[service] ?? {};
   const { readinessProbe: _ready, startupProbe: _startup, restartPolicy: _sidecar, ...container } = given;
@@ -144,7 +147,10 @@ export function oneOffPod(workload: AnyObject, service: string, overrides: Overr
   };
 }
 
-/** Derives the pod's NetworkPolicy, because the service's does not select it. Only published ports are open to all. */
+/**
+ * Builds a NetworkPolicy for the one-off pod, because the service's policy does not select it. Only published ports are
+ * open to all sources.
+ */
 export function oneOffPolicy(policy: AnyObject, { name, ports }: Pick<Overrides, "name" | "ports">): AnyObject {
   const rules = [fieldOf(policy, "spec", "ingress") ?? []].flat().filter((rule) => fieldOf(rule, "from"));
   const open = ports.map(({ target, protocol }) => ({ port: target, protocol: protocol.toUpperCase() }));

@@ -29,7 +29,7 @@ import type { ExtraMount } from "./pod.ts";
 export interface RunRequest extends ImageFlags {
   readonly service: string;
   readonly startsDependencies: boolean;
-  /** The container runs the service's own command. */
+  /** True if the container runs the service's normal command, and so is a second copy of the service. */
   readonly isCopy: boolean;
   readonly volumes: readonly VolumeSpec[];
   readonly ports: readonly PortSpec[];
@@ -78,7 +78,8 @@ export async function prepareRun(cli: Cli, target: DefinedTarget, project: Proje
   const policy = fullDeployment.bundle.manifests.find(
     ({ kind, object }) => kind.kind === "NetworkPolicy" && selects(object, own.object),
   );
-  // Only a service without a route to the host has an egress policy, and Docker publishes no ports for it.
+  // An egress policy exists only if all of the service's networks are internal. Docker publishes no ports for such a
+  // service.
   const ports = policy !== undefined && isolates(policy.object, "Egress") ? [] : request.ports;
   if (ports.length < request.ports.length)
     await cli.warn(
@@ -86,7 +87,7 @@ export async function prepareRun(cli: Cli, target: DefinedTarget, project: Proje
     );
   const needsThisHost = request.volumes.some(({ type }) => type === "bind") || ports.some(hasHostIp);
   const node = needsThisHost ? await localNodeName(cli) : undefined;
-  // The record has only the services that were deployed, and the bundle only those that are enabled.
+  // Combine both sources: the deploy record lists only deployed services, and the bundle lists only enabled services.
   const known = [
     ...keepData(observed, fullDeployment.bundle).bundle.services,
     ...(plan.record?.services ?? []),

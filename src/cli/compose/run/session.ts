@@ -19,13 +19,16 @@ export interface OneOff extends Target {
   readonly container: string;
 }
 
-/** The container has not run. */
+/** Thrown if the container could not be started. */
 export class StartError extends Error {}
 
 const [pollMs, confirmMs, transientMs, startTimeoutMs] = [150, 2000, 30_000, 30 * 60_000];
 const statusChannel = 3;
 
-/** Creates the NetworkPolicy before the pod. The pod owns it, so it is garbage-collected with the pod. */
+/**
+ * Creates the pod and its NetworkPolicy. The policy is created first. The pod then becomes its owner, so that both are
+ * garbage-collected together.
+ */
 export async function createOneOff(cli: Cli, namespace: string, pod: AnyObject, policy: AnyObject | undefined) {
   const { api } = await cli.session();
   const name = pod.metadata?.name ?? "";
@@ -54,7 +57,7 @@ async function readContainer(cli: Cli, { namespace, name, container }: OneOff): 
   return containerOf(await readObject((await cli.session()).api, podKind, namespace, name), container, 0);
 }
 
-/** Polls until `step` has a result. Rejects if the container cannot start. */
+/** Polls until `step` returns a result. Throws if the container cannot start. */
 async function untilStarted<T>(
   cli: Cli,
   oneOff: OneOff,
@@ -91,8 +94,9 @@ export const awaitStarted = (cli: Cli, oneOff: OneOff, signal: AbortSignal) =>
   untilStarted(cli, oneOff, signal, async (container) => (container.state === "created" ? undefined : container));
 
 /**
- * Returns undefined if the container cannot be attached yet. The node reports that inside the stream, and standard
- * input can be read only once, so this waits for the first message.
+ * Attaches to the container, or returns undefined if that is not possible yet. The node reports such a failure as a
+ * message in the stream, so this function waits briefly for the first message. Otherwise a failed attempt would consume
+ * stdin, which can be read only once.
  */
 async function tryAttach(cli: Cli, { namespace, name, container }: OneOff, options: StreamOptions) {
   const { api } = await cli.session();
@@ -121,7 +125,10 @@ async function tryAttach(cli: Cli, { namespace, name, container }: OneOff, optio
   return attached;
 }
 
-/** Resolves to the container's exit code. The node starts the container when this client has attached. */
+/**
+ * Runs the container attached to the terminal, and returns its exit code. The node starts the container only after this
+ * client has attached.
+ */
 export async function runAttached(cli: Cli, oneOff: OneOff, options: StreamOptions, signal: AbortSignal) {
   const { terminal, clock } = cli.env;
   const { connection, state } = await untilStarted(cli, oneOff, signal, async ({ state, pod }) => {
@@ -135,7 +142,7 @@ export async function runAttached(cli: Cli, oneOff: OneOff, options: StreamOptio
   const started = awaitStarted(cli, oneOff, signal);
   if (connection === undefined) await printLog(cli, oneOff);
   else {
-    // Docker sets a terminal's size only once the container runs.
+    // Send the terminal size after the start, because Docker can only resize a running container's terminal.
     const onResize: typeof terminal.onResize = (resize) => {
       started.then(resize, () => undefined);
       return terminal.onResize(resize);
