@@ -3,7 +3,7 @@ import { closeSync, openSync, readSync } from "node:fs";
 import { pauseProgram } from "../node/docker/pause_image.ts";
 import { elfHeaderBytes, executableArchitecture, parseArchitecture, processArchitecture } from "./architecture.ts";
 
-test("an architecture is recognised by Go's, Node's and the kernel's name", () => {
+test("parses the architecture names of Go, Node and the kernel", () => {
   expect(["amd64", "x64", "x86_64"].map(parseArchitecture)).toEqual(["amd64", "amd64", "amd64"]);
   expect(["arm64", "aarch64"].map(parseArchitecture)).toEqual(["arm64", "arm64"]);
   for (const name of ["arm", "armv7l", "386", "riscv64", ""]) expect(parseArchitecture(name)).toBeUndefined();
@@ -19,7 +19,7 @@ test("the ELF header gives the architecture of an executable", () => {
   expect(executableArchitecture(pauseProgram("arm64"))).toBe("arm64");
 });
 
-test("a script, a short file, and a 32-bit, big-endian or RISC-V executable have no known architecture", () => {
+test("returns no architecture for scripts, truncated files and unsupported executables", () => {
   const arm64 = pauseProgram("arm64");
   const script = Buffer.from("#!/bin/sh\necho this is a script\n");
   for (const file of [script, arm64.subarray(0, 19), arm64.with(4, 1), arm64.with(5, 2), arm64.with(18, 243)])

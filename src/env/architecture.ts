@@ -1,6 +1,9 @@
 /** The CPU architectures that Wherry is built for, and their names in other programs. */
 
-/** Named as in Go, which Kubernetes, Docker and Debian also do. Both are 64-bit and little-endian. */
+/**
+ * A supported CPU architecture, under the name that Go, Kubernetes, Docker and Debian use. Both architectures are
+ * 64-bit and little-endian.
+ */
 export type Architecture = "amd64" | "arm64";
 
 interface ArchitectureNames {
@@ -24,17 +27,23 @@ export function parseArchitecture(name: string): Architecture | undefined {
   return architectures.find((one) => [one, architectureNames[one].node, architectureNames[one].machine].includes(name));
 }
 
-/** The architecture of this process. Throws on any other, where the kernel's constants are not known. */
+/**
+ * Returns the architecture of this process. Throws on an unsupported architecture, because its kernel constants are
+ * unknown.
+ */
 export function processArchitecture(): Architecture {
   const architecture = parseArchitecture(process.arch);
   if (architecture === undefined) throw new Error(`Wherry runs on amd64 and arm64, but this CPU is ${process.arch}`);
   return architecture;
 }
 
-/** How much of a file `executableArchitecture` needs. */
+/** The number of bytes that `executableArchitecture` needs from the start of a file. */
 export const elfHeaderBytes = 20;
 
-/** Returns undefined if the file is not a 64-bit little-endian ELF file for one of the architectures. */
+/**
+ * Reads the architecture from an ELF header. Returns undefined unless the file is a 64-bit little-endian ELF file for a
+ * supported architecture.
+ */
 export function executableArchitecture(header: Uint8Array): Architecture | undefined {
   const identification = [0x7f, 0x45, 0x4c, 0x46, 2, 1];
   if (header.length < elfHeaderBytes || identification.some((byte, at) => header[at] !== byte)) return undefined;

@@ -1,6 +1,6 @@
 /**
- * Lets a server write a streamed body without reading its ReadableStream. Each read costs several promises, which is a
- * third of the CPU time of a watch event.
+ * Lets a server write a streamed body without reading its ReadableStream. Each read allocates several promises, which
+ * accounts for a third of the CPU time of a watch event.
  */
 
 /** Accepts a chunk. If it returns a promise, the next chunk must not be produced before that promise resolves. */
@@ -9,7 +9,7 @@ export type ChunkWriter = (chunk: Uint8Array) => Promise<void> | undefined;
 /** Writes every chunk of a body, in order. Resolves at the end of the body, and rejects if the body fails. */
 export type BodyPump = (write: ChunkWriter) => Promise<void>;
 
-/** The pumps that have not started, by their streams. */
+/** Maps each stream to its pump, until the pump starts. */
 const pumps = new WeakMap<ReadableStream<Uint8Array>, BodyPump>();
 
 /** A stream that runs `pump` no faster than it is read. After `cancel` is called, the pump must not write. */
@@ -43,7 +43,10 @@ export function pumpedStream(pump: BodyPump, cancel: () => void): ReadableStream
   return stream;
 }
 
-/** For servers: writes any body. `cancel` resolves `done` without waiting for the body's source. */
+/**
+ * Passes every chunk of `body` to `write`, using the body's pump directly if it has one. `cancel` resolves `done`
+ * without waiting for the body's source.
+ */
 export function pipeBody(
   body: ReadableStream<Uint8Array>,
   write: ChunkWriter,

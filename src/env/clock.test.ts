@@ -1,7 +1,7 @@
 import { expect, test } from "bun:test";
 import { untilNextTickMs } from "./clock.ts";
 
-test("loops with different intervals wake together, and a timer that fires early does not tick twice", () => {
+test("ticks are aligned to multiples of the interval, even if a timer fires early", () => {
   const at = (nowMs: number, everyMs: number) =>
     nowMs + untilNextTickMs({ now: () => 0, monotonicMs: () => nowMs, schedule: () => ({ cancel() {} }) }, everyMs);
   expect([at(8100, 2000), at(5003, 5000), at(700, 10_000)]).toEqual([10_000, 10_000, 10_000]);

@@ -1,4 +1,4 @@
-/** Time as an effect, and helpers for sleeping, deadlines and timestamps. */
+/** The injectable clock, and helpers for sleeping, deadlines and timestamps. */
 
 /** A scheduled timer. Cancelling a timer that has already fired does nothing. */
 export interface Timer {
@@ -6,13 +6,13 @@ export interface Timer {
 }
 
 /**
- * Time as an effect. Nothing outside env/real reads a clock or sets a timer, so that the simulator can run a
- * whole cluster in virtual time.
+ * Provides the time and timers. No code outside env/real reads the system clock or sets a timer directly, so that the
+ * simulator can run a whole cluster in virtual time.
  */
 export interface Clock {
   /** Wall clock, in milliseconds since the epoch. It may jump, so use it only for timestamps. */
   now(): number;
-  /** Never goes backwards; milliseconds from an arbitrary origin. For durations and time-outs. */
+  /** Monotonic time, in milliseconds from an arbitrary origin. Use it for durations and timeouts. */
   monotonicMs(): number;
   /** Calls `callback` once, not before `delayMs` milliseconds from now. */
   schedule(delayMs: number, callback: () => void): Timer;
@@ -48,14 +48,14 @@ export function nextAlignedTick(clock: Clock, everyMs: number, signal?: AbortSig
   return sleep(clock, untilNextTickMs(clock, everyMs), signal);
 }
 
-/** A signal that is aborted after `delayMs` milliseconds, unless it is cancelled before. */
+/** Returns a signal that is aborted after `delayMs` milliseconds, unless the timer is cancelled first. */
 export function abortAfter(clock: Clock, delayMs: number): Timer & { readonly signal: AbortSignal } {
   const abort = new AbortController();
   const timer = clock.schedule(delayMs, () => abort.abort());
   return { signal: abort.signal, cancel: () => timer.cancel() };
 }
 
-/** Most calls are for the current second. */
+/** Caches the last result of `rfc3339`, because most calls format the current second. */
 let lastFormatted = { seconds: Number.NaN, text: "" };
 
 /** RFC 3339 in whole seconds, UTC: the form of Kubernetes' metav1.Time. */

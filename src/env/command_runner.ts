@@ -1,12 +1,12 @@
-/** External commands as an effect, for CLI commands that run docker or ssh. */
+/** Runs external commands, such as docker or ssh, for the CLI. */
 export interface CommandRunner {
-  /** A command that prompts for a password reads it directly from the terminal. */
+  /** Starts the command. If it prompts for a password, it reads the password directly from the terminal. */
   start(program: string, args: readonly string[], input?: AsyncIterable<Uint8Array>): RunningCommand;
 }
 
 export interface RunningCommand {
   /** Standard output. The caller must read all of it. */
   readonly output: AsyncIterable<Uint8Array>;
-  /** Resolves when the command exits. Rejects if the command is not installed. */
+  /** Resolves to the exit code and standard error when the command exits. Throws if the command is not installed. */
   readonly ended: Promise<{ readonly code: number; readonly errors: string }>;
 }

@@ -1,4 +1,4 @@
-/** An external diff tool as an effect, for the CLI. */
+/** Runs an external diff tool for the CLI. */
 export interface DiffTool {
   /**
    * Writes the files to two temporary directories, runs the shell command `command` with both paths appended, and

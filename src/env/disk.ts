@@ -1,17 +1,23 @@
 /**
- * The disk as an effect. Paths are absolute. Every failure is a DiskError with the operating system's error code
- * (ENOENT, EEXIST, ENOSPC, EIO ...) and its cause. Written data is durable only after the file's sync(). A created,
- * renamed or removed name is durable only after syncDirectory() of its directory. The simulated disk loses or tears
- * everything else.
+ * File system access that the simulator can replace. Paths are absolute. Every failure is a DiskError with the
+ * operating system's error code (ENOENT, EEXIST, ENOSPC, EIO ...) and its cause. Written data is durable only after the
+ * file's sync(). Creating, renaming or removing a file is durable only after syncDirectory() on its directory. In a
+ * crash, the simulated disk loses or partially writes anything that was not synced.
  */
 export interface Disk {
-  /** Opens for writing too, unless `readOnly`. `create: "new"` fails with EEXIST, `true` creates (mode 0600). */
+  /**
+   * Opens a file for reading and, unless `readOnly` is set, for writing. `create: true` creates a missing file with
+   * mode 0600. `create: "new"` does the same, but fails with EEXIST if the file exists.
+   */
   open(path: string, options?: { readonly create?: boolean | "new"; readonly readOnly?: boolean }): Promise<DiskFile>;
-  /** The whole file. ENOENT when absent. */
+  /** Reads the entire file. Fails with ENOENT if it does not exist. */
   readFile(path: string): Promise<Uint8Array>;
-  /** Replaces `path` atomically and durably: temporary file (mode 0600), sync, rename, sync of the directory. */
+  /**
+   * Replaces `path` atomically and durably: writes a temporary file (mode 0600), syncs it, renames it, and syncs the
+   * directory.
+   */
   writeFileAtomic(path: string, bytes: Uint8Array, options?: { readonly mode?: number }): Promise<void>;
-  /** Names (not paths) in a directory, sorted. ENOENT when absent. */
+  /** Returns the sorted names (not paths) of the directory's entries. Fails with ENOENT if it does not exist. */
   list(directory: string): Promise<string[]>;
   /** Creates the directory and its parents (mode 0700); no error when it exists. */
   makeDirectory(path: string): Promise<void>;
@@ -24,14 +30,17 @@ export interface Disk {
 }
 
 export interface DiskFile {
-  /** Up to `length` bytes from `offset`; fewer only at the end of the file. */
+  /** Reads `length` bytes from `offset`. Returns fewer bytes only at the end of the file. */
   read(offset: number, length: number): Promise<Uint8Array>;
   /** Writes all of `bytes` at `offset`. */
   write(offset: number, bytes: Uint8Array): Promise<void>;
   /** fdatasync. After a failure, earlier writes may be lost, and the call must not be retried. */
   sync(): Promise<void>;
   truncate(length: number): Promise<void>;
-  /** Reserves space (and size) up to `length` bytes, so that later writes change no metadata. ENOSPC if it cannot. */
+  /**
+   * Preallocates space and extends the file to `length` bytes, so that later writes change no metadata. Fails with
+   * ENOSPC if the disk is full.
+   */
   allocate(length: number): Promise<void>;
   size(): Promise<number>;
   close(): Promise<void>;

@@ -8,7 +8,8 @@ import type { Pki } from "./pki.ts";
 import type { Random } from "./random.ts";
 
 /**
- * All effects that the control plane may use. env/real provides the real implementation, and sim/ the simulated one.
+ * The control plane's interfaces to the outside world: time, randomness, disk and network. env/real provides the real
+ * implementations, and sim/ provides simulated ones.
  */
 export interface Env {
   readonly clock: Clock;

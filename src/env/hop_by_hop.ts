@@ -1,4 +1,4 @@
-/** Hop-by-hop handling that all HTTP proxies share. Pure. */
+/** Helpers for hop-by-hop headers and connection upgrades, shared by all HTTP proxies. */
 import type { RawConnection } from "./http.ts";
 
 /** Headers that apply to a single connection and must not be forwarded (RFC 9110, 7.6.1). */

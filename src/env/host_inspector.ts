@@ -1,9 +1,9 @@
-/** Diagnostic information about the host, as an effect. */
+/** Collects diagnostic information about the host. */
 export interface HostInspector {
   inspect(where: {
     /** The node's data directory. The node does not have to be running. */
     readonly dataDir: string;
-    /** "unix:///var/run/docker.sock" */
+    /** The address of the Docker daemon, such as "unix:///var/run/docker.sock". */
     readonly dockerHost: string;
   }): Promise<HostDiagnostics>;
   /** Runs a shell command with this process's standard streams, and resolves to its exit code. */
@@ -30,7 +30,7 @@ export interface HostDiagnostics {
   readonly routes: readonly string[];
   /** Required commands that are not installed. */
   readonly missingPrograms: readonly string[];
-  /** Only Git sources need git. */
+  /** Whether git is installed. It is needed only for Git sources. */
   readonly hasGit?: boolean;
   /** The active firewall. */
   readonly firewall: "firewalld" | "ufw" | undefined;
@@ -50,7 +50,9 @@ export interface MemoryDiagnostics {
   readonly availableBytes: number;
   readonly swapBytes: number;
   readonly freeSwapBytes: number;
-  /** Transparent huge pages are used for all processes, and not only for those that ask for them. */
+  /**
+   * Whether transparent huge pages are enabled for all processes ("always"), rather than only on request ("madvise").
+   */
   readonly hugePagesAlways?: boolean;
 }
 
@@ -67,6 +69,9 @@ export interface Listener {
   readonly port: number;
   /** The process name, such as "nginx". Undefined if the process belongs to another user. */
   readonly program: string | undefined;
-  /** The process has the same name as this one, so it is Wherry even if the executable was renamed. */
+  /**
+   * Whether the listening process has the same name as the current process. This identifies Wherry even if the
+   * executable was renamed.
+   */
   readonly isWherry?: boolean;
 }

@@ -1,6 +1,6 @@
-/** HTTP and WebSocket servers and clients as effects. The real implementations are in real/http/. */
+/** Interfaces for HTTP and WebSocket servers and clients. The real implementations are in real/http/. */
 
-/** The client's identity, as far as the transport knows it. */
+/** The client's identity according to the transport: its address and TLS certificate. */
 export interface Peer {
   readonly address: string;
   /** The client's address as a proxy reported it. It is not verified, so use it only for logs. */
@@ -30,7 +30,7 @@ export interface WebSocketAccept {
   readonly protocol: string;
   /** Sends text frames, which must be valid UTF-8. */
   readonly sendsText?: boolean;
-  /** Called after the handshake. If it rejects, the connection is closed with code 1011. */
+  /** Called after the handshake. If it throws, the connection is closed with code 1011. */
   serve(connection: WebSocketConnection): Promise<void>;
 }
 
@@ -39,7 +39,7 @@ export interface RawConnection {
   readonly input: AsyncIterable<Uint8Array>;
   /** Resolves when the bytes are passed to the kernel or the connection closes. */
   write(bytes: Uint8Array): Promise<void>;
-  /** Half-close. */
+  /** Closes the write side of the connection (half-close). */
   end(): void;
   close(): void;
 }
@@ -52,7 +52,7 @@ export interface ProtocolSwitch {
   serveRaw(connection: RawConnection): Promise<void>;
 }
 
-/** A character that is not valid in a header value. */
+/** Separates the values of a repeated header. This character is not valid in a header value. */
 const valueSeparator = "\u001f";
 
 /**
@@ -64,7 +64,7 @@ export function joinHeaderValues(values: readonly string[]): string {
   return values.join(valueSeparator);
 }
 
-/** Returns an empty list if the header is absent. */
+/** Reverses `joinHeaderValues`. Returns an empty list if the header is absent. */
 export function splitHeaderValues(header: string | null): readonly string[] {
   return header === null ? [] : header.split(valueSeparator);
 }
@@ -91,7 +91,7 @@ const writtenCallbacks = new WeakMap<Response, () => void>();
 const aborters = new WeakMap<Response, () => void>();
 const receivedBodies = new WeakMap<Request, Uint8Array>();
 
-/** For servers: the request's complete body has arrived, and has the length that the client declared. */
+/** For servers: stores the request's body. Call this only if the body is complete and has the declared length. */
 export function setReceivedBody(request: Request, body: Uint8Array): void {
   receivedBodies.set(request, body);
 }
@@ -129,13 +129,16 @@ export interface ListenOptions {
   readonly dualStack?: boolean;
   /** 0 picks a free port. */
   readonly port: number;
-  /** PEM. Without it the server uses plain HTTP, which is only for listeners that are local to the host. */
+  /**
+   * The PEM-encoded TLS credentials. If they are omitted, the server uses plain HTTP, which is meant only for
+   * host-local listeners.
+   */
   readonly tls?: { readonly certificatePem: string; readonly privateKeyPem: string; readonly clientCaPem: string };
 }
 
 export interface Listening {
   readonly port: number;
-  /** Replaces the certificate for new connections, without closing the old ones. */
+  /** Replaces the certificate for new connections. Existing connections stay open. */
   renew(tls: { readonly certificatePem: string; readonly privateKeyPem: string }): void;
   /** Stops accepting connections, waits up to `graceMs` for requests in flight, then closes all connections. */
   close(graceMs: number): Promise<void>;
@@ -160,8 +163,8 @@ export interface ClientTls {
 export interface ClientInit extends RequestInit {
   readonly tls?: ClientTls;
   /**
-   * The target is outside the cluster. The request then has time and size limits and may be retried (outbound.ts). A
-   * server uses the host's HTTP proxy only for such requests.
+   * Set if the target is outside the cluster. The request then has time and size limits and may be retried (see
+   * outbound.ts). A server uses the host's HTTP proxy only for such requests.
    */
   readonly isOutside?: boolean | undefined;
   /** Overrides the default limits of a request with `isOutside`. */
@@ -169,17 +172,17 @@ export interface ClientInit extends RequestInit {
 }
 
 export interface OutboundLimits {
-  /** For the DNS lookup, the TCP connection and the TLS handshake. */
+  /** The timeout for the DNS lookup, the TCP connection and the TLS handshake. */
   readonly connectMs: number;
-  /** For the response headers. Progress in sending the request body restarts it. */
+  /** The timeout for the response headers. It restarts whenever more of the request body is sent. */
   readonly headersMs: number;
-  /** Between two chunks of the response body. */
+  /** The maximum time between two chunks of the response body. */
   readonly bodyIdleMs: number;
-  /** For the whole call, with its retries and redirects. */
+  /** The timeout for the entire call, including retries and redirects. */
   readonly totalMs: number;
   /** The maximum size of the response body. */
   readonly maxBytes: number;
-  /** Including the first attempt. */
+  /** The maximum number of attempts, including the first. */
   readonly attempts: number;
   /**
    * Which failures are retried. "always": network errors, timeouts and the statuses 408, 429, 500, 502, 503 and 504.
@@ -193,7 +196,7 @@ export interface OutboundLimits {
   readonly stream: boolean;
 }
 
-/** A global-fetch-like client that takes PEM for TLS. */
+/** An HTTP client that works like the global `fetch` and accepts PEM-encoded TLS options. */
 export interface HttpClient {
   fetch(url: string, init?: ClientInit): Promise<Response>;
 }
@@ -205,9 +208,11 @@ export interface HttpClient {
 export interface RelayedRequest {
   readonly url: string;
   readonly method: string;
-  /** If they include Upgrade and Connection, the server may switch protocols. */
+  /** The request headers. If they include Upgrade and Connection, the server may switch protocols. */
   readonly headers: Headers;
-  /** Headers that are sent once per value. Headers would join the values with commas. */
+  /**
+   * Headers to send as one line per value. They are separate from `headers`, which would join the values with commas.
+   */
   readonly repeated?: Readonly<Record<string, readonly string[]>>;
   readonly body: ReadableStream<Uint8Array> | null;
   /** `serverName` is the name to verify the certificate against. It defaults to the URL's host. */
@@ -225,13 +230,15 @@ export interface RelayedResponse {
 
 /** The HTTP client of reverse proxies. */
 export interface HttpRelay {
-  /** Rejects with a Go-style message: "dial tcp 10.42.0.7:80: connect: connection refused". */
+  /**
+   * Sends the request. Throws with a Go-style message, such as "dial tcp 10.42.0.7:80: connect: connection refused".
+   */
   send(request: RelayedRequest): Promise<RelayedResponse>;
 }
 
 /** The WebSocket client for the CLI's exec, attach and port-forward. */
 export interface WebSocketClient {
-  /** Rejects with WebSocketRejected if the server responds to the handshake without upgrading. */
+  /** Opens a WebSocket. Throws WebSocketRejected if the server responds to the handshake without upgrading. */
   connect(url: string, options: WebSocketConnectOptions): Promise<WebSocketClientConnection>;
 }
 
@@ -277,7 +284,7 @@ export class ResponseTooLarge extends Error {
   override readonly name = "ResponseTooLarge";
 }
 
-/** Reads a body as text. Rejects with ResponseTooLarge as soon as its decompressed size exceeds `maxBytes`. */
+/** Reads a body as text. Throws ResponseTooLarge as soon as its decompressed size exceeds `maxBytes`. */
 export async function readBodyText(body: ReadableStream<Uint8Array> | null, maxBytes: number): Promise<string> {
   const decoder = new TextDecoder();
   let [text, bytes] = ["", 0];

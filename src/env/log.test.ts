@@ -1,7 +1,7 @@
 import { expect, test } from "bun:test";
 import { describeError } from "./log.ts";
 
-test("an error is described with its causes, without repeating any", () => {
+test("describeError includes each cause exactly once", () => {
   const cause = new Error("connect ECONNREFUSED 192.0.2.7:2379");
   expect(describeError(new Error("Cannot read the keys", { cause }))).toBe(
     "Cannot read the keys: connect ECONNREFUSED 192.0.2.7:2379",

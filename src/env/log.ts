@@ -1,7 +1,10 @@
 export type LogFields = Readonly<Record<string, unknown>>;
 export type LogLevel = "debug" | "info" | "warn" | "error";
 
-/** Structured log: a fixed message and fields. Secrets, tokens and object bodies never go into a field. */
+/**
+ * A structured logger. Each record has a fixed message and fields. Never put secrets, tokens or object bodies in a
+ * field.
+ */
 export interface Log {
   debug(message: string, fields?: LogFields): void;
   info(message: string, fields?: LogFields): void;

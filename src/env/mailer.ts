@@ -1,5 +1,5 @@
 export interface Mail {
-  /** "smtp://mail.example.com:587", which starts unencrypted, or "smtps://mail.example.com:465". */
+  /** The SMTP server's URL: "smtp://mail.example.com:587" (starts unencrypted) or "smtps://mail.example.com:465". */
   readonly server: string;
   readonly from: string;
   readonly to: readonly string[];
@@ -16,6 +16,6 @@ export interface Mail {
 }
 
 export interface Mailer {
-  /** Resolves when the server has accepted the mail for every recipient. Otherwise rejects with the reason. */
+  /** Resolves when the server has accepted the mail for every recipient. Throws otherwise. */
   send(mail: Mail): Promise<void>;
 }

@@ -11,7 +11,7 @@ const status = (code: number, headers: Record<string, string> = {}) => new Respo
 const refused = new OutboundError("refused", "ECONNREFUSED", "unsent");
 const reset = new OutboundError("reset", "ECONNRESET", "interrupted");
 
-/** Calls a server that goes through `steps` and then responds with 200. */
+/** Sends a request to a fake server that responds to each attempt with the next of `steps`, and then with 200. */
 async function call(steps: Step[], init: ClientInit = {}) {
   const clock = new VirtualClock();
   const sent: { url: string; atMs: number; init: ClientInit }[] = [];
@@ -41,7 +41,7 @@ async function call(steps: Step[], init: ClientInit = {}) {
   return { result, sent, logged, times: sent.map(({ atMs }) => atMs), elapsedMs: clock.monotonicMs() };
 }
 
-test("idempotent requests are retried with exponential back-off, at most four times", async () => {
+test("an idempotent request is attempted up to four times, with exponential back-off", async () => {
   expect(await call([refused, reset, status(500)])).toMatchObject({
     result: 200,
     times: [0, 500, 1500, 3500],
@@ -64,7 +64,7 @@ test("a POST is resent only if the caller allows it and the server did not proce
     expect((await call([step], init)).times).toEqual([0]);
 });
 
-test("Retry-After is honoured, and a response that requests a long wait is returned", async () => {
+test("Retry-After is honoured unless the delay is too long", async () => {
   expect((await call([status(429, { "retry-after": "7" })])).times).toEqual([0, 7000]);
   expect((await call([status(503, { "retry-after": "Thu, 01 Jan 2026 00:00:09 GMT" })])).times).toEqual([0, 9000]);
   expect(await call([status(429, { "retry-after": "3600" })])).toMatchObject({ result: 429, elapsedMs: 0 });
@@ -73,7 +73,7 @@ test("Retry-After is honoured, and a response that requests a long wait is retur
     expect(retryAfterMs(new Headers({ "retry-after": value }), 0)).toBeUndefined();
 });
 
-test("a call that hangs fails at its deadline and is logged without its path", async () => {
+test("a hanging call times out and is logged without its URL path", async () => {
   const { result, elapsedMs, logged } = await call(["hang"]);
   expect([result, elapsedMs]).toEqual(["OutboundError: a.example: timed out after 120 s", 120_000]);
   expect(logged).toEqual([{ method: "GET", host: "a.example", error: "a.example: timed out after 120 s" }]);

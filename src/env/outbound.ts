@@ -6,16 +6,19 @@ import { bodyChunks, type ClientInit, type HttpClient, type OutboundLimits, Resp
 import { describeError, type Log } from "./log.ts";
 import type { Random } from "./random.ts";
 
-/** 0 disables a timeout. */
+/** The timeouts that the transport enforces. 0 disables a timeout. */
 export type TransportLimits = Pick<OutboundLimits, "connectMs" | "headersMs" | "bodyIdleMs">;
 
-/** Sends one request, and neither retries nor follows redirects. Rejects with OutboundError, or when aborted. */
+/**
+ * Sends one request, without retrying or following redirects. Throws OutboundError on failure, and also throws if the
+ * request is aborted.
+ */
 export type Transport = (url: string, init: ClientInit, limits: TransportLimits) => Promise<Response>;
 
 /** A request that got no complete response. The message names the host but never the path, which may be secret. */
 export class OutboundError extends Error {
   override readonly name = "OutboundError";
-  /** As Node reports it: "ECONNREFUSED", "ETIMEDOUT", "CERT_HAS_EXPIRED". */
+  /** Node's error code, such as "ECONNREFUSED", "ETIMEDOUT" or "CERT_HAS_EXPIRED". */
   readonly code: string;
   /**
    * "unsent": no connection was established. "interrupted": the server may have processed the request. "permanent": a
@@ -47,7 +50,7 @@ const defaultLimits: Omit<OutboundLimits, "retry"> = {
   stream: false,
 };
 const firstBackoffMs = 500;
-/** A longer Retry-After is left to the caller, which gets the response. */
+/** The longest delay before a retry. If Retry-After requests a longer delay, the response is returned to the caller. */
 const longestRetryDelayMs = 60_000;
 const maxRedirects = 10;
 const logIntervalMs = 60_000;
@@ -55,7 +58,9 @@ const logIntervalMs = 60_000;
 const idempotentMethods = new Set(["GET", "HEAD", "PUT", "DELETE", "OPTIONS"]);
 const unprocessedStatuses = new Set([429, 503]);
 const transientStatuses = new Set([408, 429, 500, 502, 503, 504]);
-/** Any other header may hold a credential, and is not sent to another origin. */
+/**
+ * The headers that are kept on a cross-origin redirect. All others are dropped, because they may contain credentials.
+ */
 const crossOriginHeaders = new Set(["accept", "content-type", "user-agent"]);
 
 /** The delay that a Retry-After header requests, in either of its forms (RFC 9110, 10.2.3). */
@@ -66,7 +71,10 @@ export function retryAfterMs(headers: Headers, nowMs: number): number | undefine
   return Number.isNaN(dateMs) ? undefined : Math.max(0, dateMs - nowMs);
 }
 
-/** Calls share no queue and no lock, so a stuck target delays no other call. */
+/**
+ * Creates an HTTP client that applies this policy. Calls share no queue or lock, so a stuck target does not delay other
+ * calls.
+ */
 export function outboundClient(options: OutboundOptions): HttpClient {
   const { clock } = options;
   const logFailure = failureLogger(options);
@@ -157,7 +165,10 @@ async function withRedirects(
   }
 }
 
-/** A redirect is followed only if it keeps the method and the body, and does not drop TLS. */
+/**
+ * Returns the URL to redirect to, or undefined. A redirect is followed only if it preserves the method and body and
+ * does not downgrade from HTTPS to HTTP.
+ */
 function redirectTarget(from: URL, method: string, { status, headers }: Response): URL | undefined {
   const statuses = method === "GET" || method === "HEAD" ? [301, 302, 303, 307, 308] : [307, 308];
   const location = headers.get("location");

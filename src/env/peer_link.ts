@@ -4,31 +4,36 @@ import type { KeyPair } from "./pki.ts";
 
 /** The reason sent to a peer that connects but is not admitted. */
 export const notAdmitted = "not admitted";
-/** The reason sent to a peer if another process with its key is connected. */
+/** The reason sent to a peer that is rejected because another process with the same key is already connected. */
 export const alreadyConnected = "another process with this key is connected";
 /** The maximum frame size. Snapshots are sent in much smaller chunks. */
 export const maxFrameBytes = 8 << 20;
 /** The limit of each peer's send queue. `send` drops a frame that would exceed it. */
 export const maxQueuedBytes = 16 << 20;
 
-/** A peer to dial. A peer is identified by its key, whichever address it uses. */
+/** A peer to dial. A peer is identified by its public key, regardless of its address. */
 export interface PeerTarget {
   /** SHA-256 of the subject public key info, base64. */
   readonly publicKey: string;
-  /** Tried in order, such as "192.0.2.7:2380" or "[2001:db8::7]:2380". If empty, the peer must dial this member. */
+  /**
+   * The addresses to try, in order, such as "192.0.2.7:2380" or "[2001:db8::7]:2380". If there are none, the peer must
+   * dial this member.
+   */
   readonly addresses: readonly string[];
   /** The peer's name in logs. Defaults to its key. */
   readonly name?: string;
 }
 
 export interface PeerLinkOptions {
-  /** Undefined for a member that only dials, such as one behind NAT. Port 0 picks a free port. */
+  /**
+   * The address to listen on. Undefined for a member that only dials, for example behind NAT. Port 0 picks a free port.
+   */
   readonly listen: { readonly address: string; readonly port: number } | undefined;
   /** This member's key and self-signed certificate, from Pki.createPeerIdentity. */
   readonly identity: KeyPair;
   /**
-   * Sent in the hello message. A peer of another cluster is rejected and logged. A member that is still joining returns
-   * undefined, and accepts peers of any cluster.
+   * Returns the cluster ID, which is sent in the hello message. A peer with a different ID is rejected and logged. A
+   * member that is still joining returns undefined, and accepts peers of any cluster.
    */
   readonly clusterId: () => bigint | undefined;
   /** The version, such as "0.1.0". It is sent in the hello message and appears in the peer's status(). */
@@ -42,10 +47,10 @@ export interface PeerLinkOptions {
 export interface PeerHandler {
   /** Whether the peer with this key may connect. Called at each handshake and again after setPeers. */
   admits(publicKey: string): boolean;
-  /** Frames arrive in the order in which the peer sent them. The handler may retain `frame`. */
+  /** Called for each frame, in the order in which the peer sent them. The handler may retain `frame`. */
   received(from: string, frame: Uint8Array): void;
   connected?(publicKey: string): void;
-  /** Frames that were in flight in either direction may be lost. */
+  /** Called when the connection closes. Frames that were in flight in either direction may be lost. */
   disconnected?(publicKey: string): void;
 }
 
@@ -54,7 +59,7 @@ export interface PeerHandler {
  * checked, so neither a new address nor a wrong clock locks a member out.
  */
 export interface PeerLink {
-  /** Rejects if the port is in use or the identity cannot be parsed. */
+  /** Starts this member's end of the network. Throws if the port is in use or the identity cannot be parsed. */
   open(options: PeerLinkOptions, handler: PeerHandler): Promise<PeerNetwork>;
 }
 
@@ -89,13 +94,18 @@ export interface PeerStatus {
   readonly connected: boolean;
   /** The last dial reached the peer, but it did not admit this member. */
   readonly refuses: boolean;
-  /** Set if it has just rejected us because another process with our key is connected to it. */
+  /**
+   * Set if the peer has just rejected this member because another process with the same key is connected to the peer.
+   */
   readonly hasOurKey?: true;
-  /** Where a second process with its key was last rejected, and how long ago. */
+  /**
+   * Set if this member rejected a second process that used the peer's key: that process's address, and the time since
+   * the last rejection.
+   */
   readonly clone?: { readonly address: string; readonly agoMs: number };
-  /** The peer's address: the one that was dialled, or the source of its connection. */
+  /** The peer's address: the dialled address, or the source address of an incoming connection. */
   readonly address: string | undefined;
   readonly build: string | undefined;
-  /** The latest measurement. Undefined before the first. */
+  /** The most recently measured round-trip time. Undefined before the first measurement. */
   readonly roundTripMs: number | undefined;
 }

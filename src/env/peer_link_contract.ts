@@ -6,9 +6,12 @@ import type { PeerIdentity } from "./pki.ts";
 export interface PeerLinkUnderTest {
   readonly link: PeerLink;
   identity(name: string): Promise<PeerIdentity>;
-  /** Waits, in the link's own time, until `condition` holds; rejects when it does not within 15 seconds. */
+  /**
+   * Waits until `condition` holds. Throws if that takes more than 15 seconds on the link's clock, which may be
+   * simulated.
+   */
   until(condition: () => boolean, what: string): Promise<void>;
-  /** Waits for a promise that needs the link's time to pass. */
+  /** Waits for a promise, advancing the link's clock if it is simulated. */
   complete<T>(promise: Promise<T>): Promise<T>;
 }
 
@@ -100,7 +103,7 @@ export function peerLinkContract(name: string, createSubject: () => Promise<Peer
     };
     const haveConnected = (...all: readonly Process[]) =>
       subject.until(() => all.every(({ events }) => events.at(-1) === "connected"), "the connections");
-    /** Both listen and admit each other; the first dials. */
+    /** Connects `a` and `b`. Both listen and admit each other, and `a` dials. */
     const connect = async () => {
       await a.admit(b).open();
       await b.admit(a).open();
@@ -226,7 +229,7 @@ export function peerLinkContract(name: string, createSubject: () => Promise<Peer
       expect(rejectingPeers()).toEqual([]);
     });
 
-    test("a connection whose key is no longer admitted is closed and delivers no more frames", async () => {
+    test("a connection is closed when the peer's key is no longer admitted", async () => {
       await connect();
       a.admitted.delete(b.key);
       b.network.send(a.key, numbered(1));
@@ -272,7 +275,7 @@ export function peerLinkContract(name: string, createSubject: () => Promise<Peer
       await haveConnected(b);
     });
 
-    test("another key at a peer's address is not that peer", async () => {
+    test("a process with a different key is not accepted as the dialled peer", async () => {
       const c = await newProcess("c");
       await a.admit(b, c).open();
       await b.admit(a).open();

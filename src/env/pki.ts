@@ -1,4 +1,4 @@
-/** Certificates and keys as an effect. */
+/** The interface for creating and inspecting certificates and keys. */
 
 /** A certificate and its private key, both PEM. */
 export interface KeyPair {
@@ -8,7 +8,7 @@ export interface KeyPair {
 
 export interface CertificateRequest {
   readonly commonName: string;
-  /** Kubernetes reads organisations as groups. */
+  /** The subject's organisations, which Kubernetes treats as the user's groups. */
   readonly organizations?: readonly string[];
   readonly dnsNames?: readonly string[];
   readonly ipAddresses?: readonly string[];
@@ -29,7 +29,7 @@ export interface CertificateInfo {
 }
 
 export interface PeerIdentity extends KeyPair {
-  /** As in CertificateInfo. */
+  /** The base64 SHA-256 hash of the subject public key info, as in CertificateInfo. */
   readonly publicKeySha256: string;
 }
 
@@ -58,23 +58,29 @@ export interface SigningOptions {
 
 /** Certificate operations. Keys are ECDSA P-256. The simulator has its own implementation. */
 export interface Pki {
-  /** notBefore is far in the past, so the CA stays valid if a clock that is ahead is corrected later. */
+  /**
+   * Creates a CA. Its notBefore is far in the past, so that it stays valid if the host's clock was ahead and is
+   * corrected later.
+   */
   createCa(commonName: string, validDays: number): Promise<KeyPair>;
   issue(ca: KeyPair, request: CertificateRequest): Promise<KeyPair>;
   /** A new private key, PEM. */
   createKey(): Promise<string>;
   /** The subject public key info of a private key, PEM. */
   publicKeyOf(privateKeyPem: string): Promise<string>;
-  /** Issues a PEM certificate for an existing public key. Rejects if the key cannot be parsed. */
+  /** Issues a PEM certificate for an existing public key. Throws if the key cannot be parsed. */
   issueForKey(ca: KeyPair, publicKeyPem: string, request: CertificateRequest): Promise<string>;
   /** Creates a member's peer certificate. It is self-signed and valid from 1970 to 9999, so clocks do not matter. */
   createPeerIdentity(commonName: string): Promise<PeerIdentity>;
   inspect(certificatePem: string): Promise<CertificateInfo>;
   /** Creates a key and a certificate signing request for these names, for an external CA. Both are PEM. */
   createRequest(dnsNames: readonly string[]): Promise<{ readonly requestPem: string; readonly privateKeyPem: string }>;
-  /** For a PodCertificateRequest. `keyType` is that of a `podCertificate` projection, such as "ED25519". */
+  /**
+   * Creates the key and stub request for a PodCertificateRequest. `keyType` is the key type of a `podCertificate`
+   * projection, such as "ED25519".
+   */
   createStubRequest(keyType: string): Promise<StubRequest>;
-  /** Rejects if the request cannot be parsed or its signature is invalid. */
+  /** Parses a certificate signing request. Throws if it cannot be parsed or its signature is invalid. */
   readRequest(requestPem: string): Promise<RequestedNames>;
   /** Issues a PEM certificate with the subject, names and key of a request that `readRequest` has verified. */
   certify(ca: KeyPair, requestPem: string, options: SigningOptions): Promise<string>;

@@ -1,8 +1,8 @@
-/** Randomness as an effect. In the simulator it is derived from the seed. */
+/** A source of randomness. In the simulator, the values are derived from the seed. */
 export interface Random {
   /** `length` random bytes. They are cryptographically secure in the real environment. */
   bytes(length: number): Uint8Array;
-  /** Uniform in [0, 1). For jitter, never for secrets. */
+  /** Returns a uniformly distributed number in [0, 1). Use it for jitter, never for secrets. */
   fraction(): number;
 }
 
@@ -20,7 +20,7 @@ export function uuid(random: Random): string {
 /** Kubernetes' alphabet for generated names: no vowels, no characters that look alike. */
 const nameAlphabet = "bcdfghjklmnpqrstvwxz2456789";
 
-/** `length` characters of the alphabet that Kubernetes appends to `generateName`. */
+/** Returns a random suffix of `length` characters, like the suffix that Kubernetes appends to `generateName`. */
 export function nameSuffix(random: Random, length = 5): string {
   let suffix = "";
   for (const byte of random.bytes(length)) suffix += nameAlphabet[byte % nameAlphabet.length];

@@ -2,7 +2,10 @@ import type { RawConnection } from "./http.ts";
 
 /** A plain TCP listener on this host, for `wherry port-forward`. */
 export interface TcpServer {
-  /** Port 0 picks a free one. Rejects with the operating system's reason: "listen tcp 127.0.0.1:80: EACCES". */
+  /**
+   * Starts listening. Port 0 picks a free port. Throws with the operating system's error code, such as "listen tcp
+   * 127.0.0.1:80: EACCES".
+   */
   listen(
     address: string,
     port: number,

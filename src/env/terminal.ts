@@ -1,6 +1,9 @@
-/** Standard streams as an effect, for the command line. */
+/** The CLI's standard input, output and error streams. */
 export interface Terminal {
-  /** Resolves when the text is flushed. Await it for backpressure. Rejects with BrokenPipe. */
+  /**
+   * Writes to standard output, and resolves when the text is flushed. Await it for backpressure. Throws BrokenPipe if
+   * the reader has closed the output.
+   */
   write(text: string | Uint8Array): Promise<void>;
   writeError(text: string | Uint8Array): Promise<void>;
   readonly outputIsTerminal: boolean;
@@ -12,7 +15,8 @@ export interface Terminal {
   /** Returns a function that unsubscribes. */
   onResize(callback: () => void): () => void;
   /**
-   * In raw mode, keys are delivered at once without echo, and Ctrl-C is a byte. Ignored if the input is not a terminal.
+   * Turns raw mode on or off. In raw mode, keys are delivered immediately without echo, and Ctrl-C arrives as a byte
+   * instead of a signal. Ignored if the input is not a terminal.
    */
   setRaw(raw: boolean): void;
 }

@@ -9,8 +9,8 @@ import { controllerOf, controllerReference } from "../ownership.ts";
 import { sameTemplate, templateHash } from "./deployment/template_hash.ts";
 
 /**
- * The history of a StatefulSet's or DaemonSet's pod template is one ControllerRevision per version, and the latest has
- * the highest number. Its data is a patch for the set, which `kubectl rollout undo` sends unchanged.
+ * One version of a StatefulSet's or DaemonSet's pod template, stored as a ControllerRevision. The latest version has
+ * the highest revision number. `data` is a patch for the set, which `kubectl rollout undo` sends unchanged.
  */
 export type Revision = Observed<ControllerRevision>;
 
@@ -18,7 +18,7 @@ export type Revision = Observed<ControllerRevision>;
 export const revisionHashLabel = "controller-revision-hash";
 
 export function templateOf(revision: Revision): DeepReadonly<PodTemplateSpec> {
-  // Sound: the controller writes this shape, and every field is optional in case another client wrote the data.
+  // Safe cast: the controller writes this shape, and every field is optional in case another client wrote the data.
   const data = revision.data as DeepReadonly<{ spec?: { template?: PodTemplateSpec & { $patch?: string } } }> | null;
   const { $patch: _replace, ...template } = data?.spec?.template ?? {};
   return template;
@@ -96,7 +96,7 @@ export async function applyRevisionStep(
 
 function newRevision({ set, template, hashLabel, collisionCount }: RevisionOwner, number: bigint) {
   const hash = templateHash(template, collisionCount || undefined);
-  // Sound: a stored template is JSON.
+  // Safe cast: a stored template is JSON.
   const patch = { ...editable(template), $patch: "replace" } as unknown as Json;
   const { namespace, name, annotations } = set.metadata;
   return {

@@ -4,7 +4,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { realDiffTool } from "./diff_tool.ts";
 
-test("the diff tool sees both directories, its exit code is returned, and the temporary files are removed", async () => {
+test("compare runs the tool on two temporary directories and returns its exit code", async () => {
   const before = process.env.TMPDIR;
   const directory = mkdtempSync(join(tmpdir(), "wherry-comparer-"));
   process.env.TMPDIR = directory;

@@ -16,7 +16,7 @@ export interface RealEnvOptions {
   readonly logFormat: "text" | "json";
 }
 
-/** The real effects: this host's clock, disk, network and randomness. Logs go to standard error. */
+/** Creates the real Env, which uses this host's clock, disk, network and randomness. Logs go to standard error. */
 export function realEnv(options: RealEnvOptions): Env {
   const log = createLog({
     level: options.logLevel,
@@ -29,7 +29,7 @@ export function realEnv(options: RealEnvOptions): Env {
     random: realRandom,
     disk: realDisk,
     log,
-    // The two listeners are loaded on first use, because an agent has neither.
+    // The HTTP server and the peer link are imported on first use, because an agent node needs neither.
     http: {
       listen: async (listen, handler) =>
         (await import("./http/server.ts")).realHttpServer(log.with({ area: "http" })).listen(listen, handler),

@@ -42,15 +42,15 @@ function mismatches(architecture: Architecture, expected: Readonly<Record<string
   );
 }
 
-/** The number that the machine code loads before each of its system calls. */
+/** Extracts the system call numbers from the pause program's machine code. */
 function systemCallsOf(architecture: Architecture): number[] {
   const code = Buffer.from(pauseProgram(architecture)).subarray(120);
   if (architecture === "amd64") {
-    // push $N; pop %rax, or mov $N,%eax. Then possibly xor %edi,%edi, and syscall.
+    // Match `push $N; pop %rax` or `mov $N,%eax`, then an optional `xor %edi,%edi`, then `syscall`.
     const calls = code.toString("hex").matchAll(/(?:6a(..)58|b8(..)000000)(?:31ff)?0f05/g);
     return [...calls].map(([, pushed, moved]) => Number.parseInt(pushed ?? moved ?? "", 16));
   }
-  // movz x8,#N before svc #0.
+  // Match `movz x8,#N` followed by `svc #0`.
   const words = Array.from({ length: code.length / 4 }, (_, at) => code.readUInt32LE(at * 4));
   return words.flatMap((word, at) => (words[at + 1] === 0xd4000001 ? [(word >>> 5) & 0xffff] : []));
 }
@@ -58,11 +58,11 @@ function systemCallsOf(architecture: Architecture): number[] {
 for (const architecture of architectures) {
   const isMissing = Bun.which("gcc") === null || !existsSync(join(includeDirectory(architecture), "fcntl.h"));
   describe.skipIf(isMissing)(`${architecture} (needs gcc and its C headers)`, () => {
-    test("every constant and layout equals the one in the headers", () => {
+    test("every constant and struct layout matches the C headers", () => {
       expect(mismatches(architecture, linuxAbis[architecture])).toEqual([]);
     });
 
-    test("the other architecture's table does not pass", () => {
+    test("the other architecture's table does not match the C headers", () => {
       expect(mismatches(architecture, linuxAbis[architecture === "amd64" ? "arm64" : "amd64"])).toEqual([
         "O_NOFOLLOW",
         "sizeof(struct epoll_event)",
@@ -81,7 +81,7 @@ for (const architecture of architectures) {
   });
 }
 
-test("no other source file spells out an open flag or tests the architecture", () => {
+test("only linux_abi.ts hard-codes architecture-specific open flags or reads process.arch", () => {
   const source = join(import.meta.dirname, "../..");
   // The flags that differ between the architectures: O_DIRECT, O_LARGEFILE, O_DIRECTORY and O_NOFOLLOW.
   const pattern = /\b0o(?:4|10|20|40)0000\b|\bprocess\.arch\b/;

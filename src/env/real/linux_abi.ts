@@ -78,7 +78,8 @@ export type LinuxAbi = Readonly<typeof amd64>;
 
 const arm64: LinuxAbi = {
   ...common,
-  // amd64's value is O_LARGEFILE here, which open() accepts and which follows symbolic links.
+  // Do not use the amd64 value here: on arm64 it means O_LARGEFILE, so open() would accept it and follow symbolic
+  // links.
   O_NOFOLLOW: 0o100000,
   "sizeof(struct epoll_event)": 16,
   "offsetof(struct epoll_event, data)": 8,

@@ -6,7 +6,7 @@ export interface ReceivedMail {
   readonly from: string;
   readonly to: readonly string[];
   readonly isEncrypted: boolean;
-  /** "user password" */
+  /** The credentials that the client authenticated with, as "user password". */
   readonly signedInAs: string;
   readonly text: string;
 }

@@ -7,7 +7,7 @@ import { realRandom } from "./random.ts";
 
 export const pki = realPki(realClock, realRandom);
 
-/** Polls in real time. */
+/** Polls in real time until `condition` holds. Throws after `timeoutMs`. */
 export async function until(condition: () => boolean, what: string, timeoutMs = 15_000): Promise<void> {
   const endMs = realClock.monotonicMs() + timeoutMs;
   while (!condition()) {

@@ -13,7 +13,8 @@ function write(stream: NodeJS.WriteStream, text: string | Uint8Array): Promise<v
 
 /** Standard streams of this process. */
 export function realTerminal(): Terminal {
-  // write() reports failures. Without a listener, the same error would also crash the process.
+  // Ignore error events, because write() already reports failures. Without a listener, the same error would also crash
+  // the process.
   const ignore = () => undefined;
   process.stdout.on("error", ignore);
   process.stderr.on("error", ignore);

@@ -20,7 +20,7 @@ import { runTtlAfterFinished } from "./ttl_after_finished.ts";
 const name = { namespace: "default", name: "work" };
 const labels = { "batch.kubernetes.io/controller-uid": "u" };
 
-/** A Job with the API server's defaults. */
+/** Builds a Job with the API server's defaults. */
 function jobOf(spec: Partial<JobSpec> = {}): Job {
   return {
     metadata: name,
@@ -47,7 +47,7 @@ const indexOf = ({ metadata }: ObservedPod) =>
 const conditions = ({ status }: Observed<Job>) =>
   (status.conditions ?? []).map((each) => `${each.type} ${each.status} ${each.reason}`);
 
-/** Runs a Job on a fake node. */
+/** Runs the Job on a fake node and calls `check`. `until` advances the clock until the stored Job meets a condition. */
 async function withJob(
   job: Job,
   exit: FakeNodeOptions["exit"],
@@ -167,7 +167,7 @@ describe("a Job", () => {
     });
   });
 
-  test("that exceeds maxFailedIndexes does not list the indexes of the pods it deletes as failed", async () => {
+  test("does not list the indexes of deleted pods as failed after maxFailedIndexes is exceeded", async () => {
     const exit = (pod: ObservedPod) => (indexOf(pod) === 0 ? { afterMs: 1000, code: 1 } : undefined);
     const limits = { backoffLimitPerIndex: 0, maxFailedIndexes: 0, backoffLimit: 2 ** 31 - 1 };
     await withJob(indexed(3, limits), exit, async ({ api }, until) => {
@@ -178,7 +178,7 @@ describe("a Job", () => {
     });
   });
 
-  test("that meets its success policy deletes the other pods without counting them as failures", async () => {
+  test("deletes its remaining pods without counting them as failures when the success policy is met", async () => {
     const successPolicy = { rules: [{ succeededIndexes: "1" }] };
     const exit = (pod: ObservedPod) => (indexOf(pod) === 1 ? { afterMs: 1000, code: 0 } : undefined);
     await withJob(indexed(3, { successPolicy, backoffLimit: 0 }), exit, async ({ api }, until) => {
@@ -191,7 +191,7 @@ describe("a Job", () => {
     });
   });
 
-  test("that exceeds its deadline fails, and its pods are deleted", async () => {
+  test("fails and deletes its pods when activeDeadlineSeconds is exceeded", async () => {
     await withJob(jobOf({ activeDeadlineSeconds: 60n as never }), undefined, async ({ api }, until) => {
       await until("failed", isFinished);
       const [job] = api.stored(jobKind);
@@ -236,7 +236,7 @@ describe("a Job", () => {
     }
   });
 
-  test("that another controller manages is ignored", async () => {
+  test("is ignored if managedBy names another controller", async () => {
     await withJob(
       jobOf({ managedBy: "example.com/queue" }),
       exits(() => 0),
@@ -249,7 +249,7 @@ describe("a Job", () => {
   });
 });
 
-test("no index succeeds twice and every pod is counted once, despite failed requests, dropped watches and leader changes", async () => {
+test("every pod is counted exactly once despite failed requests, dropped watches and leader changes", async () => {
   for (let seed = 1; seed <= 20; seed++) {
     await simulate(seed, async (sim) => {
       const { clock, random } = sim;
@@ -295,7 +295,7 @@ test("no index succeeds twice and every pod is counted once, despite failed requ
   }
 }, 120_000);
 
-test("a Job releases and replaces a pod that loses its labels, and adopts it when they are restored", async () => {
+test("a Job releases a pod whose labels are removed, and adopts it again when they are restored", async () => {
   await withJob(jobOf(), undefined, async ({ api, client, clock }, until) => {
     await until("running", ({ status }) => status.ready === 1);
     const [pod] = api.stored(podKind);

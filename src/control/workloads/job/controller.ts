@@ -35,7 +35,10 @@ export function runJobController(context: ControlContext, signal: AbortSignal): 
   const queue = new WorkQueue(clock);
   const pending = new Expectations(pods);
   const control = new PodControl(context, events, pending);
-  /** The UIDs of pods whose tracking finalizer was removed, although the cache still shows it. */
+  /**
+   * The UIDs of pods whose tracking finalizer this controller has removed, although the cache still shows the
+   * finalizer.
+   */
   const untracked = new Set<string>();
   const failures = new Map<string, readonly PodFailure[]>();
 
@@ -65,7 +68,8 @@ export function runJobController(context: ControlContext, signal: AbortSignal): 
     const isSettled = await control.isSettled(key);
     const claims = claim(cached, cached.spec.selector, podsFor(cached));
     if (await enforceClaims(client, jobKind, cached, podKind, claims, trackingFinalizer)) return;
-    // Read the Job after the pods. With an older status, an index whose pod was counted and deleted would run again.
+    // Read the Job from the API after reading the pods. A stale status could omit an index whose pod was already
+    // counted and deleted, and that index would run again.
     const job = await client.get(jobKind, { namespace, name });
     if (job.metadata.uid !== cached.metadata.uid || isFinished(job) || !isOurs(job)) return;
     const before = claims.owned.map(withPendingWrites);

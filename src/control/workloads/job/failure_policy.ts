@@ -2,6 +2,7 @@ import type { PodFailurePolicy, PodFailurePolicyOnExitCodesRequirement } from ".
 import type { DeepReadonly } from "../../../kinds/schema.ts";
 import type { ObservedPod } from "../../pod_state.ts";
 
+/** The effect of a failed pod on its Job, according to the Job's `podFailurePolicy`. */
 export interface FailureVerdict {
   /** Whether the failure counts towards `backoffLimit` and `backoffLimitPerIndex`. */
   readonly counts: boolean;

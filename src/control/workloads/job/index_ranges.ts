@@ -1,4 +1,7 @@
-/** Job indexes in the format of the status, "1,3-5,7": sorted ranges that neither overlap nor touch. */
+/**
+ * A set of Job indexes, as sorted ranges that are neither overlapping nor adjacent. The Job status stores it as text,
+ * such as "1,3-5,7".
+ */
 export type IndexRanges = readonly (readonly [first: number, last: number])[];
 
 /** Parses the status format. Malformed parts and indexes of `completions` or higher are ignored. */
@@ -12,7 +15,9 @@ export function readIndexes(text: string | undefined, completions: number): Inde
   return joined(ranges);
 }
 
-/** Two consecutive indexes are written as "3,4". Three or more are written as a range. */
+/**
+ * Formats the ranges for the Job status. Two consecutive indexes are written as "3,4", and three or more as a range.
+ */
 export function writeIndexes(ranges: IndexRanges): string {
   return ranges
     .map(([first, last]) => (first === last ? String(first) : `${first}${last === first + 1 ? "," : "-"}${last}`))
@@ -35,7 +40,7 @@ export function union(a: IndexRanges, b: IndexRanges): IndexRanges {
   return joined([...a, ...b]);
 }
 
-/** How many indexes are in both. */
+/** Counts the indexes that are in both `a` and `b`. */
 export function countShared(a: IndexRanges, b: IndexRanges): number {
   let shared = 0;
   for (const [first, last] of a)

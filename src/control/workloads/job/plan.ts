@@ -19,13 +19,13 @@ import { type JobTally, tallyJob } from "./tally.ts";
 import { jobVerdict, untilDeadlineMs } from "./verdict.ts";
 
 export interface JobView {
-  /** Read after the pods, so its counts include every pod whose finalizer has been removed. */
+  /** The Job. It must be read after the pods, so that its counts include every pod whose finalizer has been removed. */
   readonly job: Observed<Job>;
   /** The pods that the Job controls, with the controller's pending writes applied. */
   readonly pods: readonly ObservedPod[];
   /** Whether `pods` is complete, including recently created pods. */
   readonly isSettled: boolean;
-  /** What failuresInARow returned last time. */
+  /** The consecutive pod failures that were recorded so far, as last returned by `failuresInARow`. */
   readonly failures: readonly PodFailure[];
   readonly nowMs: number;
 }
@@ -33,16 +33,19 @@ export interface JobView {
 /** The actions to take now. record.ts computes the resulting status. */
 export interface JobPlan {
   /**
-   * A newly decided outcome. Pods are deleted only after it is stored in the status, so that a new leader does not
-   * count them as failures.
+   * The Job's outcome, if it was decided in this reconcile. Pods are deleted only after the outcome is stored in the
+   * status, so that a new leader does not count them as failures.
    */
   readonly verdict?: Verdict;
   readonly create: readonly Pod[];
   /** Pods to delete because the Job's outcome is decided. */
   readonly terminate: readonly ObservedPod[];
-  /** Pods to untrack and delete without counting them, because the Job was suspended or scaled down. */
+  /**
+   * Pods to delete without counting them, because the Job was suspended or scaled down. Their tracking finalizer is
+   * removed first.
+   */
   readonly dismiss: readonly ObservedPod[];
-  /** Active pods that need the tracking finalizer again, because they were untracked but then not deleted. */
+  /** Active pods that need the tracking finalizer again, because it was removed but the pod was then not deleted. */
   readonly track: readonly ObservedPod[];
   readonly requeueAfterMs?: number;
 }

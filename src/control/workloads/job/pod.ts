@@ -7,12 +7,15 @@ import { podFromTemplate } from "../../pod_control.ts";
 import { type ObservedPod, podCondition } from "../../pod_state.ts";
 import { matchFailurePolicy } from "./failure_policy.ts";
 
-/** A pod with this finalizer is not yet in its Job's counts. Only the Job controller removes it. */
+/** The finalizer that keeps a pod until its Job has counted it. Only the Job controller removes it. */
 export const trackingFinalizer = "batch.kubernetes.io/job-tracking";
 const indexKey = "batch.kubernetes.io/job-completion-index";
 const failuresKey = "batch.kubernetes.io/job-index-failure-count";
 const ignoredFailuresKey = "batch.kubernetes.io/job-index-ignored-failure-count";
-/** A generated name has at most 63 characters, including a random suffix of five. */
+/**
+ * The maximum length of `generateName`. A generated name has at most 63 characters, including a five-character random
+ * suffix.
+ */
 const maxPrefixLength = 63 - 5;
 
 export function isIndexed({ spec }: Observed<Job>): boolean {
@@ -35,8 +38,8 @@ export function replacesOnlyFailed({ spec }: Observed<Job>): boolean {
 }
 
 /**
- * A terminating pod also counts as failed, because some never reach the Failed phase. This does not apply if the Job
- * waits for pods to terminate.
+ * Whether the pod counts as failed. A terminating pod also counts, because it may never reach the Failed phase, unless
+ * the Job waits for pods to terminate before it replaces them.
  */
 export function hasFailed(job: Observed<Job>, { metadata, status }: ObservedPod): boolean {
   if (status.phase === "Failed") return true;
@@ -57,7 +60,7 @@ export function finishedAtMs(pod: ObservedPod): number {
   return timeMs(metadata.creationTimestamp) ?? 0;
 }
 
-/** How often pods of this index failed before this one. */
+/** Returns how many earlier pods with the same index failed, according to the pod's annotations. */
 export function earlierFailures(pod: ObservedPod): { readonly counted: number; readonly ignored: number } {
   const count = (key: string) => {
     const text = pod.metadata.annotations?.[key] ?? "";

@@ -10,11 +10,11 @@ import { completionIndex, earlierFailures, finishedAtMs, hasFailed, isIndexed, i
 export interface JobTally {
   readonly active: readonly ObservedPod[];
   readonly succeeded: number;
-  /** Excludes failures that the pod failure policy ignores. */
+  /** The number of failed pods, excluding failures that the pod failure policy ignores. */
   readonly failed: number;
-  /** Empty unless the Job is Indexed. */
+  /** The indexes that have succeeded. Empty unless the Job is Indexed. */
   readonly completedIndexes: IndexRanges;
-  /** Undefined unless `backoffLimitPerIndex` is set. */
+  /** The indexes that have failed permanently. Undefined unless `backoffLimitPerIndex` is set. */
   readonly failedIndexes: IndexRanges | undefined;
   /**
    * The last failed pod of each index that must be retried and has no replacement yet. The pod keeps its finalizer
@@ -53,8 +53,8 @@ export function tallyJob(job: Observed<Job>, pods: readonly ObservedPod[]): JobT
           readIndexes(status.failedIndexes, completions),
           newlyFailed
             .filter((pod) => {
-              // Once the outcome is decided, the Job deletes the remaining pods itself. That does not fail their
-              // indexes.
+              // Once the outcome is decided, the Job controller deletes the remaining pods. These deletions do not mark
+              // the pods' indexes as failed.
               if (isDecided && pod.metadata.deletionTimestamp !== undefined) return false;
               const { counts, failsIndex } = matchFailurePolicy(spec.podFailurePolicy, pod);
               return failsIndex || (counts && earlierFailures(pod).counted >= limit);

@@ -3,12 +3,12 @@ import { podKind } from "../../../kinds/core/pod.ts";
 import type { ObservedPod } from "../../pod_state.ts";
 import { trackingFinalizer, withTracking } from "./pod.ts";
 
-/** Adds the finalizer that keeps the pod until its Job has counted it. Rejects with 409 if the pod has changed. */
+/** Adds the finalizer that keeps the pod until its Job has counted it. Throws a 409 Conflict if the pod has changed. */
 export async function track(client: Client, pod: ObservedPod): Promise<void> {
   await setFinalizers(client, pod, withTracking(pod.metadata.finalizers));
 }
 
-/** Removes the tracking finalizer. Rejects with 409 if the pod has changed. */
+/** Removes the tracking finalizer. Throws a 409 Conflict if the pod has changed. */
 export async function untrack(client: Client, pod: ObservedPod): Promise<void> {
   await setFinalizers(
     client,

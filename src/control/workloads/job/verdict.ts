@@ -61,7 +61,10 @@ function backoffLimit({ spec }: Observed<Job>): number {
   return spec.backoffLimit ?? 6;
 }
 
-/** With restartPolicy OnFailure a pod does not fail: the restarts of its containers count instead. */
+/**
+ * Whether the container restarts have reached `backoffLimit`. With restartPolicy OnFailure, a failed container is
+ * restarted and its pod does not fail, so restarts are counted instead of failed pods.
+ */
 function restartsTooOften(job: Observed<Job>, pods: readonly ObservedPod[]): boolean {
   if (job.spec.template.spec?.restartPolicy !== "OnFailure") return false;
   const restarts = pods

@@ -23,7 +23,10 @@ export interface ReplicaSetView {
   readonly pods: readonly ObservedPod[];
   /** The number of pods per node, including those of the owning Deployment's other ReplicaSets. */
   relatedOnNode(): ReadonlyMap<string, number>;
-  /** The slot of each pod that has image volumes, by the pod's UID. Slots sort by their age. */
+  /**
+   * Maps a pod's UID to its slot, for pods with image volumes. A slot identifies a replica's set of volumes, and newer
+   * slots sort after older slots.
+   */
   slots?(): ReadonlyMap<string, string>;
 }
 
@@ -32,11 +35,14 @@ export interface ReplicaSetPlan {
   readonly remove: readonly ObservedPod[];
 }
 
-/** The completed pod of a Compose service still counts as an available replica, so that it runs only once. */
+/**
+ * Whether the pod belongs to a Compose service and has completed. Such a pod still counts as an available replica, so
+ * that it is not run again.
+ */
 const isDone = (pod: ObservedPod) => pod.metadata.deletionTimestamp === undefined && hasCompleted(pod);
 const isReplica = (pod: ObservedPod) => isPodActive(pod) || isDone(pod);
 
-/** Sorts after every slot. */
+/** The sort key for a pod without a slot. It sorts after every real slot. */
 const noSlot = "~";
 
 export function planReplicaSet(view: ReplicaSetView): ReplicaSetPlan {

@@ -19,7 +19,7 @@ import { same } from "../../same.ts";
 import { type Failure, planReplicaSet, replicaSetStatus, untilNextAvailableMs } from "./plan.ts";
 import { rejectionDelayMs } from "./rejections.ts";
 
-/** A kind that maintains a number of identical pods. */
+/** An adapter for a kind that maintains a number of identical pods: ReplicaSet or ReplicationController. */
 export interface ReplicaKind<T extends KubeObject> {
   readonly kind: Kind<T>;
   /** The component name used in events. */
@@ -97,7 +97,8 @@ export function reconcileReplicas<T extends KubeObject>(
     const status = of.status(replicaSetStatus(replicaSet, claims.owned, failure, clock.now()));
     if (!same(status, replicaSet.status)) await client.updateStatus(of.kind, of.withStatus(object, status));
     if (cause !== undefined) throw cause;
-    // The cache does not show the new pods yet. Their watch events trigger another reconcile, and this is a fallback.
+    // The cache does not show the new pods yet. Their watch events trigger another reconcile, so this requeue is only a
+    // fallback.
     if (!settled) return { requeueAfterMs: 1000 };
     const availableMs = untilNextAvailableMs(replicaSet, claims.owned, clock.now());
     return { requeueAfterMs: delayMs > 0 ? Math.min(delayMs, availableMs ?? delayMs) : availableMs };

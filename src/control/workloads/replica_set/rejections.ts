@@ -1,4 +1,4 @@
-/** Slows down the replacement of pods that nodes reject, because the next pod is usually rejected too. Pure. */
+/** Computes the backoff for replacing pods that a node rejected, because the replacement is usually rejected too. */
 
 import { composeSettingsOf } from "../../../additions/wherry_api/deploy/compose_settings.ts";
 import { timeMs } from "../../../kinds/meta/timestamp.ts";
@@ -9,8 +9,8 @@ const [firstDelayMs, maxDelayMs] = [2000, 5 * 60_000];
 const windowMs = 60 * 60_000;
 
 /**
- * The pod of a Compose service also counts if it failed without a reason, which happens if none of its containers
- * restarts.
+ * Whether a node rejected the pod. A Compose service's pod also counts as rejected if it failed without a
+ * `status.reason`, which happens when its containers exit and are not restarted.
  */
 function isRejected(pod: ObservedPod): boolean {
   const { phase, reason, message = "" } = pod.status;

@@ -6,7 +6,7 @@ import { runFakeNode, testCluster } from "../../cluster.test_support.ts";
 import { isPodActive } from "../../pod_state.ts";
 import { runReplicationController } from "./replication_controller.ts";
 
-test("a ReplicationController adopts a matching pod, releases it when its labels change, and maintains its replica count", () =>
+test("a ReplicationController adopts and releases pods by label to maintain its replica count", () =>
   simulate(1, async (sim) => {
     const cluster = testCluster(sim);
     const { client, clock, informers } = cluster;

@@ -63,7 +63,8 @@ export function claimOwners(
 }
 
 /**
- * Whether the claim is owned by an earlier pod of this name and is about to be garbage-collected. A new pod must wait.
+ * Whether the claim is owned by an earlier pod with the same name, and so is about to be garbage-collected. The new pod
+ * must not be created until the claim is gone.
  */
 export function isLeftOver(claim: Observed<PersistentVolumeClaim>, podName: string): boolean {
   return claim.metadata.ownerReferences?.some((owner) => isPod(owner, podName)) ?? false;

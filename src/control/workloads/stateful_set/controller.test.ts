@@ -71,7 +71,7 @@ const image = (tag: number) => (spec: NonNullable<StatefulSet["spec"]>) => {
   for (const container of spec.template.spec?.containers ?? []) container.image = `nginx:${tag}`;
 };
 
-test("pods are created in order with their names, labels and claims, and events and status match Kubernetes", () =>
+test("pods are created in order, with the same names, labels, claims, events and status as in Kubernetes", () =>
   simulate(1, async (sim) => {
     const { client, clock, pods, rolledOut, status, api } = cluster(sim);
     const tooEarly: string[] = [];
@@ -123,7 +123,7 @@ test("pods are created in order with their names, labels and claims, and events 
     expect(api.calls).toEqual([]);
   }));
 
-test("an update proceeds from the highest ordinal down to the partition, and a pod below it is re-created at the old revision", () =>
+test("a rolling update replaces pods from the highest ordinal down to the partition", () =>
   simulate(2, async (sim) => {
     const { client, clock, pods, rolledOut, change, images, status } = cluster(sim);
     await client.create(statefulSetKind, statefulSetOf("db"));
@@ -188,7 +188,7 @@ test("history is trimmed to its limit, and a rollback renumbers the old revision
     expect(revisions()).toEqual(["4 nginx:4", "5 nginx:5", "6 nginx:3"]);
   }));
 
-test("a revision name collision is counted, and another name is used", () =>
+test("a revision name collision increments collisionCount and produces a new name", () =>
   simulate(5, async (sim) => {
     const { client, rolledOut, status, api } = cluster(sim);
     await client.create(statefulSetKind, statefulSetOf("db", { replicas: 1 }));
@@ -285,7 +285,7 @@ test("a pod on an unreachable node is not replaced until it is force-deleted", (
     expect(pods.get("default", "db-1")?.metadata.uid).not.toBe(uid);
   }));
 
-test("a revision that never becomes ready stops an ordered rollout, and its pod must be deleted after the rollback", () =>
+test("an ordered rollout stays stuck on an unready pod until the pod is deleted after a rollback", () =>
   simulate(10, async (sim) => {
     const isGood = (pod: ObservedPod) => pod.spec.containers[0]?.image !== "nginx:2";
     const { client, clock, rolledOut, change, images } = cluster(sim, {

@@ -121,7 +121,10 @@ export function runStatefulSetController(context: ControlContext, signal: AbortS
     else events.report(set, "Warning", `Failed${action}`, `${about} failed error: ${describeError(error)}`);
   };
 
-  /** Returns false if a claim of an earlier pod with this ordinal must be deleted first. */
+  /**
+   * Creates the pod and its claims. Returns false without creating them if an earlier pod's claim has not been
+   * garbage-collected yet.
+   */
   const createPod = async (key: string, set: ObservedSet, ordinal: number, revision: Revision): Promise<boolean> => {
     const wanted = statefulSetPod(set, ordinal, revision);
     const name = wanted.metadata?.name ?? "";

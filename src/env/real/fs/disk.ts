@@ -8,8 +8,8 @@ import { type Disk, DiskError, type DiskFile } from "../../disk.ts";
  */
 const smallWriteBytes = 64 * 1024;
 /**
- * Kept small, because the page cache uses folios as large as a file's first writes, and counts a whole folio as dirty
- * when one byte of it changes.
+ * The chunk of zeros that `allocate` writes. It is small because the page cache sizes its folios (groups of pages) by a
+ * file's first writes, and marks a whole folio as dirty when one byte changes.
  */
 const zeros = new Uint8Array(32 * 1024);
 
@@ -87,7 +87,10 @@ class RealFile implements DiskFile {
     await call<void>("truncate", this.#path, (done) => fs.ftruncate(this.#fd, length, done));
   }
 
-  /** Writes zeros, because node:fs has no fallocate, and the first write to a reserved block changes metadata. */
+  /**
+   * Preallocates by writing zeros. node:fs has no fallocate, and the first write to a block reserved with fallocate
+   * would change metadata anyway.
+   */
   async allocate(length: number): Promise<void> {
     const before = await this.size();
     try {
@@ -147,7 +150,8 @@ export const realDisk: Disk = {
     } finally {
       await file.close();
     }
-    // The mode of open() is masked by umask and ignored for a temporary file that was left behind.
+    // Set the mode explicitly, because the mode passed to open() is masked by the umask, and is ignored if the
+    // temporary file already exists.
     await call<void>("chmod", temporary, (done) => fs.chmod(temporary, mode, done));
     await realDisk.rename(temporary, path);
     await realDisk.syncDirectory(dirname(path));

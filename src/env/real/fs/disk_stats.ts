@@ -10,7 +10,10 @@ interface FileSystemStats {
   readonly freeInodes: number;
 }
 
-/** One statfs call per path at a time, so that a hung network file system blocks only one thread. */
+/**
+ * The pending statfs call for each path. Only one runs per path, so that a hung network file system blocks only one
+ * thread.
+ */
 const inFlight = new Map<string, Promise<FileSystemStats | undefined>>();
 const statfsTimeoutMs = 1000;
 
@@ -41,7 +44,10 @@ function withTimeout<T>(result: Promise<T>): Promise<T | undefined> {
   return Promise.race([result, timeout]).finally(() => clearTimeout(timer));
 }
 
-/** Runs `du` with the lowest priority, because a directory may contain a million files. */
+/**
+ * Returns the disk usage of each path. Runs `du` with the lowest priority, because a directory may contain a million
+ * files.
+ */
 function usedBytes(paths: readonly string[]): Promise<ReadonlyMap<string, number>> {
   if (paths.length === 0) return Promise.resolve(new Map());
   return new Promise((resolve) => {

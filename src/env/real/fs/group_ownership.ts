@@ -17,7 +17,10 @@ export async function applyFsGroup(path: string, group: number, lazily: boolean)
   await applyRecursively(path, group);
 }
 
-/** A directory is changed after its contents, so that an interrupted run is repeated even with `lazily`. */
+/**
+ * Applies the group to a tree. Each directory is changed after its contents, so that the root does not match after an
+ * interrupted run, and a lazy run starts over.
+ */
 async function applyRecursively(path: string, group: number): Promise<void> {
   const { gid, mode, ...found } = await lstat(path);
   const isDirectory = (mode & 0o170000) === 0o040000;

@@ -1,13 +1,17 @@
 import { closeSync, openSync, unlinkSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 
-/** A memory-backed directory comes first, so that a node can start on a full disk. */
+/**
+ * The directories to try for the temporary file. A memory-backed directory comes first, so that a node can start on a
+ * full disk.
+ */
 const directories = ["/dev/shm", "/run", tmpdir()];
 let fileCount = 0;
 
 /**
- * Calls `start` with the descriptor of an unlinked file that contains `text`, for a child's standard input. This
- * runtime's pipes are sockets, which a child cannot open as /dev/stdin. nft 0.9.8 (Debian 11) reads its input that way.
+ * Calls `start` with the descriptor of an unlinked file that contains `text`, for use as a child process's standard
+ * input. A pipe would not work: Bun implements pipes as sockets, which cannot be opened as /dev/stdin, and nft 0.9.8
+ * (Debian 11) opens /dev/stdin to read its input.
  */
 export function withInputFile<T>(text: string, start: (input: number) => T): T {
   const input = openInput(text);

@@ -6,8 +6,8 @@ import { mountsBelow } from "./mounts.ts";
 const codeOf = (error: unknown) => (error instanceof Error && "code" in error ? error.code : undefined);
 
 /**
- * Removes `path` and its contents. Rejects, before any file is deleted, if something is mounted at or below it. A
- * missing path is not an error, and symbolic links are not followed.
+ * Removes `path` and its contents. Throws, before deleting any file, if there is a mount at or below `path`. A missing
+ * path is not an error, and symbolic links are not followed.
  *
  * `rm --one-file-system` is not enough, because a bind mount of the same file system has the same device number.
  */
@@ -25,8 +25,9 @@ export async function removeUnlessMounted(path: string): Promise<void> {
 }
 
 /**
- * Asks the kernel, because the mount table can miss an entry while it changes, or list it under another path:
- * rmdir(2) fails with EBUSY on a mount point and with ENOTEMPTY on other directories. Removes empty directories.
+ * Finds a mount point at or below `directory` by calling rmdir(2), which fails with EBUSY on a mount point and with
+ * ENOTEMPTY on other non-empty directories. As a side effect, empty directories are removed. The mount table alone is
+ * not reliable, because it can omit an entry while it changes, or list the entry under another path.
  */
 export async function findMountPoint(directory: string): Promise<string | undefined> {
   const code = await rmdir(directory).then(() => undefined, codeOf);

@@ -9,11 +9,11 @@ export interface MountPoint {
   readonly options: readonly string[];
 }
 
-/** Mount tables escape a space as \040. */
+/** Decodes the octal escapes in a mount table path, such as \040 for a space. */
 const unescapePath = (field: string) =>
   field.replace(/\\([0-7]{3})/g, (_, octal) => String.fromCharCode(Number.parseInt(octal, 8)));
 
-/** In the order in which they were mounted. */
+/** Lists the mount points, in the order in which they were mounted. */
 export async function mountPoints(): Promise<MountPoint[]> {
   const lines = (await readFile("/proc/self/mounts", "utf8")).trimEnd().split("\n");
   return lines.map((line) => {
@@ -23,8 +23,8 @@ export async function mountPoints(): Promise<MountPoint[]> {
 }
 
 /**
- * The path as the mount table spells it: the data directory may be behind a symbolic link. The last component is not
- * resolved, because it may be a mount of a server that does not respond.
+ * Returns the path as it appears in the mount table, by resolving symbolic links (the data directory may be behind
+ * one). The last component is not resolved, because it may be a network mount whose server does not respond.
  */
 async function canonical(path: string): Promise<string> {
   const absolute = resolve(path);
@@ -46,7 +46,7 @@ export async function isMountPoint(path: string): Promise<boolean> {
 }
 
 /**
- * Unmounts everything at and below `path`. `lazily`: a mount that is still in use is detached instead of failing.
+ * Unmounts everything at and below `path`. If `lazily` is set, a busy mount is detached instead of causing an error.
  */
 export async function unmountAll(path: string, lazily = false): Promise<void> {
   const points = await mountsBelow(path);
@@ -56,7 +56,7 @@ export async function unmountAll(path: string, lazily = false): Promise<void> {
       await runCommand("mount", ["--make-rprivate", point]);
   for (const point of points)
     await runCommand("umount", [point]).catch(async (error: unknown) => {
-      // Unmounting a peer may have removed it already.
+      // The mount may already be gone, because unmounting another mount in its peer group propagates to it.
       if (!(await isMountPoint(point))) return;
       if (!lazily) throw error;
       await runCommand("umount", ["--lazy", point]);
@@ -65,7 +65,10 @@ export async function unmountAll(path: string, lazily = false): Promise<void> {
 
 let isInOwnImage: Promise<boolean> | undefined;
 
-/** In Wherry's container image, a mount reaches Docker only if the data directory is shared with the host. */
+/**
+ * Throws if Docker would not see a mount at `target`. When Wherry runs in a container, its mounts are visible to Docker
+ * only if the data directory is a shared mount.
+ */
 async function checkVisibleToDocker(target: string): Promise<void> {
   isInOwnImage ??= readFile("/etc/os-release", "utf8").then(
     (text) => /^ID=wherry$/m.test(text),
@@ -93,14 +96,17 @@ export function isSharedOrSlaveMount(path: string): Promise<boolean> {
   return hasPropagation(path, /^(shared|master):/);
 }
 
-/** Whether an optional field in proc_pid_mountinfo(5) matches, for the mount that contains the path. */
+/**
+ * Whether the mount that contains the path has a propagation tag that matches `pattern`. The tags are the "optional
+ * fields" in proc_pid_mountinfo(5).
+ */
 async function hasPropagation(given: string, pattern: RegExp): Promise<boolean> {
   const path = await canonical(given);
   let [longest, isFound] = ["", false];
   for (const line of (await readFile("/proc/self/mountinfo", "utf8")).split("\n")) {
     const fields = line.split(" ");
     const point = unescapePath(fields[4] ?? "");
-    // Of several mounts at one path, the last is the visible one.
+    // If there are several mounts at one path, the last one is visible.
     const containsPath = path === point || point === "/" || path.startsWith(`${point}/`);
     if (point === "" || !containsPath || point.length < longest.length) continue;
     longest = point;
@@ -109,7 +115,7 @@ async function hasPropagation(given: string, pattern: RegExp): Promise<boolean> 
   return isFound;
 }
 
-/** Runs a command without a shell. If it fails, rejects with its standard error. */
+/** Runs a command without a shell. If the command fails, throws an error that includes its standard error. */
 export function runCommand(program: string, args: readonly string[]): Promise<void> {
   return new Promise((resolve, reject) => {
     const child = spawn(program, args, { stdio: ["ignore", "ignore", "pipe"] });

@@ -5,7 +5,7 @@
 import { chmod, chown, type FileHandle, mkdir, open, readlink } from "node:fs/promises";
 import { abi } from "../linux_abi.ts";
 
-/** Opens the path without its content, and does not follow a symbolic link. */
+/** Flags that open a path only as a reference (O_PATH), without following a symbolic link. */
 const pathOnlyFlags = abi.O_PATH | abi.O_NOFOLLOW;
 /** The kernel's limit on symbolic links in one path. */
 const maxLinks = 40;
@@ -21,7 +21,7 @@ export interface NewDirectoryOptions {
 /**
  * Opens `path` below `base`, and creates missing directories if `directories` is given. Each component is opened
  * relative to its parent's descriptor, so another process cannot swap in a symbolic link after the check. Links that
- * stay below `base` are followed. Rejects if a link leads outside.
+ * stay below `base` are followed. Throws if a link points outside `base`.
  */
 export async function openBeneath(base: string, path: string, directories?: NewDirectoryOptions): Promise<FileHandle> {
   const opened: FileHandle[] = [await open(base, pathOnlyFlags)];

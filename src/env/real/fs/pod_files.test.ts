@@ -97,7 +97,10 @@ test("unmount removes an empty mount point, but never a directory with data (nee
   }
 });
 
-/** A volume with one file, and a pod directory in a data directory that is reached through a symbolic link. */
+/**
+ * Runs `body` with a volume that contains one file, and a pod directory whose path includes a symbolic link.
+ * Afterwards, checks that the file is intact.
+ */
 async function withVolume(body: (paths: { volume: string; pod: string; target: string }) => Promise<void>) {
   const top = mkdtempSync(join(tmpdir(), "wherry-pod-files-"));
   // Shared, like the root file system under systemd.
@@ -137,7 +140,7 @@ test("a pod directory is not removed while a volume in it cannot be unmounted (n
     expect(await findMountPoint(pod)).toBe(target);
   }));
 
-test("unmounting a volume leaves a disk mounted inside it, even if a crash left the bind mount shared (needs root)", () =>
+test("unmounting a shared bind mount does not unmount a disk inside its source (needs root)", () =>
   withVolume(async ({ volume, target }) => {
     for (const path of [target, join(volume, "disk")]) mkdirSync(path, { recursive: true });
     expect(spawnSync("mount", ["--bind", volume, target]).status).toBe(0);
@@ -146,7 +149,7 @@ test("unmounting a volume leaves a disk mounted inside it, even if a crash left 
     expect(mountsAt(join(volume, "disk"))).toHaveLength(1);
   }));
 
-test("a bind mount has its options, follows a replaced source, and leaves no empty directory if it fails (needs root)", () =>
+test("bindMount remounts when the source changes and cleans up after a failure (needs root)", () =>
   withVolume(async ({ volume, target }) => {
     await realPodFiles.bindMount(join(volume, "sub"), target, []);
     await realPodFiles.bindMount(volume, target, ["noexec"]);

@@ -27,7 +27,7 @@ function isMissing(error: unknown): boolean {
   return error instanceof Error && "code" in error && (error.code === "ENOENT" || error.code === "ENOTDIR");
 }
 
-/** mount(8) looks for its helpers, such as mount.nfs, in these directories. */
+/** Whether a mount helper, such as mount.nfs, is in one of the directories that mount(8) searches. */
 async function isInstalled(program: string): Promise<boolean> {
   for (const directory of ["/sbin", "/usr/sbin", "/bin", "/usr/bin", "/usr/local/sbin"])
     if ((await stat(join(directory, program)).catch(() => undefined)) !== undefined) return true;
@@ -111,7 +111,7 @@ export const realPodFiles = {
     if (handle === undefined) return undefined;
     try {
       const found = await handle.stat();
-      // Opening a FIFO would block, and opening a device can have effects.
+      // Opening a FIFO would block, and opening a device can have side effects.
       if (!found.isFile()) throw new Error("it is not a regular file");
       if (found.size > limit) throw new Error(`it is larger than ${limit} bytes`);
       return await this.readFile(`/proc/self/fd/${handle.fd}`, found.size);
@@ -185,7 +185,7 @@ export const realPodFiles = {
     try {
       await mount(["--make-private", "-o", ["bind", ...options].join(","), source], target);
     } catch (error) {
-      // An empty directory would look like an empty volume.
+      // Remove the empty mount point, which a pod would otherwise see as an empty volume.
       await this.unmount(target);
       throw error;
     }
@@ -194,8 +194,8 @@ export const realPodFiles = {
   async unmount(path: string): Promise<void> {
     await unmountAll(path);
     const remaining = await lstat(path).catch(() => undefined);
-    // rmdir fails if the directory is still a mount point or is not empty. An empty file was the mount point of a
-    // device.
+    // rmdir fails if the directory is still a mount point or is not empty, so no data is deleted. An empty file is the
+    // leftover mount point of a device.
     if (remaining?.isDirectory()) await rmdir(path);
     else if (remaining?.isFile() && remaining.size === 0) await unlink(path);
   },

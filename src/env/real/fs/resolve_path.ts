@@ -3,7 +3,10 @@ import { basename, dirname, join, resolve } from "node:path";
 
 const maxLinks = 40;
 
-/** Resolves every symbolic link, including one whose target is missing. The parts that do not exist are kept. */
+/**
+ * Resolves every symbolic link in the path, including dangling links. Path components that do not exist are left
+ * unchanged.
+ */
 export async function resolvePath(path: string, links = 0): Promise<string> {
   const real = await realpath(path).catch(() => undefined);
   if (real !== undefined) return real;

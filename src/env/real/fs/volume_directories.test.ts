@@ -12,7 +12,7 @@ afterEach(() => rm(root, { recursive: true, force: true }));
 
 const modeOf = async (path: string) => (await stat(join(root, path))).mode & 0o7777;
 
-test("a volume directory is world-writable, its parents are private, and existing data is kept", async () => {
+test("create makes a world-writable volume directory with private parents", async () => {
   const path = join(root, "srv", "volumes", "pvc-1");
   await directories.create(path);
   expect([await modeOf("srv"), await modeOf("srv/volumes"), await modeOf("srv/volumes/pvc-1")]).toEqual([

@@ -18,7 +18,7 @@ export const realVolumeDirectories = {
     } catch (error) {
       if (codeOf(error) !== "EEXIST") throw error;
     }
-    // Sync each parent, up to the first one that already existed.
+    // Sync each parent directory, up to and including the nearest one that already existed.
     const top = first === undefined ? parent : dirname(first);
     for (let directory = parent; directory.length >= top.length; directory = dirname(directory)) {
       await syncPath(directory);

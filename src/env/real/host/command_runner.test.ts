@@ -19,7 +19,7 @@ test("a command reads its input and returns its output, standard error and exit 
 test.each([
   ["with", oars],
   ["without", () => undefined],
-])("both the output and the exit promise name a command that is not installed, %s input", async (_, input) => {
+])("reports that a command is not installed when it is started %s input", async (_, input) => {
   const running = realCommandRunner.start("no-such-oarlock", [], input());
   const message = "Cannot run no-such-oarlock: is it installed here?";
   await expect(outputOf(running)).rejects.toThrow(message);

@@ -3,6 +3,7 @@ import { Readable } from "node:stream";
 import { pipeline } from "node:stream/promises";
 import type { CommandRunner } from "../../command_runner.ts";
 
+/** Returns an empty output stream that throws the same error as `ended`. */
 const failing = (ended: Promise<unknown>): AsyncIterable<Uint8Array> => ({
   [Symbol.asyncIterator]: () => ({ next: () => ended.then(() => ({ done: true, value: undefined })) }),
 });
@@ -18,11 +19,12 @@ export const realCommandRunner: CommandRunner = {
       child.on("error", (cause) => reject(new Error(`Cannot run ${program}: is it installed here?`, { cause })));
       child.on("close", (code) => resolve({ code: code ?? 1, errors: errors.trim() }));
     });
-    // Avoids an unhandled rejection. A broken input pipe is ignored too, because the command reports why it exited.
+    // Avoid an unhandled rejection. A broken input pipe is also ignored below, because the exit code and standard error
+    // explain why the command exited.
     ended.catch(() => undefined);
     if (input !== undefined && child.stdin !== null)
       pipeline(Readable.from(input, { objectMode: false }), child.stdin).catch(() => child.stdin?.destroy());
-    // If the spawn failed, make the output reject with the cause instead of just closing.
+    // If the spawn failed, make reading the output throw the cause instead of returning nothing.
     return { output: child.pid === undefined ? failing(ended) : (child.stdout ?? Readable.from([])), ended };
   },
 };

@@ -4,7 +4,7 @@ import { releaseMemoryWhenIdle } from "./idle_memory.ts";
 
 const megabyte = 2 ** 20;
 
-/** A process that uses `load` of a core. */
+/** Simulates a process. `run` advances the clock while the process uses the fraction `load` of a CPU core. */
 function startProcess() {
   const clock = new VirtualClock();
   const state = { load: 0, heapBytes: 20 * megabyte, shrunk: 0 };
@@ -38,7 +38,7 @@ test("memory from startup is released once, when the process becomes idle", asyn
   expect(state.shrunk).toBe(1);
 });
 
-test("memory is released again after a long idle period, but not between bursts or after light work", async () => {
+test("memory is released again only after substantial work followed by a long idle period", async () => {
   const { state, run } = startProcess();
   await run(0, 10);
   expect(state.shrunk).toBe(1);
@@ -61,7 +61,7 @@ test("a large heap is not shrunk, because the pause would be too long", async ()
   expect(state.shrunk).toBe(0);
 });
 
-test("After heavy work, memory is released again while caches and history expire, and then no more", async () => {
+test("memory is released five more times after heavy work, while caches expire", async () => {
   const { state, run } = startProcess();
   await run(0, 10);
   state.heapBytes = 100 * megabyte;

@@ -12,39 +12,41 @@ export interface ProcessMemory {
 
 const checkEveryMs = 5000;
 /**
- * A process that uses less CPU time between two checks is idle. An idle node uses 20 ms, or 130 ms on an overloaded
- * host.
+ * The process counts as idle if it uses at most this much CPU time between two checks. An idle node uses 20 ms, or 130
+ * ms on an overloaded host.
  */
 const idleCpuMs = 250;
 /**
- * The number of consecutive idle checks before memory is released. It is higher after work, so that an intermittent
- * load keeps its compiled code. Startup code rarely runs again.
+ * The number of consecutive idle checks before memory is released. The wait is longer after work, so that the compiled
+ * code survives gaps in an intermittent load. It is short after startup, because startup code rarely runs again.
  */
 const idleChecksAfterStart = 1;
 const idleChecksAfterWork = 12;
 /** The CPU time after which there is enough garbage to be worth releasing. */
 const workMs = 500;
 /**
- * The pause grows with the heap: 30 to 60 ms for 30 MB after startup, and less later. A larger heap is left to the
- * garbage collector.
+ * The largest heap that is shrunk. Shrinking pauses the process for longer as the heap grows (30 to 60 ms for 30 MB
+ * after startup, and less later), so a larger heap is left to the garbage collector.
  */
 const maxHeapBytes = 192 * 2 ** 20;
 /**
- * Heavy work also leaves live data that expires later: the watch cache within three minutes, and the store's history
- * within eleven. So memory is released again this many times, at this number of checks (2.5 minutes) apart.
+ * The CPU time that counts as heavy work. Heavy work leaves live data that expires later: the watch cache within three
+ * minutes, and the store's history within eleven. Memory is therefore released `repeats` more times, every
+ * `idleChecksBetweenRepeats` checks (2.5 minutes).
  */
 const heavyWorkMs = 5000;
 const repeats = 5;
 const idleChecksBetweenRepeats = 30;
 
 /**
- * Startup and bursts of work leave 10 to 25 MB of unused compiled code and garbage, which is not collected while
- * nothing is allocated. This releases it once the process has been idle: for a few seconds after startup, and for a
- * minute after later work. The next load then starts at a quarter of its speed and reaches full speed in a second.
+ * Releases unused memory once the process has been idle for a few seconds after startup, or for a minute after later
+ * work. Startup and bursts of work leave 10 to 25 MB of unused compiled code and garbage, which is not collected while
+ * nothing is allocated. The cost is that the next load starts at a quarter of the normal speed, and takes a second to
+ * reach full speed.
  */
 export function releaseMemoryWhenIdle(clock: Clock, memory = processMemory): void {
   if (memory === undefined) return;
-  // The start counts as work.
+  // Startup counts as work.
   let workedMs = workMs;
   let requiredIdleChecks = idleChecksAfterStart;
   let idleChecks = 0;
@@ -72,7 +74,10 @@ export function releaseMemoryWhenIdle(clock: Clock, memory = processMemory): voi
   clock.schedule(checkEveryMs, check);
 }
 
-/** Only Bun can shrink its heap on request. */
+/**
+ * The implementation for the current process. Undefined on runtimes other than Bun, which cannot shrink the heap on
+ * request.
+ */
 const processMemory: ProcessMemory | undefined =
   typeof Bun === "undefined"
     ? undefined

@@ -71,7 +71,7 @@ function inspectDocker(host: string): Promise<HostDiagnostics["docker"]> {
       response.on("error", fail);
       response.on("end", () => {
         try {
-          // The cast is safe, because each field is converted below.
+          // Safe cast: each field is converted below.
           const info = JSON.parse(body) as Readonly<Record<string, unknown>>;
           const diagnostics: DockerDiagnostics = {
             version: String(info.ServerVersion ?? ""),
@@ -94,7 +94,10 @@ function inspectDocker(host: string): Promise<HostDiagnostics["docker"]> {
 
 const dockerTimeoutMs = 5000;
 
-/** With the containerd image store, images are outside Docker's data root. The containers' mounts show where. */
+/**
+ * Returns containerd's root directories. With the containerd image store, images are stored there instead of in
+ * Docker's data root. The paths are taken from the containers' overlay mounts.
+ */
 async function containerdRoots(dockerRoot: string): Promise<string[]> {
   const mounts = await mountPoints().catch(() => []);
   const roots = mounts
@@ -157,8 +160,8 @@ function inspectUnits(): HostDiagnostics["units"] {
 }
 
 /**
- * Finds the listening processes, and the highest number of inotify instances of any user. Both come from the processes'
- * open files.
+ * Finds the listening processes and the highest per-user count of inotify instances, by scanning the open files of all
+ * processes.
  */
 async function inspectSockets(): Promise<Pick<HostDiagnostics, "listening" | "inotify">> {
   const owners = new Map<string, string>();

@@ -50,7 +50,7 @@ function install(args: readonly string[], environment: Readonly<Record<string, s
   return { status, out: stdout, err: stderr };
 }
 
-test("install.sh lists its changes, requires confirmation and installs the archive, and removal undoes it", async () => {
+test("install.sh installs the archive after confirmation, and removeInstallation undoes it", async () => {
   const archive = join(directory, "wherry.tar.xz");
   const dry = install(["--dry-run", "--root", root, archive]);
   expect(dry.status).toBe(0);
@@ -76,7 +76,7 @@ test("install.sh lists its changes, requires confirmation and installs the archi
   expect(readdirSync(join(root, "usr/local/bin"))).toEqual([]);
 });
 
-test("install.sh stops if the host check fails, and on unknown flags", () => {
+test("install.sh stops on a failed host check or an unknown flag", () => {
   const archive = join(directory, "wherry.tar.xz");
   const other = join(directory, "other");
   const refused = install(["--yes", "--root", other, archive], { FOUND: "1" });
@@ -90,7 +90,7 @@ test("install.sh stops if the host check fails, and on unknown flags", () => {
   expect(install([join(directory, "none.tar.xz")]).err).toContain("file not found");
 });
 
-test("install.sh replaces the unit that it installed, and keeps one that was edited", () => {
+test("install.sh replaces the systemd unit unless it was edited", () => {
   const host = join(directory, "edited");
   const run = () => install(["--yes", "--root", host, join(directory, "wherry.tar.xz")]);
   const unit = join(host, "etc/systemd/system/wherry.service");

@@ -24,12 +24,12 @@ export async function installedFiles(root = "/"): Promise<string[]> {
     : [...listed, ...hostSettings].filter((path) => existsSync(join(root, path)));
 }
 
-/** Whether the Debian package is installed. Its files are dpkg's to remove. */
+/** Whether the Debian package is installed. If so, only dpkg may remove the package's files. */
 export function isPackaged(root = "/"): boolean {
   return ["/var/lib/dpkg/info/wherry.list", "/usr/bin/wherry"].every((path) => existsSync(join(root, path)));
 }
 
-/** Stops and disables a unit; pods keep running. Rejects if the unit could still start at the next boot. */
+/** Stops and disables a systemd unit. Pods keep running. Throws if the unit could still start at the next boot. */
 export async function stopService(unit: string): Promise<void> {
   if (!existsSync("/run/systemd/system")) return;
   const { code, stderr } = await run("systemctl", ["disable", "--now", unit], "", stopTimeoutMs);
@@ -37,7 +37,7 @@ export async function stopService(unit: string): Promise<void> {
     throw new Error(`cannot disable ${unit}, so its node was not removed: ${stderr.trim()}`);
 }
 
-/** Longer than systemd's default for stopping a service. */
+/** The timeout for stopping a unit. It is longer than systemd's default stop timeout. */
 const stopTimeoutMs = 120_000;
 
 /** Removes the installed files and the directories that held only them. A running executable keeps running. */

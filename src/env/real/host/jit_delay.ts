@@ -1,8 +1,13 @@
 import type { Clock } from "../../clock.ts";
 
-/** Startup, including pods, takes a fraction of a second, or longer on a slow host. */
+/**
+ * How long JIT compilation is delayed. Startup, including pods, takes a fraction of a second, or longer on a slow host.
+ */
 const startMs = 3000;
-/** Multiplies the JIT's execution-count thresholds. Very little startup code runs that often. */
+/**
+ * The factor by which the JIT's execution-count thresholds are raised. Very little startup code reaches the raised
+ * thresholds.
+ */
 const jitThresholdFactor = 20;
 
 /**

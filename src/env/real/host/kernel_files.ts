@@ -1,7 +1,7 @@
 /** Reads /proc and /sys. Implements the interface in node/metrics/kernel_files.ts. */
 import { closeSync, openSync, readdirSync, readSync } from "node:fs";
 
-/** Shared by all reads, which is safe because they are synchronous. */
+/** The read buffer. Sharing it is safe because all reads are synchronous. */
 const buffer = Buffer.alloc(64 * 1024);
 
 export const realKernelFiles = {

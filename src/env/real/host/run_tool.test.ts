@@ -9,13 +9,13 @@ test("a tool that hangs is killed, and the result reports the timeout", async ()
   });
 });
 
-test("a tool that opens its standard input by name, as old versions of nft do, reads it", async () => {
+test("a tool can read its input by opening /dev/stdin", async () => {
   expect(await runOrThrow("sh", ["-c", "cat /dev/stdin"], "in")).toBe("in");
   expect(await runOrThrow("cat", [])).toBe("");
 });
 
 test.skipIf(!existsSync("/sbin/ldconfig"))(
-  "a tool is found in sbin, which the PATH lacks after su (needs /sbin/ldconfig)",
+  "a tool in sbin is found even if PATH omits sbin (needs /sbin/ldconfig)",
   async () => {
     const before = process.env.PATH;
     process.env.PATH = "/nowhere";

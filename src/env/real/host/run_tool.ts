@@ -9,20 +9,23 @@ export interface ToolResult {
 }
 
 /**
- * A tool can hang on a lock or a namespace that is being torn down. It must not block a pod or the node's network
- * indefinitely.
+ * How long a tool may run before it is killed. A tool can hang on a lock or on a namespace that is being torn down, and
+ * must not block a pod or the node's network indefinitely.
  */
 const defaultTimeoutMs = 30_000;
 const maxQuotedLength = 2000;
 
-/** After `su`, and under cron, the PATH lacks the sbin directories. LC_ALL=C keeps the output parseable. */
+/**
+ * The environment for host tools. It adds the sbin directories, which PATH lacks after `su` and under cron, and sets
+ * LC_ALL=C to keep the output parseable.
+ */
 export const toolEnvironment = () => ({
   ...process.env,
   PATH: `${process.env.PATH ?? "/usr/bin:/bin"}:/usr/local/sbin:/usr/sbin:/sbin`,
   LC_ALL: "C",
 });
 
-/** Runs a host tool such as ip or nft. Rejects only if the tool cannot be started. */
+/** Runs a host tool such as ip or nft. Throws only if the tool cannot be started. */
 export function run(
   command: string,
   args: readonly string[],
@@ -51,7 +54,10 @@ export function run(
   });
 }
 
-/** Resolves to the tool's standard output. If the tool fails, rejects with its standard error. */
+/**
+ * Runs a host tool and returns its standard output. If the tool fails, throws an error that includes its standard
+ * error.
+ */
 export async function runOrThrow(command: string, args: readonly string[], input = ""): Promise<string> {
   const result = await run(command, args, input);
   if (result.code === 0) return result.stdout;

@@ -24,7 +24,7 @@ esac`,
   );
   tool("systemctl", `echo "$*" >>${directory}/told`);
   tool("systemd-inhibit", `echo "$1 $2" >${directory}/held; cat; echo released >>${directory}/held`);
-  // Like logind, the script above takes the value of the last file.
+  // Like logind, the fake busctl above uses the value from the last file in sort order.
   mkdirSync(join(directory, "conf.d"));
   writeFileSync(join(directory, "conf.d", "unattended-upgrades-logind-maxdelay.conf"), "InhibitDelayMaxSec=20\n");
   const settingsPath = join(directory, "conf.d", basename(logindSettings));

@@ -14,11 +14,11 @@ const run = (program: string, args: readonly string[]) => promisify(execFile)(pr
 const manager = ["org.freedesktop.login1", "/org/freedesktop/login1", "org.freedesktop.login1.Manager"] as const;
 const signalRule = `type='signal',interface='${manager[2]}',member='PrepareForShutdown'`;
 /**
- * Sets how long logind lets a shutdown be delayed. The last file name in sort order wins, and unattended-upgrades
- * installs "unattended-upgrades-logind-maxdelay.conf" with 30 seconds.
+ * The logind drop-in file that sets the maximum shutdown delay. Its name starts with "zz" because the last file in sort
+ * order wins, and unattended-upgrades installs "unattended-upgrades-logind-maxdelay.conf", which sets 30 seconds.
  */
 export const logindSettings = "/etc/systemd/logind.conf.d/zz-wherry.conf";
-/** Written by older versions. */
+/** The path of the same drop-in file in older versions of Wherry. */
 export const oldLogindSettings = "/etc/systemd/logind.conf.d/99-wherry.conf";
 const reloadChecks = 10;
 const reloadCheckMs = 200;
@@ -65,7 +65,7 @@ export function createShutdownInhibitor({
     return granted;
   }
 
-  /** Resolves when the host begins to shut down. Rejects if the D-Bus signal cannot be monitored. */
+  /** Resolves when the host begins to shut down. Throws if the D-Bus signal cannot be monitored. */
   async function waitForShutdown(signal: AbortSignal): Promise<void> {
     const monitor = spawn("busctl", ["monitor", "--match", signalRule], { stdio: ["ignore", "pipe", "ignore"] });
     const stop = () => monitor.kill();
@@ -105,7 +105,7 @@ export function createShutdownInhibitor({
         try {
           const allowed = await raiseDelayLimit(seconds);
           await waitForShutdown(signal);
-          // Other software may have changed the limit since.
+          // Read the limit again, because other software may have changed it in the meantime.
           const granted = await maxDelaySeconds().catch(() => allowed);
           return { seconds: Math.min(seconds, granted), release: () => lock.stdin.end() };
         } catch (error) {

@@ -26,7 +26,7 @@ test("a connection failure reports the address, the cause and the error code", a
   expect(error).toMatchObject({ code: "ECONNREFUSED" });
 });
 
-test("commands use the environment's proxy by Go's rules, and servers use it only outside the cluster", async () => {
+test("the CLI uses HTTP_PROXY like Go, and servers use it only for requests outside the cluster", async () => {
   const serveText = async (text: string) => {
     const server = createHttpServer((_, response) => void response.end(text));
     await new Promise<void>((resolve) => server.listen(0, "0.0.0.0", resolve));
@@ -39,7 +39,7 @@ test("commands use the environment's proxy by Go's rules, and servers use it onl
   try {
     const get = async (client: HttpClient, host: string, isOutside?: boolean) =>
       (await client.fetch(`http://${host}:${target.port}/`, { isOutside })).text();
-    // Reaches this host, but is not a loopback address.
+    // This address connects to the local host, but is not a loopback address.
     const elsewhere = "0.0.0.0";
     expect(await get(realHttpClient, elsewhere)).toBe("by the proxy");
     expect(await get(realHttpClient, "127.0.0.1")).toBe("directly");
@@ -52,7 +52,7 @@ test("commands use the environment's proxy by Go's rules, and servers use it onl
   }
 });
 
-test("a server is trusted through its CA or its own certificate, but not through a sibling certificate", async () => {
+test("a server is trusted if caPem holds its CA or its own certificate", async () => {
   const pki = realPki(realClock, realRandom);
   const ca = await pki.createCa("hooks-ca", 1);
   const issue = (dnsNames: readonly string[]) =>

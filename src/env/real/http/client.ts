@@ -9,7 +9,7 @@ import { caOptions } from "../pki/trust.ts";
 import { realRandom } from "../random.ts";
 import { proxyFor } from "./proxy_from_env.ts";
 
-/** Imported on first use, so that a process that never calls out does not pay for undici. */
+/** Imports undici on first use, so that a process that makes no outbound calls does not have to load it. */
 const loadUndici = () => import("./undici_transport.ts");
 
 const transport: Transport = async (url, init, limits) =>
@@ -22,20 +22,30 @@ function httpClient(proxyInside: (url: string) => string | undefined, log?: Log)
   };
 }
 
-/** For commands. Every request uses the proxy of the environment, by the rules of Go programs (proxy_from_env.ts). */
+/**
+ * The HTTP client for CLI commands. Every request honours the proxy environment variables in the same way as Go (see
+ * proxy_from_env.ts).
+ */
 export const realHttpClient: HttpClient = httpClient((url) => proxyFor(url, process.env));
 
-/** For servers. Requests to pods and other servers never use a proxy. Failed outbound calls are logged. */
+/**
+ * Creates the HTTP client for servers. Requests to pods and other servers never use a proxy. Failed outbound calls are
+ * logged.
+ */
 export function clusterHttpClient(log?: Log): HttpClient {
   return httpClient(() => undefined, log);
 }
 
-/** Watches and log streams may be silent for any time, so callers set their own deadline with `signal`. */
+/**
+ * The timeouts for requests inside the cluster. Watches and log streams may be idle indefinitely, so callers set their
+ * own deadline with `signal`.
+ */
 const insideLimits = { connectMs: 30_000, headersMs: 0, bodyIdleMs: 0 };
 
 /**
- * A request to the cluster. Bun's fetch costs no start time, but it joins repeated headers with commas. The fetch of
- * other runtimes does not accept certificates.
+ * Sends a request inside the cluster. Prefers Bun's fetch, which adds no startup time. Uses undici if a header is
+ * repeated, because Bun's fetch would join the values with commas, and on other runtimes, whose fetch does not accept
+ * certificates.
  */
 async function fetchInside(url: string, init: ClientInit, proxy: string | undefined): Promise<Response> {
   const repeatsHeader = [...new Headers(init.headers).values()].some((value) => Array.isArray(toNodeHeader(value)));
@@ -45,8 +55,8 @@ async function fetchInside(url: string, init: ClientInit, proxy: string | undefi
 
 function fetchOnBun(url: string, init: ClientInit, proxy: string | undefined): Promise<Response> {
   const { tls, isOutside: _, limits: __, ...rest } = init;
-  // Bun extends RequestInit. `timeout: false` keeps watches open. Without `proxy`, Bun would read the environment by
-  // different rules.
+  // These options are Bun extensions. `timeout: false` keeps watches open. `proxy` is always set, because Bun would
+  // otherwise interpret the proxy environment variables differently from Go.
   const extended: RequestInit & { tls?: object; timeout?: boolean; proxy?: string | false } = {
     ...rest,
     timeout: false,

@@ -45,7 +45,7 @@ async function start(fetch: HttpHandler["fetch"]): Promise<ClientHttp2Session> {
   return session;
 }
 
-/** Status and body; "cut off" when the stream was reset. */
+/** Returns the response's status and body, or "cut off" if the stream was reset. */
 function responseOf(stream: ClientHttp2Stream): Promise<string> {
   return new Promise((resolve) => {
     let text = "";
@@ -208,7 +208,7 @@ test.each<[string, Uint8Array]>([
   ["has another length than it says", post(["content-length", "5"])],
   ["names a connection's header", post(["transfer-encoding", "chunked"])],
   ["has a line end in a header", post(["x-a", "b\r\nc: d"])],
-])("a request that %s is reset", async (_, headers) => {
+])("resets a request that %s", async (_, headers) => {
   const port = await listen(echo);
   const frames = [
     frame(frameType.headers, flag.endHeaders, 1, headers),

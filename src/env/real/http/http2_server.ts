@@ -269,7 +269,10 @@ class IncomingBody {
     return new Uint8Array(chunk);
   }
 
-  /** Reads only on demand, so that the window reopens no faster than the consumer reads. */
+  /**
+   * Returns the body as a stream. It reads only on demand, so that the flow-control window reopens no faster than the
+   * consumer reads.
+   */
   stream(): ReadableStream<Uint8Array> {
     return new ReadableStream<Uint8Array>(
       {
@@ -294,7 +297,10 @@ class IncomingBody {
   }
 }
 
-/** Returns undefined if a name or value contains invalid characters. */
+/**
+ * Collects the headers that follow the pseudo-headers. Returns undefined if a name or value contains invalid
+ * characters.
+ */
 function regularHeaders(list: HeaderList, from: number): Headers | undefined {
   const headers = new Headers();
   try {

@@ -2,8 +2,8 @@
 import type { HttpHandler, Peer } from "../../http.ts";
 
 /**
- * The size of one write. Each connection holds an encrypted copy of its unsent data, and the copies for a thousand
- * stalled clients must fit in memory.
+ * The maximum size of one socket write. It is small because each connection holds an encrypted copy of its unsent data,
+ * and the copies for a thousand stalled clients must fit in memory.
  */
 export const writeChunkBytes = 64 * 1024;
 
@@ -26,7 +26,7 @@ export function fitsInOneWrite({ headers }: Response): boolean {
   return Number(headers.get("content-length") ?? Number.POSITIVE_INFINITY) <= writeChunkBytes;
 }
 
-/** Omits the query, which may contain an exec command with passwords. */
+/** Returns the request path for logging. Omits the query, which may contain an exec command with passwords. */
 export function loggedPath(path = ""): string {
   return (path.split("?", 1)[0] ?? "").slice(0, 1000);
 }

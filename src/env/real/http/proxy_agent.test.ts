@@ -36,7 +36,7 @@ test.each([
   ["Bun", process.execPath, []],
   ["Deno", deno, ["run", "--allow-all"]],
 ])(
-  "on %s requests, relays and WebSockets of commands go through the proxy of the environment",
+  "on %s, the CLI's requests, relays and WebSockets honour the proxy environment variables",
   async (_, runtime, flags) => {
     const pki = realPki(realClock, realRandom);
     const ca = await pki.createCa("ca", 1);

@@ -1,8 +1,9 @@
 import type { Agent } from "node:http";
 
 /**
- * A node:http agent that reaches `url` through the proxy, with a tunnel for TLS and for upgrades. The relay cannot use
- * undici, which discards the response to a rejected upgrade. The libraries are loaded on first use.
+ * Returns a node:http agent that connects to `url` through the proxy, using a CONNECT tunnel for TLS and for upgrades.
+ * The HTTP relay (relay.ts) needs this because it cannot use undici, which discards the response to a rejected upgrade.
+ * The libraries are loaded on first use.
  */
 export async function proxyAgent(proxy: string, url: string, isUpgrade = false): Promise<Agent> {
   return url.startsWith("https:") || isUpgrade

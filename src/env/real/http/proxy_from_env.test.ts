@@ -3,7 +3,7 @@ import { proxyFor } from "./proxy_from_env.ts";
 
 const both = { HTTP_PROXY: "http://plain:3128", HTTPS_PROXY: "secure:3128" };
 
-test("each scheme has its own variable, upper case wins, and a proxy without a scheme uses HTTP", () => {
+test("the proxy is read from the environment variable for the URL's scheme", () => {
   expect(proxyFor("http://example.com/", both)).toBe("http://plain:3128");
   expect(proxyFor("https://example.com/", both)).toBe("http://secure:3128");
   expect(proxyFor("https://example.com/", { HTTP_PROXY: "http://plain:3128" })).toBeUndefined();

@@ -13,10 +13,13 @@ import { toWebStream } from "./readable_stream.ts";
 /** The connect timeout. The response has no timeout. */
 const dialTimeoutMs = 10_000;
 
-/** Uses node:http, because fetch would follow redirects, decompress bodies and reject upgrades. */
+/**
+ * The relay for servers. It uses node:http, because fetch would follow redirects, decompress bodies and reject
+ * upgrades.
+ */
 export const realHttpRelay: HttpRelay = { send: (relayed) => send(relayed, false) };
 
-/** For CLI commands. Uses the proxy from the environment (proxy_from_env.ts). */
+/** The relay for CLI commands. It honours the proxy environment variables (see proxy_from_env.ts). */
 export const commandHttpRelay: HttpRelay = {
   async send(relayed) {
     const proxy = proxyFor(relayed.url, process.env);
@@ -25,8 +28,8 @@ export const commandHttpRelay: HttpRelay = {
 };
 
 /**
- * Without an agent, each request gets a new connection. A pooled connection that the server has just closed would fail
- * a request that cannot be retried.
+ * Sends the request. If `agent` is false, a new connection is opened. Connections are not pooled, because the server
+ * may just have closed a pooled connection, and the failed request could not be retried.
  */
 function send(relayed: RelayedRequest, agent: Agent | false): Promise<RelayedResponse> {
   return new Promise((resolve, reject) => {

@@ -124,7 +124,7 @@ test("a request body is received and the response is streamed, over HTTP/1.1 and
   expect(text).toBe("two and done");
 });
 
-test("repeated Impersonate-Group headers stay separate, and a comma does not split one, with every client", async () => {
+test("repeated Impersonate-Group headers stay separate, even if a value contains a comma", async () => {
   const groups = ["clerks", "cn=night, o=shop"];
   const receivedGroups: (readonly string[])[] = [];
   const recordGroups = async (request: Request) => {
@@ -319,7 +319,7 @@ test("new connections get a renewed certificate, and existing connections stay o
   fresh.destroy();
 });
 
-test("a WebSocket negotiates a subprotocol with a slash and sends frames both ways until it is closed", async () => {
+test("a WebSocket with a slash in its subprotocol exchanges frames in both directions", async () => {
   const protocol = "SPDY/3.1+portforward.k8s.io";
   let served = false;
   const url = await start({
@@ -420,7 +420,7 @@ test("close lets a request in flight complete within the grace period", async ()
   await expect(realHttpClient.fetch(url, { tls })).rejects.toThrow();
 });
 
-test("idle connections and incomplete requests time out, but a request that awaits its response does not", async () => {
+test("connections time out only while no request is in flight", async () => {
   const timeouts = { firstRequestMs: 40, idleMs: 40, sweepMs: 10 };
   let release = () => {};
   const handler: HttpHandler = {
@@ -471,14 +471,14 @@ test("idle connections and incomplete requests time out, but a request that awai
   expect([errors, gotGoaway]).toEqual([[], true]);
 });
 
-test("a URL may hold a long command line, and a longer one gets 431", async () => {
+test("a 200 kB URL is accepted, and a URL over 1 MiB gets 431", async () => {
   const url = await start({ fetch: async (request) => new Response(String(request.url.length > 200_000)) });
   const tls = { caPem: clusterCa.certificatePem };
   expect(await (await realHttpClient.fetch(`${url}/?command=${"x".repeat(200_000)}`, { tls })).text()).toBe("true");
   expect((await realHttpClient.fetch(`${url}/?command=${"x".repeat(1_200_000)}`, { tls })).status).toBe(431);
 });
 
-test("reading an incomplete request body fails once the response is sent, even if the client has disconnected", async () => {
+test("reading an incomplete request body fails once the response is sent", async () => {
   const ended: string[] = [];
   const url = await start({
     async fetch(request) {
@@ -498,7 +498,7 @@ test("reading an incomplete request body fails once the response is sent, even i
   expect(ended).toEqual(["the response was sent before the request body had arrived"]);
 });
 
-test("an unread HTTP/1.1 request body applies backpressure, and the connection stays usable either way", async () => {
+test("an unread HTTP/1.1 request body applies backpressure without breaking the connection", async () => {
   const read = Promise.withResolvers<void>();
   const url = await start({
     async fetch(request) {
@@ -522,7 +522,8 @@ test("an unread HTTP/1.1 request body applies backpressure, and the connection s
   socket.write(Buffer.alloc(size), () => {
     isSent = true;
   });
-  // Other requests take much longer than the upload would need without backpressure.
+  // These other requests take much longer than the upload would without backpressure, so it must be blocked if it is
+  // still pending afterwards.
   const tls = { caPem: clusterCa.certificatePem };
   for (let round = 0; round < 100; round++)
     await (await realHttpClient.fetch(`${url}/unread`, { method: "POST", body: "x".repeat(1 << 18), tls })).text();
@@ -573,21 +574,18 @@ async function startResponse(url: string, protocol: (typeof protocols)[number]):
   return socket;
 }
 
-test.each(protocols)(
-  "a long response to a fast client yields to other requests between chunks, over %s",
-  async (protocol) => {
-    let pieces = 0;
-    const long = () =>
-      new ReadableStream({
-        pull: (controller) => (++pieces > 500 ? controller.close() : controller.enqueue(new Uint8Array(65_536))),
-      });
-    const url = await start({ fetch: async () => new Response(long()) });
-    const reader = await startResponse(url, protocol);
-    // Client and server share this process, so the client sees the first chunk only when the server yields.
-    expect(pieces).toBeLessThan(20);
-    reader.destroy();
-  },
-);
+test.each(protocols)("a long response over %s yields to the event loop between chunks", async (protocol) => {
+  let pieces = 0;
+  const long = () =>
+    new ReadableStream({
+      pull: (controller) => (++pieces > 500 ? controller.close() : controller.enqueue(new Uint8Array(65_536))),
+    });
+  const url = await start({ fetch: async () => new Response(long()) });
+  const reader = await startResponse(url, protocol);
+  // Client and server share this process, so the client sees the first chunk only when the server yields.
+  expect(pieces).toBeLessThan(20);
+  reader.destroy();
+});
 
 test.each(protocols)("unread response data is not copied for each stalled client, over %s", async (protocol) => {
   const chunk = new Uint8Array(16 << 20);

@@ -25,8 +25,8 @@ import { acceptWebSocket } from "./websocket_server.ts";
 const keepAliveMs = 30_000;
 
 /**
- * Serves HTTP/1.1 and HTTP/2 on one port with node:tls. On Bun, Deno and Node alike, it supports client certificates,
- * raw upgrades, and certificate renewal without closing connections.
+ * Serves HTTP/1.1 and HTTP/2 on one port. It uses node:tls, which supports client certificates, raw upgrades, and
+ * certificate renewal without closing connections on Bun, Deno and Node alike.
  */
 export function realHttpServer(log: Log, timeouts = defaultTimeouts): HttpServer {
   return {
@@ -36,9 +36,9 @@ export function realHttpServer(log: Log, timeouts = defaultTimeouts): HttpServer
 
 /** Timeouts for connections that have no request in flight. */
 interface ConnectionTimeouts {
-  /** From connecting until the first request's headers have arrived. */
+  /** The maximum time from connecting until the first request's headers have arrived. */
   readonly firstRequestMs: number;
-  /** Between two requests. */
+  /** The maximum time between two requests. */
   readonly idleMs: number;
   /** The interval at which connections are checked. */
   readonly sweepMs: number;
@@ -147,7 +147,8 @@ async function listen(
       };
       server.once("error", failed).once("listening", resolve).listen({ host, port: options.port, ipv6Only: false });
     });
-  // "::" accepts IPv4 too. It fails if IPv6 is turned off, or if the port is taken, which the second attempt reports.
+  // Binding to "::" accepts IPv4 too. If that fails, fall back to IPv4 only. Either IPv6 is disabled, or the port is in
+  // use and the fallback reports that error.
   if (options.dualStack && options.address === "0.0.0.0") await bind("::").catch(() => bind(options.address));
   else await bind(options.address);
   const address = server.address();
@@ -251,7 +252,10 @@ function toRequest(incoming: IncomingMessage, signal: AbortSignal, body = new Re
 /** A request's body as a stream that reads no further than its consumer does. */
 class RequestBody {
   readonly #incoming: IncomingMessage;
-  /** A large body also pauses the socket, because a paused message alone keeps buffering incoming data. */
+  /**
+   * If the body is large, the socket is paused too, because a paused IncomingMessage alone keeps buffering incoming
+   * data.
+   */
   readonly #isLarge: boolean;
   #controller: ReadableStreamDefaultController<Uint8Array> | undefined;
 

@@ -16,7 +16,7 @@ test.concurrent.each([
   ["Bun", process.execPath, []],
   ["Deno", deno, ["run", "--allow-all"]],
 ])(
-  "on %s every phase of an outbound call times out, and stuck calls delay no other",
+  "on %s, every phase of an outbound call times out independently of other stuck calls",
   async (_, runtime, flags) => {
     const counts = new Map<string, number>();
     const http = createHttpServer(async (request, response) => {

@@ -1,5 +1,6 @@
 /**
- * Sends one HTTP request with undici. Bun replaces the bare specifier "undici" with a stub that ignores TLS options.
+ * Sends one HTTP request with undici. The imports use paths inside the package, because Bun replaces the bare specifier
+ * "undici" with a stub that ignores TLS options.
  */
 import { unescape as percentDecode } from "node:querystring";
 import { Readable } from "node:stream";
@@ -13,7 +14,7 @@ import { toWebStream } from "./readable_stream.ts";
 const uploadChunkBytes = 64 * 1024;
 const maxDispatchers = 16;
 
-/** One for each combination of proxy and TLS settings, least recently used first. */
+/** Caches a dispatcher for each combination of proxy and TLS settings, ordered from least to most recently used. */
 const dispatchers = new Map<string, Dispatcher>();
 
 export async function send(
@@ -58,10 +59,10 @@ function dispatcherFor(proxy: string | undefined, tls: ClientTls, connectMs: num
   return dispatcher;
 }
 
-/** The number of connections is not limited, so no request waits for another. */
+/** Creates a dispatcher with no connection limit, so that no request waits for another. */
 function createDispatcher(proxy: string | undefined, tls: ClientTls, connectMs: number): Dispatcher {
   const connect = { timeout: connectMs, autoSelectFamily: true };
-  // NAT gateways silently drop connections that are idle for long.
+  // Close idle connections early, because NAT gateways silently drop them after a while.
   const keepAliveMaxTimeout = 10_000;
   if (proxy === undefined) return new Agent({ connect: { ...connect, ...tlsOptions(tls) }, keepAliveMaxTimeout });
   return new ProxyAgent({
@@ -101,7 +102,10 @@ function requestHeaders(
   return headers;
 }
 
-/** undici notices an abort only after it has connected. */
+/**
+ * Waits for the request, but throws as soon as the signal is aborted. undici itself notices an abort only after it has
+ * connected.
+ */
 function orAborted<T>(request: Promise<T>, signal: AbortSignal): Promise<T> {
   return new Promise((resolve, reject) => {
     const abort = () => reject(signal.reason);

@@ -6,7 +6,10 @@ import { joinHeaderValues } from "../../http.ts";
 import { realClock } from "../clock.ts";
 import { realWebSocketClient } from "./websocket_client.ts";
 
-/** The second case takes a different code path on Bun, whose built-in client cannot repeat a header. */
+/**
+ * The headers to test with. The second set takes a different code path on Bun, whose built-in client cannot repeat a
+ * header.
+ */
 const headerSets = [{}, { "impersonate-group": joinHeaderValues(["crew", "cooks"]) }];
 
 test.each(headerSets)(

@@ -8,12 +8,16 @@ import { proxyFor } from "./proxy_from_env.ts";
 /** The number of buffered bytes above which backpressure applies, for both sending and receiving. */
 const bufferedLimit = 1 << 20;
 
-/** Uses the ws package, which accepts PEM certificates and custom headers on both Bun and Deno. */
+/**
+ * The WebSocket client for direct connections. It uses the ws package, which accepts PEM certificates and custom
+ * headers on both Bun and Deno.
+ */
 export const realWebSocketClient: WebSocketClient = {
   async connect(url, options) {
     const { protocols, headers = {}, tls = {} } = options;
     const sent = Object.entries(headers).map(([name, value]) => [name, toNodeHeader(value)] as const);
-    // Bun's client would join repeated headers, which would turn two impersonated groups into a different one.
+    // Bun's client would join repeated headers with commas, which would merge two impersonated groups into one wrong
+    // group name.
     const repeatsHeader = "Bun" in globalThis && sent.some(([, value]) => Array.isArray(value));
     if (repeatsHeader || tls.serverName !== undefined)
       return (await import("./websocket_upgrade.ts")).upgradedWebSocket(url, options);
@@ -40,7 +44,7 @@ export const realWebSocketClient: WebSocketClient = {
   },
 };
 
-/** For CLI commands. Uses the proxy from the environment (proxy_from_env.ts). */
+/** The WebSocket client for CLI commands. It honours the proxy environment variables (see proxy_from_env.ts). */
 export const commandWebSocketClient: WebSocketClient = {
   async connect(url, options) {
     if (proxyFor(url.replace(/^ws/, "http"), process.env) === undefined)

@@ -5,9 +5,12 @@ import type { Duplex } from "node:stream";
 import { type RawData, type WebSocket, WebSocketServer } from "ws";
 import type { WebSocketAccept, WebSocketConnection } from "../../http.ts";
 
-/** Stream messages are small: kubectl sends at most 32 KiB in one. */
+/** The maximum size of an incoming message. Real messages are much smaller: kubectl sends at most 32 KiB. */
 const maxMessageBytes = 4 * 1024 * 1024;
-/** Beyond this many unread bytes the connection is paused, so that a slow process slows its client down. */
+/**
+ * The number of unread bytes above which the connection is paused, so that a slow consumer applies backpressure to the
+ * client.
+ */
 const highWaterBytes = 256 * 1024;
 
 const negotiatedProtocols = new WeakMap<IncomingMessage, string>();

@@ -12,7 +12,7 @@ const broadcast = [255, 255, 255, 255, 255, 255];
 
 export interface Interface {
   readonly name: string;
-  /** "02:fc:00:00:00:01" */
+  /** The MAC address, such as "02:fc:00:00:00:01". */
   readonly mac: string;
 }
 
@@ -42,7 +42,7 @@ export function encodeArp(operation: number, mac: string, sender: string, target
   ]);
 }
 
-/** Returns undefined unless the packet is ARP for Ethernet and IPv4. */
+/** Decodes an ARP packet. Returns undefined unless it is ARP for Ethernet and IPv4. */
 export function decodeArp(bytes: Uint8Array): ArpMessage | undefined {
   if (bytes.length < arpBytes || bytes[1] !== 1 || bytes[2] !== 8 || bytes[4] !== 6 || bytes[5] !== 4) return undefined;
   const mac = [...bytes.subarray(8, 14)].map((byte) => byte.toString(16).padStart(2, "0")).join(":");
@@ -60,7 +60,7 @@ export class ArpSocket {
     this.#fd = fd;
   }
 
-  /** Rejects if the process lacks CAP_NET_RAW. */
+  /** Opens the socket. Throws if the process lacks CAP_NET_RAW. */
   static async open(): Promise<ArpSocket> {
     const libc = await loadLibc();
     const inNetworkOrder = ((arpProtocol & 255) << 8) | (arpProtocol >> 8);

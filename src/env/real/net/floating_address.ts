@@ -1,4 +1,6 @@
-/** The floating API address on this host. Implements server/api_address/link.ts. */
+/**
+ * Manages the API server's floating IP address on this host. Implements the interface in server/api_address/link.ts.
+ */
 import { type ChildProcess, spawn } from "node:child_process";
 import { networkInterfaces } from "node:os";
 import { ipv4ToNumber } from "../../../lib/ipv4.ts";
@@ -12,7 +14,11 @@ const label = "api";
 const lifetimeSeconds = "10";
 const renewEveryMs = 3000;
 const readInterfacesEveryMs = 2000;
-/** Removes the address if the pipe closes or is silent. It needs bash, because the `read` of dash has no timeout. */
+/**
+ * The script of the guard, a watchdog process that removes the address if Wherry crashes or stalls. It does so when its
+ * input is closed or silent for 1.2 s, unless it reads "stay" first. It needs bash, because dash's `read` has no
+ * timeout.
+ */
 const guardScript = `trap "" TERM INT HUP
 while read -r -t 1.2 word; do [ "$word" = stay ] && exit; done
 ip address del "$1" dev "$2"`;
@@ -70,7 +76,7 @@ export class FloatingAddress {
     if (at === undefined || this.#socket === undefined) throw new Error(await this.problem());
     const device = deviceFor(at);
     const cidr = `${this.#address}/32`;
-    // The guard comes first, so that a crash in between cannot leave the address behind.
+    // Start the guard before adding the address, so that a crash in between cannot leave the address behind.
     this.#guard ??= this.#startGuard(cidr, device);
     const lifetime = ["valid_lft", lifetimeSeconds, "preferred_lft", lifetimeSeconds];
     this.#renewedMs = nowMs;
@@ -127,7 +133,10 @@ export class FloatingAddress {
     return { holder: received.findLast(({ address }) => address === this.#address)?.mac, anyHost: received.length > 0 };
   }
 
-  /** Listing the interfaces is slow on a node with many pods, so the list is cached. */
+  /**
+   * Finds the interface whose subnet contains the address. The interface list is cached, because listing is slow on a
+   * node with many pods.
+   */
   #interfaceFor(address: string): Interface | undefined {
     const nowMs = this.#clock.monotonicMs();
     if (nowMs - this.#interfacesMs >= readInterfacesEveryMs) {
@@ -137,7 +146,7 @@ export class FloatingAddress {
     return interfaceFor(address, this.#interfaces);
   }
 
-  /** If the address is still held, the guard removes it. */
+  /** Closes the ARP socket and the guard's input. If the address is still assigned, the guard then removes it. */
   close(): void {
     this.#guard?.stdin?.end();
     this.#socket?.close();

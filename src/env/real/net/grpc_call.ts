@@ -11,12 +11,12 @@ interface GrpcResponse {
 /** The status code for a response that is not gRPC. */
 const unknownCode = 2;
 const resourceExhausted = 8;
-/** The server runs in a pod and is not trusted to limit its response. */
+/** The maximum response size. The server runs in a pod and is not trusted to limit its response. */
 const maxResponseBytes = 64 * 1024;
 
 /**
- * Makes one unary call without TLS. Rejects if the connection fails or `signal` is aborted before the response is
- * complete.
+ * Makes one unary gRPC call without TLS. Throws if the connection fails, or if `signal` is aborted before the response
+ * is complete.
  */
 export function callGrpc(
   address: string,
@@ -51,7 +51,7 @@ export function callGrpc(
     });
     const chunks: Buffer[] = [];
     let length = 0;
-    // A call that fails at once has its status in the headers.
+    // Merge headers and trailers, because a call that fails immediately has its status in the headers.
     const metadata: IncomingHttpHeaders = {};
     stream.on("response", (headers) => Object.assign(metadata, headers));
     stream.on("trailers", (trailers) => Object.assign(metadata, trailers));
@@ -87,7 +87,10 @@ export function callGrpc(
   });
 }
 
-/** Each message has a 5-byte prefix: a compression flag (compression is never requested) and the length. */
+/**
+ * Extracts the first gRPC message. Each message has a 5-byte prefix: a compression flag (compression is never
+ * requested) and the length.
+ */
 function firstMessage(bytes: Buffer): Uint8Array {
   return bytes.length < 5 ? new Uint8Array() : new Uint8Array(bytes.subarray(5, 5 + bytes.readUInt32BE(1)));
 }

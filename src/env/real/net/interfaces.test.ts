@@ -2,7 +2,7 @@ import { expect, test } from "bun:test";
 import { spawnSync } from "node:child_process";
 import { join } from "node:path";
 
-test("interfaces are listed once while no address changes, and a new address is seen at once (needs root)", () => {
+test("the interface list is cached until an address changes (needs root)", () => {
   const script = `
     const { cachedInterfaces } = await import(${JSON.stringify(join(import.meta.dirname, "interfaces.ts"))});
     await Bun.$\`ip link set lo up\`;

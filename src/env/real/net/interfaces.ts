@@ -3,14 +3,18 @@ import { realKernelFiles } from "../host/kernel_files.ts";
 
 type Interfaces = ReturnType<typeof networkInterfaces>;
 
-/** The maximum age of the cached list. Unplugging a cable changes no address. */
+/**
+ * The maximum age of the cached list. The cache must expire because some changes, such as an unplugged cable, do not
+ * change any address.
+ */
 const maxAgeMs = 60_000;
 
 let last: { readonly addresses: string; readonly atMs: number; readonly interfaces: Interfaces } | undefined;
 
 /**
- * For callers that poll every few seconds. Listing takes milliseconds on a node with a hundred pods, so the list is
- * refreshed only when the kernel's IPv4 addresses or routes change, and once a minute.
+ * Returns a cached list of network interfaces, for callers that poll every few seconds. Listing takes milliseconds on a
+ * node with a hundred pods, so the list is refreshed only when the kernel's IPv4 addresses or routes change, and once a
+ * minute.
  */
 export function cachedInterfaces(): Interfaces {
   const [addresses, atMs] = [realKernelFiles.read("/proc/net/fib_trie"), performance.now()];

@@ -6,7 +6,7 @@ const saved = (policy: string, ...rules: string[]) =>
     "\n",
   );
 
-test("accept rules go in the chain that is evaluated before any rule that may block forwarding", () => {
+test("blockingForwardChain returns the chain in which to insert ACCEPT rules", () => {
   expect(blockingForwardChain("")).toBeUndefined();
   expect(blockingForwardChain(saved("ACCEPT"))).toBeUndefined();
   expect(blockingForwardChain(saved("DROP"))).toBe("FORWARD");

@@ -2,8 +2,8 @@ import { readFile } from "node:fs/promises";
 import { batch, run, runOrThrow } from "../host/run_tool.ts";
 
 /**
- * Current iptables uses the nftables backend. Rules created by iptables-legacy, or by software that bundles it, are in
- * separate tables.
+ * An iptables command. Current iptables uses the nftables backend. The legacy commands are also needed, because rules
+ * created by iptables-legacy, or by software that bundles it, are in separate tables.
  */
 export type IptablesTool = "iptables" | "iptables-legacy" | "ip6tables" | "ip6tables-legacy";
 
@@ -21,7 +21,7 @@ export async function ip6tablesTools(): Promise<IptablesTool[]> {
   return (await hasLegacyTables("ip6")) ? ["ip6tables", "ip6tables-legacy"] : ["ip6tables"];
 }
 
-/** Resolves to undefined if the tool is not installed. */
+/** Returns the filter table as printed by `iptables-save`, or undefined if the tool is not installed. */
 export const savedRules = (tool: IptablesTool) =>
   run(`${tool}-save`, ["-t", "filter"]).then(
     ({ stdout }) => stdout,
@@ -34,9 +34,10 @@ export function changeRules(tool: IptablesTool, verb: "-I" | "-D", rules: readon
 }
 
 /**
- * The chain in which an ACCEPT rule precedes any rule that may block forwarding, or undefined if nothing blocks it.
- * `saved` is the output of `iptables-save -t filter`. Docker reserves DOCKER-USER for other software and puts it first
- * at each start. firewalld removes Docker's chains if it starts after Docker.
+ * Returns the chain in which to insert ACCEPT rules so that they precede any rule that may block forwarding, or
+ * undefined if nothing blocks it. `saved` is the output of `iptables-save -t filter`. Docker reserves DOCKER-USER for
+ * other software, and moves it to the front each time Docker starts. That chain may be missing, because firewalld
+ * removes Docker's chains if it starts after Docker.
  */
 export function blockingForwardChain(saved: string): "DOCKER-USER" | "FORWARD" | undefined {
   const others = saved.split("\n").filter((line) => line.startsWith("-A FORWARD ") && !/--comment "?wherry/.test(line));

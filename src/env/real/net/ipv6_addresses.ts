@@ -2,7 +2,7 @@ const globalScope = "00";
 /** IFA_F_TEMPORARY: a privacy address, which changes daily. */
 const temporaryFlag = 0x01;
 
-/** `table`: the content of /proc/net/if_inet6. */
+/** Returns the global, non-temporary IPv6 addresses in `table`, which is the content of /proc/net/if_inet6. */
 export function stableIpv6Addresses(table: string): string[] {
   return table.split("\n").flatMap((line) => {
     const [hex = "", , , scope, flags = ""] = line.trim().split(/\s+/);

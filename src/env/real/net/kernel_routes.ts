@@ -5,7 +5,10 @@ export function readKernelRoutes(): ReadonlySet<string> {
   return kernelRoutes(readFileSync("/proc/net/route", "utf8"));
 }
 
-/** /proc/net/route as "10.42.0.0/24 dev wherry0", "10.42.1.0/24 via 192.0.2.8", "10.43.0.0/16 unreachable". */
+/**
+ * Parses /proc/net/route into strings such as "10.42.0.0/24 dev wherry0", "10.42.1.0/24 via 192.0.2.8" and
+ * "10.43.0.0/16 unreachable".
+ */
 export function kernelRoutes(table: string): ReadonlySet<string> {
   const routes = new Set<string>();
   for (const row of table.split("\n").slice(1)) {
@@ -22,7 +25,7 @@ export function kernelRoutes(table: string): ReadonlySet<string> {
 /** RTF_REJECT of the kernel's route.h. */
 const rejectFlag = 0x200;
 
-/** /proc/net/route prints addresses in host byte order, which is little-endian. */
+/** Converts a hex address from /proc/net/route, which is in host (little-endian) byte order, to dotted decimal. */
 function dotted(hex: string): string {
   return [6, 4, 2, 0].map((at) => Number.parseInt(hex.slice(at, at + 2), 16)).join(".");
 }

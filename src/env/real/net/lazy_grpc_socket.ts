@@ -1,4 +1,7 @@
-/** A gRPC server on a Unix socket. Most nodes never get a connection, so the server is loaded with the first one. */
+/**
+ * A gRPC server on a Unix socket. The server code is loaded when the first client connects, because on most nodes no
+ * client ever does.
+ */
 import { once } from "node:events";
 import { chmod, open } from "node:fs/promises";
 import { createServer, type Socket } from "node:net";
@@ -26,8 +29,8 @@ export async function listenLazily(path: string, methods: GrpcMethods, clock: Cl
     grpc ??= load();
     grpc.catch(warn).then(() => socket.destroyed || accept(socket));
   });
-  // A longer path is bound through its directory's descriptor. The directory stays open, because closing the server
-  // unlinks the socket by that name.
+  // If the path is too long, bind it as /proc/self/fd/N/NAME using the directory's descriptor. The descriptor stays
+  // open, because closing the server unlinks the socket by that path.
   const directory = Buffer.byteLength(path) > maxPathBytes ? await open(dirname(path), "r") : undefined;
   const close = async () => {
     server.close();

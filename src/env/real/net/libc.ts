@@ -41,7 +41,7 @@ interface DenoFfi {
 
 let loading: Promise<Libc> | undefined;
 
-/** Loads the library on first use. Rejects if none of `libcNames` can be loaded. */
+/** Loads the library on first use. Throws if none of `libcNames` can be loaded. */
 export function loadLibc(): Promise<Libc> {
   loading ??= load();
   return loading;
@@ -53,13 +53,13 @@ async function load(): Promise<Libc> {
   for (const path of libcNames)
     try {
       if ("Deno" in globalThis) {
-        // The cast is needed because this project does not load Deno's types.
+        // Safe cast: the global exists, but this project does not load Deno's types.
         const { Deno: deno } = globalThis as unknown as { readonly Deno: DenoFfi };
         const symbols = Object.entries(signatures).map(([name, signature]) => [
           name,
           { parameters: types(signature, { p: "buffer", n: "usize" }), result: "i32" },
         ]);
-        // The cast is safe, because `signatures` has an entry for each function of Libc.
+        // Safe cast: `signatures` has an entry for each function of Libc.
         return deno.dlopen(path, Object.fromEntries(symbols)).symbols as Libc;
       }
       const { dlopen } = await import("bun:ffi");
@@ -67,7 +67,7 @@ async function load(): Promise<Libc> {
         name,
         { args: types(signature, { p: "ptr", n: "u64" }), returns: "i32" },
       ]);
-      // The cast is safe for the same reason.
+      // Safe cast: `signatures` has an entry for each function of Libc.
       return dlopen(path, Object.fromEntries(symbols)).symbols as unknown as Libc;
     } catch (error) {
       failures.push(error);

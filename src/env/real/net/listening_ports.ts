@@ -35,7 +35,10 @@ export function parseSockets(table: string, protocol: ListeningPort["protocol"])
   );
 }
 
-/** Each 32-bit word is in host byte order. A socket bound to "::" usually accepts IPv4 too. */
+/**
+ * Converts a hex address from a socket table to IPv4, or returns undefined if it is IPv6-only. Each 32-bit word is in
+ * host byte order. "::" becomes "0.0.0.0", because such a socket usually accepts IPv4 too.
+ */
 function addressOf(hex: string): string | undefined {
   if (/^0+$/.test(hex)) return "0.0.0.0";
   const [, last] = /^(?:0{16}FFFF0000)?([0-9A-F]{8})$/.exec(hex) ?? [];

@@ -10,7 +10,7 @@ setDefaultTimeout(60_000);
 const works = spawnSync("unshare", ["-n", "true"]).status === 0;
 
 test.skipIf(!works)(
-  "an address is claimed, moved and released, and neighbours' ARP caches follow at once (needs root)",
+  "neighbours' ARP caches are updated immediately when an address moves between hosts (needs root)",
   () => {
     const scenario = join(import.meta.dirname, "testdata", "addresses_scenario.ts");
     const ran = spawnSync("unshare", ["-n", process.execPath, scenario], { encoding: "utf8" });

@@ -1,7 +1,4 @@
-/**
- * Load balancer addresses that this host holds in addition to its own. Implements the interface in
- * node/load_balancer/address_link.ts.
- */
+/** Assigns load balancer IP addresses to this host. Implements the interface in node/load_balancer/address_link.ts. */
 import { type ChildProcess, spawn } from "node:child_process";
 import { readFileSync } from "node:fs";
 import { networkInterfaces } from "node:os";
@@ -14,6 +11,7 @@ import { readKernelRoutes } from "./kernel_routes.ts";
 
 interface Held {
   readonly address: string;
+  /** Whether another host may take over the address. If so, it is removed when this process exits. */
   readonly isShared: boolean;
 }
 
@@ -56,8 +54,9 @@ export function hostAddresses(interfaces = cachedInterfaces()): string[] {
 }
 
 /**
- * The device to assign an address to. On `lo`, the kernel replies to ARP on every interface, and network managers do
- * not remove the address. If arp_ignore is set, the address must be on the interface itself.
+ * Returns the device to assign an address to. `lo` is preferred: the kernel then replies to ARP for the address on
+ * every interface, and network managers do not remove it. If arp_ignore is set, the address must be on the interface
+ * itself.
  */
 export function deviceFor(at: Interface | undefined): string {
   if (at === undefined) return "lo";
@@ -71,6 +70,7 @@ export function deviceFor(at: Interface | undefined): string {
   return isStrict ? at.name : "lo";
 }
 
+/** The gateways of the default routes. */
 export function routers(): string[] {
   return [...readKernelRoutes()].flatMap((route) => /^0\.0\.0\.0\/0 via (\S+)/.exec(route)?.[1] ?? []);
 }
@@ -96,7 +96,8 @@ export class LoadBalancerAddresses {
     const labelled = (assignment: string) =>
       `address add ${assignment} label ${assignment.replace(/.* dev /, "")}:${label}`;
     const lines = [...stale.map((assignment) => `address del ${assignment}`), ...missing.map(labelled)];
-    // Start the guard first, so that a crash in between cannot leave the addresses behind.
+    // Start the guard (the cleanup process) before adding the addresses, so that a crash in between cannot leave them
+    // behind.
     this.#replaceGuard(addresses.filter(({ isShared }) => isShared).map(addressArguments));
     if (lines.length > 0) await runOrThrow("ip", ["-batch", "-"], batch(lines));
     await this.#listen();
@@ -129,8 +130,8 @@ export class LoadBalancerAddresses {
   }
 
   /**
-   * Starts a shell that removes the addresses when this process exits or is killed, because another host will take them
-   * over. The shell uses less than a megabyte.
+   * Replaces the guard: a shell that removes the addresses when this process exits or is killed, because another host
+   * will take them over. The shell uses less than a megabyte.
    */
   #replaceGuard(assignments: readonly string[]): void {
     const before = this.#guard;

@@ -1,7 +1,7 @@
 /**
- * Accesses netfilter and connection tracking over a netlink socket, without starting a process (libmnl's layout,
- * <linux/netfilter/nfnetlink.h>). Calls are synchronous, like the kernel's responses. They take tens of microseconds,
- * whereas `nft` takes ten milliseconds.
+ * Accesses netfilter and connection tracking over a netlink socket, without starting a process. The message layout
+ * follows libmnl and <linux/netfilter/nfnetlink.h>. Calls are synchronous, because the kernel responds synchronously.
+ * They take tens of microseconds, whereas running `nft` takes ten milliseconds.
  */
 import { abi } from "../linux_abi.ts";
 
@@ -24,7 +24,7 @@ const bufferBytes = 256 * 1024;
 export const messageError = 2;
 const messageDone = 3;
 
-/** Undefined where this runtime cannot call the C library. */
+/** Opens a netfilter netlink socket. Returns undefined if that fails, or if this runtime cannot call the C library. */
 export async function openNetlink(): Promise<Netlink | undefined> {
   if (typeof Bun === "undefined") return undefined;
   try {

@@ -30,10 +30,10 @@ function write(view: DataView, bytes: Uint8Array, at: number, attribute: Attribu
 }
 
 export interface MessageHead {
-  /** Subsystem * 256 + message. */
+  /** The message type: subsystem ID * 256 + the type within the subsystem. */
   readonly type: number;
   readonly flags: number;
-  /** AF_INET is 2. */
+  /** The address family, such as 2 for AF_INET. */
   readonly family: number;
   /** In a batch message, the subsystem that the batch is for. */
   readonly resource?: number;

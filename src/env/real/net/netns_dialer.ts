@@ -33,7 +33,7 @@ export class NetnsDialer {
   }
 
   /**
-   * Connects to `port` in the network namespace of `pid`. Rejects with a Go-style message, such as "dial tcp
+   * Connects to `port` in the network namespace of `pid`. Throws with a Go-style message, such as "dial tcp
    * 127.0.0.1:PORT: connect: connection refused".
    */
   async connect(pid: number, port: number, signal: AbortSignal): Promise<RawConnection> {

@@ -3,7 +3,7 @@ import { encodeEcho, parseEchoReply } from "./path_mtu.ts";
 
 const ipHeader = (bytes = 20) => Buffer.concat([Buffer.from([0x40 + bytes / 4]), Buffer.alloc(bytes - 1)]);
 
-test("an echo reply is matched by ID and sequence, and a Fragmentation Needed error by the packet it quotes", () => {
+test("parseEchoReply matches echo replies and Fragmentation Needed errors by ID and sequence", () => {
   const echo = encodeEcho(7, 9, 64);
   expect(echo.length).toBe(64);
   const reply = Buffer.concat([ipHeader(24), echo]);

@@ -15,7 +15,7 @@ const minMtu = 576;
 const waitMs = 250;
 const tries = 2;
 
-/** RFC 1071. */
+/** Computes the Internet checksum (RFC 1071). */
 function checksum(bytes: Uint8Array): number {
   let sum = 0;
   for (let at = 0; at < bytes.length; at += 2) sum += ((bytes[at] ?? 0) << 8) | (bytes[at + 1] ?? 0);
@@ -89,7 +89,7 @@ async function probeSize(libc: Libc, fd: number, address: string, size: number):
     sequence = (sequence + 1) & 0xffff;
     const own = sequence;
     const message = encodeEcho(id, own, size - ipHeaderBytes);
-    // The packet exceeds the local link's MTU.
+    // A failed send means that the packet exceeds the local link's MTU.
     if (libc.sendto(fd, message, message.length, 0, to, to.length) < 0) return false;
     const endMs = performance.now() + waitMs;
     while (performance.now() < endMs) {

@@ -9,9 +9,12 @@ import type { Clock } from "../../clock.ts";
 import type { Log } from "../../log.ts";
 import { listenLazily } from "./lazy_grpc_socket.ts";
 
-/** A driver's responses are small. */
+/** The maximum response size. Real responses from drivers are much smaller. */
 const maxResponseBytes = 16 << 20;
-/** Go's gRPC servers close a connection that pings more often than every five minutes. */
+/**
+ * The keep-alive ping interval. It is long because Go's gRPC servers close a connection that pings more often than
+ * every five minutes.
+ */
 const keepAliveMs = 600_000;
 
 async function socketsBelow(directory: string): Promise<{ path: string; id: string }[]> {

@@ -32,7 +32,10 @@ export function withDialFailure(error: unknown, url: string): unknown {
 }
 
 export const realDialer = {
-  /** Rejects with a Go-style message, such as "dial tcp ADDRESS:PORT: connect: connection refused". */
+  /**
+   * Opens a TCP connection. Throws with a Go-style message, such as "dial tcp ADDRESS:PORT: connect: connection
+   * refused".
+   */
   connect(address: string, port: number, signal: AbortSignal): Promise<RawConnection> {
     return new Promise((resolve, reject) => {
       const where = `dial tcp ${address}:${port}`;

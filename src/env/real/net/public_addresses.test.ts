@@ -3,7 +3,7 @@ import { createSocket } from "node:dgram";
 import { Resolver } from "node:dns/promises";
 import { publicAddressesOf } from "./public_addresses.ts";
 
-test("the error names a DNS server that does not respond, and says what to check", async () => {
+test("a lookup timeout names the DNS server and suggests what to check", async () => {
   const silent = createSocket("udp4");
   await new Promise<void>((resolve) => silent.bind(0, "127.0.0.1", resolve));
   const server = `127.0.0.1:${silent.address().port}`;

@@ -9,8 +9,8 @@ interface AddressResolver {
 const noRecords: ReadonlySet<string> = new Set(["ENOTFOUND", "ENODATA", "NXDOMAIN"]);
 
 /**
- * The host's A and AAAA records. /etc/hosts is not consulted, because other clients do not see it. Rejects if a lookup
- * fails and the other finds no address.
+ * Looks up the A and AAAA records of `host`. /etc/hosts is not consulted, because other clients do not see it. Throws
+ * if no address is found and a lookup failed for a reason other than a missing record.
  */
 export async function publicAddressesOf(
   host: string,

@@ -5,8 +5,8 @@ import { attributesIn, netlinkMessage } from "./netlink_message.ts";
 const generationRequest = netlinkMessage({ type: 10 * 256 + 16, flags: 0, family: 0 });
 
 /**
- * Detects changes to nftables by other processes, from the kernel's count of all transactions. A query takes
- * microseconds and needs no monitoring process.
+ * Detects changes to nftables by other processes, using the ruleset's generation ID, which the kernel increments on
+ * every transaction. A query takes microseconds and needs no monitoring process.
  */
 export class RulesGeneration {
   readonly #netlink: Netlink;
@@ -25,6 +25,7 @@ export class RulesGeneration {
     return changed;
   }
 
+  /** Runs `work`, which changes the rules, without `haveChanged` reporting that change. */
   async own<T>(work: () => Promise<T>): Promise<T> {
     this.#check();
     try {

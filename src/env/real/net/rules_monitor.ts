@@ -8,7 +8,10 @@ import { toolEnvironment } from "../host/run_tool.ts";
 export class RulesMonitor {
   #child: ChildProcess | undefined;
   #hasChanged = false;
-  /** A newly started monitor may have missed a change, so this many calls report one. */
+  /**
+   * The number of upcoming `haveChanged` calls that must return true, because a newly started monitor may have missed a
+   * change.
+   */
   #callsUntilSure = 0;
 
   /** Whether the rules may have changed since the last call. Always true while no monitor is running. */
@@ -39,7 +42,7 @@ export class RulesMonitor {
     // The monitor must neither keep this process alive nor outlive it.
     process.on("exit", kill);
     child.unref();
-    // Its pipe is a socket, which would also keep this process alive.
+    // The stdout pipe is a socket, which would also keep this process alive.
     if ("unref" in child.stdout && typeof child.stdout.unref === "function") child.stdout.unref();
   }
 }

@@ -6,7 +6,7 @@ export const realTcpServer: TcpServer = {
   listen: (address, port, accept) =>
     new Promise((resolve, reject) => {
       const server = createServer({ allowHalfOpen: true }, (socket) => {
-        // The reader of the connection sees the failure.
+        // Ignore the error event, because the code that reads the connection handles the failure.
         socket.on("error", () => undefined);
         accept(rawConnection(socket));
       });

@@ -18,13 +18,13 @@ export const tickMs = 500;
 /** Ticks without incoming data before a ping is sent (1 s), and before the connection is closed (3 s). */
 const pingAfterTicks = 2;
 const deadAfterTicks = 6;
-/** A connection is closed if it gets no hello, or is not chosen, within 5 s. */
+/** A connection is closed if no hello arrives within 5 s, or if it is not then chosen to carry data within 5 s. */
 const unusedLimitTicks = 10;
 /** The time allowed for flushing after the connection ends: 1 s. */
 const lingerTicks = 2;
 /** The round trip is measured this often: 10 s. */
 const measureEveryTicks = 20;
-/** The most bytes passed to the socket at a time. The rest is queued here, where it can be counted. */
+/** The maximum number of bytes passed to the socket at a time. Further data is queued here, where it can be counted. */
 const windowBytes = 256 << 10;
 
 const emptyPayload = new Uint8Array(0);
@@ -34,10 +34,10 @@ export interface ConnectionOwner {
   monotonicMs(): number;
   /** The peer's hello has arrived, with a supported protocol version. */
   helloReceived(connection: PeerConnection): void;
-  /** The peer is the side that chooses, and has chosen this connection. */
+  /** The peer has chosen this connection to carry data. Of each two peers, only one makes this choice (see pair.ts). */
   chosen(connection: PeerConnection): void;
   received(connection: PeerConnection, frame: Uint8Array): void;
-  /** The pong for `probe` has arrived. */
+  /** The pong for a ping sent by `PeerConnection.probe` has arrived. */
   probeSucceeded(connection: PeerConnection): void;
   /** The connection was lost. Not called if the owner called `end`. */
   lost(connection: PeerConnection, reason: string): void;
@@ -62,7 +62,10 @@ export class PeerConnection {
   #waitingBytes = 0;
   /** Bytes passed to the socket that the kernel has not accepted yet. */
   #writingBytes = 0;
-  /** True while the window is full. A write that completes then proves that the peer is reading. */
+  /**
+   * True while messages are queued because `windowBytes` are already being written. A completed write then proves that
+   * the peer is reading.
+   */
   #isBackedUp = false;
   #flushIsDue = false;
   #quietTicks = 0;
@@ -114,7 +117,10 @@ export class PeerConnection {
     return true;
   }
 
-  /** Starts sending frames on this connection. The side that chooses also sends `use` to the peer. */
+  /**
+   * Starts sending frames on this connection. The side that chose the connection sets `notifyPeer`, to send a `use`
+   * message.
+   */
   use(notifyPeer: boolean): void {
     this.#state = "up";
     if (notifyPeer) this.#enqueue(message.use, emptyPayload);
@@ -142,14 +148,17 @@ export class PeerConnection {
     this.#socket.destroy();
   }
 
-  /** Called every tickMs. Timeouts count ticks, so that a stall of this process is not blamed on the peer. */
+  /**
+   * Advances the timeouts. Called every tickMs. Timeouts count ticks instead of elapsed time, so that a stall of this
+   * process is not mistaken for a silent peer.
+   */
   tick(): void {
     this.#ticks++;
     if (this.#state === "over") {
       if (this.#ticks >= lingerTicks) this.#socket.destroy();
       return;
     }
-    // Counted before the connection is in use too, so that choosing it does not restart its timeout.
+    // Count quiet ticks even before the connection is in use, so that choosing it does not restart its timeout.
     this.#quietTicks++;
     if (this.#state !== "up") {
       if (this.#ticks >= unusedLimitTicks) this.#abandon(this.#hello === undefined ? "no hello" : "no decision");

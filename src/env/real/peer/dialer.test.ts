@@ -4,7 +4,7 @@ import { createLog } from "../log.ts";
 import { realRandom } from "../random.ts";
 import { Dialer } from "./dialer.ts";
 
-test("each dial failure reason is logged once, even if reasons alternate, and again after a success", () => {
+test("each dial failure reason is logged only once until the peer reconnects", () => {
   const clock = new VirtualClock();
   const lines: string[] = [];
   const dialer = new Dialer(["192.0.2.1:2380"], {

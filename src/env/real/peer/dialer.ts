@@ -55,8 +55,8 @@ export class Dialer {
   }
 
   /**
-   * Whether the last attempt at any address failed for this reason. The peer's other addresses may simply be
-   * unreachable.
+   * Whether the last attempt failed for this reason on at least one address. Each address is checked separately,
+   * because the peer's other addresses may simply be unreachable.
    */
   hasFailedFor(reason: string): boolean {
     return [...this.#lastFailures.values()].includes(reason);

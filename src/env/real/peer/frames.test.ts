@@ -50,7 +50,7 @@ test("messages are decoded unchanged, however the stream is split into chunks", 
   );
 });
 
-test("a payload retains at most twice its size, and slicing it copies", () => {
+test("a small payload is copied out of its chunk into a plain Uint8Array", () => {
   const chunk = new Uint8Array(
     Buffer.concat([helloMessage, encodeMessage(message.data, new Uint8Array(10)), new Uint8Array(5000)]),
   );
@@ -70,7 +70,7 @@ test("reading stops when the callback returns false", () => {
   expect(taken).toBe(2);
 });
 
-test("a stream that does not begin with a hello, or has an invalid length, is rejected before buffering", () => {
+test("a missing hello or an invalid length is rejected before any payload is buffered", () => {
   const header = (length: number, type: number) => {
     const bytes = Buffer.alloc(5);
     bytes.writeUInt32BE(length, 0);
@@ -84,7 +84,7 @@ test("a stream that does not begin with a hello, or has an invalid length, is re
     expect(() => readAll([helloMessage, header(length, message.data)])).toThrow(ProtocolError);
 });
 
-test("a hello round-trips, another version yields only its version, and garbage is rejected", () => {
+test("decodeHello accepts valid hellos of any version and rejects invalid data", () => {
   expect(decodeHello(encodeHello(hello))).toEqual(hello);
   expect(decodeHello(encodeHello({ ...hello, clusterId: undefined }))).toEqual({ ...hello, clusterId: undefined });
   expect(decodeHello(encodeHello({ ...hello, version: 9 }).subarray(0, 6))?.version).toBe(9);

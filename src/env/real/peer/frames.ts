@@ -15,9 +15,9 @@ export const message = {
   /** Eight bytes that the pong echoes. */
   ping: 2,
   pong: 3,
-  /** Sent by the side that chooses, on the connection that it chose. */
+  /** Marks this connection as the one that carries data. Sent by the peer that makes the choice (see pair.ts). */
   use: 4,
-  /** Why the sender is about to close, as text. */
+  /** Announces that the sender is about to close. The payload is the reason, as text. */
   bye: 5,
 } as const;
 
@@ -34,7 +34,7 @@ export interface Hello {
   readonly build: string;
 }
 
-/** A message ready to be written; the payload is copied. */
+/** Encodes a message for the wire. The payload is copied. */
 export function encodeMessage(type: number, payload: Uint8Array): Uint8Array {
   const bytes = Buffer.allocUnsafe(headerBytes + payload.length);
   bytes.writeUInt32BE(payload.length + 1, 0);
@@ -43,7 +43,10 @@ export function encodeMessage(type: number, payload: Uint8Array): Uint8Array {
   return bytes;
 }
 
-/** magic u32, version u16, has cluster id u8, cluster id u64, instance 16 bytes, build as UTF-8. */
+/**
+ * Encodes a hello: magic (u32), version (u16), whether there is a cluster ID (u8), cluster ID (u64), instance (16
+ * bytes), and build (UTF-8).
+ */
 export function encodeHello(hello: Hello): Uint8Array {
   const build = Buffer.from(hello.build.slice(0, 64));
   const bytes = Buffer.alloc(31 + build.length);
@@ -57,8 +60,8 @@ export function encodeHello(hello: Hello): Uint8Array {
 }
 
 /**
- * Only the magic number and the version are the same in all versions, so nothing else is read from another version's
- * hello. Returns undefined if the payload is not a hello.
+ * Decodes a hello, or returns undefined if the payload is not one. If the protocol version differs, only the version is
+ * read, because the layout after it may differ.
  */
 export function decodeHello(payload: Uint8Array): Hello | undefined {
   const bytes = Buffer.from(payload.buffer, payload.byteOffset, payload.length);
@@ -80,8 +83,8 @@ export class ProtocolError extends Error {
 }
 
 /**
- * Splits incoming data into messages. The caller may keep a payload, which retains at most twice its size: it is copied
- * unless it fills most of its chunk.
+ * Splits incoming data into messages. The caller may keep a payload: unless the payload fills most of its chunk, it is
+ * copied, so it never retains more than twice its size in memory.
  */
 export class MessageReader {
   readonly #header = Buffer.alloc(headerBytes);

@@ -214,7 +214,7 @@ describe("the real link", () => {
     expect(a.log.some((line) => line.includes("rejected a peer") && line.includes("version 2"))).toBe(true);
   });
 
-  test("a peer that reads nothing delays no other peer, and its queue stays bounded", async () => {
+  test("a peer that stops reading has a bounded queue and does not delay other peers", async () => {
     const other = await pki.createPeerIdentity("other");
     const a = await open(low, [high.publicKeySha256, other.publicKeySha256]);
     const b = await open(other, [low.publicKeySha256]);
@@ -241,7 +241,7 @@ describe("the real link", () => {
     expect(a.network.queuedBytes(high.publicKeySha256)).toBeLessThanOrEqual(maxQueuedBytes);
   });
 
-  test("a silent peer is dropped and redialled, but idleness or a local stall does not drop it", async () => {
+  test("a peer is dropped if the network goes silent, but not if it is idle or this process stalls", async () => {
     const clock = fastClock(10);
     const a = await open(low, [high.publicKeySha256], clock);
     const b = await open(high, [low.publicKeySha256], clock);

@@ -15,7 +15,7 @@ import { tickMs } from "./connection.ts";
 import { MessageReader } from "./frames.ts";
 import { realPeerLink } from "./link.ts";
 
-/** Two identities, the lower key first: the first decides which connection is used. */
+/** Returns two identities, sorted by key. The peer with the lower key decides which connection is used. */
 export async function twoIdentities(): Promise<[PeerIdentity, PeerIdentity]> {
   const [one, other] = [await pki.createPeerIdentity("one"), await pki.createPeerIdentity("other")];
   return one.publicKeySha256 < other.publicKeySha256 ? [one, other] : [other, one];
@@ -171,7 +171,10 @@ export class Wire {
   }
 }
 
-/** Forging needs Node, whose OpenSSL does not check that a key's public half matches. Bun's TLS does. */
+/**
+ * Whether Node is installed. Forging a key needs Node, because its OpenSSL does not check that a private key matches
+ * its embedded public key, whereas Bun's TLS does.
+ */
 export const canForge = spawnSync("node", ["--version"]).status === 0;
 
 const forger = `

@@ -31,7 +31,10 @@ const handshakeTimeoutMs = 5000;
 const maxHandshakes = 64;
 /** How long `close` and a rejection wait for the last bytes to be sent. */
 const lingerMs = 1000;
-/** A rejection as a clone counts for this long, which is more than the time between two attempts. */
+/**
+ * How long this process remembers that a peer rejected it as a clone (a second process with the same key). This is
+ * longer than the time between two dial attempts.
+ */
 const rejectedForMs = 4000;
 
 export interface PeerLinkEffects {
@@ -64,9 +67,9 @@ class RealPeerNetwork implements PeerNetwork, ConnectionOwner {
   readonly #rejections = new Map<string, string>();
   /** Peer names by key, for the log. */
   readonly #names = new Map<string, string>();
-  /** By key: when that peer last rejected this process as a clone. */
+  /** For each peer's key, when that peer last rejected this process as a clone. */
   readonly #rejectedMs = new Map<string, number>();
-  /** By key: the last clone of that peer. */
+  /** For each peer's key, the most recent clone of that peer that tried to connect. */
   readonly #clones = new Map<string, { readonly address: string; readonly atMs: number }>();
   #server: Server | undefined;
   #port = 0;
@@ -197,7 +200,7 @@ class RealPeerNetwork implements PeerNetwork, ConnectionOwner {
     return !this.#isClosed && (this.#pairs.get(key)?.isAlone ?? true);
   }
 
-  /** Also works for a peer that was removed. */
+  /** Returns the peer's name for logs, even if the peer has been removed. Falls back to the key. */
   #nameOf(key: string): string {
     return this.#names.get(key) ?? key;
   }
@@ -244,7 +247,7 @@ class RealPeerNetwork implements PeerNetwork, ConnectionOwner {
     const from = remoteAddress(socket);
     this.#handshakes.delete(from);
     const key = keyOf(socket);
-    // This member's own key means that a peer's address routes back to this process.
+    // If the key is this member's own, a peer's address routes back to this process.
     if (key !== undefined && key !== this.#publicKey && this.#handler.admits(key) && !this.#isClosed) {
       this.#register(new PeerConnection(socket, key, from, false, this));
       return;
@@ -321,7 +324,8 @@ class RealPeerNetwork implements PeerNetwork, ConnectionOwner {
         const build = hello?.build === "" ? undefined : hello?.build;
         this.#effects.log.info("peer connected", { peer: this.#nameOf(key), address, build });
         this.#rejections.delete(key);
-        // A clone that decides uses each connection until its rejection arrives, and must still back off.
+        // Do not reset the back-off if this process was just rejected as a clone. If the clone is the deciding side,
+        // each of its connections looks successful until the peer's rejection arrives.
         if (!this.#wasRejected(key)) this.#dialers.get(key)?.succeeded();
         this.#handler.connected?.(key);
       },

@@ -65,18 +65,21 @@ test("a restarted peer replaces its old connection without a probe", () => {
   expect(actions).toEqual(["use c1", "drop c1: the peer reconnected", "use c2"]);
 });
 
-test.each([true, false])("a clone never displaces a live peer, and is reported (this side decides: %p)", (decides) => {
-  const { actions, make, pair: ours } = pair(decides);
-  const one = make("c1");
-  for (const connection of [one, make("c2", "i2", "h2"), make("c3", "i2", "h2")]) {
-    ours.helloReceived(connection);
-    if (!decides) ours.chosen(connection);
-    ours.probeSucceeded(one);
-  }
-  expect(ours.connections()).toEqual([one]);
-  expect(actions.filter((line) => line.includes("another process"))).toHaveLength(2);
-  expect(actions.filter((line) => line.startsWith("cloned"))).toEqual(["cloned c3"]);
-});
+test.each([true, false])(
+  "a clone is reported and does not displace the live peer (this side decides: %p)",
+  (decides) => {
+    const { actions, make, pair: ours } = pair(decides);
+    const one = make("c1");
+    for (const connection of [one, make("c2", "i2", "h2"), make("c3", "i2", "h2")]) {
+      ours.helloReceived(connection);
+      if (!decides) ours.chosen(connection);
+      ours.probeSucceeded(one);
+    }
+    expect(ours.connections()).toEqual([one]);
+    expect(actions.filter((line) => line.includes("another process"))).toHaveLength(2);
+    expect(actions.filter((line) => line.startsWith("cloned"))).toEqual(["cloned c3"]);
+  },
+);
 
 test.each([true, false])(
   "a peer that moved is used once its old connection ends (this side decides: %p)",
@@ -93,7 +96,7 @@ test.each([true, false])(
   },
 );
 
-test("the other side uses a connection only after it is chosen", () => {
+test("the non-deciding side uses a connection only after the peer chooses it", () => {
   const { actions, make, pair: theirs } = pair(false);
   const [one, two] = [make("c1"), make("c2")];
   expect(theirs.isAlone).toBe(true);

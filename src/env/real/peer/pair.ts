@@ -4,7 +4,9 @@ import { alreadyConnected } from "../../peer_link.ts";
 
 /** The part of a connection that a pair uses. */
 export interface Candidate {
-  /** Differs if the peer has restarted, or if it is a clone. */
+  /**
+   * Identifies the peer's process. It differs after a restart, and for a clone (a second process with the same key).
+   */
   readonly instance: string;
   /** The other end's address, without the port. */
   readonly host: string;
@@ -17,11 +19,17 @@ export interface PairActions<C extends Candidate> {
   use(connection: C): void;
   /** Closes a connection that is not needed. */
   drop(connection: C, reason: string): void;
-  /** Reports a clone: a second process that keeps connecting while the process in use is alive. */
+  /**
+   * Reports a clone: a second process with the peer's key that keeps connecting while the connected process is still
+   * alive.
+   */
   cloned(connection: C): void;
 }
 
-/** When the peer opens a second connection, the one in use must respond within this many ticks: 1 to 1.5 s. */
+/**
+ * When the peer opens a second connection, the current connection must respond to a ping within this many ticks (1 to
+ * 1.5 s), or it is replaced.
+ */
 const probeLimitTicks = 3;
 
 /**
@@ -38,8 +46,9 @@ export class Pair<C extends Candidate> {
   #inUse: C | undefined;
   #probeTicks = 0;
   /**
-   * The last connection from a process other than the one in use. A single one does not prove a clone, because it may
-   * be a delayed connection from a process that has exited.
+   * The latest connection from a rival: a process with the peer's key that is not the connected process. A single such
+   * connection does not prove that there is a clone, because it may be a delayed connection from a process that has
+   * exited.
    */
   #rival: { readonly connection: C; readonly isRepeated: boolean } | undefined;
 
@@ -110,7 +119,10 @@ export class Pair<C extends Candidate> {
     return [...(this.#inUse === undefined ? [] : [this.#inUse]), ...this.#waiting];
   }
 
-  /** Whether the connection is from another process on another host. On the same host, the peer has just restarted. */
+  /**
+   * If the connection comes from a different process on a different host, records it as a rival and returns true. A
+   * different process on the same host is not a rival, because it means that the peer has restarted.
+   */
   #noteRival(connection: C): boolean {
     const inUse = this.#inUse;
     if (inUse === undefined || inUse.instance === connection.instance || inUse.host === connection.host) return false;
@@ -118,7 +130,11 @@ export class Pair<C extends Candidate> {
     return true;
   }
 
-  /** The peer would send data at once, so it cannot be kept waiting. If it has restarted, it dials again. */
+  /**
+   * On the non-deciding side, drops a rival's connection and returns true. The connection cannot be left waiting,
+   * because the deciding peer would send data on it immediately. If the rival is in fact the restarted peer, it dials
+   * again.
+   */
   #rejectRival(connection: C): boolean {
     if (!this.#noteRival(connection)) return false;
     this.#actions.drop(connection, alreadyConnected);

@@ -61,7 +61,7 @@ describe.skipIf(!existsSync(deno))("on Deno (needs Deno)", () => {
     ["dials", true],
     ["is dialled", false],
   ] as const) {
-    test(`a peer that ${role} exchanges frames with one on Bun`, async () => {
+    test(`a Deno peer exchanges frames with a Bun peer when the Deno peer ${role}`, async () => {
       const a = await openNode(mine, [theirs.publicKeySha256]);
       closers.push(() => a.network.close());
       const peer = await start(dials ? [`127.0.0.1:${a.network.port}`] : []);

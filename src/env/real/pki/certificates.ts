@@ -11,7 +11,7 @@ const algorithm = { name: "ECDSA", namedCurve: "P-256", hash: "SHA-256" };
 /** A date before any Wherry CA was created. */
 const longAgo = new Date(Date.UTC(2025, 0, 1));
 
-/** RFC 5280, 4.1.2.5: 99991231235959Z means that there is no expiry date. */
+/** A validity period that never expires. In RFC 5280, 4.1.2.5, 99991231235959Z means that there is no expiry date. */
 const always = { notBefore: new Date(0), notAfter: new Date("9999-12-31T23:59:59Z") };
 
 type CertificateIssuer = Record<"createPeerIdentity", (commonName: string) => Promise<KeyPair>> &
@@ -26,7 +26,7 @@ export function certificateIssuer(clock: Clock, random: Random): CertificateIssu
   /** The subject alternative names. */
   const namesOf = ({ extensions }: x509.Pkcs10CertificateRequest) =>
     extensions.find((extension) => extension instanceof x509.SubjectAlternativeNameExtension)?.names.items ?? [];
-  /** RFC 5280: positive, at most 20 octets. */
+  /** Generates a random serial number. RFC 5280 requires it to be positive and at most 20 octets long. */
   const serialNumber = (): string => {
     const bytes = random.bytes(16);
     bytes[0] = ((bytes[0] ?? 0) & 0x3f) | 0x40;
@@ -167,8 +167,9 @@ export function certificateIssuer(clock: Clock, random: Random): CertificateIssu
 const extendedUsage = { server: x509.ExtendedKeyUsage.serverAuth, client: x509.ExtendedKeyUsage.clientAuth };
 
 /**
- * Throws if a value begins with "#". The library uses that prefix for unusual string types, and parses text with the
- * prefix as DER. An approved organisation could then become another one, such as system:masters, in the certificate.
+ * Returns the request's subject, and throws if a value begins with "#". The x509 library uses that prefix for unusual
+ * string types, and parses any value with the prefix as DER. An approved organisation could then turn into a different
+ * one, such as system:masters, in the certificate.
  */
 function subjectOf({ subjectName }: x509.Pkcs10CertificateRequest): x509.Name {
   const odd = subjectName

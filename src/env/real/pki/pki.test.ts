@@ -60,7 +60,7 @@ test("a key matches only its own certificate, and invalid PEM matches nothing", 
   expect(await pki.matches({ ...one, certificatePem: "torn" })).toBe(false);
 });
 
-test("a CSR gets a certificate with its key, subject and names, and a modified CSR is rejected", async () => {
+test("a certificate is issued for a valid CSR, but a tampered CSR is rejected", async () => {
   await import("reflect-metadata");
   const x509 = await import("@peculiar/x509");
   const algorithm = { name: "ECDSA", namedCurve: "P-256", hash: "SHA-256" };
@@ -95,7 +95,7 @@ test("a CSR gets a certificate with its key, subject and names, and a modified C
   expect(Math.round((info.notAfter - realClock.now()) / 60_000)).toBe(10);
 
   const bytes = new Uint8Array(request.rawData);
-  // The name's last letter.
+  // Tamper with the last letter of the common name.
   const at = Buffer.from(bytes).indexOf("jane") + 3;
   bytes[at] = "y".charCodeAt(0);
   expect(pki.readRequest(x509.PemConverter.encode(bytes, "CERTIFICATE REQUEST"))).rejects.toThrow(
@@ -109,7 +109,7 @@ test.each([
   ["1a0e", "system:masters"],
   // A UTF8String whose text is the hex DER of another string.
   ["0c21", "#0c0e73797374656d3a6d617374657273"],
-])("a CSR whose organisation would change in the certificate is rejected (%s)", async (header, text) => {
+])("rejects a CSR if its organisation would be re-encoded as a different value (%s)", async (header, text) => {
   await import("reflect-metadata");
   const x509 = await import("@peculiar/x509");
   const algorithm = { name: "ECDSA", namedCurve: "P-256", hash: "SHA-256" };

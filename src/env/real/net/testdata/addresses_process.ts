@@ -1,6 +1,8 @@
 /**
- * Runs one host's LoadBalancerAddresses. Reads one command per line: "hold ADDRESS..." (other hosts may take the
- * addresses over), "keep ADDRESS..." or "look ADDRESS...".
+ * Runs one host's LoadBalancerAddresses, and reads one command per line:
+ * - "hold ADDRESS...": assigns the addresses as shared, so that other hosts may take them over.
+ * - "keep ADDRESS...": assigns the addresses exclusively.
+ * - "look ADDRESS...": probes the addresses with ARP, and prints the addresses that have replied.
  */
 import { createInterface } from "node:readline";
 import type { Log } from "../../../log.ts";

@@ -28,7 +28,7 @@ function createHost(name: string, own: string) {
   return { pid, inside, mac };
 }
 
-/** Starts addresses_process.ts on a host, and returns a function that sends one command and reads the reply. */
+/** Starts addresses_process.ts on a host. The returned `send` sends one command and reads the reply. */
 function holder(pid: number) {
   const script = join(import.meta.dirname, "addresses_process.ts");
   const child = spawn("nsenter", ["-t", String(pid), "-n", process.execPath, script], {
@@ -68,7 +68,7 @@ try {
   await until("an answer", isReachable);
   assert.equal(cached(), a.mac);
   await until("it to be heard", async () => (await second.send(`look ${address}`)) === address);
-  // Other hosts reply to probes too. 192.0.2.13 plays the router.
+  // Other hosts reply to probes too. 192.0.2.13 stands in for the router.
   await until("a neighbour", async () => (await second.send("look 192.0.2.13")) === "192.0.2.13");
   assert.equal(await second.send("look 198.51.100.1"), "not probed: 198.51.100.1");
 
