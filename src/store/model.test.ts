@@ -92,7 +92,10 @@ const toOperation = (from: Step): Operation =>
     ? { type: "put", key: bytes(from.key), value: bytes(from.value) }
     : { type: "deleteRange", key: bytes(from.from), end: bytes(from.to) };
 
-/** Sorts by key. String order differs from byte order only beyond U+FFFF, which these keys do not use. */
+/**
+ * Converts a model state to the rows that a range should return, sorted by key. String order differs from byte order
+ * only beyond U+FFFF, which these keys do not use.
+ */
 const expected = (state: State) =>
   [...state].sort(([a], [b]) => (a < b ? -1 : 1)).map(([name, e]) => [name, e.value, e.create, e.mod, e.version]);
 

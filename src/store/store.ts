@@ -1,12 +1,13 @@
 /**
- * etcd's semantics, in bytes and independent of Kubernetes. The embedded store and the client for an external etcd both
- * implement this interface and pass the same contract suite (store_contract.ts).
+ * A key-value store with etcd's semantics. Keys and values are bytes, and nothing here is specific to Kubernetes. The
+ * embedded store and the client for an external etcd both implement this interface and pass the same contract suite
+ * (store_contract.ts).
  *
  * Guarantees:
  * - Strict serialisability: a txn or range that starts after another has finished sees its effect.
  * - `txn` resolves only after the change is durable (fdatasync has finished, on a quorum if there are several members)
- *   and applied. If it rejects with `Unavailable` or a timeout, the outcome is unknown. Any other rejection means that
- *   nothing changed.
+ *   and applied. If it throws `Unavailable` or times out, the outcome is unknown. Any other error means that nothing
+ *   changed.
  * - A revision is a safe integer. Each transaction that changes something increments it by one, and all changes of that
  *   transaction share it. A new store is at revision 1, as in etcd.
  * - A watcher sees every change in its range exactly once, in revision order, with all changes of a revision in one
@@ -19,7 +20,7 @@ export interface Store {
   watch(request: WatchRequest, listener: WatchListener): Watch;
   /** Discards the versions that were superseded at or before `revision`. */
   compact(revision: number): Promise<void>;
-  /** If `id` is 0 or absent, the store chooses one. */
+  /** Creates a lease. If `id` is 0 or absent, the store chooses an ID. */
   leaseGrant(ttlSeconds: number, id?: bigint): Promise<{ readonly id: bigint; readonly ttlSeconds: number }>;
   /** Deletes the lease and every key attached to it, in one revision. */
   leaseRevoke(id: bigint): Promise<void>;
@@ -30,8 +31,8 @@ export interface Store {
   /** The IDs of all leases, in ascending order. */
   leaseList(): Promise<bigint[]>;
   /**
-   * Calls `listener` immediately and on each change. It gets the term while this member is the leader and has applied
-   * all earlier entries, and undefined otherwise. Returns a function that unsubscribes.
+   * Calls `listener` immediately and whenever leadership changes. The argument is the term if this member is the leader
+   * and has applied all earlier entries, and undefined otherwise. Returns a function that unsubscribes.
    */
   onLeadership(listener: (term: number | undefined) => void): () => void;
   status(): StoreStatus;
@@ -133,7 +134,7 @@ export interface WatchRequest extends KeyRange {
 
 export interface WatchEvent {
   readonly type: "put" | "delete";
-  /** For a delete: the key and its modRevision (the deletion's revision); the rest is empty. */
+  /** For a delete, only the key and `modRevision` (the deletion's revision) are set. */
   readonly kv: KeyValue;
   readonly previous?: KeyValue;
 }
@@ -172,7 +173,7 @@ export interface StoreStatus {
   readonly alarm?: "NOSPACE" | "CORRUPT";
 }
 
-/** Peer messages encode these by index, so add new codes at the end. */
+/** The error codes. Peer messages encode them by index, so add new codes at the end. */
 export const storeErrorCodes = [
   "Compacted",
   "FutureRevision",

@@ -57,7 +57,10 @@ async function expectRejected(promise: Promise<unknown>, code: StoreErrorCode): 
   expect((await rejection(promise)).code).toBe(code);
 }
 
-/** The guarantees of every Store. Each implementation's tests call this with a factory for a new store. */
+/**
+ * Defines the tests that every Store must pass. Each implementation's test file calls this with a factory for a new
+ * store.
+ */
 export function storeContract(name: string, makeStore: () => Promise<StoreUnderTest>): void {
   describe(`${name} satisfies the store contract`, () => {
     let subject: StoreUnderTest;
@@ -149,7 +152,7 @@ export function storeContract(name: string, makeStore: () => Promise<StoreUnderT
       expect(response.kvs.map((kv) => [...kv.value])).toEqual(response.kvs.map((kv) => [...kv.key]));
     });
 
-    test("a range includes its start but not its end, and an empty or reversed range has no keys", async () => {
+    test("a range includes its start but not its end", async () => {
       for (const key of ["a", "b", "c"]) await write(key, key);
       const between = async (from: string, to: string) =>
         (await store.range({ key: bytes(from), end: bytes(to) })).kvs.map(brief);
@@ -219,7 +222,7 @@ export function storeContract(name: string, makeStore: () => Promise<StoreUnderT
       expect([kv?.createRevision, kv?.version]).toEqual([2, 3]);
     });
 
-    test("the branch is chosen by all comparisons together", async () => {
+    test("the success branch runs only if all comparisons hold", async () => {
       await write("a", "m");
       const choose = async (...compare: TxnRequest["compare"]) =>
         (await store.txn({ compare, success: [read("a")], failure: [] })).succeeded;
@@ -245,7 +248,7 @@ export function storeContract(name: string, makeStore: () => Promise<StoreUnderT
       ).toBe(false);
     });
 
-    test("a comparison of a range holds when it holds for every key in it", async () => {
+    test("a range comparison holds only if it holds for every key in the range", async () => {
       await write("a", "1");
       await write("b", "2");
       const choose = async (compare: TxnRequest["compare"][number]) =>
@@ -309,7 +312,7 @@ export function storeContract(name: string, makeStore: () => Promise<StoreUnderT
       expect((await store.txn(txn([either]))).revision).toBe(2);
     });
 
-    test("a nested transaction may delete a key that an earlier sibling puts, but other overlaps are rejected", async () => {
+    test("a nested transaction may delete a key put by an earlier nested transaction", async () => {
       const nested = (success: Operation[], failure: Operation[] = []): Operation => ({
         type: "txn",
         request: txn(success, { failure }),
@@ -340,7 +343,7 @@ export function storeContract(name: string, makeStore: () => Promise<StoreUnderT
       expect((await get("a"))?.version).toBe(1);
     });
 
-    test("a transaction with too many operations is rejected, and nested results keep their position", async () => {
+    test("a transaction with too many operations is rejected", async () => {
       const many = Array.from({ length: 3000 }, (_, at) => put(`k${at}`, ""));
       await expectRejected(store.txn(txn(many)), "InvalidArgument");
       await expectRejected(store.txn(txn([], { failure: many })), "InvalidArgument");
@@ -380,7 +383,7 @@ export function storeContract(name: string, makeStore: () => Promise<StoreUnderT
       expect(await list()).toEqual(["a=3", "b=1"]);
     });
 
-    test("ignoreValue and ignoreLease exclude a new value or lease, and the put returns the previous value", async () => {
+    test("ignoreValue and ignoreLease cannot be combined with a new value or lease", async () => {
       await expectRejected(store.txn(txn([put("a", "1", { ignoreValue: true })])), "InvalidArgument");
       await expectRejected(store.txn(txn([put("a", "1", { ignoreLease: true, lease: 7n })])), "InvalidArgument");
       await expectRejected(store.txn(txn([put("a", "1", { ignoreLease: true })])), "KeyNotFound");
@@ -418,7 +421,7 @@ export function storeContract(name: string, makeStore: () => Promise<StoreUnderT
       expect(await page({ revision: 5, limit: 1 })).toEqual(["a=3", 3, true]);
     });
 
-    test("compacting to the current revision keeps it readable, and a future revision is rejected", async () => {
+    test("the current revision stays readable after compacting to it", async () => {
       for (let at = 0; at < 3; at++) await write("a", `${at}`);
       await expectRejected(store.compact(5), "FutureRevision");
       await store.compact(4);
@@ -431,7 +434,7 @@ export function storeContract(name: string, makeStore: () => Promise<StoreUnderT
       await expectRejected(store.range({ key: bytes("") }), "InvalidArgument");
     });
 
-    test("a put can keep the value or the lease only of an existing key", async () => {
+    test("ignoreValue and ignoreLease require an existing key", async () => {
       await expectRejected(store.txn(txn([put("a", "", { ignoreValue: true })])), "KeyNotFound");
       const { id } = await store.leaseGrant(60);
       await store.txn(txn([put("a", "1", { lease: id })]));
@@ -442,7 +445,7 @@ export function storeContract(name: string, makeStore: () => Promise<StoreUnderT
       expect([kv && brief(kv), kv?.lease, kv?.version]).toEqual(["a=2", 0n, 3]);
     });
 
-    test("a rejected transaction changes nothing, even by its earlier operations", async () => {
+    test("a rejected transaction applies none of its operations", async () => {
       await expectRejected(store.txn(txn([put("a", "1"), put("b", "1", { lease: 4711n })])), "LeaseNotFound");
       expect(await list()).toEqual([]);
       expect(store.status().revision).toBe(1);
@@ -640,7 +643,7 @@ export function storeContract(name: string, makeStore: () => Promise<StoreUnderT
       w.cancel();
     });
 
-    test("a key that was put again without its lease outlives it", async () => {
+    test("a put without a lease detaches the key from its lease", async () => {
       const { id } = await store.leaseGrant(60);
       await store.txn(txn([put("a", "1", { lease: id })]));
       await write("a", "2");
@@ -684,7 +687,7 @@ export function storeContract(name: string, makeStore: () => Promise<StoreUnderT
       w.cancel();
     });
 
-    test("a transaction for any term but the leader's is rejected", async () => {
+    test("a transaction is rejected if its term is not the leader's current term", async () => {
       const terms: (number | undefined)[] = [];
       let wake = () => {};
       const forget = store.onLeadership((term) => {

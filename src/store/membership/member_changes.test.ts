@@ -12,7 +12,7 @@ describe("membership changes", () => {
     cluster = undefined;
   });
 
-  test("restarted members remember an applied promotion, and form a quorum without a lost member", async () => {
+  test("a promotion survives a power cut, so two of three members can form a quorum", async () => {
     for (let seed = 1; seed <= 5; seed++) {
       cluster = await membersOf(3, seed);
       await cluster.until(
@@ -44,7 +44,7 @@ describe("membership changes", () => {
     }
   });
 
-  test("the only member restarts after its removal was rejected", async () => {
+  test("a single-member cluster restarts after rejecting the removal of its only member", async () => {
     cluster = await membersOf(1);
     const [only] = cluster.machines;
     if (only === undefined) throw new Error("there is one");
@@ -57,7 +57,7 @@ describe("membership changes", () => {
     expect(await cluster.wait(get(only.store, "a"))).toBe("2");
   });
 
-  test("the member that remains after a removal restarts alone", async () => {
+  test("the last member restarts alone after the other member is removed", async () => {
     cluster = await membersOf(2);
     const leader = cluster.leader();
     const [other] = cluster.followers();
@@ -97,7 +97,8 @@ describe("membership changes", () => {
         gone.kill();
       }
       await cluster.clock.advance(2000);
-      // A rejection by a single peer proves nothing, because that peer may be out of date.
+      // Being rejected by a single peer does not prove that the member was removed, because that peer's member list may
+      // be out of date.
       if (when === "while it was offline") {
         other.kill();
         await cluster.wait(gone.start());
@@ -135,7 +136,7 @@ describe("membership changes", () => {
       expect(lackedItself).toBe(true);
     });
 
-  test("a member that was replaced under the same key rejoins instead of considering itself removed", async () => {
+  test("a member rejoins after it is replaced by a new member with the same key", async () => {
     cluster = await membersOf(3);
     const old = cluster.leader();
     const [via] = cluster.followers();
@@ -150,7 +151,7 @@ describe("membership changes", () => {
     expect(old.failure?.message).toContain("it is rejoining the cluster");
   });
 
-  test('a follower that removes itself gets no "no such member" error if the leader dies meanwhile', async () => {
+  test('a follower\'s self-removal does not fail with "no such member" if the leader crashes', async () => {
     for (let seed = 1; seed <= 10; seed++) {
       cluster = await membersOf(3, seed);
       const leader = cluster.leader();
@@ -164,7 +165,7 @@ describe("membership changes", () => {
       await cluster.clock.advance(seed / 4);
       leader.kill();
       await cluster.wait(leader.start());
-      // The peers disconnect it, so it may not learn the outcome.
+      // The peers disconnect the removed follower, so it may not receive the result.
       expect(["done", "Unavailable"]).toContain(await cluster.wait(removal));
       await cluster.wait(leader.store.range({ key: bytes("a") }));
       expect(leader.store.members().map(({ id }) => id)).not.toContain(memberId);
@@ -216,7 +217,7 @@ describe("membership changes", () => {
     await cluster.wait(put(fresh.store, "a", "2"));
   });
 
-  test("a member that was offline accepts a leader that joined meanwhile", async () => {
+  test("a restarted member accepts a leader that joined during its downtime", async () => {
     cluster = await membersOf(3);
     const leader = cluster.leader();
     const [offline] = cluster.followers();

@@ -10,19 +10,25 @@ import type { RenameGuard } from "./peer_discovery.ts";
 
 /** The maximum number of entries by which a learner may lag when it is promoted. */
 const maxLagEntries = 1000;
-/** Slightly more than an election timeout, because a witness is contacted only once per timeout. */
+/**
+ * How long to retry a rejected membership change. Slightly longer than an election timeout, because the leader contacts
+ * a witness only once per election timeout.
+ */
 const responseTimeoutMs = 2000;
 
 export interface MemberChangesOptions {
   readonly replica: Replica;
   readonly clock: Clock;
   readonly random: Random;
-  /** Whether a register is configured for a witness without a process. */
+  /**
+   * Whether a register is configured. A register is external storage that acts as a witness (a voter without data), so
+   * that no witness process is needed.
+   */
   readonly hasRegister: boolean;
   readonly guardRename?: RenameGuard | undefined;
 }
 
-/** A witness serves no clients. */
+/** Returns the client URLs to store for a member. A witness has none, because it serves no clients. */
 const urlsOf = ({ role }: Member, urls: readonly string[]) => (role === "witness" ? [] : urls);
 
 /** Proposes membership changes, and validates them on the leader. `ClusterStore` documents the guarantees. */
@@ -65,8 +71,8 @@ export class MemberChanges {
   }
 
   /**
-   * Replaces a witness in two steps, because the old one may still be running, and some old and new majorities do not
-   * overlap. If the second step fails, the caller retries.
+   * Replaces a witness in two steps: remove, then add. A single step would be unsafe, because the old witness may still
+   * be running, and an old and a new majority might not overlap. If the second step fails, the caller retries.
    */
   async #changeWitness(old: Member, member: NewMember): Promise<Member> {
     if (member.role !== "witness")
@@ -109,8 +115,9 @@ export class MemberChanges {
   }
 
   /**
-   * Proposes a change, and retries a rejection briefly while `mayChange` returns true. A leader that is new or was
-   * stalled has not heard from every member yet, and rejects changes that it would allow a moment later.
+   * Proposes a change. If the leader rejects it, retries for a short time while `mayChange` returns true. A new or
+   * recently stalled leader has not heard from every member yet, so it rejects changes that it would allow a moment
+   * later.
    */
   async #proposeWithRetry(command: Command, mayChange: () => boolean): Promise<void> {
     const { clock } = this.#options;
@@ -139,7 +146,10 @@ export class MemberChanges {
     await this.#update(member, { ...member, ...change });
   }
 
-  /** The addresses change even if the name is rejected, because the others must still reach the member. */
+  /**
+   * Updates a member's addresses, then its name. The addresses are updated even if the new name is rejected, because
+   * the other members must still be able to reach this member.
+   */
   async #update(known: Member, { name, peerAddresses, clientUrls }: MemberDetails): Promise<void> {
     const { guardRename = (_renamed, write) => write() } = this.#options;
     const write = async (member: Member) => void (await this.#replica.propose({ type: "memberUpdate", member }));
@@ -169,8 +179,8 @@ export class MemberChanges {
   }
 
   /**
-   * Gives a member that lost its data a new ID, because it may have forgotten votes and acknowledgements under the old
-   * one.
+   * Re-adds a member that lost its data. The member gets a new ID, because it no longer has a record of the votes and
+   * acknowledgements that it sent under the old ID.
    */
   async #readdMember(publicKey: string, member: Member): Promise<PeerResponse> {
     const { members } = this.#replica.state;
@@ -233,7 +243,8 @@ export class MemberChanges {
           command.type === "memberReplace" ? "Unavailable" : "InvalidArgument",
           `Cannot remove member ${state.members.nameOf(command.id)}: only ${alive.length} of the ${rest.length} remaining members can be reached, which is not a quorum. Start the others first`,
         );
-      // With a witness, this may be the only up-to-date member. Removing it would block writes until another caught up.
+      // In a cluster with a witness, the member to remove may be the only one with up-to-date data. Removing it would
+      // block writes until another member caught up.
       const dataMembers = rest.filter(({ role }) => role === "voter");
       if (dataMembers.length > 0 && dataMembers.every(({ id }) => (lagOf(id) ?? 0) > maxLagEntries))
         throw new StoreError(

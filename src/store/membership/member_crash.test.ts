@@ -1,6 +1,6 @@
 /**
- * Crash and corruption tests, like those in recovery/, for the additional files of a member of a multi-member cluster:
- * the member list, the rejoin marker and a snapshot from a peer.
+ * Crash and corruption tests for the files that exist only in a multi-member cluster: the member list, the rejoin
+ * marker and a snapshot received from a peer. See recovery/ for the other files.
  */
 import { describe, expect, setDefaultTimeout, test } from "bun:test";
 import type { StoreCluster, StoreMachine } from "../../sim/store_cluster.ts";
@@ -62,7 +62,7 @@ async function startAndCatchUp(
   return !machine.disk.isDown;
 }
 
-/** Adds the member to the cluster and starts it with the new slot. */
+/** Adds the machine to the cluster as a learner, and starts it with the new member ID. */
 async function join(cluster: StoreCluster, machine: StoreMachine): Promise<void> {
   const { store } = cluster.leader();
   const { id: memberId } = await store.memberAdd({
@@ -75,7 +75,7 @@ async function join(cluster: StoreCluster, machine: StoreMachine): Promise<void>
   await machine.start({ clusterId: store.status().clusterId, memberId, members: store.members() });
 }
 
-/** Restarts like a joining server: it requests a slot unless it already has a store. */
+/** Restarts the machine as a joining server would: it joins the cluster again unless it already has a store. */
 async function restart(cluster: StoreCluster, machine: StoreMachine): Promise<void> {
   if (machine.disk.isDown) machine.disk.restore();
   const hasStore = await containsStore(machine.disk, directory);
@@ -83,7 +83,9 @@ async function restart(cluster: StoreCluster, machine: StoreMachine): Promise<vo
   expect(isIn).toBe(true);
 }
 
-/** Checks that there are three voters with the same complete state, and that the cluster survives losing one. */
+/**
+ * Checks that there are three voters with the same complete state, and that the cluster survives the loss of one voter.
+ */
 async function checkHealthy(cluster: StoreCluster, machine: StoreMachine): Promise<void> {
   await cluster.until(() => cluster.machines.every((each) => roles(each).join() === "voter,voter,voter"));
   const { count, revision } = await cluster.wait(
@@ -111,8 +113,8 @@ async function atEveryOperation(one: (cut: number) => Promise<boolean>): Promise
   throw new Error("It does not end");
 }
 
-describe("After a power cut at any disk operation, a member that", () => {
-  test("was joining either joins again or continues, and ends up in the same cluster", async () => {
+describe("A power cut at any disk operation", () => {
+  test("does not prevent a new member from joining the cluster", async () => {
     let [empty, begun] = [0, 0];
     const operations = await atEveryOperation(async (cut) => {
       const cluster = await clusterOf(2, cut);
@@ -135,7 +137,7 @@ describe("After a power cut at any disk operation, a member that", () => {
     expect(begun).toBeGreaterThan(20);
   });
 
-  test("was installing a peer's snapshot has the old or the new state, and the transfer resumes", async () => {
+  test("does not prevent a member from installing a peer's snapshot", async () => {
     let partial = 0;
     const operations = await atEveryOperation(async (cut) => {
       const cluster = await clusterOf(3, cut, 64 * 1024);
@@ -160,7 +162,7 @@ describe("After a power cut at any disk operation, a member that", () => {
     expect(partial).toBeGreaterThan(1);
   });
 
-  test("was rejoining after corruption either retries or has its new ID, and never bootstraps a cluster", async () => {
+  test("does not prevent a corrupt member from rejoining the same cluster", async () => {
     const operations = await atEveryOperation(async (cut) => {
       const cluster = await clusterOf(3, cut);
       await fill(cluster, cluster.leader(), keys);
@@ -186,7 +188,7 @@ async function damageLog({ disk }: StoreMachine): Promise<void> {
 }
 
 describe("Bit rot in members.json", () => {
-  test("in any bit is detected, or yields another readable list", async () => {
+  test("is usually detected and never makes the reader throw", async () => {
     const cluster = await clusterOf(3, 1);
     const [machine] = cluster.machines;
     if (machine === undefined) throw new Error("there are machines");
@@ -202,7 +204,7 @@ describe("Bit rot in members.json", () => {
     await cluster.close();
   });
 
-  test("does not affect a healthy member, and a damaged member fails, waits, or rejoins the same cluster", async () => {
+  test("never makes a member bootstrap a new cluster", async () => {
     let [refused, waiting, back] = [0, 0, 0];
     const path = `${directory}/members.json`;
     for (let offset = 0; ; offset += 23) {

@@ -12,7 +12,7 @@ import { bytes, get, idOf, membersOf, put } from "./members.test_support.ts";
 
 setDefaultTimeout(60_000);
 
-describe("a store of several members", () => {
+describe("a multi-member store", () => {
   let cluster: StoreCluster | undefined;
   afterEach(async () => {
     await cluster?.close();
@@ -32,7 +32,7 @@ describe("a store of several members", () => {
     }
   });
 
-  test("the cluster continues when the leader is killed, and the leader catches up after a restart", async () => {
+  test("writes continue after the leader is killed", async () => {
     cluster = await membersOf(3);
     const leader = cluster.leader();
     await cluster.wait(put(leader.store, "a", "1"));
@@ -44,7 +44,7 @@ describe("a store of several members", () => {
     expect(await cluster.wait(get(leader.store, "a"))).toBe("2");
   });
 
-  test("a leader whose process exits is replaced within a second, and a silent one within seven", async () => {
+  test("replaces a killed leader within one second and an unreachable leader within seven", async () => {
     for (let seed = 1; seed <= 10; seed++)
       for (const [how, limitMs] of [
         ["kill", 1000],
@@ -63,7 +63,7 @@ describe("a store of several members", () => {
       }
   });
 
-  test("without a quorum, requests wait as long as an election may take, and later ones fail immediately", async () => {
+  test("requests fail immediately once there has been no leader for longer than an election takes", async () => {
     cluster = await membersOf(3);
     const { clock } = cluster;
     const [left, ...others] = cluster.machines;
@@ -119,7 +119,7 @@ describe("a store of several members", () => {
     expect(await cluster.wait(asked)).toBe("1");
   });
 
-  test("a killed follower syncs entries that were only in its page cache before it acknowledges them", async () => {
+  test("a restarted follower syncs page-cached entries to disk before acknowledging them", async () => {
     for (let seed = 1; seed <= 6; seed++) {
       cluster = await membersOf(3, seed, { snapshotBytes: 2000 });
       const leader = cluster.leader();
@@ -146,7 +146,7 @@ describe("a store of several members", () => {
     }
   });
 
-  test("a forwarded write survives the death of the leader that received it", async () => {
+  test("a forwarded write is applied exactly once if the leader crashes", async () => {
     for (let seed = 1; seed <= 10; seed++) {
       cluster = await membersOf(3, seed);
       const leader = cluster.leader();
@@ -164,7 +164,7 @@ describe("a store of several members", () => {
     }
   });
 
-  test("forwarded writes all succeed even if together they exceed the leader's free log space", async () => {
+  test("forwarded writes succeed even if their total size exceeds the leader's free log space", async () => {
     cluster = await membersOf(3, 1, { segmentBytes: 8192 });
     const [follower] = cluster.followers();
     if (follower === undefined) throw new Error("there are followers");
@@ -173,7 +173,7 @@ describe("a store of several members", () => {
     expect((await cluster.wait(store.range({ key: bytes("k"), end: bytes("l"), countOnly: true }))).count).toBe(40);
   });
 
-  test("a delayed rejection from the leader does not affect writes that the follower makes after a restart", async () => {
+  test("a rejection sent before a follower's restart does not affect its later writes", async () => {
     const held: (() => void)[] = [];
     let isHeld = true;
     const holding = (link: PeerLink): PeerLink => ({
@@ -228,7 +228,7 @@ describe("a store of several members", () => {
     expect(leader.store.status()).toMatchObject({ term, revision: revision + 40 });
   });
 
-  test("a write that is lost with the connection to the leader is resent soon after reconnecting", async () => {
+  test("resends a write that was lost when the connection to the leader dropped", async () => {
     let isLost = false;
     const losing = (link: PeerLink): PeerLink => ({
       open: async (opening, handler) => {
@@ -261,7 +261,7 @@ describe("a store of several members", () => {
     expect(follower.store.status()).toMatchObject({ term, revision: 2 });
   });
 
-  test("a write that reaches its former leader a second time is applied only once", async () => {
+  test("applies a write only once if it is resent to the former leader", async () => {
     let blockedKey: string | undefined;
     let sendAgain: (() => void) | undefined;
     /** Allows a forwarded proposal to be replayed, and drops log entries (but not heartbeats) for one member. */
@@ -306,7 +306,7 @@ describe("a store of several members", () => {
     expect(after.store.status().revision).toBe(3);
   });
 
-  test("a first member that is killed after adding a learner, but before its next snapshot, still accepts it", async () => {
+  test("the first member accepts a new learner even if it crashes before its next snapshot", async () => {
     cluster = await membersOf(1);
     const [first] = cluster.machines;
     if (first === undefined) throw new Error("there is one");
@@ -345,7 +345,7 @@ describe("a store of several members", () => {
     for (const how of ["pause", "suspend"] as const) {
       leader[how]();
       await clock.advance(800);
-      // This read arrives before any tick, so by its tick count the lease would still be valid.
+      // The leader has not ticked since it was paused, so a lease measured in ticks would wrongly still be valid.
       const [value, afterMs] = await timedRead();
       expect([value, afterMs]).toEqual(["none", 500]);
       leader.resume();
@@ -380,7 +380,7 @@ describe("a store of several members", () => {
     expect(await get(leader.store, "a", true)).toBe("1");
   });
 
-  test("a member that was partitioned for long gets a snapshot, and its watchers miss nothing", async () => {
+  test("watchers miss no events when a partitioned member catches up from a snapshot", async () => {
     cluster = await membersOf(3, 1, { snapshotBytes: 50_000, compaction: "off" });
     const leader = cluster.leader();
     const [offline] = cluster.followers();
@@ -408,7 +408,7 @@ describe("a store of several members", () => {
     expect(offline.store.status().revision).toBe(before.revision);
   }, 120_000);
 
-  test("a member that is writing a smaller snapshot when a peer's snapshot arrives keeps the newer one", async () => {
+  test("a local snapshot in progress does not overwrite a newer snapshot from a peer", async () => {
     const errors: string[] = [];
     const log: Log = { ...silentLog, error: (message) => errors.push(message), with: () => log };
     const store = { snapshotBytes: 1000, compaction: "off" } as const;
@@ -488,7 +488,7 @@ describe("a store of several members", () => {
     await cluster.wait(put(broken.store, "after", "2"));
   });
 
-  test("a member whose disk was rolled back rejoins with a new ID, and never votes under the old one", async () => {
+  test("a member rejoins with a new ID after its disk is rolled back", async () => {
     for (let seed = 1; seed <= 6; seed++) {
       cluster = await membersOf(3, seed, seed % 2 === 0 ? { snapshotBytes: 2000 } : {});
       const leader = cluster.leader();
@@ -526,7 +526,7 @@ describe("a store of several members", () => {
     }
   });
 
-  test("a leader whose disk is full transfers leadership, and writes continue", async () => {
+  test("a leader transfers leadership when its disk is full", async () => {
     for (let seed = 1; seed <= 4; seed++) {
       cluster = await membersOf(3, seed, { segmentBytes: 8192 });
       const full = cluster.leader();
@@ -550,7 +550,7 @@ describe("a store of several members", () => {
     }
   });
 
-  test("all members report full disks, and reject writes immediately, naming those members, if too few have space", async () => {
+  test("rejects writes immediately if a majority of the members have full disks", async () => {
     cluster = await membersOf(3, 1, { segmentBytes: 8192 });
     const { clock, machines } = cluster;
     const leader = cluster.leader();
@@ -581,7 +581,7 @@ describe("a store of several members", () => {
     for (const { store } of machines) expect(await cluster.wait(get(store, "a"))).toBe("1");
   });
 
-  test("a follower whose disk is full rejects requests immediately, with its name, until space is freed", async () => {
+  test("a follower with a full disk rejects requests until space is freed", async () => {
     cluster = await membersOf(3, 1, { segmentBytes: 8192 });
     const { clock } = cluster;
     const leader = cluster.leader();
@@ -598,7 +598,7 @@ describe("a store of several members", () => {
     expect(await cluster.wait(get(full.store, "a"))).toBe("39".padEnd(1000));
   });
 
-  test("a damaged member waits until the others have a leader, then rejoins", async () => {
+  test("a damaged member rejoins once the other members have elected a leader", async () => {
     cluster = await membersOf(3);
     const [first, second, third] = cluster.machines;
     if (!first || !second || !third) throw new Error("three machines are expected");
@@ -614,7 +614,7 @@ describe("a store of several members", () => {
     expect(await cluster.wait(get(third.store, "k49"))).toBe("x".repeat(100));
   });
 
-  test("a member that returns with its key but without its data gets a new ID", async () => {
+  test("a member gets a new ID if it rejoins with the same key but no data", async () => {
     cluster = await membersOf(3);
     const leader = cluster.leader();
     const [wiped] = cluster.followers();
@@ -658,7 +658,7 @@ describe("a store of several members", () => {
     }
   });
 
-  test("alarms are replicated and can be cleared through any member, and are raised again if the cause remains", async () => {
+  test("a cleared NOSPACE alarm is raised again until the store is below its quota", async () => {
     cluster = await membersOf(3, 1, { quotaBytes: 20_000, compaction: "off" });
     const leader = cluster.leader();
     const [follower] = cluster.followers();
@@ -708,7 +708,7 @@ describe("a store of several members", () => {
     expect(await cluster.wait(leader.store.leaseList())).toEqual([id]);
   });
 
-  test("a leader that was paused for long does not use its own clock to expire a lease", async () => {
+  test("a leader does not expire leases by its own clock after a long pause", async () => {
     for (let seed = 1; seed <= 5; seed++) {
       cluster = await membersOf(3, seed);
       const leader = cluster.leader();

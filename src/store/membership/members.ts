@@ -26,7 +26,7 @@ export class Members {
     this.#members = new Map(members.map((member) => [member.id, member]));
   }
 
-  /** Sorted by ID. */
+  /** Returns the members, sorted by ID. */
   list(): Member[] {
     return [...this.#members.values()].sort((a, b) => (a.id < b.id ? -1 : 1));
   }
@@ -71,7 +71,7 @@ export class Members {
     return members;
   }
 
-  /** Throws InvalidArgument and changes nothing if the change is invalid for the current members. */
+  /** Applies a change. If the change is invalid for the current members, throws InvalidArgument and changes nothing. */
   apply(change: MemberChange): void {
     this.changes++;
     switch (change.type) {
@@ -121,7 +121,10 @@ export class Members {
     }
   }
 
-  /** Allows only one witness, and none beside a single data member, where it would only be another point of failure. */
+  /**
+   * Throws unless a witness (a voter without data) may be added. A cluster may have only one witness, and needs two
+   * data members first. With a single data member, a witness would only be another point of failure.
+   */
   #checkWitness(): void {
     const having = (role: Member["role"]) => this.list().filter((member) => member.role === role).length;
     if (having("witness") > 0)

@@ -3,7 +3,10 @@ import { type Disk, DiskError } from "../../env/disk.ts";
 import type { Member } from "../cluster.ts";
 import { StoreError } from "../store.ts";
 
-/** The contents of members.json: the peers to contact if the snapshot and log are unreadable. Only a hint. */
+/**
+ * The contents of members.json: the peers to contact if the snapshot and log are unreadable. The list is only a hint
+ * and may be out of date.
+ */
 export interface KnownMembers {
   readonly clusterId: bigint;
   readonly members: readonly Member[];
@@ -12,7 +15,7 @@ export interface KnownMembers {
 /** A cluster or member ID in hexadecimal. */
 export const IdText = z.string().regex(/^[0-9a-f]{1,16}$/);
 
-/** A member in JSON. */
+/** The JSON form of a member. */
 export const MemberText = z.object({
   id: IdText,
   name: z.string(),
@@ -32,7 +35,7 @@ export function readIdText(text: string): bigint {
 }
 
 export function memberText({ id, peerAddresses, clientUrls, ...rest }: Member): MemberText {
-  // An earlier release stored the URLs that a witness named. No client may be directed there.
+  // An earlier release stored client URLs for witnesses. Drop them, because a witness serves no clients.
   const urls = rest.role === "witness" ? [] : [...clientUrls];
   return { id: idText(id), ...rest, peerAddresses: [...peerAddresses], clientUrls: urls };
 }
@@ -54,7 +57,7 @@ export async function writeMembersFile(
   await disk.writeFileAtomic(pathOf(directory), new TextEncoder().encode(`${JSON.stringify(file, null, 2)}\n`));
 }
 
-/** Returns undefined if the file is missing or unreadable. */
+/** Reads members.json. Returns undefined if the file is missing or unreadable. */
 export async function readMembersFile(disk: Disk, directory: string): Promise<KnownMembers | undefined> {
   try {
     const text = new TextDecoder().decode(await disk.readFile(pathOf(directory)));

@@ -17,13 +17,16 @@ export interface ClusterOptions {
   /** The base64 SHA-256 of the subject public key info of `identity`. */
   readonly publicKey: string;
   readonly self: MemberDetails;
-  /** Storage for a witness without a process (`registerMember`). All data members must use the same registers. */
+  /**
+   * External storage that acts as a witness (a voter without data), so that no witness process is needed. See
+   * `registerMember`. All data members must use the same registers.
+   */
   readonly witness?: WitnessRegisters;
-  /** If absent, a member may take any name. */
+  /** Checks whether a member may be renamed. If absent, any name is allowed. */
   readonly guardRename?: RenameGuard;
 }
 
-/** Calls `write` if the member may have the name in `renamed`. Otherwise rejects with InvalidArgument. */
+/** Calls `write` if the member is allowed to use the name in `renamed`. Otherwise throws InvalidArgument. */
 export type RenameGuard = (renamed: Member, write: () => Promise<void>) => Promise<void>;
 
 export interface PeerDiscoveryOptions {
@@ -61,8 +64,9 @@ export class PeerDiscovery {
   #isCaughtUp = false;
   /** The witness to which member lists are sent. Kept briefly after its removal. */
   #witness: Member | undefined;
-  /** The member list before the last change. `#leaving` holds the members that were just removed. */
+  /** The member list before the last change. */
   #before: readonly Member[] = [];
+  /** The members that were just removed. They stay connected for `removalGraceMs`. */
   #leaving: readonly Member[] = [];
   #saving: Promise<void> = Promise.resolve();
 
@@ -84,7 +88,7 @@ export class PeerDiscovery {
     this.#hints = members;
   }
 
-  /** Opens the peer network, which a single-member store does not need. Rejects if the port is in use. */
+  /** Opens the peer network, which a single-member store does not need. Throws if the port is in use. */
   async open(): Promise<void> {
     const { cluster, clock, log, clusterId, inbox, isStopped, opened } = this.#options;
     if (cluster === undefined)
@@ -110,8 +114,8 @@ export class PeerDiscovery {
   }
 
   /**
-   * Retries `open` until it succeeds. Used when the log adds peers after startup, when it is too late to fail the
-   * start.
+   * Retries `open` until it succeeds. Used when a log entry adds peers after startup, because a failure to listen can
+   * no longer abort the startup at that point.
    */
   async openLater(): Promise<void> {
     const { cluster, clock, log, isStopped } = this.#options;
@@ -125,7 +129,10 @@ export class PeerDiscovery {
     }
   }
 
-  /** The applied members, plus those known only from hints. The applied state wins if an ID or key appears in both. */
+  /**
+   * Returns the applied members, plus any others from hints, peers' lists and recent removals. If an ID or key appears
+   * twice, the applied member takes precedence.
+   */
   #known(): readonly Member[] {
     const { members, index } = this.#options.state();
     const receive = this.#received.index > index ? this.#received.members : [];
@@ -160,10 +167,10 @@ export class PeerDiscovery {
   }
 
   /**
-   * Sends the member list to a peer. A peer that was offline may not know the current leader and would reject it, so it
-   * learns of new members from those that it knows, even if they have just started. The index shows which list is
-   * newer. Witnesses are skipped, because a witness may have forgotten its last index and would mistake an old list for
-   * its removal (see `notifyWitness`).
+   * Sends the member list to a peer. A peer that was offline would reject a leader that joined in the meantime, so
+   * every member sends its list, even right after startup. The peer uses the index to pick the newest list. Witnesses
+   * are skipped: a witness may have lost its last index, and would then read an old list as its own removal (see
+   * `notifyWitness`).
    */
   announce(id: bigint): void {
     const role = this.#known().find((member) => member.id === id)?.role;
@@ -193,8 +200,8 @@ export class PeerDiscovery {
   }
 
   /**
-   * Sends the member list to the witness, which has no log to learn its peers from. A removed witness is notified
-   * before it is disconnected.
+   * Sends the member list to the witness, which has no log and so cannot learn of its peers any other way. A removed
+   * witness is notified before it is disconnected.
    */
   notifyWitness(): void {
     if (!this.#isCaughtUp || this.#peers === undefined) return;

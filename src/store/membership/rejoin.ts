@@ -10,9 +10,9 @@ const callTimeoutMs = 5000;
 const retryMs = 500;
 
 /**
- * Requests a new ID from the other members, which recognize this member by its key. A member with damaged data must not
- * keep its old ID, because it may have forgotten votes and acknowledgements. Waits until a leader grants the request.
- * Throws InvalidArgument if the key no longer belongs to a member.
+ * Requests a new member ID from the other members, which recognize this member by its key. A member with damaged data
+ * must not keep its old ID, because it may have lost the record of its votes and acknowledgements. Waits until a leader
+ * grants the request. Throws InvalidArgument if the key no longer belongs to a member.
  */
 export async function requestMemberSlot(
   known: KnownMembers,

@@ -4,8 +4,8 @@ import { StoreError } from "../store.ts";
 export const anyMember = 0n;
 
 /**
- * NOSPACE: the quota is exceeded, so no data may be added. CORRUPT: members' data differs, so transactions may not
- * write.
+ * The alarm types. NOSPACE means that the quota is exceeded, so no data may be added. CORRUPT means that the members'
+ * data differs, so transactions may not write.
  */
 export const alarmKinds = ["NOSPACE", "CORRUPT"] as const;
 
@@ -28,7 +28,7 @@ export class Alarms {
     this.#raised = [...alarms];
   }
 
-  /** Oldest first. */
+  /** Returns the active alarms, oldest first. */
   list(): readonly Alarm[] {
     return [...this.#raised];
   }
@@ -47,8 +47,8 @@ export class Alarms {
   }
 
   /**
-   * Clears the CORRUPT alarms that a removed or replaced member may have caused. The next check finds any other
-   * mismatch.
+   * Clears the CORRUPT alarms that a removed or replaced member may have caused. If a mismatch remains, the next
+   * consistency check raises a new alarm.
    */
   memberGone(id: bigint): void {
     this.#raised = this.#raised.filter(
@@ -76,7 +76,9 @@ function corruptionMessage(member: bigint): string {
     : `The members' data is inconsistent, and the data of member ${id} is wrong. All writes are rejected. Remove that member (wherry member remove ${id}), ${again}`;
 }
 
-/** NOSPACE clears only below this fraction of the quota, so that the alarm does not flap near the limit. */
+/**
+ * The fraction of the quota below which NOSPACE is cleared. The margin keeps the alarm from flapping near the limit.
+ */
 const clearedBelow = 0.95;
 
 /** Returns the NOSPACE alarm changes that the leader should propose, if any. Called after each apply. */

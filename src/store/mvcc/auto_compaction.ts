@@ -1,22 +1,24 @@
 import type { Clock } from "../../env/clock.ts";
 
 export interface CompactionPolicy {
-  /** Older history is compacted. 0 means no age limit. */
+  /** History older than this is compacted. 0 means no age limit. */
   readonly maxAgeMs: number;
   /** The approximate maximum number of revisions to retain. 0 means no limit. */
   readonly maxRevisions: number;
 }
 
-/** Five minutes, like the Kubernetes API server's compaction of etcd. */
+/** The default policy. It retains five minutes of history, as the Kubernetes API server does with etcd. */
 export const defaultCompaction: CompactionPolicy = { maxAgeMs: 300_000, maxRevisions: 10_000 };
 
 /**
- * Compacting less than 1% of `maxRevisions` waits until this multiple of `maxAgeMs` has passed since the last
- * compaction.
+ * A small compaction (less than 1% of `maxRevisions`) is postponed until `maxAgeMs` times this factor has passed since
+ * the last compaction.
  */
 const smallBacklogAgeFactor = 12;
 
-/** Decides when to compact. It has no timer and is consulted after writes, so that an idle store writes nothing. */
+/**
+ * Decides when to compact. The store calls it after writes instead of on a timer, so that an idle store writes nothing.
+ */
 export class AutoCompaction {
   readonly #clock: Clock;
   readonly #policy: CompactionPolicy;
@@ -53,7 +55,7 @@ export class AutoCompaction {
     }
     if (target <= compactRevision || target > revision) return undefined;
     const now = this.#clock.monotonicMs();
-    // Postpone small compactions, which would otherwise be most of what an idle cluster writes.
+    // Postpone small compactions. Otherwise they would account for most of an idle cluster's writes.
     if (target - compactRevision < maxRevisions / 100 && now - this.#dueAtMs < maxAgeMs * smallBacklogAgeFactor)
       return undefined;
     this.#dueAtMs = now;

@@ -2,7 +2,7 @@ import { expect, test } from "bun:test";
 import fc from "fast-check";
 import { IntervalIndex } from "./interval_index.ts";
 
-test("An interval index finds the intervals that contain a key after any sequence of additions and removals", () => {
+test("finds the intervals containing a key after any sequence of additions and removals", () => {
   const name = fc.string({ unit: fc.constantFrom("a", "b", "c"), maxLength: 4 });
   const step = fc.record({ low: name, high: name, remove: fc.boolean(), key: name });
   fc.assert(
@@ -33,7 +33,7 @@ test("An interval index finds the intervals that contain a key after any sequenc
   );
 });
 
-test("An index of ten thousand intervals visits fewer than a hundred per lookup", () => {
+test("a lookup among 10,000 intervals visits fewer than 100", () => {
   let visits = 0;
   const index = new IntervalIndex();
   for (let at = 0; at < 10_000; at++) {

@@ -48,7 +48,7 @@ export class IntervalIndex<T extends Interval> {
     return seed >>> 0;
   }
 
-  /** The caller must ensure that no other item has the same bounds. */
+  /** Adds an interval. The caller must ensure that no other item has the same bounds. */
   add(item: T): void {
     const node: Node<T> = {
       item,

@@ -43,7 +43,7 @@ class Pair {
 
 const top = "\u{ffff}";
 
-describe("A tree of keys", () => {
+describe("KeyTree", () => {
   test("agrees with a plain map over any sequence of changes", () => {
     const name = fc.integer({ min: 0, max: 400 }).map((number) => `k${number}`);
     const change = fc.record({ name, live: fc.boolean(), remove: fc.integer({ min: 0, max: 9 }) });

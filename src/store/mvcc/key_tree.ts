@@ -1,6 +1,6 @@
 /** The maximum number of keys in a tree node. */
 const order = 64;
-/** A node with fewer keys is merged with a sibling if the result has at most `targetFill` keys. */
+/** A node with fewer than this many keys is merged with a sibling if the result has at most `targetFill` keys. */
 const minFill = 16;
 const targetFill = 48;
 
@@ -52,8 +52,9 @@ function present<T>(value: T | undefined): T {
 }
 
 /**
- * A B+ tree from names to values that can count the live values in a range in logarithmic time. A change takes two
- * calls, so that the tree is descended only once: `locate` finds the position, and `setLocated` or `remove` uses it.
+ * A B+ tree from names to values. It can count the live values (those for which `isLive` returns true) in a range in
+ * logarithmic time. A change takes two calls, so that the tree is descended only once: `locate` finds the position, and
+ * `setLocated` or `remove` uses it.
  */
 export class KeyTree<V> {
   readonly #isLive: (value: V) => boolean;
@@ -174,7 +175,9 @@ export class KeyTree<V> {
     for (let depth = 0; depth < this.#depth; depth++) present(this.#path[depth]).live += change;
   }
 
-  /** `append` means that names are being inserted in order, so the left node can stay almost full. */
+  /**
+   * Splits a full leaf. `append` means that names are being inserted in order, so the left node can stay almost full.
+   */
   #splitLeaf(leaf: Leaf<V>, append: boolean): void {
     const middle = append ? order - 2 : order >> 1;
     const names = leaf.names.splice(middle);

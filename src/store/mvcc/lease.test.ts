@@ -31,7 +31,7 @@ function setup() {
 }
 
 describe("Leases", () => {
-  test("that expire together are revoked at a thousand per second, each exactly once", async () => {
+  test("are revoked at about 1,000 per second if many expire together", async () => {
     const { clock, leases, revoked } = setup();
     for (let id = 1n; id <= 3000n; id++) leases.grant(id, 10);
     leases.promote();
@@ -129,7 +129,7 @@ describe("Leases", () => {
       acknowledged = true;
     });
     await clock.advance(1);
-    // The checkpoint is still in flight, and the entry that clears it must come after it.
+    // The checkpoint is still in flight, so the entry that clears the checkpoint must not be proposed yet.
     expect([log.map(({ rest }) => rest), acknowledged]).toEqual([[1800], false]);
     log[0]?.commit();
     await clock.advance(1);

@@ -9,43 +9,45 @@ interface Lease {
   readonly keys: Set<string>;
   /** The remaining time at the last checkpoint, or 0 for the full TTL. Part of the replicated state. */
   remainingSeconds: number;
-  /** On this member's monotonic clock. Valid only while this member is the leader. */
+  /** When the lease expires, on this member's monotonic clock. Valid only while this member is the leader. */
   expiresAtMs: number;
   /** When the next checkpoint of the remaining time is due. */
   checkpointAtMs: number;
   /** When the lease is next checked. Heap entries for other times are stale. */
   checkAtMs: number;
   revoking: boolean;
-  /** Set once a checkpoint has been proposed. Even after it settles, the checkpoint may or may not be in the log. */
+  /**
+   * The most recent checkpoint proposal. It also resolves on failure, so the checkpoint may or may not be in the log.
+   */
   checkpointing: Promise<void> | undefined;
-  /** Set while a proposal to clear the checkpoint is in flight after a keep-alive. */
+  /** The in-flight proposal that clears the checkpoint after a keep-alive. */
   resetting: Promise<void> | undefined;
 }
 
-/** The proposals that lease timers make. Failed proposals are retried later. */
+/** Functions that the lease timers call to propose Raft entries. Failed proposals are retried later. */
 export interface LeaseProposals {
   revoke(id: bigint): Promise<void>;
   checkpoint(leases: readonly { readonly id: bigint; readonly remainingSeconds: number }[]): Promise<void>;
 }
 
 /**
- * A lease with at least this much time left is checkpointed at the halfway point. The threshold is high so that an idle
- * store rarely writes.
+ * The minimum remaining time for which a lease is checkpointed. A checkpoint writes the remaining time to the log once
+ * half of that time has passed. The threshold is high so that an idle store rarely writes.
  */
 const checkpointFromSeconds = 600;
 const retryMs = 1000;
 /**
- * Together, these limit revocations to about 1,000 per second, as in etcd. Otherwise thousands of leases that expire at
- * once, such as after a partition, would delay all other requests.
+ * This interval and `revocationsAtOnce` limit revocations to about 1,000 per second, as in etcd. Without a limit,
+ * thousands of leases expiring at once, such as after a partition, would delay all other requests.
  */
 const minCheckIntervalMs = 50;
 const revocationsAtOnce = 50;
 const checkpointsAtOnce = 1000;
 
 /**
- * The leases and their keys are replicated state, so only the state machine calls `grant`, `revoke`, `checkpoint`,
- * `move` and `restore`. The leader times the leases on its monotonic clock and proposes their revocation. A new leader
- * gives each lease its full TTL, or the time remaining at its last checkpoint.
+ * The lease table. The leases and their keys are replicated state, so only the state machine calls `grant`, `revoke`,
+ * `checkpoint`, `move` and `restore`. The leader times the leases on its monotonic clock and proposes their revocation.
+ * A new leader gives each lease its full TTL, or the time remaining at its last checkpoint.
  */
 export class Leases implements LeaseLookup {
   readonly #clock: Clock;
@@ -98,7 +100,7 @@ export class Leases implements LeaseLookup {
     for (const { id, ttlSeconds, remainingSeconds } of leases) this.grant(id, ttlSeconds, remainingSeconds);
   }
 
-  /** Returns the keys to delete, in order. */
+  /** Removes a lease and returns its keys, sorted, for the caller to delete. */
   revoke(id: bigint): string[] {
     const lease = this.#get(id);
     this.#leases.delete(id);
@@ -214,8 +216,9 @@ export class Leases implements LeaseLookup {
   }
 
   /**
-   * Restarts the TTL on the leader, and resolves once the renewal would survive a leader change. Without a checkpoint
-   * that is immediate, because a new leader grants the full TTL. Otherwise it waits until the checkpoint is cleared.
+   * Restarts the TTL on the leader, and resolves once the renewal would survive a leader change. If the lease has no
+   * checkpoint, it resolves immediately, because a new leader grants the full TTL. Otherwise it waits until the
+   * checkpoint is cleared.
    */
   async keepAlive(id: bigint): Promise<number> {
     const lease = this.#get(id);
@@ -248,7 +251,7 @@ export class Leases implements LeaseLookup {
     return { grantedSeconds: lease.ttlSeconds, remainingSeconds: remaining, keys: [...lease.keys].sort() };
   }
 
-  /** The replicated part, for a snapshot. */
+  /** Returns the replicated state of each lease, for a snapshot. */
   list(): { id: bigint; ttlSeconds: number; remainingSeconds: number }[] {
     return [...this.#leases.values()].map(({ id, ttlSeconds, remainingSeconds }) => ({
       id,

@@ -4,7 +4,10 @@ import { KeyTree } from "./key_tree.ts";
 
 const noBytes = new Uint8Array(0);
 
-/** One version of a key. Immutable except for `previous`, which compaction clears, so readers get it without a copy. */
+/**
+ * One version of a key. Readers get it without a copy, because it is immutable. The only exception is `previous`, which
+ * compaction clears.
+ */
 export class Version implements KeyValue {
   /** The key as a Latin-1 string, shared by all of its versions. */
   readonly name: string;
@@ -38,7 +41,7 @@ export class Version implements KeyValue {
     this.previous = previous;
   }
 
-  /** Computed on each call, because storing it would take a sixth of a small object's memory. */
+  /** The key as bytes. Computed on each call, because storing it would take a sixth of a small object's memory. */
   get key(): Uint8Array {
     return keyBytes(this.name);
   }
@@ -54,7 +57,7 @@ export interface Span {
   readonly high: string | undefined;
 }
 
-/** Sorts after every key, because keys have no character above 0xFF. */
+/** A string that sorts after every key, because keys have no character above 0xFF. */
 const aboveAll = "\u{ffff}";
 
 export function spanOf(range: KeyRange): Span {
@@ -72,7 +75,10 @@ export function spanContains(span: Span, name: string): boolean {
 const versionOverhead = 96;
 const sizeOf = (version: Version) => version.name.length + version.value.length + versionOverhead;
 
-/** The number of versions that a compaction processes immediately (about 2 ms). Later calls of `cut` do the rest. */
+/**
+ * The number of versions that a compaction processes immediately (about 2 ms of work). Later calls to `cut` process the
+ * remaining versions.
+ */
 const cutAtOnce = 5000;
 /** The number of keys that a frozen view reads from the tree at a time. */
 const frozenChunk = 256;
@@ -86,7 +92,7 @@ export interface Frozen {
    * versions. The iteration may span many event-loop ticks.
    */
   heads(): Iterable<Version>;
-  /** Compaction frees no memory until this is called. */
+  /** Releases the view. Compaction frees no memory until this is called. */
   release(): void;
 }
 
@@ -194,7 +200,7 @@ export class Mvcc {
     } else this.#heads.scan(span.low, span.high, visit);
   }
 
-  /** Returns the previous version, or undefined if the key did not exist. */
+  /** Writes a new version of a key. Returns the previous version, or undefined if the key did not exist. */
   put(name: string, value: Uint8Array, lease: bigint): Version | undefined {
     const head = this.#heads.locate(name);
     const before = head === undefined || head.deleted ? undefined : head;
@@ -321,8 +327,8 @@ export class Mvcc {
   }
 
   /**
-   * Unlinks older versions. A put and a delete within the compaction revision are both kept, because a watch may start
-   * there.
+   * Unlinks the versions older than `version`. If a key was put and deleted within the compaction revision, both
+   * versions are kept, because a watch may start at that revision.
    */
   #forgetBefore(version: Version, compactRevision: number): void {
     let kept = version;
@@ -388,8 +394,9 @@ export class Mvcc {
 }
 
 /**
- * Returns a key's versions up to `revision` that survive a compaction to `compactRevision`, oldest first: the version
- * that was current at the compaction, and all later ones. A tombstone survives while a watch can start at it.
+ * Returns the versions of a key that survive a compaction to `compactRevision`, oldest first, up to `revision`. These
+ * are the version that was current at the compaction revision and all later versions. A tombstone is included only if a
+ * watch can still start at its revision.
  */
 export function chainOf(head: Version, revision: number, compactRevision: number): Version[] {
   let version: Version | undefined = head;

@@ -9,8 +9,8 @@ const versionCost = 500;
 
 /**
  * Hashes every version up to `revision` that survives a compaction to `compactRevision`, sorted by key and then oldest
- * first. The result does not depend on what a member has freed so far, or on whether it started from a snapshot. Yields
- * after about `bytesAtOnce` of work.
+ * first. The result does not depend on how many compacted versions a member has freed so far, or on whether the member
+ * started from a snapshot. Yields after hashing about `bytesAtOnce` bytes.
  */
 export function* hashFrozen(
   frozen: Frozen,

@@ -81,8 +81,8 @@ function fill(machine: Machine, compactions: readonly number[]): void {
   }
 }
 
-describe("The state after the same entries", () => {
-  test("has the same hash, even if restored from a snapshot or with compacted versions not yet freed", async () => {
+describe("The state hash", () => {
+  test("is not affected by restoring a snapshot or by unfreed compacted versions", async () => {
     const one = new Machine();
     fill(one, [100, 250, 399]);
     const hash = await one.hash();
@@ -110,7 +110,7 @@ describe("The state after the same entries", () => {
     expect(restored.snapshot()).toEqual(same.snapshot());
   });
 
-  test("has a different hash if any value, lease, revision or deletion differs", async () => {
+  test("changes if any value, lease, revision or deletion differs", async () => {
     const hashes = new Set<number>();
     const variants: Command[][] = [
       [txn(put("a", "1"))],
@@ -130,7 +130,7 @@ describe("The state after the same entries", () => {
     expect(hashes.size).toBe(variants.length);
   });
 
-  test("can be hashed only at a revision that is available", async () => {
+  test("cannot be computed at a compacted or future revision", async () => {
     const machine = new Machine();
     for (let at = 0; at < 10; at++) machine.apply(txn(put("a", `${at}`)));
     machine.apply({ type: "compact", revision: 5 });
@@ -222,7 +222,7 @@ describe("A large compaction", () => {
     expect(mvcc.bytesInUse).toBe(fresh.state.mvcc.bytesInUse);
   });
 
-  test("after heavy overwriting leaves only the live keys on the heap", async () => {
+  test("leaves only the live keys on the heap after many overwrites", async () => {
     const machine = new Machine();
     const heap = () => {
       Bun.gc(true);
@@ -238,7 +238,7 @@ describe("A large compaction", () => {
   });
 });
 
-describe("An alarm", () => {
+describe("Alarms", () => {
   const alarm = (raised: boolean, kind: "NOSPACE" | "CORRUPT", member = 1n): Command => ({
     type: "alarm",
     raised,
@@ -275,7 +275,7 @@ describe("An alarm", () => {
     expect(other.state.alarms.list()).toEqual([{ alarm: "CORRUPT", member: anyMember }]);
   });
 
-  test("CORRUPT is cleared when its member is removed, and is not raised for a removed member", () => {
+  test("CORRUPT is cleared when the faulty member is removed", () => {
     const member = (id: bigint): Member => ({
       id,
       name: `n${id}`,
@@ -295,7 +295,7 @@ describe("An alarm", () => {
     expect(machine.apply(txn(put("a", "1")))).toBe("txn");
   });
 
-  test("for the quota is raised once, and any leader clears it when usage is well below the quota", () => {
+  test("NOSPACE is raised once, and cleared when usage is well below the quota", () => {
     const machine = new Machine();
     const check = (bytesInUse: number, member = 1n) => {
       const changes = quotaChanges(machine.state.alarms, { bytesInUse, quotaBytes: 1000, member });

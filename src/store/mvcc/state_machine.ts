@@ -34,9 +34,9 @@ export interface FrozenState {
   release(): void;
 }
 
-/** The number of compacted versions freed per event-loop tick (about 2 ms). */
+/** The number of compacted versions to free per event-loop tick (about 2 ms of work). */
 const freedAtOnce = 5000;
-/** The number of bytes hashed per event-loop tick (at most about 2 ms). */
+/** The number of bytes to hash per event-loop tick (at most about 2 ms of work). */
 const hashedAtOnce = 1024 * 1024;
 
 /**
@@ -195,7 +195,7 @@ export class StateMachine {
         if (command.type === "memberRemove" || command.type === "memberReplace") this.alarms.memberGone(command.id);
         return { type: "done" };
       case "alarm":
-        // Ignore an alarm for a member that was removed or replaced during the check.
+        // Ignore an alarm for a member that was removed or replaced while the corruption check was running.
         if (command.raised && command.alarm === "CORRUPT" && !this.#mayBeWrong(command.member)) return { type: "done" };
         this.alarms.apply(command);
         return { type: "done" };

@@ -20,8 +20,8 @@ export interface LeaseLookup {
 const maxOperations = 2048;
 
 /**
- * Throws DuplicateKey or InvalidArgument for a transaction that is invalid in any state. Called before proposing, so
- * that the log contains only well-formed transactions.
+ * Throws DuplicateKey or InvalidArgument if a transaction is invalid regardless of the store's contents. Called before
+ * proposing, so that the log contains only well-formed transactions.
  */
 export function checkTxn(request: TxnRequest): void {
   let count = 0;
@@ -75,10 +75,11 @@ interface Touched {
 }
 
 /**
- * Checks that no path through a branch puts a key twice, or deletes it and then puts it. As in etcd, a branch's
- * deletions are checked first, then its nested transactions in order, then its puts. So a nested transaction may delete
- * a key that an earlier one puts. The two branches of a nested transaction are exclusive, so they may touch the same
- * keys. Unlike in etcd, open-ended deletions are checked too.
+ * Throws DuplicateKey if any path through a branch puts a key twice, or deletes a key and then puts it.
+ *
+ * As in etcd, a branch's deletions are checked first, then its nested transactions in order, then its puts. As a
+ * result, a nested transaction may delete a key that an earlier nested transaction puts. Only one branch of a nested
+ * transaction runs, so both branches may change the same keys. Unlike in etcd, open-ended deletions are checked too.
  */
 function checkDistinct(operations: readonly Operation[]): Touched {
   const deletes = operations.flatMap((operation) => (operation.type === "deleteRange" ? [spanOf(operation)] : []));
@@ -105,7 +106,7 @@ function checkDistinct(operations: readonly Operation[]): Touched {
   return { puts, deletes };
 }
 
-/** Whether the transaction writes on no path, and so needs no log entry. */
+/** Whether no branch of the transaction writes. A read-only transaction needs no log entry. */
 export function isReadOnly(request: TxnRequest): boolean {
   return [request.success, request.failure].every((branch) =>
     branch.every(
@@ -114,7 +115,7 @@ export function isReadOnly(request: TxnRequest): boolean {
   );
 }
 
-/** Whether any path contains a put. */
+/** Whether any branch, including nested ones, contains a put. */
 export function hasPut(request: TxnRequest): boolean {
   return [request.success, request.failure].some((branch) =>
     branch.some((operation) => operation.type === "put" || (operation.type === "txn" && hasPut(operation.request))),
@@ -194,7 +195,10 @@ function matches(compare: Compare, version: Version | undefined): boolean {
   }
 }
 
-/** Validates puts before ranges, because etcd reports the put's error if both are invalid. */
+/**
+ * Validates the chosen operations. Puts are checked before ranges, because etcd reports the put's error if both are
+ * invalid.
+ */
 function check(mvcc: Mvcc, leases: LeaseLookup, request: TxnRequest, path: Path): void {
   checkChosen(request, path, (operation) => {
     if (operation.type === "put") checkPut(mvcc, leases, operation);

@@ -43,8 +43,8 @@ const microtasks = async () => {
   for (let at = 0; at < 10; at++) await Promise.resolve();
 };
 
-describe("Watchers", () => {
-  test("of overlapping ranges and single keys each get their events once, batched by revision", async () => {
+describe("WatchHub", () => {
+  test("delivers each event once to every matching watcher, batched by revision", async () => {
     const hub = new Hub();
     const all = hub.watch();
     const ab = hub.watch({ from: "a", to: "c" });
@@ -61,7 +61,7 @@ describe("Watchers", () => {
     expect(none.seen).toEqual([]);
   });
 
-  test("of the same range share their event arrays", async () => {
+  test("shares event arrays between watchers of the same range", async () => {
     const hub = new Hub();
     const watchers = [hub.watch(), hub.watch(), hub.watch({ previous: true })];
     await microtasks();
@@ -73,7 +73,7 @@ describe("Watchers", () => {
     expect(one?.[0]?.previous).toBeUndefined();
   });
 
-  test("that start far in the past catch up in slices, without gaps or duplicates, while writes continue", async () => {
+  test("replays a long history without gaps or duplicates while writes continue", async () => {
     const hub = new Hub();
     for (let at = 0; at < 60_000; at++) hub.put(`k${at % 7}`);
     const late = hub.watch({ startRevision: 2 });
@@ -110,7 +110,7 @@ describe("Watchers", () => {
     expect(present.seen.length).toBe(turns + 1);
   });
 
-  test("that are overtaken by a compaction while catching up end with Compacted", async () => {
+  test("ends a watch with Compacted if a compaction overtakes it", async () => {
     const hub = new Hub();
     for (let at = 0; at < 60_000; at++) hub.put("k");
     const late = hub.watch({ startRevision: 2 });
@@ -124,7 +124,7 @@ describe("Watchers", () => {
     expect(hub.hub.size).toBe(0);
   });
 
-  test("continue in the history of a restored snapshot, or end with Compacted", async () => {
+  test("resumes watches from a restored snapshot unless their revision is compacted", async () => {
     const hub = new Hub();
     hub.put("a");
     const watcher = hub.watch();
@@ -158,7 +158,7 @@ describe("Watchers", () => {
     expect(ahead.ends.map(({ compactRevision }) => compactRevision)).toEqual([15]);
   });
 
-  test("may create and cancel watches from inside their listeners", async () => {
+  test("allows listeners to create and cancel watches", async () => {
     const hub = new Hub();
     const inner: string[] = [];
     const other = hub.watch();
@@ -181,7 +181,7 @@ describe("Watchers", () => {
     expect(other.seen).toEqual(["2 a"]);
   });
 
-  test("get only their own events, even with ten thousand of them", async () => {
+  test("calls only the matching watcher out of 10,000", async () => {
     const hub = new Hub();
     let calls = 0;
     for (let at = 0; at < 10_000; at++) {

@@ -10,8 +10,9 @@ const workAtOnce = 20_000;
  * Delivers changes to watchers: each change once, in revision order, with all changes of a revision in one call.
  * Listeners are called from `publish`, a microtask or a timer, but never synchronously from `watch`.
  *
- * As in etcd, a watcher is either unsynced or synced. Unsynced watchers read the history together. Synced watchers are
- * notified by `publish`. A change costs O(log ranges), plus one call per matching watcher.
+ * As in etcd, a watcher is either unsynced (behind the current revision) or synced. Unsynced watchers catch up in a
+ * shared pass over the history. Synced watchers are notified by `publish`. A change costs O(log ranges), plus one call
+ * per matching watcher.
  */
 export class WatchHub {
   readonly #mvcc: () => Mvcc;
@@ -160,7 +161,7 @@ export class WatchHub {
   }
 }
 
-/** Returns how many listeners were called. */
+/** Delivers one revision's changes to the matching watchers in `index`. Returns how many listeners were called. */
 function publishTo(
   index: WatcherIndex,
   revision: number,
@@ -186,7 +187,10 @@ function publishTo(
   return calls;
 }
 
-/** The watchers of a group share the event arrays, because most of them use the same options. */
+/**
+ * Delivers changes to a group's watchers, and returns how many listeners were called. The watchers share the event
+ * arrays, because most of them use the same options.
+ */
 function deliver(group: WatcherGroup, revision: number, versions: readonly Version[], compactRevision: number): number {
   let plain: readonly WatchEvent[] | undefined;
   let withPrevious: readonly WatchEvent[] | undefined;
@@ -213,7 +217,8 @@ function deliver(group: WatcherGroup, revision: number, versions: readonly Versi
 }
 
 /**
- * Includes the previous value only if it is not compacted, even if it is still in memory, so that all members agree.
+ * Builds a watch event with the key's previous value. A compacted previous value is omitted even if it is still in
+ * memory, so that all members send the same event.
  */
 function eventOf(version: Version, compactRevision: number): WatchEvent {
   const type = version.deleted ? "delete" : "put";

@@ -41,7 +41,7 @@ async function rejection(promise: Promise<unknown>): Promise<StoreError> {
   throw new Error("It was not refused");
 }
 
-/** Creates a store with snapshots, and a log that spans segments and ends with values that are nearly all zeros. */
+/** Creates a store with snapshots and a multi-segment log. The last values in the log are nearly all zeros. */
 async function written(): Promise<{ disk: SimulatedDisk; content: RangeResponse }> {
   const disk = new SimulatedDisk({ random: new SeededRandom(5) });
   const store = await open(disk);
@@ -55,8 +55,8 @@ async function written(): Promise<{ disk: SimulatedDisk; content: RangeResponse 
   return { disk, content };
 }
 
-describe("Bit rot", () => {
-  test("in any byte of the log or a snapshot is either reported with file and offset, or harmless", async () => {
+describe("Disk corruption", () => {
+  test("in any byte of the log or a snapshot is either harmless or reported with its location", async () => {
     const { disk, content } = await written();
     const snapshots = ["/data/snapshot", "/data/snapshot.previous"];
     const paths = [...snapshots, ...(await disk.list("/data/wal")).map((name) => `/data/wal/${name}`)];
@@ -86,7 +86,7 @@ describe("Bit rot", () => {
     expect(harmless).toBeGreaterThan(10);
   }, 240_000);
 
-  test("is detected when it truncates a file at any point", async () => {
+  test("is detected if a file is truncated at any point", async () => {
     const { disk, content } = await written();
     const paths = ["/data/snapshot", ...(await disk.list("/data/wal")).map((name) => `/data/wal/${name}`)];
     for (const path of paths) {
@@ -115,7 +115,7 @@ describe("Bit rot", () => {
     expect(disk.bytesWritten).toBe(before);
   });
 
-  test("a missing snapshot or log is reported", async () => {
+  test("is detected if the snapshot or the log is missing", async () => {
     const { disk } = await written();
     const withoutSnapshot = disk.copy(new SeededRandom(1));
     await withoutSnapshot.remove("/data/snapshot");
@@ -128,7 +128,7 @@ describe("Bit rot", () => {
 });
 
 describe("A full disk", () => {
-  test("rejects writes, serves reads, loses nothing, and recovers automatically when space is freed", async () => {
+  test("causes writes to be rejected until space is freed, without losing data", async () => {
     const disk = new SimulatedDisk({ random: new SeededRandom(5) });
     const clock = new VirtualClock();
     const store = await open(disk, { clock });
@@ -147,7 +147,7 @@ describe("A full disk", () => {
     }
     expect(error?.code).toBe("NoSpace");
     expect(store.status().alarm).toBe("NOSPACE");
-    // Concurrent writes too: every write that is admitted must fit.
+    // The same applies to concurrent writes: every accepted write must fit on the disk.
     const many = await Promise.allSettled(
       Array.from({ length: 30 }, (_, at) => put(store, `m${at}`, bytes("w".repeat(400)))),
     );
@@ -169,7 +169,7 @@ describe("A full disk", () => {
     await again.close();
   });
 
-  test("admits only as many waiting writes as fit in the last segment", async () => {
+  test("limits concurrent writes to the space left in the last segment", async () => {
     const disk = new SimulatedDisk({ random: new SeededRandom(5) });
     const store = await open(disk);
     await put(store, "first", bytes("1"));
@@ -187,7 +187,7 @@ describe("A full disk", () => {
     await store.close();
   });
 
-  test("fails the first start, and a later start succeeds", async () => {
+  test("makes the first start fail, but does not affect a later start", async () => {
     const disk = new SimulatedDisk({ random: new SeededRandom(5), capacityBytes: 100 });
     let failed = false;
     await open(disk).catch(() => {
@@ -200,7 +200,7 @@ describe("A full disk", () => {
     await store.close();
   });
 
-  test("is treated like an exceeded quota, which rejects puts, allows deletes, and is logged", async () => {
+  test("is reported as NOSPACE when the quota is exceeded, and still allows deletes", async () => {
     const logged: string[] = [];
     const note = (message: string) => logged.push(message);
     const disk = new SimulatedDisk({ random: new SeededRandom(5) });
@@ -233,7 +233,7 @@ describe("A full disk", () => {
 });
 
 describe("A failed sync", () => {
-  test("stops the store permanently, and a restart has all acknowledged writes", async () => {
+  test("stops the store without losing acknowledged writes", async () => {
     const disk = new SimulatedDisk({ random: new SeededRandom(9) });
     let failure: Error | undefined;
     const store = await open(disk, {

@@ -1,4 +1,7 @@
-/** The advice that ends every error about corrupt files. A member of a multi-server cluster recovers automatically. */
+/**
+ * The advice appended to every error about corrupt files. It covers only single-server clusters, because a member of a
+ * multi-server cluster recovers automatically.
+ */
 export const corruptionAdvice =
   "Nothing was changed. Restore the data directory from a backup. Or, if this is the cluster's only server, start it with --recover snapshot, " +
   "which continues from the intact data, reports what was lost, and keeps the damaged files";

@@ -24,7 +24,10 @@ const open = (disk: SimulatedDisk, random: Random) =>
     compaction: { maxAgeMs: 0, maxRevisions: 10 },
   });
 
-/** The attempted and acknowledged writes. Each write puts the same number under the two keys of its slot. */
+/**
+ * The attempted and acknowledged writes. Write number N belongs to slot N % `slots`, and puts the same value under that
+ * slot's two keys.
+ */
 interface History {
   next: number;
   /** By slot: the highest number that was acknowledged. */
@@ -51,7 +54,7 @@ async function write(store: Store, history: History, count: number): Promise<voi
       ],
       failure: [],
     });
-    // Responses come in log order, which within a slot is the order of the numbers.
+    // Responses arrive in log order, so within a slot the write numbers increase.
     history.acknowledged.set(slot, Math.max(history.acknowledged.get(slot) ?? 0, number));
     history.revision = Math.max(history.revision, response.revision);
   };
@@ -83,8 +86,8 @@ const untilPowerCut = async (work: () => Promise<void>) => {
 };
 
 /**
- * Runs the store once per cut, cutting the power at that disk operation, and checks the data after each restart.
- * Returns the number of operations in an uninterrupted run.
+ * Runs the store once for each entry of `cuts`, cutting the power at that disk operation, and checks the data after
+ * each restart. Returns the number of operations in an uninterrupted run.
  */
 async function runWithCuts(seed: number, cuts: readonly number[], lies = false): Promise<number> {
   const random = new SeededRandom(seed);
@@ -200,7 +203,7 @@ describe("A power cut", () => {
     expect(images.length).toBeGreaterThan(2000);
   }, 120_000);
 
-  test("at any operation of the first run loses no acknowledged write and leaves no partial transaction", async () => {
+  test("during the first run loses no acknowledged write and leaves no partial transaction", async () => {
     const operations = await runWithCuts(1, []);
     expect(operations).toBeGreaterThan(40);
     for (let cut = 1; cut <= operations; cut++) for (const seed of [1, 2, 3]) await runWithCuts(seed, [cut]);
@@ -218,7 +221,7 @@ describe("A power cut", () => {
     }
   }, 120_000);
 
-  test("after a failed sync and a restart from the page cache loses nothing", async () => {
+  test("loses nothing after a failed sync and a process restart", async () => {
     for (let seed = 1; seed <= 60; seed++) {
       const random = new SeededRandom(seed);
       const disk = new SimulatedDisk({ random });
@@ -234,7 +237,7 @@ describe("A power cut", () => {
     }
   }, 120_000);
 
-  test("after a kill between renaming a segment and syncing its directory loses nothing written to that segment", async () => {
+  test("loses nothing if an earlier process left a segment rename unsynced", async () => {
     for (let cut = 1; cut <= 60; cut++)
       for (let seed = 1; seed <= 3; seed++) {
         const random = new SeededRandom(cut * 10 + seed);
@@ -243,7 +246,7 @@ describe("A power cut", () => {
         const first = await open(disk, random);
         await write(first, history, 6);
         await first.close();
-        // Rename the spare segment and back, so that its name is not durable.
+        // Rename the spare segment to a temporary name and back, so that its name is not durable.
         const spare = `${directory}/wal/${(await disk.list(`${directory}/wal`)).sort().at(-1)}`;
         for (const [from, to] of [
           [spare, `${spare}.tmp`],
@@ -262,7 +265,7 @@ describe("A power cut", () => {
       }
   }, 120_000);
 
-  test("loses nothing after a start whose truncation of a torn write was interrupted by a failed sync or a kill", async () => {
+  test("loses nothing after an interrupted repair of a torn write", async () => {
     for (let seed = 1; seed <= 200; seed++) {
       const random = new SeededRandom(seed);
       const disk = new SimulatedDisk({ random });
@@ -288,7 +291,7 @@ describe("A power cut", () => {
     }
   }, 120_000);
 
-  test("on a disk that ignores syncs loses data, which these checks detect", async () => {
+  test("causes detectable data loss on a disk that ignores syncs", async () => {
     let caught = 0;
     for (let seed = 1; seed <= 20; seed++) {
       try {

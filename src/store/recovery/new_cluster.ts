@@ -14,8 +14,8 @@ export interface FoundingMember extends MemberDetails {
 
 /**
  * Creates a store in the empty directory `target`, which the caller then renames into place. The cluster and its member
- * get new IDs, so former members cannot talk to it. All history is marked as compacted, and the revision jumps past any
- * that a client may have seen.
+ * get new IDs, so former members cannot connect. All history is marked as compacted, and the revision jumps past any
+ * revision that a client may have seen.
  */
 export async function createClusterFromState(
   options: RecoveryOptions,
@@ -74,7 +74,8 @@ export async function forceNewCluster(options: RecoveryOptions, self: FoundingMe
 
 /**
  * Returns each key's version at `revision`, in key order. Throws Compacted or FutureRevision if the snapshot lacks that
- * revision. Keys whose lease has ended since then are omitted, because they would have been deleted with it.
+ * revision. A key is omitted if its lease has since expired or been revoked, because the key would have been deleted
+ * with the lease.
  */
 export function headsAt({ state, versions }: LoadedSnapshot, revision: number): Version[] {
   const oldest = Math.max(1, state.compactRevision);

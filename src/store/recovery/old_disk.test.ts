@@ -55,11 +55,11 @@ describe("rolling back a disk loses no acknowledged write", () => {
 
   for (const how of ["kill", "power cut"] as const)
     for (const when of ["before its election", "in its term"] as const)
-      test(`the leader's disk is rolled back to a point ${when} while another member lags (${how})`, async () => {
+      test(`after the leader's disk is rolled back to a point ${when} (${how})`, async () => {
         for (let seed = 1; seed <= 8; seed++) await rollBackLeader(seed, when, how);
       });
 
-  test("a member whose old disk lists only two of the three members gets a new ID", async () => {
+  test("a member gets a new ID if its disk is rolled back to before the third member joined", async () => {
     cluster = await membersOf(2);
     const leader = cluster.leader();
     const [old] = cluster.followers();

@@ -25,7 +25,7 @@ const optionsOf = (disk: SimulatedDisk, seed = 3) => ({
 const open = (disk: SimulatedDisk, recover?: "snapshot") =>
   openEmbeddedStore({ ...optionsOf(disk), snapshotBytes: 6000, compaction: "off", recover });
 
-/** Each write is one entry and one revision, and its value contains its number. */
+/** Makes write number `number`. Each write adds one log entry and one revision, and its value contains its number. */
 const put = (store: Store, number: number) =>
   store.txn({
     compare: [],
@@ -50,7 +50,7 @@ const after = (count: number) => {
   return found;
 };
 
-// Enough for two snapshots and some more entries.
+// The number of writes: enough to trigger two snapshots and leave some entries after the second.
 const writes = 77;
 
 async function written(): Promise<SimulatedDisk> {
@@ -82,7 +82,7 @@ async function recovered(disk: SimulatedDisk): Promise<Recovery> {
 }
 
 describe("A damaged single-member store", () => {
-  test("recovers everything from the previous snapshot and the log if only the newest snapshot is corrupt", async () => {
+  test("loses nothing if only the newest snapshot is corrupt", async () => {
     const disk = await written();
     const revision = (await readSnapshot(disk, directory))?.state.revision ?? 0;
     expect(revision).toBeGreaterThan(10);
@@ -99,7 +99,7 @@ describe("A damaged single-member store", () => {
     await again.close();
   });
 
-  test("recovers the entries before the damage in its log, and reports the lost ones", async () => {
+  test("recovers the log entries before the damage and reports the lost entries", async () => {
     const intact = await written();
     const { index } = (await readSnapshot(intact, directory))?.state ?? { index: 0 };
     for (const damagedWrite of [writes, writes - 1, writes - 2]) {
@@ -179,7 +179,7 @@ describe("A damaged single-member store", () => {
     expect(await disk.list("/data")).toEqual(["store"]);
   });
 
-  test("is not recovered, and is left unchanged, if its snapshot lists other voters", async () => {
+  test("is left unchanged if its snapshot lists other voters", async () => {
     const disk = await written();
     const snapshot = await readSnapshot(disk, directory);
     if (snapshot === undefined) throw new Error("there is a snapshot");
@@ -198,7 +198,7 @@ describe("A damaged single-member store", () => {
     expect(await disk.list("/data")).toEqual(["store"]);
   });
 
-  test("is recovered completely or not at all, whenever the power is cut", async () => {
+  test("is recovered atomically if the power is cut during recovery", async () => {
     const intact = await written();
     const disk = intact.copy(new SeededRandom(1));
     await damageWrite(disk, writes - 1);

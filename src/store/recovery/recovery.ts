@@ -52,7 +52,7 @@ export interface Recovery {
  */
 export const revisionsSkipped = 100_000_000;
 
-/** The highest index of an initial snapshot, which may exist before the log is created. */
+/** The highest index that an initial snapshot can have. Only an initial snapshot may exist without a log. */
 const bootstrapIndex = 1;
 
 const walDirectory = (directory: string) => `${directory}/wal`;
@@ -99,9 +99,10 @@ async function setAside(disk: Disk, directory: string): Promise<string> {
 }
 
 /**
- * Rebuilds a single-member store from its newest intact snapshot and the intact log entries that follow it, and reports
- * what was lost. The damaged store is kept next to the new one. A power failure at any point leaves one of the two:
- * call `completeRecovery`, then call this again if the store is still damaged.
+ * Rebuilds a single-member store from its newest intact snapshot and the intact log entries after it, and reports what
+ * was lost. The damaged store is kept next to the new one. A power failure at any point leaves either the damaged or
+ * the new store. After a power failure, call `completeRecovery`, then call this function again if the store is still
+ * damaged.
  *
  * Throws InvalidArgument if the cluster has other voters, because the member should rejoin them instead. Throws Corrupt
  * if no snapshot is intact.
@@ -211,11 +212,11 @@ export async function completeRecovery(disk: Disk, directory: string): Promise<v
 }
 
 /**
- * Whether this member has already joined or bootstrapped a cluster. Any snapshot or log counts, because a power failure
- * can leave the newest snapshot missing, and a member with only a log rejoins automatically.
+ * Whether this member has already joined or bootstrapped a cluster. Any snapshot or log file counts, because a power
+ * failure can leave the newest snapshot missing, and a member with only a log rejoins automatically.
  */
 export async function containsStore(disk: Disk, directory: string): Promise<boolean> {
-  // A rebuilt store may still be waiting for its final rename. It already has a member ID and must not request another.
+  // A rebuilt store may still need its final rename. That store already has a member ID and must not request a new one.
   await completeRecovery(disk, directory);
   for (const path of [snapshotPath(directory), previousSnapshotPath(directory)])
     if (await disk.exists(path)) return true;

@@ -10,7 +10,7 @@ setDefaultTimeout(60_000);
 
 const bytes = (text: string) => new TextEncoder().encode(text);
 
-test("a member with 100,000 entries to apply yields after every 1,000 entries or megabyte", async () => {
+test("applying a large backlog yields to the event loop every 1,000 entries or 1 MB", async () => {
   const disk = new SimulatedDisk({ random: new SeededRandom(1) });
   const clock = new VirtualClock();
   const open = () =>

@@ -14,7 +14,8 @@ export type Command =
   | { readonly type: "compact"; readonly revision: number }
   | { readonly type: "leaseGrant"; readonly id: bigint; readonly ttlSeconds: number }
   /**
-   * An expiry sets `term` and is valid only in that term, whose leader timed it. A client's revocation has no `term`.
+   * Revokes a lease. When a lease expires, the leader sets `term`, and the command takes effect only in that term. A
+   * revocation requested by a client has no `term`.
    */
   | { readonly type: "leaseRevoke"; readonly id: bigint; readonly term?: number }
   /**
@@ -36,7 +37,7 @@ export interface Proposal {
 
 /** The version of the entry encoding. Appending a new kind to `kinds` does not change it. */
 export const commandVersion = 1;
-/** Increases with each release that adds entry kinds. */
+/** The version of the set of entry kinds. It increases with each release that adds a kind. */
 export const commandsVersion = 1;
 export type CommandKind = Command["type"];
 /** The version that introduced each kind. A kind is proposed only when all members support it (versions.ts). */
@@ -128,7 +129,7 @@ export function encodeProposal(proposal: Proposal): Uint8Array {
   return writer.take();
 }
 
-/** Throws RangeError for a format or kind from a newer release. */
+/** Returns the kind of an encoded proposal. Throws RangeError for a format or kind from a newer release. */
 export function kindOfProposal(bytes: Uint8Array): CommandKind {
   const [version, number] = [bytes[0], bytes[1]];
   if (version !== commandVersion)

@@ -14,7 +14,7 @@ const put = (store: Store, key: string, value: string) =>
 describe("Comparing hashes", () => {
   const of = (...hashes: number[]) => new Map(hashes.map((hash, at) => [BigInt(at + 1), hash]));
 
-  test("finds the members that differ from the majority, or reports an unknown member without a majority", () => {
+  test("identifies the members that differ from the majority", () => {
     expect(inconsistentMembers(of(7, 7, 7), 3)).toEqual([]);
     expect(inconsistentMembers(of(7, 8, 7), 3)).toEqual([2n]);
     expect(inconsistentMembers(of(7, 8), 2)).toEqual([0n]);
@@ -25,7 +25,7 @@ describe("Comparing hashes", () => {
     expect(inconsistentMembers(of(7), 3)).toEqual([]);
   });
 
-  test("raises an alarm once, names the member as soon as possible, and clears the alarm when it matches again", () => {
+  test("raises an alarm on a mismatch and clears it once the hashes match", () => {
     const changes = (active: readonly bigint[], hashes: ReadonlyMap<bigint, number>, members: number) =>
       corruptAlarmChanges(
         active.map((member) => ({ alarm: "CORRUPT", member })),
@@ -90,7 +90,7 @@ describe("the corruption check", () => {
     return [cluster, leader, second, third];
   }
 
-  test("names a member with corrupt memory, and blocks writes until that member is replaced", async () => {
+  test("blocks writes until a member with corrupt memory is replaced", async () => {
     for (const at of [1, 2]) {
       const [all, leader, ...followers] = await three();
       const victim = [leader, ...followers][at - 1];
@@ -129,7 +129,7 @@ describe("the corruption check", () => {
     expect(await writeError(victim.store)).toBe("none");
   });
 
-  test("cannot name the faulty one of two members until the third returns", async () => {
+  test("identifies the faulty member only once a third member is available", async () => {
     const [all, , victim, offline] = await three();
     const { memberId } = victim.store.status();
     offline.kill();

@@ -12,7 +12,7 @@ export interface StatePoint {
 
 /**
  * Returns the members whose hash differs from the majority's. `members` counts all data members, including those that
- * did not respond. If hashes differ and none has a majority, returns `anyMember`.
+ * did not respond. If the hashes differ and no hash has a majority, returns `anyMember`.
  */
 export function inconsistentMembers(hashes: ReadonlyMap<bigint, number>, members: number): bigint[] {
   const groups = new Map<number, bigint[]>();
@@ -66,7 +66,7 @@ export interface CorruptionCheckView {
   readonly alarms: readonly Alarm[];
 }
 
-/** Checks take at most this fraction of the elapsed time. */
+/** The maximum fraction of time to spend on checks. A slow check delays the next one accordingly. */
 const maxTimeFraction = 1 / 100;
 
 /**

@@ -1,11 +1,14 @@
 import type { ConfState, MemberId } from "../../raft/types.ts";
 import type { PeerFrame } from "./peer_message.ts";
 
-/** A member's disk status. "behind" means that it cannot store replicated entries either. */
+/**
+ * A member's disk status. "room": the disk has space. "full": there is no space for the next WAL segment. "behind":
+ * there is no space for replicated entries either.
+ */
 type DiskStatus = Extract<PeerFrame, { readonly kind: "disk" }>;
 
 /**
- * Tracks the full disks that members report to each other. Each member can then name them in errors, and reject writes
+ * Tracks which members have reported a full disk. Each member can then name those members in errors, and reject writes
  * immediately if too few members have space to commit.
  */
 export class FullDisks {
@@ -38,7 +41,7 @@ export class FullDisks {
     else this.#statuses.set(from, status);
   }
 
-  /** Forgets a disconnected member's status, because it may have space when it returns. */
+  /** Forgets a disconnected member's status, because the member may have space again when it reconnects. */
   lost(id: MemberId): void {
     this.#statuses.delete(id);
   }
@@ -48,7 +51,7 @@ export class FullDisks {
     return new Map([...this.#statuses].map(([id, { directory }]) => [id, directory]));
   }
 
-  /** The voters with full disks if the rest are not a majority. Empty if writes can still commit. */
+  /** Returns the voters whose full disks prevent a quorum. Returns an empty list if writes can still commit. */
   stopping({ voters }: ConfState): readonly MemberId[] {
     const behind = voters.filter((id) => this.#statuses.get(id)?.state === "behind");
     return voters.length - behind.length > voters.length / 2 ? [] : behind;

@@ -8,7 +8,10 @@ export function roundedDuration(ms: number): string {
   return seconds < 48 * 3600 ? `${Math.round(seconds / 3600)} h` : `${Math.round(seconds / 86_400)} days`;
 }
 
-/** The other servers are running, so this must not suggest disaster recovery: that would create a second cluster. */
+/**
+ * The error text for a member whose connections are rejected by its peers. It must not suggest disaster recovery: the
+ * other servers are still running, so recovery would create a second cluster.
+ */
 export const rejectedByPeersText =
   "This server has no leader because the other servers reject its connections: it has probably been removed from the cluster. " +
   'Use another server, and run "wherry member list" there to check';

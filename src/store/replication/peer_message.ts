@@ -13,8 +13,9 @@ import { StoreError, storeErrorCodes } from "../store.ts";
 export type PeerFrame =
   | { readonly kind: "raft"; readonly message: Message }
   /**
-   * Proposals forwarded to the leader of `term`. They are appended in that term or never, so the sender can determine
-   * their outcome. Only a rejection gets a reply, and it is final for this offer.
+   * Proposals forwarded to the leader of `term`. Each forwarding attempt is called an offer. The leader appends the
+   * proposals in that term or not at all, so the sender can determine their outcome. The leader replies only to reject
+   * an offer, and the rejection is final for that offer.
    */
   | {
       readonly kind: "proposals";
@@ -23,7 +24,7 @@ export type PeerFrame =
       readonly session: bigint;
       readonly proposals: readonly ForwardedProposal[];
     }
-  /** Without an `error`, the proposal may be offered again. */
+  /** The leader's rejection of an offer. Without an `error`, the proposal may be offered again. */
   | {
       readonly kind: "proposalRefused";
       readonly number: number;
@@ -31,12 +32,12 @@ export type PeerFrame =
       readonly term: number;
       readonly error: StoreError | undefined;
       /**
-       * The session of the offer, whose process may have exited since. Undefined if the leader's release predates this
-       * field.
+       * The session that made the offer. That process may have exited since. Undefined if the leader runs an older
+       * release that does not send this field.
        */
       readonly session: bigint | undefined;
     }
-  /** The entry kinds that the sender supports (versions.ts). `asks` requests the receiver's version in return. */
+  /** Reports which entry kinds the sender supports (versions.ts). `asks` requests the receiver's version in return. */
   | { readonly kind: "version"; readonly version: number; readonly asks: boolean }
   | { readonly kind: "call"; readonly number: number; readonly call: PeerRequest }
   /** The member list at log index `index`, for a witness or a member that may be behind. */
@@ -49,7 +50,7 @@ export type PeerFrame =
   | { readonly kind: "disk"; readonly state: "room" | "full" | "behind"; readonly directory: string }
   /** Offers a snapshot file of `length` bytes. */
   | { readonly kind: "snapshotOffer"; readonly snapshot: SnapshotMeta; readonly term: number; readonly length: number }
-  /** `checksum`: CRC-32 of the bytes, seeded with the low 32 bits of the offset. */
+  /** A chunk of a snapshot file. `checksum` is the CRC-32 of the bytes, seeded with the low 32 bits of the offset. */
   | {
       readonly kind: "snapshotChunk";
       readonly index: number;
@@ -58,8 +59,8 @@ export type PeerFrame =
       readonly bytes: Uint8Array;
     }
   /**
-   * Everything before `offset` is durable on the receiver, which wants the next chunk from there. "refused" means that
-   * the snapshot is not needed or was corrupt.
+   * Acknowledges snapshot chunks. Everything before `offset` is durable on the receiver, and the next chunk must start
+   * there. "refused" means that the snapshot is not needed or was corrupt.
    */
   | {
       readonly kind: "snapshotProgress";
@@ -77,11 +78,14 @@ export interface ForwardedProposal {
 }
 
 export type PeerRequest =
-  /** From a server to a witness's process. The store does not interpret the bytes. */
+  /** A request from a server to a witness process. The store does not interpret the bytes. */
   | { readonly type: "opaque"; readonly bytes: Uint8Array }
   | { readonly type: "leaseKeepAlive" | "leaseTimeToLive"; readonly id: bigint }
   | { readonly type: "moveLeader"; readonly to: bigint }
-  /** A member requests its own removal. It needs a response because it would not receive the entry through the log. */
+  /**
+   * A member requests its own removal. It needs a direct response, because a removed member no longer receives log
+   * entries.
+   */
   | { readonly type: "leave"; readonly id: bigint }
   /** Requests any member's state hash. */
   | { readonly type: "hashState"; readonly revision: number; readonly compactRevision: number }
@@ -103,6 +107,7 @@ export type PeerResponse =
       readonly keys: readonly Uint8Array[];
     }
   | { readonly type: "stateHash"; readonly hash: number; readonly revision: number; readonly compactRevision: number }
+  /** The response to "rejoin": the sender's new member ID and the current member list. */
   | {
       readonly type: "place";
       readonly clusterId: bigint;
@@ -161,7 +166,7 @@ const scratch = new ByteWriter(64 * 1024);
 const encoder = new TextEncoder();
 const decoder = new TextDecoder();
 
-/** Returns a copy, which is safe to queue. */
+/** Encodes a frame. The result is a copy of the shared buffer, so it is safe to queue. */
 export function encodeFrame(frame: PeerFrame): Uint8Array {
   const writer = scratch;
   writer.reset();
@@ -323,7 +328,7 @@ function readSnapshotMeta(reader: ByteReader): SnapshotMeta {
   return { index: reader.varint(), term: reader.varint(), conf: readConf(reader) };
 }
 
-/** Indexes are not written, because the reader derives them from the first one. */
+/** Writes log entries without their indexes, which the reader derives from the first index. */
 function writeEntries(writer: ByteWriter, entries: readonly Entry[]): void {
   writer.varint(entries.length);
   for (const { term, type, data } of entries) {

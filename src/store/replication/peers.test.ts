@@ -29,10 +29,10 @@ const witnessFrames: readonly PeerFrame[] = [
   { kind: "call", number: 1, call: { type: "update", member: member(3n, "witness") } },
   { kind: "call", number: 2, call: { type: "rejoin", member: member(3n, "witness") } },
 ];
-/** Frames that would let it write, lead or read. */
+/** Frames that would let a witness write, read or act as the leader. */
 const privilegedFrames: readonly PeerFrame[] = [
   raft({ ...from, type: "appendEntries", prevIndex: 5, prevTerm: 8, entries, commit: 6 }),
-  // From a different ID, as if it had rejoined.
+  // Sent under a different ID, as if the witness had rejoined.
   raft({ ...from, from: 77n, type: "appendEntries", prevIndex: 5, prevTerm: 8, entries, commit: 6 }),
   raft({ ...from, type: "heartbeat", commit: 6, context: 0, lease: false }),
   raft({ ...from, type: "timeoutNow" }),
@@ -89,7 +89,7 @@ async function peersOf(members: readonly Member[], handled?: Promise<void>) {
 const nameOf = (frame: PeerFrame) =>
   frame.kind === "raft" ? frame.message.type : frame.kind === "call" ? frame.call.type : frame.kind;
 
-test("a witness's own frames are accepted, but it cannot write, lead or read", async () => {
+test("accepts only the permitted frames from a witness", async () => {
   const { receive, taken, sent } = await peersOf([member(1n, "voter"), member(2n, "voter"), member(3n, "witness")]);
   for (const frame of [...witnessFrames, ...privilegedFrames]) receive(frame);
   await Promise.resolve();
@@ -97,13 +97,13 @@ test("a witness's own frames are accepted, but it cannot write, lead or read", a
   expect(sent.filter((frame) => frame.kind === "answer" && frame.number > 2)).toEqual([]);
 });
 
-test("all of those frames are accepted from a data member", async () => {
+test("accepts all frames from a data member", async () => {
   const { receive, taken } = await peersOf([member(1n, "voter"), member(2n, "voter"), member(3n, "voter")]);
   for (const frame of [...witnessFrames, ...privilegedFrames]) receive(frame);
   expect(taken).toEqual([...witnessFrames, ...privilegedFrames].map(nameOf));
 });
 
-test("a response is dropped if the peer has reconnected since its call, because it may have restarted", async () => {
+test("drops a response if the peer has reconnected since its call", async () => {
   const { promise, resolve } = Promise.withResolvers<void>();
   const { receive, sent, connect } = await peersOf([member(1n, "voter"), member(3n, "voter")], promise);
   const call = { type: "hashState", revision: 1, compactRevision: 0 } as const;

@@ -26,7 +26,10 @@ interface PendingCall {
   readonly timer: Timer;
 }
 
-/** A witness may only send Raft responses, update its address, request a new ID, and respond to a server's call. */
+/**
+ * The Raft messages that a witness may send. Besides these, it may only update its address, request a new ID and
+ * respond to a server's call.
+ */
 const witnessReplies: readonly Message["type"][] = [
   "requestVoteResponse",
   "requestPreVoteResponse",
@@ -45,8 +48,9 @@ function isAllowedFromWitness(frame: PeerFrame): boolean {
 const unreachable = (id: bigint) => new StoreError("Unavailable", `Member ${id} cannot be reached: try again`);
 
 /**
- * The connections to the other members, by ID. A peer is identified by its key, and the log maps keys to members. Until
- * a member has read the log, it uses the list that it got when joining and the IDs in incoming messages.
+ * The connections to the other members, by ID. A peer is identified by its public key, and the log maps keys to
+ * members. Until this member has read the log, it relies on the member list from joining and on the IDs in incoming
+ * messages.
  */
 export class Peers {
   readonly #clock: Clock;
@@ -55,18 +59,23 @@ export class Peers {
   readonly #network: PeerNetwork;
   readonly #selfKey: string;
   readonly #register: RegisterWitness | undefined;
-  /** The ID of the register-backed witness, if any. */
+  /** The ID of the witness that is backed by external storage (a register) instead of a process, if any. */
   #registerId: bigint | undefined;
   #isClosed = false;
   readonly #keys = new Map<bigint, string>();
   readonly #ids = new Map<string, bigint>();
   /** The keys of the voting members. */
   #voters: ReadonlySet<string> = new Set();
-  /** The keys of witnesses. Their hosts hold no cluster secret, so they may not write, lead or read. */
+  /**
+   * The keys of the witnesses. Witness hosts hold no cluster secret, so they may not write, read or act as the leader.
+   */
   #witnesses: ReadonlySet<string> = new Set();
   readonly #waiting = new Map<number, PendingCall>();
   #nextCall = 1;
-  /** The disconnected peers by key: since when (monotonic clock), and whether they were connected before. */
+  /**
+   * The disconnected peers, by key. Each entry has the time of the disconnection (monotonic clock), and whether the
+   * peer was ever connected.
+   */
   readonly #missing = new Map<string, { readonly sinceMs: number; readonly wasThere: boolean }>();
   /** How many times each peer has connected. */
   readonly #connected = new Map<string, number>();
@@ -167,8 +176,8 @@ export class Peers {
   }
 
   /**
-   * Whether a majority of the other voters reject this member, and no peer accepts it. A minority is not enough,
-   * because those voters may not have learned of this member yet.
+   * Whether a majority of the other voters reject this member, and no peer accepts it. Rejection by a minority proves
+   * nothing, because those voters may not have applied this member's addition yet.
    */
   get isShutOut(): boolean {
     const members = this.#network.status().filter(({ publicKey }) => this.#ids.has(publicKey));
@@ -180,7 +189,7 @@ export class Peers {
     );
   }
 
-  /** Rejects with Unavailable on a timeout, in which case the outcome is unknown. */
+  /** Sends a request to a member. Throws Unavailable on a timeout, in which case the outcome is unknown. */
   call(to: bigint, call: PeerRequest, timeoutMs: number): Promise<PeerResponse> {
     const number = this.#nextCall++;
     const { promise, resolve, reject } = Promise.withResolvers<PeerResponse>();
@@ -230,8 +239,8 @@ export class Peers {
   }
 
   /**
-   * Checks that the sender may use this member ID. A known key may use an unknown ID, because the peer may have
-   * rejoined in an entry that is not applied here yet. It may not use another member's ID.
+   * Checks that the sender may use this member ID. A sender with a known key may use an unknown ID, because it may have
+   * rejoined in a log entry that this member has not applied yet. A sender may never use another member's ID.
    */
   #acceptSenderId(key: string, id: bigint): boolean {
     const known = this.#keys.get(id);

@@ -13,17 +13,18 @@ export interface Proposal {
   readonly deadlineMs: number;
   /** The term of the leader to which it was submitted, or 0 if it is not submitted. */
   term: number;
-  /** Identifies the latest offer to a leader. Each offer gets a new number. */
+  /** The number of the latest offer. An offer is one attempt to forward the proposal to a leader. */
   offer?: number;
   readonly resolve: (outcome: Outcome) => void;
   readonly reject: (error: StoreError) => void;
 }
 
 /**
- * Tracks the outcome of this process's proposals. A proposal is submitted to the leader of one term, which may append
- * it only in that term. Terms in the log never decrease. So once an entry of a later term is applied, a proposal that
- * has not been applied can no longer commit, and is safe to submit again. A leader change therefore delays a client but
- * does not make the outcome uncertain.
+ * Tracks the outcome of this process's proposals.
+ *
+ * A proposal is submitted to the leader of one term, and that leader may append it only in that term. Terms in the log
+ * never decrease. So once an entry of a later term is applied, a proposal that is still pending can no longer commit,
+ * and is safe to submit again. A leader change therefore delays a client but does not make the outcome uncertain.
  */
 export class Proposals {
   readonly #all = new InFlightMap<Proposal>();
@@ -46,7 +47,8 @@ export class Proposals {
   }
 
   /**
-   * Takes the unsubmitted proposals, oldest first. The caller must report each one as submitted, returned or rejected.
+   * Removes and returns the unsubmitted proposals, oldest first. The caller must then call `submitted`, `returned` or
+   * `rejected` for each one.
    */
   takeUnsubmitted(): Proposal[] {
     const taken = [...this.#unsubmitted].sort((a, b) => a.number - b.number);
@@ -67,7 +69,9 @@ export class Proposals {
     });
   }
 
-  /** Requeues a proposal that certainly did not commit in `term`. Does nothing if it has been resubmitted since. */
+  /**
+   * Requeues a proposal that is known not to have committed in `term`. Does nothing if it has been resubmitted since.
+   */
   returned(number: number, term = 0): void {
     const proposal = this.#all.get(number);
     if (proposal === undefined || proposal.term !== term) return;
@@ -81,7 +85,8 @@ export class Proposals {
   }
 
   /**
-   * Handles a final rejection of an offer by the leader of `term`. With an `error`, the proposal is not offered again.
+   * Handles the rejection of an offer by the leader of `term`. The proposal fails if there is an `error`, and is
+   * requeued otherwise.
    */
   notTaken(offer: number, error: StoreError | undefined, term: number): void {
     const proposal = this.#all.list().find((one) => one.offer === offer);
@@ -114,8 +119,8 @@ export class Proposals {
   }
 
   /**
-   * Called when a peer's snapshot replaced the entries up to `term`. The outcome of proposals in those terms is
-   * unknown.
+   * Fails the pending proposals submitted in `term` or earlier. Called when a peer's snapshot replaced those terms'
+   * entries, which leaves the outcome of these proposals unknown.
    */
   skipped(term: number): void {
     for (const { number, term: submitted } of this.#all.list())
@@ -169,8 +174,8 @@ export interface Rejection {
 }
 
 /**
- * Remembers the leader's decision on each forwarded offer in the current term. An offer that is resent or duplicated by
- * the network has no further effect, so its sender can rely on a rejection.
+ * Remembers the leader's decision on each forwarded offer in the current term. A resent or duplicated offer gets the
+ * same decision, so the sender can be sure that a rejected offer will never be appended.
  */
 export class ProposalDeduplicator {
   #term = 0;

@@ -54,7 +54,10 @@ type ForwardedProposals = Extract<PeerFrame, { readonly kind: "proposals" }>;
 /** The requests that only the leader can handle. */
 export type LeaderRequest = Exclude<PeerRequest, { readonly type: "hashState" | "opaque" }>;
 
-/** The Raft tick. The leader sends heartbeats every 200 ms, and a follower campaigns after 1.5 to 3 s of silence. */
+/**
+ * The Raft tick interval. The leader sends heartbeats every 200 ms, and a follower campaigns after 1.5 to 3 s without a
+ * message.
+ */
 const tickMs = 100;
 /**
  * A gap this long between ticks means that the process or host was suspended, so earlier responses from peers are
@@ -68,11 +71,13 @@ const raftLimits = {
   maxInflightMessages: 64,
   maxInflightBytes: 4 * 1024 * 1024,
   maxUncommittedBytes: 64 * 1024 * 1024,
-  /** About 10 ms of work. */
+  /** The maximum number of entries to apply per batch (about 10 ms of work). */
   maxAppliedEntries: 1000,
   maxAppliedBytes: 1024 * 1024,
 };
-/** The limits on applied entries retained in memory for lagging members. A member that lags further gets a snapshot. */
+/**
+ * The limits on applied entries retained in memory for lagging members. A member that lags further is sent a snapshot.
+ */
 const maxRetainedEntries = 10_000;
 const maxRetainedBytes = 64 * 1024 * 1024;
 /** The maximum size of an entry in the WAL, excluding its data. */
@@ -88,28 +93,33 @@ const transferTimeoutMs = 5000;
 const readRetryTicks = 3;
 /** The pause between slices when hashing the state for a corruption check. */
 const hashPauseMs = 5;
-/** Far longer than hashing the largest state takes. */
+/** The timeout for a hash request to another member. Far longer than hashing the largest state takes. */
 const hashTimeoutMs = 10 * 60_000;
 /**
- * How long the disk must be full before the leader steps down. A brief shortage may pass: the WAL retries every 500 ms.
+ * How long the disk must be full before the leader steps down. The delay gives a brief shortage time to clear, because
+ * the WAL retries every 500 ms.
  */
 const fullForMs = 1000;
 /**
- * The minimum interval between transfers for a full disk, because the next leader may be full too and transfer back.
+ * The minimum interval between leadership transfers caused by a full disk. The next leader's disk may be full too, and
+ * leadership must not bounce back and forth.
  */
 const transferRetryMs = 30_000;
-/** How long peers must address a different ID before this member rejoins. Longer than any message can be in flight. */
+/**
+ * This member rejoins once its peers have addressed it by a different ID for this many ticks. Longer than any message
+ * can be in flight.
+ */
 const foreignIdTicks = 80;
 /**
- * Requests wait during an election. After this long without a leader, quorum is assumed to be lost and they fail at
- * once.
+ * How long without a leader before quorum is assumed to be lost. Until then, requests wait for the election.
+ * Afterwards, they fail immediately.
  */
 const quorumLostAfterMs = 5000;
 
 /**
- * One member of the store: drives Raft, the WAL and the state machine. A proposal passes through space admission, Raft,
- * the WAL (with group commit), replication, commit and apply, and then the client gets its response. DESIGN.md lists
- * the guarantees.
+ * One member of the store. It drives Raft, the WAL and the state machine. A proposal passes through a disk space check,
+ * Raft, the WAL (with group commit), replication, commit and apply, and then the client gets its response. DESIGN.md
+ * lists the guarantees.
  */
 export class Replica {
   readonly clusterId: bigint;
@@ -132,7 +142,7 @@ export class Replica {
   /** Whether a peer has reconnected since pending offers were last resent. */
   #hasReconnected = false;
   readonly #discovery: PeerDiscovery;
-  /** The tick since which peers have addressed this member only by a different ID. */
+  /** The tick at which peers started to address this member only by a different ID. */
   #foreignIdSince: number | undefined;
   #isMarkingRejoin = false;
   /** Whether the last replicated entries were dropped for lack of space, so that this member is falling behind. */
@@ -265,7 +275,7 @@ export class Replica {
     this.#pump();
   }
 
-  /** Opens the peer network, which a single-member store does not need. Rejects if the port is in use. */
+  /** Opens the peer network, which a single-member store does not need. Throws if the port is in use. */
   openPeers(): Promise<void> {
     return this.#discovery.open();
   }
@@ -319,13 +329,17 @@ export class Replica {
   }
 
   /**
-   * Throws Unavailable if this follower has no space for new entries, because it could not apply the request's result.
+   * Throws Unavailable if this follower has no disk space for new entries. It could not catch up far enough to respond
+   * to a request.
    */
   #checkSpace(): void {
     if (this.#isDiskFull && this.wal.isFull && this.raft.role !== "leader") throw this.#diskFullError();
   }
 
-  /** Describes the full disk. It names the member, because the client may be connected to a different one. */
+  /**
+   * Returns the message for a full disk. It names this member, because the client may be connected to a different
+   * member.
+   */
   #fullDisk(): string {
     const { directory } = this.#options;
     if (this.#isAlone) return `The disk of ${directory} is full`;
@@ -378,8 +392,8 @@ export class Replica {
   }
 
   /**
-   * Transfers leadership if the disk stays full, because a full leader rejects all writes even if the others have
-   * space.
+   * Transfers leadership if the disk stays full, because a leader with a full disk rejects all writes even if the other
+   * members have space.
    */
   #stepDownIfDiskFull(nowMs: number): void {
     if (!this.wal.isFull) this.#hadSpaceMs = nowMs;
@@ -395,8 +409,8 @@ export class Replica {
   }
 
   /**
-   * Calls `listener` immediately and on each change. It gets the term while this member is the leader and has applied
-   * all earlier entries.
+   * Calls `listener` immediately and whenever leadership changes. The argument is the term if this member is the leader
+   * and has applied all earlier entries, and undefined otherwise.
    */
   onLeadership(listener: (term: number | undefined) => void): () => void {
     this.#leadershipListeners.add(listener);
@@ -430,7 +444,10 @@ export class Replica {
     return outcome;
   }
 
-  /** Returns false if this member is not the leader or cannot append now. Throws for an invalid membership change. */
+  /**
+   * Appends a proposal to the Raft log. Returns false if this member is not the leader or cannot append now. Throws if
+   * a membership change is invalid.
+   */
   #offerToRaft(data: Uint8Array, change: boolean): boolean {
     if (this.raft.role !== "leader") return false;
     this.#versions.check(data, this.state.members.list(), this.memberId);
@@ -445,8 +462,9 @@ export class Replica {
   }
 
   /**
-   * Resends pending offers after a reconnect, because they may have been lost. The leader ignores duplicates. A broken
-   * connection usually clears the known leader, so this waits until one is known again.
+   * Resends pending offers (proposals forwarded to the leader) after a reconnect, because they may have been lost. The
+   * leader ignores duplicates. A broken connection usually clears the known leader, so this does nothing until a leader
+   * is known again.
    */
   #resendOffers(): void {
     const { term, leader } = this.raft;
@@ -512,7 +530,7 @@ export class Replica {
     this.schedulePump();
   }
 
-  /** Returns undefined if the proposal was appended. */
+  /** Tries to append a forwarded proposal. Returns the rejection, or undefined if the proposal was appended. */
   async #tryForwarded(term: number, change: boolean, data: Uint8Array): Promise<Rejection | undefined> {
     try {
       const cost = data.length + entryOverhead;
@@ -591,8 +609,8 @@ export class Replica {
   }
 
   /**
-   * Makes a sole voter campaign as soon as it has applied its membership changes, because it has no ticker to trigger
-   * an election. Returns whether a campaign started.
+   * Starts an election if this member is the only voter and has applied its membership changes. A sole voter has no
+   * ticker, so no election timeout would start one. Returns whether an election started.
    */
   #campaignIfAlone(): boolean {
     return this.#isAlone && this.raft.role === "follower" && this.raft.campaign();
@@ -603,7 +621,7 @@ export class Replica {
     for (const entry of ready.committedEntries) this.#apply(entry);
     const last = ready.committedEntries[ready.committedEntries.length - 1];
     if (last !== undefined) {
-      // Beyond about the size of the state, a snapshot is cheaper to send than the entries.
+      // Retain at most twice the size of a snapshot. Beyond that, a snapshot is cheaper to send than the entries.
       const bytes = Math.min(maxRetainedBytes, 2 * Math.max(this.#options.snapshotBytes, this.#ownSnapshots.lastBytes));
       if (this.#isAlone) this.raft.log.keepAtMost(0, 0);
       else this.raft.log.keepAtMost(maxRetainedEntries, bytes);
@@ -686,7 +704,8 @@ export class Replica {
   // Peers
 
   #send(message: Message): void {
-    // A member that lost data must stay silent. Even a write that was in flight could release a vote.
+    // A member that lost data must send nothing. Otherwise a WAL write that was already in flight could still cause a
+    // vote to be sent.
     if (this.raft.hasForgotten) return;
     if (message.type === "installSnapshot") this.#snapshots.offer(message);
     else if (this.peers?.send(message) !== true) this.raft.reportUnreachable(message.to);
@@ -716,8 +735,8 @@ export class Replica {
       }
     }
     if (message.type === "installSnapshot" || message.type === "propose") return;
-    // A member with no configuration must not vote. It has just joined, or its disk was rolled back to that point and
-    // it may have voted since.
+    // A member with no configuration must not vote. Either it has just joined, or its disk was rolled back to the time
+    // of joining and it may have voted since.
     const isVote = message.type === "requestVote" || message.type === "requestPreVote";
     if (isVote && this.raft.conf.voters.length === 0) return;
     this.#checkTime();
@@ -762,7 +781,8 @@ export class Replica {
   }
 
   /**
-   * Hashes this member's state, after waiting for it to reach the revision. Throttled, because no client is waiting.
+   * Waits until this member reaches the revision, then hashes its state. Hashing is throttled, because no client is
+   * waiting for it.
    */
   async hashState(point: StatePoint): Promise<StateHash> {
     const deadlineMs = this.#options.clock.monotonicMs() + this.#options.requestTimeoutMs;
@@ -816,8 +836,8 @@ export class Replica {
   }
 
   /**
-   * Resolves when `to` is the leader. Rejects with InvalidArgument if it is unresponsive or lags, and with Unavailable
-   * on a timeout.
+   * Resolves when `to` is the leader. Throws InvalidArgument if `to` is unresponsive or lags, and Unavailable on a
+   * timeout.
    */
   async transferLeadership(to: MemberId): Promise<void> {
     const { clock } = this.#options;
@@ -842,9 +862,9 @@ export class Replica {
   }
 
   /**
-   * Stops this member because its ID is no longer valid: its peers address another ID, or its disk has lost
-   * acknowledged data. The next start requests a new ID. The member list is saved first, because the one on disk may be
-   * outdated.
+   * Stops this member because its ID is no longer valid: its peers address it by another ID, or its disk has lost
+   * acknowledged data. The next start requests a new ID. The member list is saved first, because the list on disk may
+   * be outdated.
    */
   #stopAndRejoin(reason: string): void {
     this.#foreignIdSince = undefined;
@@ -904,7 +924,10 @@ export class Replica {
     if (this.#time?.slipped() === true) this.raft.forgetLease();
   }
 
-  /** Checks both clocks, because the monotonic clock stops while the host is suspended. */
+  /**
+   * Drops the leader lease if the process has stalled since the last tick. Checks both clocks, because the monotonic
+   * clock stops while the host is suspended.
+   */
   #checkStall(): void {
     const { clock } = this.#options;
     const passedMs = Math.max(clock.monotonicMs() - this.#tickedMs, clock.now() - this.#tickedWallMs);
@@ -1011,7 +1034,7 @@ function isMemberChange(command: Command): command is Extract<Command, MemberCha
   return ["memberAdd", "memberPromote", "memberRemove", "memberReplace"].includes(command.type);
 }
 
-/** 63 random bits, never 0. */
+/** Returns a random, nonzero 63-bit ID. */
 export function randomId(random: Random): bigint {
   const bytes = random.bytes(8);
   const id = new DataView(bytes.buffer, bytes.byteOffset).getBigUint64(0) >> 1n;

@@ -8,7 +8,7 @@ setDefaultTimeout(60_000);
 const bytes = (text: string) => new TextEncoder().encode(text);
 
 /** The election timeout is 1.5 to 3 s, so slowness should reduce throughput but not cause an election. */
-describe("the leader stays the leader", () => {
+describe("leadership does not change", () => {
   let cluster: StoreCluster | undefined;
   afterEach(async () => {
     await cluster?.close();
@@ -61,7 +61,7 @@ describe("the leader stays the leader", () => {
     return first;
   };
 
-  test("when its event loop stalls for a second", async () => {
+  test("when the leader's event loop stalls for a second", async () => {
     for (let seed = 1; seed <= 10; seed++)
       expect(
         await undisturbed(
@@ -83,7 +83,7 @@ describe("the leader stays the leader", () => {
     return async () => all.clock.advance(1);
   };
 
-  test("when syncs take half a second on its own disk, a follower's, or all disks", async () => {
+  test("when syncs take half a second on the leader, a follower or all members", async () => {
     for (let seed = 1; seed <= 3; seed++) {
       expect(
         await undisturbed(
@@ -109,7 +109,7 @@ describe("the leader stays the leader", () => {
     }
   });
 
-  test("when its links to both followers are slow", async () => {
+  test("when the leader's links to both followers are slow", async () => {
     const slowLink = (all: StoreCluster) => {
       const leader = all.leader().name;
       for (const { name } of all.followers()) all.network.slow(leader, name, [300, 600]);

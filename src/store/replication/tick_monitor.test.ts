@@ -68,7 +68,7 @@ describe("The tick monitor", () => {
     expect(monitor.slipped()).toBe(false);
   });
 
-  test("never lets n ticks last longer than n + 2 tick periods unnoticed", () => {
+  test("reports a slip whenever n ticks take longer than n + 2 tick periods", () => {
     let state = 12345;
     const dice = () => {
       state = (state * 1103515245 + 12345) % 2 ** 31;
@@ -91,7 +91,7 @@ describe("The tick monitor", () => {
           sinceTick += Math.max(0, ms);
         }
         if (dice() < 0.4) continue;
-        // Heartbeats sent before a slip no longer grant a lease.
+        // When the monitor reports a slip, earlier heartbeats no longer grant a lease.
         if (monitor.slipped()) marks = [];
         for (const mark of marks)
           expect(clock.monotonic - mark.atMs).toBeLessThanOrEqual((ticks - mark.ticks + 2) * 100 + 10.001);

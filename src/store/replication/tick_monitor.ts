@@ -1,11 +1,11 @@
 import type { Clock } from "../../env/clock.ts";
 
 /**
- * Detects when Raft's ticks, in which leader leases are measured (raft/DESIGN.md), fall out of step with real time.
- * That happens if the process is stopped, the event loop is blocked, the host is suspended (which only the wall clock
- * shows), or a clock is set back.
+ * Detects when Raft's ticks diverge from real time. This matters because leader leases are measured in ticks
+ * (raft/DESIGN.md). Ticks diverge if the process is stopped, the event loop is blocked, the host is suspended (which
+ * only the wall clock shows), or a clock is set back.
  *
- * Guarantee: if `slipped` returns false, an interval of `n` ticks that ends now lasted at most `n + 2` tick periods.
+ * Guarantee: if `slipped` returns false, the last `n` ticks took at most `n + 2` tick periods.
  */
 export class TickMonitor {
   readonly #clock: Clock;
@@ -28,17 +28,18 @@ export class TickMonitor {
   }
 
   /**
-   * Call this before relying on a lease. Returns true if ticks and time have diverged, and then restarts the
-   * measurement.
+   * Returns true, and restarts the measurement, if ticks and real time have diverged. Call this before relying on a
+   * lease.
    */
   slipped(): boolean {
     const nowMs = this.#clock.monotonicMs();
     const elapsedMs = nowMs - this.#sinceMs;
-    // Up to one tick period of this is normal: it is the current, unfinished tick.
+    // Being up to one tick period late is normal, because the current tick has not finished yet.
     const lateMs = elapsedMs - this.#ticks * this.#tickMs;
     const jumpedMs = this.#clock.now() - this.#sinceWallMs - elapsedMs;
     if (lateMs > -this.#tickMs / 10 && lateMs <= 2 * this.#tickMs && Math.abs(jumpedMs) <= this.#tickMs) return false;
-    // Restart from the beginning of the current tick, so that a message sent now is never treated as sent later.
+    // Restart the measurement from the beginning of the current tick. Otherwise a heartbeat sent now could appear more
+    // recent than it is.
     const sinceTickMs = Math.min(this.#tickMs, Math.max(0, nowMs - this.#lastTickMs));
     this.#ticks = 0;
     this.#sinceMs = nowMs - sinceTickMs;

@@ -21,7 +21,7 @@ function setup(compaction: CompactionPolicy | "off" = "off", snapshotBytes = 1_0
 }
 
 describe("Disk usage", () => {
-  test("counts all of the store's files, including the previous snapshot, before and after a restart", async () => {
+  test("includes the previous snapshot, both before and after a restart", async () => {
     const { disk, clock, open } = setup("off", 1000);
     let store = await open();
     const snapshots = async () => (await disk.list("/data")).filter((name) => name.startsWith("snapshot"));
@@ -64,7 +64,7 @@ describe("Disk usage", () => {
 });
 
 describe("A lease", () => {
-  test("does not get its full TTL back after a restart, because its remaining time is checkpointed", async () => {
+  test("keeps its checkpointed remaining time after a restart", async () => {
     for (const snapshotBytes of [1_000_000, 500]) {
       const { clock, open } = setup("off", snapshotBytes);
       let store = await open();
@@ -83,7 +83,7 @@ describe("A lease", () => {
     }
   });
 
-  test("that is renewed after a checkpoint has its full TTL, even after a restart", async () => {
+  test("keeps its full TTL after a restart if it was renewed after the checkpoint", async () => {
     const { clock, open } = setup();
     let store = await open();
     const { id } = await store.leaseGrant(3600);
@@ -96,7 +96,7 @@ describe("A lease", () => {
     await store.close();
   });
 
-  test("of a few seconds that is kept alive for an hour writes nothing", async () => {
+  test("with a short TTL causes no disk writes when it is renewed", async () => {
     const { clock, disk, open } = setup();
     const store = await open();
     const { id } = await store.leaseGrant(15);
@@ -110,7 +110,7 @@ describe("A lease", () => {
     await store.close();
   });
 
-  test("that expires while the disk is full is revoked once there is space", async () => {
+  test("is revoked once there is space if it expired while the disk was full", async () => {
     const { clock, disk, open } = setup();
     const store = await open();
     const { id } = await store.leaseGrant(5);
@@ -132,7 +132,7 @@ describe("A lease", () => {
 });
 
 describe("History", () => {
-  test("older than the maximum age is compacted at the next write, and not before", async () => {
+  test("is compacted at the first write after it reaches the maximum age", async () => {
     const { clock, open } = setup({ maxAgeMs: 300_000, maxRevisions: 0 });
     const store = await open();
     for (let at = 0; at < 10; at++) await put(store, "a");
@@ -146,7 +146,7 @@ describe("History", () => {
     await store.close();
   });
 
-  test("of only a few revisions is compacted once an hour, to limit idle writes", async () => {
+  test("is compacted only once an hour if there are few revisions", async () => {
     const { clock, open } = setup({ maxAgeMs: 300_000, maxRevisions: 10_000 });
     const store = await open();
     const compactions = new Set<number>();

@@ -56,7 +56,7 @@ describe("a new entry kind", () => {
     return error instanceof StoreError ? `${error.code}: ${error.message}` : "done";
   };
 
-  test("is rejected through any member until all members support it, while other writes continue", async () => {
+  test("is rejected until all members support it", async () => {
     const [all, leader, second, third] = await three();
     expect(await compacted(all, leader, 2)).toBe("done");
     third.kill();
@@ -74,7 +74,7 @@ describe("a new entry kind", () => {
     expect(await compacted(all, second, 4)).toBe("done");
   });
 
-  test("is rejected while a member has been offline since before the leader started, because it may be outdated", async () => {
+  test("is rejected if an offline member has not reported its version to the leader", async () => {
     const [all, leader, second, third] = await three();
     third.kill();
     leader.kill();
@@ -89,7 +89,7 @@ describe("a new entry kind", () => {
   });
 });
 
-test("a starting member participates even if the others' release ignores its recovery query", async () => {
+test("a restarted member joins the quorum even if older peers ignore its recovery query", async () => {
   const options = { clock: new VirtualClock(), random: new SeededRandom(1), log: silentLog };
   const cluster = await new StoreCluster(options).bootstrap(3, (machine) => {
     const plain = machine.wrapLink;
@@ -135,7 +135,7 @@ test("a member's version is requested again if its report may have been lost", (
   versions.received(2n, { kind: "version", version: 2, asks: true });
   expect(sent.at(-1)).toEqual({ kind: "version", version: 2, asks: false });
   versions.check(entry, members, 1n);
-  // After reconnecting, it may be running a different release.
+  // After reconnecting, the peer may be running a different release.
   versions.found(2n);
   expect(() => versions.check(entry, members, 1n)).toThrow("Member n2 does not support");
   // A witness reads no entries.

@@ -50,7 +50,10 @@ export interface LoadedSnapshot {
   readonly digest: string;
 }
 
-/** Version 2 added members, witnesses, alarms, the header checksum and the digest. Version 1 is still readable. */
+/**
+ * The format version that this release writes. Version 2 added members, witnesses, alarms, the header checksum and the
+ * digest. Version 1 is still readable.
+ */
 const formatVersion = 2;
 const oldestFormatVersion = 1;
 const magic = new Uint8Array([0x57, 0x48, 0x45, 0x52, 0x52, 0x59, 0x53, 0x4e]);
@@ -58,7 +61,10 @@ export const snapshotHeaderBytes = 24;
 const oldHeaderBytes = 12;
 const frameHeaderBytes = 8;
 const frameBytes = 128 * 1024;
-/** A frame exceeds `frameBytes` by at most one value. A larger length is corrupt and must not exhaust memory. */
+/**
+ * The largest frame length accepted when reading. A valid frame exceeds `frameBytes` by at most one value, so a larger
+ * length indicates corruption and must not exhaust memory.
+ */
 const maxFrameBytes = 16 * 1024 * 1024;
 const digestBytes = 32;
 
@@ -117,8 +123,8 @@ export function* encodeSnapshot(state: SnapshotState, heads: Iterable<Version>):
 }
 
 /**
- * Decodes a snapshot incrementally, buffering about one frame. Corrupt input throws Corrupt with `path` and the offset.
- * With `versions: "check"`, it only verifies the file and discards the versions.
+ * Decodes a snapshot incrementally, buffering about one frame. If the input is corrupt, it throws Corrupt with `path`
+ * and the offset. With `versions: "check"`, it only verifies the file and discards the versions.
  */
 export class SnapshotDecoder {
   readonly #path: string;

@@ -25,7 +25,7 @@ async function emptyDisk(): Promise<SimulatedDisk> {
 }
 
 describe("A snapshot", () => {
-  test("keeps every part of the membership", async () => {
+  test("preserves the complete Raft configuration", async () => {
     const disk = await emptyDisk();
     const conf = {
       voters: [7n, 8n, 9n],
@@ -39,7 +39,7 @@ describe("A snapshot", () => {
     expect((await readSnapshot(disk, "/data"))?.state.conf).toEqual(conf);
   });
 
-  test("in format version 1, which had no member names, can be read", async () => {
+  test("can be read in format version 1", async () => {
     const disk = await emptyDisk();
     await disk.writeFileAtomic("/data/snapshot", Buffer.from(formatOne, "hex"));
     expect((await readSnapshot(disk, "/data"))?.state).toEqual(state);

@@ -11,7 +11,10 @@ export function snapshotPath(directory: string): string {
   return `${directory}/snapshot`;
 }
 
-/** The previous snapshot. It and the log after it are kept in case the newest snapshot becomes corrupt. */
+/**
+ * The path of the previous snapshot. That snapshot and the log after it are kept in case the newest snapshot becomes
+ * corrupt.
+ */
 export function previousSnapshotPath(directory: string): string {
   return `${directory}/snapshot.previous`;
 }

@@ -7,12 +7,13 @@ import type { Wal } from "../wal/wal.ts";
 import { type LoadedSnapshot, previousSnapshotBytes, writeSnapshot } from "./snapshot.ts";
 
 /**
- * A snapshot is due when the log has grown by the last snapshot's size plus twice that size. This caps the second term.
+ * A snapshot is due when the log has grown to three times the last snapshot's size. For large snapshots, the threshold
+ * is capped at the snapshot's size plus this many bytes.
  */
 const maxExtraLogBytes = 64 * 1024 * 1024;
 /** A new snapshot is worth writing once the state has shrunk by this factor. */
 const shrinkFactor = 4;
-/** After a failed snapshot, one that would only free disk space is not attempted for this long. */
+/** How long to wait after a failed snapshot before writing a snapshot whose only purpose is to free disk space. */
 const shrinkRetryMs = 60_000;
 
 export interface SnapshotterOptions {
@@ -76,13 +77,13 @@ export class Snapshotter {
 
   /** Starts a snapshot if one is due. */
   maintain(): void {
-    // Raft wants a snapshot if a follower needs entries that are in neither the in-memory log nor the last snapshot.
+    // Raft requests a snapshot if a follower needs entries that are in neither the in-memory log nor the last snapshot.
     if (this.#logBytes >= this.#threshold || this.#options.raft.snapshotWanted || this.#hasShrunk) this.begin();
   }
 
   /**
-   * Starts a snapshot, unless a peer's is being installed: the older state would overwrite it and leave a gap before
-   * the log.
+   * Starts writing a snapshot, unless a peer's snapshot is being installed. A snapshot of the older local state would
+   * overwrite the peer's and leave a gap before the log.
    */
   begin(): void {
     if (!this.#isInstalling) this.#inProgress ??= this.#write();
@@ -120,8 +121,8 @@ export class Snapshotter {
   }
 
   /**
-   * Whether most of the data in a retained snapshot has been deleted and compacted. It takes two new snapshots to free
-   * the disk space, because the previous one is always kept.
+   * Whether most of the data in a retained snapshot has been deleted and compacted. Freeing that disk space takes two
+   * new snapshots, because the previous snapshot is always kept.
    */
   get #hasShrunk(): boolean {
     const { clock, snapshotBytes, state } = this.#options;

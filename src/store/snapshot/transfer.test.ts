@@ -145,7 +145,7 @@ describe("A snapshot from a peer", () => {
     }
   }, 120_000);
 
-  test("is fetched again after a failed sync, because a second sync would prove nothing", async () => {
+  test("is fetched again after a failed sync", async () => {
     const source = await senderDisk();
     for (let seed = 1; seed <= 8; seed++) {
       const target = await receiverDisk(seed);
@@ -160,7 +160,7 @@ describe("A snapshot from a peer", () => {
     }
   });
 
-  test("that fails repeatedly for the same reason is logged once", async () => {
+  test("logs only one warning for repeated identical failures", async () => {
     const exchange = new Exchange(await senderDisk(), await receiverDisk(1));
     exchange.target.capacityBytes = 100_000;
     await exchange.run();
@@ -206,7 +206,7 @@ describe("A snapshot from a peer", () => {
     expect((await exchange.receiving.install(index)).versions.length).toBe(60);
   });
 
-  test("is never installed with a bit that flipped in transit or on the sender's disk", async () => {
+  test("is never installed if it was corrupted in transit or on the sender's disk", async () => {
     const source = await senderDisk();
     let flipped = false;
     const exchange = new Exchange(source, await receiverDisk(1));

@@ -46,7 +46,7 @@ interface Incoming {
   offset: number;
 }
 
-/** Chunks are small so that they do not delay Raft messages on the same connection. */
+/** The chunk size. Chunks are small so that they do not delay Raft messages on the same connection. */
 const chunkBytes = 128 * 1024;
 /** The maximum number of unacknowledged bytes. */
 const windowBytes = 4 * chunkBytes;
@@ -54,8 +54,8 @@ const resendTicks = 50;
 const incomingPrefix = "incoming-";
 
 /**
- * Transfers snapshots between members (Raft thesis §5). The sender offers a snapshot, and the receiver fetches it in
- * checksummed chunks at its own pace and verifies the file before passing it to Raft. An interrupted transfer resumes,
+ * Transfers snapshots between members (Raft thesis §5). The sender offers a snapshot. The receiver fetches it in
+ * checksummed chunks at its own pace, and verifies the file before passing it to Raft. An interrupted transfer resumes,
  * even after a restart, because the partial file's name identifies the snapshot. A file that fails verification is
  * fetched again.
  */
@@ -98,7 +98,10 @@ export class SnapshotTransfer {
     });
   }
 
-  /** Handles an offer or a chunk. Any failure, such as a full disk, is reported to the sender, which offers again. */
+  /**
+   * Handles an offer or a chunk. Any failure, such as a full disk, is reported to the sender, which then repeats its
+   * offer.
+   */
   async #take(from: MemberId, self: MemberId, frame: Offer | Chunk): Promise<void> {
     try {
       if (frame.kind === "snapshotOffer") await this.#offered(from, self, frame);

@@ -18,7 +18,7 @@ export class Admission {
   readonly #options: AdmissionOptions;
   /** Bytes of proposals and entries that were admitted and are not yet in the log. */
   #outstandingBytes = 0;
-  /** Wakes the callers that are waiting for space. */
+  /** The callbacks that wake the callers waiting for space. */
   readonly #waiting: (() => void)[] = [];
 
   constructor(options: AdmissionOptions) {
@@ -55,7 +55,8 @@ export class Admission {
   /** Resolves when there is space for `cost` bytes. The caller must use the space immediately or not at all. */
   async makeSpace(cost: number): Promise<void> {
     await this.#admit(cost);
-    // The reservation only had to last across the await, during which the store may also have stopped.
+    // Release the reservation, which was needed only until the await returned. The store may have stopped in the
+    // meantime.
     this.wrote(cost);
     this.#options.checkAlive();
   }

@@ -22,8 +22,8 @@ const batchOf = (data: Uint8Array): Batch => ({
   entries: [{ index: 5, term: 3, type: "normal", data }],
 });
 
-describe("A record of the log", () => {
-  test("never looks torn after one flipped bit, even when it is nearly all zeros", () => {
+describe("A WAL record", () => {
+  test("is not mistaken for a torn write after a single bit flip", () => {
     const data = new Uint8Array(2000);
     data[1003] = 0x40;
     for (const offset of [512, 512 + 32 * 7]) {
@@ -39,7 +39,7 @@ describe("A record of the log", () => {
     }
   });
 
-  test("looks torn when any of its sectors but the first was not written", () => {
+  test("is detected as torn if any sector after the first was not written", () => {
     const record = encodeRecord(batchOf(new Uint8Array(2000)), 544);
     for (let sector = 1024; sector < 544 + record.length; sector += 512) {
       const segment = new Uint8Array(8192);
@@ -73,7 +73,7 @@ describe("A record of the log", () => {
   });
 });
 
-describe("Numbers in the store's formats", () => {
+describe("Varints", () => {
   test("round-trip over their entire range", () => {
     const numbers = [0, 1, 127, 128, 2 ** 31 - 1, 2 ** 31, 2 ** 32, 2 ** 49, Number.MAX_SAFE_INTEGER];
     const writer = new ByteWriter(1);

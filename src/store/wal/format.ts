@@ -21,10 +21,13 @@ import { crc32 } from "../checksum.ts";
  *   32  payload, padded with 0xA5 to a multiple of 32
  *
  * Torn writes are distinguished from bit rot as follows. A device writes 512-byte sectors atomically, and the file
- * starts out zeroed. So in a torn record, the part in some sector is all zeros. The mask is chosen so that an intact
- * record has at least two non-zero bytes in every sector. One flipped bit therefore cannot make it look torn.
+ * starts out zeroed. So a torn record is all zeros in at least one sector. The mask is chosen so that an intact record
+ * has at least two non-zero bytes in every sector. One flipped bit therefore cannot make an intact record look torn.
  */
-/** Version 2 added batches that restart the log, and the file size in the header. */
+/**
+ * The format version that this release writes. Version 2 added batches that restart the log, and the file size in the
+ * header.
+ */
 export const formatVersion = 2;
 const oldestFormatVersion = 1;
 export const segmentHeaderBytes = 64;
@@ -59,7 +62,7 @@ export function encodeSegmentHeader(header: SegmentHeader): Uint8Array {
   return bytes;
 }
 
-/** If the header is invalid, returns the reason as a string. */
+/** Decodes a segment header. If the header is invalid, returns the reason as a string. */
 export function decodeSegmentHeader(bytes: Uint8Array): SegmentHeader | string {
   if (bytes.length < segmentHeaderBytes) return `it has ${bytes.length} bytes, too few for a header`;
   const view = new DataView(bytes.buffer, bytes.byteOffset, bytes.byteLength);
@@ -115,7 +118,8 @@ export function finishRecord(writer: ByteWriter, sequence: number, salt: number,
   view.setUint32(0, payloadLength, true);
   view.setBigUint64(8, BigInt(sequence), true);
   let mask = 0;
-  // Each nearly constant sector rules out at most one mask, so only a crafted value could rule out all of them.
+  // Find a mask that leaves two non-zero bytes in every sector. A sector rules out a mask only if nearly all of its
+  // bytes equal that mask, so only a crafted value could rule out all masks.
   while (mask < 255 && !survivesTearing(record, offset)) {
     const next = mask + 1;
     for (let at = 0; at < payload.length; at++) payload[at] = (payload[at] ?? 0) ^ mask ^ next;
@@ -135,7 +139,7 @@ export interface RecordHeader {
   readonly seed: number;
 }
 
-/** Returns undefined if there is no valid record header at this offset. */
+/** Decodes the record header at `offset`. Returns undefined if there is no valid header there. */
 export function decodeRecordHeader(segment: Uint8Array, offset: number, salt: number): RecordHeader | undefined {
   const bytes = segment.subarray(offset, offset + recordHeaderBytes);
   if (bytes.length < recordHeaderBytes) return undefined;
@@ -158,7 +162,7 @@ export function readPayload(segment: Uint8Array, offset: number, record: RecordH
   return record.mask === 0 ? stored : stored.map((byte) => byte ^ record.mask);
 }
 
-/** Returns undefined if no intact record starts at this offset. */
+/** Reads the record at `offset`. Returns undefined if no intact record starts there. */
 export function readIntactRecord(
   segment: Uint8Array,
   offset: number,
@@ -181,7 +185,7 @@ export function isZero(bytes: Uint8Array): boolean {
   return true;
 }
 
-/** Whether a damaged record looks like a torn write: its part in some sector is all zeros. */
+/** Whether a damaged record looks like a torn write, that is, whether it is all zeros in at least one sector. */
 export function isTorn(segment: Uint8Array, offset: number, length: number): boolean {
   let at = offset + sectorBytes - (offset % sectorBytes);
   while (at < offset + length) {
@@ -196,7 +200,8 @@ export interface Batch {
   readonly hardState: HardState;
   readonly entries: readonly Entry[];
   /**
-   * A peer's snapshot was installed up to this index, so all earlier records are obsolete. Such a batch has no entries.
+   * Set if a peer's snapshot was installed up to this index, which makes all earlier records obsolete. Such a batch has
+   * no entries.
    */
   readonly restartAfter?: number;
 }

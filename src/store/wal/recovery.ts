@@ -50,9 +50,11 @@ export interface TornTail {
 }
 
 /**
- * Reads and verifies every segment without changing anything. A torn tail is returned as `torn`. Any other damage
- * throws Corrupt with the file, offset and next step. `leftovers` lists files to delete once the log is known to be
- * complete: temporary files, and segments before a gap, whose deletion was interrupted.
+ * Reads and verifies every segment without changing anything. An incomplete last write is returned as `torn`. Any other
+ * damage throws Corrupt with the file, offset and next step.
+ *
+ * `leftovers` lists the files to delete once the log is known to be complete. These are temporary files, and old
+ * segments left behind by an interrupted deletion (those before a gap in the numbering).
  */
 export async function readSegments(
   disk: Disk,
@@ -75,7 +77,7 @@ export async function readSegments(
 
   const segments: RecoveredSegment[] = [];
   let sequence: number | undefined;
-  /** The apparent end of the log. A record in a later segment proves that it is not the real end. */
+  /** The apparent end of the log. If a later segment has a record, this is not the real end. */
   let ended: { readonly path: string; readonly offset: number; readonly rest: Uint8Array } | undefined;
   for (const number of numbers.slice(Math.max(0, from))) {
     const path = segmentPath(directory, number);
@@ -118,9 +120,11 @@ function tornTail(ended: { path: string; offset: number; rest: Uint8Array } | un
 }
 
 /**
- * Zeroes a torn record, so that its remains cannot be mistaken for part of a later record. If this is interrupted by a
- * kill or a failed sync, the zeros may be only in the page cache, and the record could reappear after the next power
- * failure. So a marker file exists until the zeros are durable, and makes the next start repeat the operation.
+ * Overwrites a torn record with zeros, so that its remains cannot be mistaken for part of a later record.
+ *
+ * If a kill or a failed sync interrupts this, the zeros may be only in the page cache, and the record could reappear
+ * after the next power failure. To prevent that, a marker file exists until the zeros are durable. If the next start
+ * finds the marker, it writes the zeros again.
  */
 export async function cutTail(
   disk: Disk,
@@ -192,9 +196,11 @@ function readSegment(
 }
 
 /**
- * Replays the records. An entry replaces any earlier entry at its index and all that follow (Raft thesis §3.5). A crash
- * may have happened between installing a peer's snapshot and writing the batch that restarts the log. So if the log
- * conflicts with the snapshot's last entry, the entries after it are discarded too.
+ * Replays the records, and returns the last hard state and the entries after the snapshot. An entry replaces any
+ * earlier entry at its index, and all entries after that (Raft thesis §3.5).
+ *
+ * If the log conflicts with the snapshot's last entry, no entries are returned. This happens after a crash between
+ * installing a peer's snapshot and writing the batch that restarts the log.
  */
 export function joinBatches(
   segments: readonly RecoveredSegment[],

@@ -56,7 +56,7 @@ export async function salvageLog(
     // Ignore the preallocated empty segment, which cannot have lost anything.
     if (found.records.length > 0 || found.hasTrailingData) endIsBroken = found.hasTrailingData;
   }
-  // A member that has run always has at least one record, so all of them were lost.
+  // A member that has ever run has written at least one record. If none was found, all records were lost.
   if (records.length === 0) endIsBroken = true;
   return { clusterId, memberId, endIsBroken, ...join(records, snapshot.index) };
 }
@@ -74,7 +74,7 @@ async function segmentNumbers(disk: Disk, directory: string): Promise<number[]> 
   });
 }
 
-/** `hasTrailingData` is true if there are non-zero bytes after the last intact record. */
+/** Returns a segment's intact records. `hasTrailingData` is true if there are non-zero bytes after the last one. */
 function intactRecords(bytes: Uint8Array, salt: number): { records: Found[]; hasTrailingData: boolean } {
   const records: Found[] = [];
   let end = firstRecordOffset;

@@ -35,8 +35,8 @@ const entry = (index: number, bytes = 600): Entry => ({
 });
 const hardState = (commit: number) => ({ term: 3, vote: 9n, commit });
 
-describe("The log", () => {
-  test("keeps the term and vote after a power cut between a release and a new segment's first record", async () => {
+describe("The WAL", () => {
+  test("keeps the term and vote if the power is cut while old segments are deleted", async () => {
     for (let seed = 1; seed <= 30; seed++) {
       const { clock, disk, open } = setup(seed);
       const { wal } = await open();
@@ -58,7 +58,7 @@ describe("The log", () => {
     }
   });
 
-  test("deletes the segments that the snapshot covers, except the one with the last record", async () => {
+  test("deletes the segments covered by the snapshot, but keeps the last record", async () => {
     const { disk, open } = setup(1);
     const { wal } = await open();
     let index = 0;
@@ -74,7 +74,7 @@ describe("The log", () => {
     await again.wal.close();
   });
 
-  test("fails to open if its newest records' segment is missing, and deletes nothing", async () => {
+  test("fails to open if the segment with the newest records is missing", async () => {
     const { disk, open } = setup(1);
     const { wal } = await open();
     for (let index = 0; index < 40; ) await wal.append({ hardState: hardState(index), entries: [entry(++index)] });

@@ -55,7 +55,7 @@ interface Segment {
 
 /** The retry interval for a write that failed because the disk was full. */
 const fullDiskRetryMs = 500;
-/** Space that client data may not use, so that the member can always write its own records, such as a vote. */
+/** The space reserved for the member's own records, such as a vote. Client data may not use it. */
 const reservedBytes = 4096;
 
 /**
@@ -63,8 +63,8 @@ const reservedBytes = 4096;
  * allocated, zeroed and synced in advance. So an append changes no file metadata, and a full disk is detected before a
  * proposal is admitted (`admits`) rather than in the middle of a write.
  *
- * A failed write is retried only if the disk was full. A failed sync is never retried: that `append` and all later ones
- * reject, because it is unknown which data reached the disk.
+ * A failed write is retried only if the disk was full. A failed sync is never retried, because it is unknown which data
+ * reached the disk. That `append` and all later calls throw.
  */
 export class Wal {
   readonly syncs: SyncMeter;
@@ -178,8 +178,8 @@ export class Wal {
   }
 
   /**
-   * Whether there is guaranteed space for `bytes`, the total of all entries admitted but not yet appended. On "wait",
-   * call again after `prepared()`.
+   * Checks whether `bytes` are guaranteed to fit. `bytes` is the total size of all entries that were admitted but not
+   * yet appended. If the result is "wait", call again after `prepared()`.
    */
   admits(bytes: number): "yes" | "wait" | "full" {
     const available =
@@ -198,7 +198,8 @@ export class Wal {
   }
 
   /**
-   * Resolves when the batch is durable. Calls must not overlap. Always rejects after a failed sync or after closing.
+   * Writes a batch and resolves when it is durable. Calls must not overlap. Always throws after a failed sync or after
+   * closing.
    */
   async append(batch: Batch): Promise<void> {
     if (this.#failure !== undefined) throw this.#failure;
@@ -336,7 +337,7 @@ export class Wal {
     if (removed > 0) await this.#options.disk.syncDirectory(this.#options.directory);
   }
 
-  /** The caller must have awaited its last `append`. */
+  /** Closes the segment files. The caller must have awaited its last `append`. */
   async close(): Promise<void> {
     this.#closed = true;
     this.#retry?.cancel();

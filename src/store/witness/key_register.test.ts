@@ -59,7 +59,7 @@ describe.skipIf(Bun.which("etcd") === null)("on a real server (needs etcd)", () 
   });
 });
 
-test("two data members whose witness is a key in a third store survive the loss of either member", async () => {
+test("a two-member cluster with a witness key in another store survives the loss of either member", async () => {
   const third = await openStore();
   const witness = witnessRegisters((id) => new WitnessKey(third, `/witness/${id}`));
   const cluster = await membersOf(2, 1, {}, witness);
@@ -90,7 +90,7 @@ test("two data members whose witness is a key in a third store survive the loss 
   await third.close();
 });
 
-test("a key with foreign content is reported as corrupt, not treated as an empty record", async () => {
+test("reports a key with unexpected content as corrupt", async () => {
   const store = await openStore();
   const key = new TextEncoder().encode("/witness/9");
   await store.txn({ compare: [], success: [{ type: "put", key, value: new TextEncoder().encode("{}") }], failure: [] });

@@ -28,7 +28,7 @@ const ChildOptions = z.object({
   directory: z.string(),
   port: z.number(),
   identity: z.object({ certificatePem: z.string(), privateKeyPem: z.string(), publicKeySha256: z.string() }),
-  /** The number of this run, which is part of every key that it writes. */
+  /** The run number. It is part of every key that this process writes. */
   run: z.number(),
   slot: SlotText.optional(),
 });
@@ -177,7 +177,7 @@ afterEach(async () => {
   for (const each of cleanup.splice(0).reverse()) await each();
 });
 
-test("after SIGKILL of each data member in turn, the other continues with the witness and nothing is lost", async () => {
+test("no acknowledged write is lost when each data member is killed in turn", async () => {
   const directory = mkdtempSync(join(tmpdir(), "wherry-witness-"));
   cleanup.push(() => rmSync(directory, { recursive: true }));
   const pki = realPki(realClock, realRandom);

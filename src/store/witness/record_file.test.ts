@@ -59,7 +59,7 @@ describe("A witness's record on a disk", () => {
       (error: unknown) => (error instanceof StoreError ? error.code : String(error)),
     );
 
-  test("is the acknowledged or the in-flight version after a power cut at any point", async () => {
+  test("holds the last acknowledged or the in-flight update after a power cut", async () => {
     for (let seed = 1; seed <= 40; seed++)
       for (let cut = 1; cut <= 12; cut++) {
         const disk = new SimulatedDisk({ random: new SeededRandom(seed) });

@@ -15,8 +15,8 @@ import { StoreError } from "../store.ts";
  *   21    u64  sequence number, incremented by each update
  *   29    u64  term
  *   37    u64  vote
- *   45    u64  mark: term
- *   53    u64  mark: index
+ *   45    u64  term of the last log entry that the witness acknowledged
+ *   53    u64  index of that entry
  *   61    u32  CRC-32 of bytes 0 to 61
  *   4096  the second copy
  *
@@ -85,8 +85,8 @@ function encodeBoth(copy: Copy): Uint8Array {
 }
 
 /**
- * A register backed by a file that only this process writes. After a failed write or sync the contents on disk are
- * unknown, so every call rejects until the file is reopened.
+ * A compare-and-swap register for a witness's record, backed by a file that only this process writes. After a failed
+ * write or sync, the contents on disk are unknown, so every call throws until the file is reopened.
  */
 export class WitnessFile implements WitnessRegister<number> {
   readonly identity: WitnessIdentity;
@@ -111,7 +111,7 @@ export class WitnessFile implements WitnessRegister<number> {
     return WitnessFile.open(disk, directory);
   }
 
-  /** Rejects with Corrupt if there is no intact record. The witness must then rejoin with a new ID. */
+  /** Opens an existing record. Throws Corrupt if no copy is intact. The witness must then rejoin with a new ID. */
   static async open(disk: Disk, directory: string): Promise<WitnessFile> {
     const path = witnessFilePath(directory);
     const lost = (reason: string, cause?: unknown) =>

@@ -4,8 +4,9 @@ import type { MemberId, Message } from "../../raft/types.ts";
 import type { NewMember } from "../cluster.ts";
 
 /**
- * Runs a message against a witness that has no process, and returns the reply. Each witness ID has one register, which
- * starts empty. Every data member accesses the register and executes the witness's logic itself.
+ * Processes a Raft message on behalf of a witness (a voter without data) that has no process, and returns the reply.
+ * The witness's state is stored in a register: a compare-and-swap value in external storage. Each witness ID has one
+ * register, which starts empty. Each data member accesses the register directly and runs the witness's logic itself.
  */
 export type WitnessRegisters = (message: Message) => Promise<Message | undefined>;
 
@@ -15,7 +16,10 @@ export function witnessRegisters<Version>(
   return (message) => stepWitnessOn(registerOf(message.to), message.to, message);
 }
 
-/** The placeholder public key of such a witness. No private key matches it, so no peer can impersonate the witness. */
+/**
+ * The placeholder public key of a register-backed witness. No private key matches it, so no peer can impersonate the
+ * witness.
+ */
 export const registerKey = "register";
 
 /** The `memberAdd` argument that adds a register-backed witness. */
@@ -27,10 +31,16 @@ export const registerMember: NewMember = {
   role: "witness",
 };
 
-/** Limits the messages that pile up on an unresponsive register. Raft resends dropped messages. */
+/**
+ * The maximum number of messages in flight, so that they do not pile up if the register is unresponsive. Raft resends
+ * dropped messages.
+ */
 const maxInFlight = 16;
 
-/** The transport to a register-backed witness. It runs each message against the register and passes on the reply. */
+/**
+ * The transport to a register-backed witness. It applies each message to the register and passes the reply to
+ * `onReply`.
+ */
 export class RegisterWitness {
   readonly #registers: WitnessRegisters;
   readonly #log: Log;

@@ -10,7 +10,10 @@ export interface RegisterUnderTest<Version> {
   dispose(): Promise<void>;
 }
 
-/** The guarantees of every register that stores a witness's record. */
+/**
+ * Defines the tests that every register must pass. A register is a compare-and-swap value that stores a witness's
+ * record.
+ */
 export function witnessRegisterContract<Version>(name: string, open: () => Promise<RegisterUnderTest<Version>>): void {
   describe(name, () => {
     let opened: RegisterUnderTest<Version> | undefined;
@@ -58,7 +61,7 @@ export function witnessRegisterContract<Version>(name: string, open: () => Promi
       }
     });
 
-    test("grants only one vote when two members step the witness concurrently", async () => {
+    test("grants only one vote when two members request votes concurrently", async () => {
       const { register } = await begin();
       const vote = (from: bigint, lastIndex: number): Message => ({
         type: "requestVote",

@@ -100,20 +100,20 @@ describe("two data members and a witness", () => {
     expect(await cluster.wait(get(follower.store, "a"))).toBe("2");
   });
 
-  test("a member that lacks entries committed with the witness is not elected, and nothing is lost", async () => {
+  test("a member is not elected if it lacks entries acknowledged by the witness", async () => {
     for (let seed = 1; seed <= 10; seed++) {
       const { cluster, leader: first, follower: second, witness } = await trio(seed);
       await cluster.wait(put(first.store, "a", "1"));
       first.kill();
       await cluster.until(() => second.store.status().isLeader);
       for (let count = 2; count <= 20; count++) await cluster.wait(put(second.store, "a", String(count)));
-      // The witness's mark must survive a power cut.
+      // The last log index that the witness acknowledged must survive a power cut.
       witness.cutPower();
       await cluster.wait(witness.start());
       second.kill();
       await cluster.wait(first.start());
       await cluster.until(() => first.store.connections().some(({ connected }) => connected));
-      // It would form a quorum with the witness if it had the data.
+      // The first member and the witness are a majority, but the first member lacks committed entries.
       await cluster.clock.advance(30_000);
       expect(first.store.status().isLeader).toBe(false);
       expect(await errorCode(cluster, put(first.store, "a", "lost"))).toBe("Unavailable");
@@ -130,7 +130,7 @@ describe("two data members and a witness", () => {
     }
   });
 
-  test("a witness whose record is lost rejoins with a new ID once both members have all the data", async () => {
+  test("a witness rejoins with a new ID after losing its record", async () => {
     const { cluster, leader, follower, witness } = await trio();
     const before = witness.witness.memberId;
     follower.kill();
@@ -140,7 +140,8 @@ describe("two data members and a witness", () => {
     const back = witness.start();
     back.catch(() => undefined);
     await cluster.clock.advance(20_000);
-    // One member alone cannot replace the witness, whose promises are unknown.
+    // The leader cannot replace the witness on its own, because the witness's earlier votes and acknowledgements are
+    // unknown.
     expect(witness.isUp).toBe(false);
     await cluster.wait(follower.start());
     await cluster.wait(back);
@@ -154,7 +155,7 @@ describe("two data members and a witness", () => {
     expect(await cluster.wait(get(left.store, "a"))).toBe("1");
   });
 
-  test("a witness receives the member list, reconnects after a restart, and reports its new address", async () => {
+  test("a witness tracks the member list and reports its new address after a restart", async () => {
     const { cluster, leader, follower, witness } = await trio();
     const third = await cluster.machine();
     await cluster.join(third);
@@ -205,7 +206,7 @@ describe("two data members and a witness", () => {
     expect(await errorCode(cluster, put(leader.store, "a", "2"))).toBe("Unavailable");
   });
 
-  test("the removal of a leader with the only copy of the newest data waits until the follower has it", async () => {
+  test("removing the leader waits until the follower has the newest data", async () => {
     const { cluster, leader, follower } = await trio();
     follower.disk.syncMs = [60_000, 60_000];
     await cluster.wait(put(leader.store, "a", "1"));
@@ -221,7 +222,7 @@ describe("two data members and a witness", () => {
     expect(await cluster.wait(get(follower.store, "a"))).toBe("1");
   });
 
-  test("a second witness, a witness beside a single member, and role changes are rejected", async () => {
+  test("rejects a second witness, a witness in a single-member cluster, and role changes", async () => {
     cluster = await membersOf(1);
     const add = (publicKey: string, role: "witness" | "learner") => {
       const [machine] = cluster?.machines ?? [];
@@ -237,7 +238,7 @@ describe("two data members and a witness", () => {
     expect(await add(three.machines[1]?.identity.publicKeySha256 ?? "", "witness")).toBe("InvalidArgument");
   });
 
-  test("a witness that is re-added with the same key is removed before the new one is added", async () => {
+  test("re-adding a witness with the same key gives it a new ID", async () => {
     const { cluster, leader, follower, witness } = await trio();
     const before = witness.witness.memberId;
     const { publicKeySha256: publicKey } = witness.identity;
@@ -274,7 +275,7 @@ describe("two data members and a register-backed witness", () => {
     cluster = undefined;
   });
 
-  test("either member may be lost, and the register is not written while both are healthy", async () => {
+  test("the cluster survives the loss of either member", async () => {
     for (let seed = 1; seed <= 10; seed++) {
       cluster = await membersOf(2, seed, { requestTimeoutMs: 5000 });
       await cluster.addRegister();
@@ -288,7 +289,7 @@ describe("two data members and a register-backed witness", () => {
       await cluster.until(() => other.store.status().isLeader);
       await cluster.wait(put(other.store, "a", "without the first"));
       expect(cluster.registers.swaps).toBeGreaterThan(0);
-      // The register's mark keeps the first member, which lacks entries, from being elected.
+      // The log index stored in the register prevents the election of the first member, which lacks entries.
       other.kill();
       await cluster.wait(leader.start());
       await cluster.clock.advance(20_000);

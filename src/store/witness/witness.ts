@@ -26,7 +26,7 @@ export interface WitnessOptions {
   /** An absolute path, created if it does not exist. Nothing else may write to it. */
   readonly directory: string;
   readonly cluster: ClusterOptions;
-  /** The slot with which an empty directory joins the cluster. */
+  /** The member ID and member list with which a new witness joins the cluster. */
   readonly slot?: MemberSlot;
   /** Serves `ClusterStore.callWitness`. Only voting servers can call it. */
   readonly onCall?: (request: Uint8Array) => Promise<Uint8Array>;
@@ -45,8 +45,8 @@ export interface Witness {
   members(): readonly Member[];
   connections(): readonly MemberConnection[];
   /**
-   * Whether the other members reject its connections (cluster.ts). A witness that is notified of its removal while
-   * running stops with `WitnessRemoved`.
+   * Whether the other members reject this witness's connections, which means that it was removed (cluster.ts). If a
+   * running witness is notified of its removal, it stops with `WitnessRemoved` instead.
    */
   wasRemoved(): boolean;
   /** Always false, because a witness has no log, and the member list that it received may be outdated. */
@@ -62,7 +62,10 @@ export class WitnessRemoved extends Error {
 const maxQueuedMessages = 256;
 const callTimeoutMs = 2000;
 const retryMs = 1000;
-/** How long peers must address a different ID before the witness rejoins. Longer than any message can be in flight. */
+/**
+ * The witness rejoins once its peers have addressed it by a different ID for this long. Longer than any message can be
+ * in flight.
+ */
 const foreignIdMs = 8000;
 
 /** Whether the directory belongs to a witness that has already joined a cluster. */
@@ -71,8 +74,9 @@ export async function containsWitness(disk: Disk, directory: string): Promise<bo
 }
 
 /**
- * Starts a witness. If its record is lost, it first requests a new ID. Rejects with InvalidArgument if the directory
- * has no witness and no slot is given, or if the cluster no longer knows its key.
+ * Starts a witness: a member that votes but stores no data. If its record is lost, it first requests a new ID. Throws
+ * InvalidArgument if the directory has no witness and no slot is given, or if the witness's key no longer belongs to a
+ * member.
  */
 export async function startWitness(options: WitnessOptions): Promise<Witness> {
   const { disk, directory, slot, log, cluster } = options;
@@ -102,7 +106,10 @@ async function openOwn(disk: Disk, directory: string, { clusterId }: KnownMember
   throw new StoreError("Corrupt", `The witness's record in ${directory} belongs to a different cluster`);
 }
 
-/** Writes the record first, because the members file marks the directory as initialized. */
+/**
+ * Creates the files of a new witness. The record is written first, because the members file marks the directory as
+ * initialized.
+ */
 async function initializeWitness(disk: Disk, directory: string, slot: MemberSlot): Promise<WitnessFile> {
   const file = await WitnessFile.create(disk, directory, slot);
   await writeMembersFile(disk, directory, slot);
@@ -126,7 +133,7 @@ class WitnessProcess implements Witness {
   #saving: Promise<void> = Promise.resolve();
   /** Set while the witness is reporting a changed address or name. */
   #reporting: Promise<void> | undefined;
-  /** The time since which peers have addressed this witness only by a different ID. */
+  /** The time at which peers started to address this witness only by a different ID. */
   #foreignIdSinceMs: number | undefined;
   /** Whether the leader has rejected the name that this process was started with. */
   #isNameRejected = false;
@@ -239,8 +246,8 @@ class WitnessProcess implements Witness {
   }
 
   /**
-   * Handles a message for a different ID. If those persist, the witness has been replaced, such as by a rejoin request
-   * whose response came too late.
+   * Handles a message addressed to a different ID. If such messages keep arriving, the witness has been replaced and
+   * must rejoin. This can happen if the response to an earlier rejoin request arrived too late.
    */
   #onForeignId(): void {
     const { clock, disk, directory, log } = this.#options;
@@ -267,7 +274,8 @@ class WitnessProcess implements Witness {
     const own = members.find(({ id }) => id === this.memberId);
     const { publicKey } = this.#options.cluster;
     if (own === undefined) {
-      // If its key is listed under another ID, the list may predate this ID. `#onForeignId` handles a real replacement.
+      // If this witness's key is listed under another ID, the list may predate the current ID. `#onForeignId` handles a
+      // real replacement.
       if (!members.some((member) => member.publicKey === publicKey)) this.#removed();
       return;
     }

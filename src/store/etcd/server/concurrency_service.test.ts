@@ -64,7 +64,7 @@ describe("Lock", () => {
     expect(text((await waiting).key)).toBe(`${text(name)}/${second.toString(16)}`);
   });
 
-  test("a waiter that times out leaves the queue, and revoking a lease releases its lock", async () => {
+  test("a timeout removes a waiter from the queue, and revoking a lease releases its lock", async () => {
     const name = fresh();
     const [first, second] = [await grant(), await grant()];
     await callUnary(etcdServer, methods.lock, { name, lease: first });
@@ -80,7 +80,7 @@ describe("Lock", () => {
 });
 
 describe("Election", () => {
-  test("a leader is elected, proclaims, is observed and resigns, and the next candidate takes over", async () => {
+  test("the next candidate takes over when the leader resigns", async () => {
     const name = fresh();
     expect(await errorFrom(callUnary(etcdServer, methods.leader, { name }))).toEqual({
       code: grpcCodes.unknown,
@@ -109,7 +109,7 @@ describe("Election", () => {
   });
 });
 
-test("health is SERVING while there is a leader, and other service names are unknown", async () => {
+test("reports SERVING for the default service and NotFound for other services", async () => {
   expect((await callUnary(etcdServer, methods.healthCheck, {})).status).toBe("SERVING");
   expect(await errorFrom(callUnary(etcdServer, methods.healthCheck, { service: "x" }))).toMatchObject({
     code: grpcCodes.notFound,

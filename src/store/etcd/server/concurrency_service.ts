@@ -124,6 +124,7 @@ async function enqueue(
   return { own, isHeld };
 }
 
+/** Resolves when no older key is left under `prefix`. Throws if `signal` is aborted. */
 async function untilOldest(
   store: ClusterStore,
   prefix: Required<KeyRange>,
@@ -151,8 +152,8 @@ function untilDeleted(store: ClusterStore, key: Uint8Array, revision: number, si
 }
 
 /**
- * Resolves at the first change from `startRevision` on that `matches` accepts, when `signal` is aborted, or if the
- * history is compacted. Rejects if the store stops.
+ * Waits for the first change at or after `startRevision` for which `matches` returns true. Also resolves if `signal` is
+ * aborted or the history is compacted. Throws if the store stops.
  */
 function nextChange(
   store: ClusterStore,
@@ -233,13 +234,13 @@ async function streamUntilDeleted(
   await sent;
 }
 
-/** The maximum number of values queued for a slow observer. Beyond that, it skips to the newest value. */
+/** The maximum number of values queued for a slow observer. Beyond this limit, the stream skips to the newest value. */
 const maxUnsent = 1000;
 
 /** How often a health watch polls for changes. */
 const healthPollMs = 1000;
 
-/** A member is healthy if it knows a leader and there is no CORRUPT alarm. */
+/** The gRPC health service. It reports SERVING if the cluster has a leader and there is no CORRUPT alarm. */
 export function healthService(store: ClusterStore, clock: Clock): Handler[] {
   const health = () => {
     const { leaderId, alarm } = store.status();

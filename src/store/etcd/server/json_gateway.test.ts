@@ -134,7 +134,7 @@ test("finite streams end, and a malformed stream request gets an error", async (
   expect(Buffer.concat(blobs).length % 512).toBe(32);
 });
 
-test("health and version are open to GET", async () => {
+test("serves /health and /version with GET", async () => {
   const health = await fetch(url("/health"));
   expect([health.status, await health.json()]).toEqual([200, { health: "true" }]);
   expect(await (await fetch(url("/version"))).json()).toEqual({ etcdserver: "3.4.31", etcdcluster: "3.4.0" });
@@ -179,7 +179,7 @@ test("a client that disconnects while waiting for a lock leaves the queue", asyn
   await callUnary(etcdServer, methods.unlock, { key: held });
 });
 
-test("waiting for a slow client does not accumulate listeners, and ends when it reads or disconnects", async () => {
+test("concurrent drained() calls share their listeners and resolve when the client reads or disconnects", async () => {
   let stream: ServerStream | undefined;
   const open = (call: ServerStream) => {
     stream = call;

@@ -1,6 +1,6 @@
 /**
- * etcd's JSON gateway: its services as POST requests over HTTP/1.1, plus /health and /version. It calls the same
- * handlers as gRPC, so validation and errors are defined once.
+ * etcd's JSON gateway. It serves etcd's services as POST requests over HTTP/1.1, plus /health and /version. It calls
+ * the same handlers as gRPC, so validation and errors are defined once.
  */
 import { Buffer } from "node:buffer";
 import type { IncomingMessage, ServerResponse } from "node:http";
@@ -129,7 +129,7 @@ function encodeRequest({ request }: Method, text: string): Uint8Array {
   return request.encode(text.trim() === "" ? {} : fromJson(request, JSON.parse(text)));
 }
 
-/** Reads the complete body. Rejects if it is too large. */
+/** Reads the complete body. Throws if it is too large. */
 function bodyOf(request: IncomingMessage): Promise<string> {
   return new Promise((resolve, reject) => {
     const chunks: Buffer[] = [];

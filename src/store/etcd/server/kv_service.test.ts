@@ -12,7 +12,7 @@ beforeAll(async () => {
 afterAll(() => etcdServer.close());
 
 let names = 0;
-/** A unique prefix, so that tests can run in any order. */
+/** Returns a unique key prefix, so that tests can run in any order. */
 const fresh = () => `t${++names}/`;
 const toTheEnd = new Uint8Array([0]);
 const put = (key: string, value: string, more: Partial<Encodable<typeof messages.putRequest>> = {}) =>
@@ -23,7 +23,7 @@ const under = (prefix: string) => ({ rangeEnd: bytes(`${prefix.slice(0, -1)}0`) 
 const keys = (kvs: readonly { readonly key: Uint8Array }[]) => kvs.map(({ key }) => text(key));
 
 describe("KV", () => {
-  test("a range returns what was put, with its revisions and a header with the cluster and member IDs", async () => {
+  test("a range returns the stored value, its revisions and the response header", async () => {
     const name = fresh();
     const first = await put(name, "1");
     const second = await put(name, "2", { prevKv: true });
@@ -46,7 +46,7 @@ describe("KV", () => {
     expect((await get(name, { serializable: true })).kvs).toHaveLength(1);
   });
 
-  test("a range: limit, order, old revision, keys only, count only", async () => {
+  test("a range supports limit, sort order, revision, keysOnly and countOnly", async () => {
     const name = fresh();
     const first = await put(`${name}a`, "3");
     await put(`${name}b`, "1");
@@ -75,7 +75,7 @@ describe("KV", () => {
     expect((await callUnary(etcdServer, methods.deleteRange, { key: bytes(name) })).deleted).toBe(0);
   });
 
-  test("a transaction runs one branch, including nested transactions, and returns each operation's result", async () => {
+  test("a transaction runs one branch and returns each operation's result", async () => {
     const name = fresh();
     await put(name, "1");
     const response = await callUnary(etcdServer, methods.txn, {

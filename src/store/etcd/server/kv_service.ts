@@ -13,7 +13,10 @@ type RangeInput = Decoded<typeof messages.rangeRequest>;
 type PutInput = Decoded<typeof messages.putRequest>;
 type DeleteInput = Decoded<typeof messages.deleteRangeRequest>;
 
-/** The maximum number of comparisons, or operations per branch (etcd's default). Nested transactions share it. */
+/**
+ * The maximum number of comparisons in a transaction, and of operations in each branch (etcd's default). Nested
+ * transactions count toward the same limit.
+ */
 const maxOperations = 128;
 
 export function kvService(store: ClusterStore): Handler[] {
@@ -47,7 +50,7 @@ export function kvService(store: ClusterStore): Handler[] {
   ];
 }
 
-/** As in etcd, an empty range end selects a single key. */
+/** Converts a request's key and range end to a `KeyRange`. As in etcd, an empty range end selects a single key. */
 export function keyRangeOf(key: Uint8Array, rangeEnd: Uint8Array): KeyRange {
   if (key.length === 0) throw etcdError("emptyKey");
   return rangeEnd.length === 0 ? { key } : { key, end: rangeEnd };
@@ -135,9 +138,9 @@ function previousOf(result: OperationResult | undefined): KeyValue | undefined {
 }
 
 /**
- * Builds the responses inside a transaction. As in etcd, their headers have only a revision, and the header of a nested
- * transaction is empty. The revision is the one that the operation saw: the previous revision until the first change,
- * then the transaction's own.
+ * Builds the responses for the operations in a transaction. As in etcd, each response header has only a revision, and
+ * the header of a nested transaction is empty. Operations before the first write report the previous revision. The
+ * first write and all later operations report the transaction's revision.
  */
 class Responses {
   readonly #revision: number;

@@ -23,7 +23,7 @@ const grant = async (ttl: number, id = 0n) => callUnary(etcdServer, methods.leas
 const notFound = { code: grpcCodes.notFound, text: "etcdserver: requested lease not found" };
 
 describe("Lease", () => {
-  test("a lease is granted, holds keys, is listed, and is revoked with its keys", async () => {
+  test("revoking a lease deletes the lease and its keys", async () => {
     const { id, ttl, error } = await grant(60);
     expect([ttl, error]).toEqual([60, ""]);
     expect(id).toBeGreaterThan(0n);
@@ -73,7 +73,7 @@ describe("Lease", () => {
     expect(responses[0]?.header?.revision).toBe(etcdServer.store.status().revision);
   });
 
-  test("a client that keeps sending and never reads is disconnected", async () => {
+  test("disconnects a client that sends requests but never reads responses", async () => {
     const { id } = await grant(60);
     const call = etcdServices(etcdServer.store, realClock).get(methods.leaseKeepAlive.path);
     if (call?.kind !== "stream") throw new Error("keep-alives are a stream");

@@ -8,12 +8,15 @@ import { methods } from "../protocol/services.ts";
 import { asEtcdError, type Handler, unaryHandler } from "./handlers.ts";
 import { headerOf } from "./header.ts";
 
-/** etcd's minimum with its default election timeout. A shorter lease would not survive an election. */
+/**
+ * The minimum lease TTL, the same as in etcd with its default election timeout. A shorter lease could expire during an
+ * election.
+ */
 const minTtlSeconds = 2;
 const maxTtlSeconds = 9_000_000_000;
 /** The maximum number of pending keep-alives on one stream. */
 const maxPendingKeepAlives = 10_000;
-/** A client that lets this many bytes of responses queue up is disconnected. */
+/** The maximum size of the responses queued for a client. A client that exceeds it is disconnected. */
 const maxQueuedBytes = 1024 * 1024;
 
 export function leaseService(store: ClusterStore): Handler[] {
@@ -42,7 +45,7 @@ export function leaseService(store: ClusterStore): Handler[] {
   ];
 }
 
-/** Responds in request order. The response for a missing lease has TTL 0. */
+/** Handles a keep-alive stream. Responses are sent in request order. The response for a missing lease has TTL 0. */
 function keepAlive(store: ClusterStore, call: ServerStream): StreamReceiver {
   const { request, response } = methods.leaseKeepAlive;
   let responded = Promise.resolve();

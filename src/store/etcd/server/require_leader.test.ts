@@ -51,7 +51,7 @@ function setup() {
   return { clock, state, methods, open };
 }
 
-test("a stream that requires a leader ends after three seconds without one, and other streams continue", async () => {
+test("ends only the streams that require a leader after three seconds without a leader", async () => {
   const { clock, state, open } = setup();
   const wanting = open("true");
   const other = open();
@@ -68,7 +68,7 @@ test("a stream that requires a leader ends after three seconds without one, and 
   expect(state.cancelled).toBe(1);
 });
 
-test("a stream opened during an election survives it, but ends if there is no leader after three seconds", async () => {
+test("a stream opened during an election gets a three-second grace period", async () => {
   const { clock, state, open } = setup();
   state.hasLeader = false;
   const duringElection = open("true");
@@ -97,7 +97,7 @@ test("the leader checks stop when all streams have ended", async () => {
   expect(state.cancelled).toBe(1);
 });
 
-test("a unary call that requires a leader is rejected without one", () => {
+test("rejects a unary call that requires a leader when there is no leader", () => {
   const { state, methods } = setup();
   const get = methods.get("/get");
   if (get?.kind !== "unary") throw new Error("one answer");

@@ -12,9 +12,9 @@ import { etcdError } from "../protocol/errors.ts";
 /** A client sets this header to "true" to avoid partitioned members (etcd's `clientv3.WithRequireLeader`). */
 const leaderHeader = "hasleader";
 /**
- * As in etcd, such streams end after this many consecutive checks without a leader. New streams get the same grace
- * period, although etcd rejects them at once. If a member is killed, its watches reconnect during the resulting
- * election, and etcd's client would treat a rejection as the end of the watch.
+ * A stream that requires a leader ends after this many consecutive checks find no leader, as in etcd. Unlike in etcd,
+ * new streams get the same grace period. When a member is killed, its clients reconnect during the resulting election,
+ * and etcd's client would treat an immediate rejection as the end of the watch.
  */
 const maxLeaderlessChecks = 3;
 const checkIntervalMs = 1000;
@@ -42,7 +42,7 @@ function guardedUnary(method: UnaryMethod, hasLeader: () => boolean): UnaryMetho
   };
 }
 
-/** The open streams that require a leader. The check timer runs only while there are any. */
+/** Tracks the open streams that require a leader. The check timer runs only while at least one such stream is open. */
 class LeaderStreams {
   readonly #hasLeader: () => boolean;
   readonly #clock: Clock;

@@ -97,7 +97,7 @@ export class TestStream<Request, Response> {
     this.#stream.cancel();
   }
 
-  /** Returns the next response. Rejects if the stream ends first. */
+  /** Returns the next response. Throws if the stream ends first. */
   async next(): Promise<Response> {
     while (true) {
       const response = this.#responses.shift();
@@ -107,7 +107,7 @@ export class TestStream<Request, Response> {
     }
   }
 
-  /** Returns all remaining responses. Rejects if the stream ends with an error. */
+  /** Returns all remaining responses. Throws if the stream ends with an error. */
   async rest(): Promise<Response[]> {
     while (this.end === undefined) await this.#change();
     if (this.end.error !== undefined) throw this.end.error;

@@ -17,7 +17,7 @@ export interface EtcdServerOptions {
   readonly log: Log;
 }
 
-/** Serves the etcd v3 API over gRPC and JSON on one port. Rejects if it cannot listen. */
+/** Serves the etcd v3 API over gRPC and JSON on one port. Throws if it cannot listen. */
 export function startEtcdServer({ store, listen, tls, clock, log }: EtcdServerOptions): Promise<GrpcServer> {
   const calls = etcdServices(store, clock);
   const stopText = etcdError("stopped").message;

@@ -105,7 +105,7 @@ describe("Watch", () => {
     stream.cancel();
   });
 
-  test("the client may choose the ID; a duplicate ID or an empty range is rejected", async () => {
+  test("accepts a client-chosen watch ID, but rejects a duplicate ID or an empty range", async () => {
     const stream = open();
     stream.send({ createRequest: { key: bytes("a"), watchId: 7 } });
     expect(await stream.next()).toMatchObject({ watchId: 7, created: true });
@@ -204,8 +204,8 @@ async function settled(): Promise<void> {
   await new Promise<void>((resolve) => realClock.schedule(1, resolve));
 }
 
-describe("a watch's stream", () => {
-  test("a client that does not read uses bounded memory, and misses nothing once it reads", async () => {
+describe("a watch stream", () => {
+  test("buffers a bounded amount for a slow client without losing events", async () => {
     const name = fresh();
     const client = new SlowClient();
     const stream = openTo(client);
@@ -231,7 +231,7 @@ describe("a watch's stream", () => {
     stream.end();
   });
 
-  test("the same holds over a real connection whose client has stopped reading", async () => {
+  test("buffers a bounded amount for a slow client over a real connection", async () => {
     const name = fresh();
     const [call] = watchService({ store: etcdServer.store, clock: realClock });
     if (call?.[1].kind !== "stream") throw new Error("Watch is a stream");
@@ -281,7 +281,7 @@ describe("a watch's stream", () => {
     await server.close(0);
   });
 
-  test("a client that keeps sending and never reads is disconnected", async () => {
+  test("disconnects a client that sends requests but never reads responses", async () => {
     const client = new SlowClient();
     const stream = openTo(client);
     client.queuedBytes = 17 * 1024 * 1024;
@@ -291,7 +291,7 @@ describe("a watch's stream", () => {
     expect(client.responses).toEqual([]);
   });
 
-  test("responses are fragmented on request, and all but the last have the fragment flag", async () => {
+  test("splits a large response into fragments if the client requests it", async () => {
     const name = fresh();
     const client = new SlowClient();
     const stream = openTo(client, { fragmentBytes: 1000 });

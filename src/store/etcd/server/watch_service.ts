@@ -32,9 +32,9 @@ export interface WatchServiceOptions {
 
 /** Consecutive revisions are batched into one response up to this size. */
 const batchBytes = 512 * 1024;
-/** A watch with new events is paused while more than this is queued for the client. */
+/** A watch with new events is paused while more than this many bytes are queued for the client. */
 const pauseAtBytes = 1024 * 1024;
-/** A client that keeps sending requests while this much is queued for it is disconnected. */
+/** A client is disconnected if it sends more requests while this many bytes are queued for it. */
 const maxQueuedBytes = 16 * 1024 * 1024;
 
 export function watchService(options: WatchServiceOptions): Handler[] {
@@ -61,6 +61,7 @@ interface ClientWatch {
   pendingBytes: number;
   /** Whether the watch has had events since the last progress check. */
   busy: boolean;
+  /** Whether a periodic progress notification is due. It is sent when the store reports the watch's progress. */
   notify: boolean;
 }
 
@@ -74,6 +75,10 @@ class WatchStream implements StreamReceiver {
   readonly #unsent = new Set<ClientWatch>();
   #flushScheduled = false;
   readonly #paused = new Set<ClientWatch>();
+  /**
+   * The pending progress request: the watches that have not reported progress yet, and the lowest revision reported so
+   * far.
+   */
   #progress: { readonly missing: Set<ClientWatch>; revision: number } | undefined;
   #timer: Timer | undefined;
   #isEnded = false;
@@ -96,7 +101,7 @@ class WatchStream implements StreamReceiver {
     }
   }
 
-  /** Responses continue after the client has closed its side. */
+  /** Does nothing, because the server continues to send events after the client has closed its side of the stream. */
   halfClosed(): void {}
 
   cancelled(): void {
@@ -327,7 +332,7 @@ class WatchStream implements StreamReceiver {
   }
 }
 
-/** Returns undefined if the range is empty. An empty key is treated as the lowest key. */
+/** Returns the key range to watch, or undefined if the range is empty. An empty key is treated as the lowest key. */
 function watchedRange({ key, rangeEnd }: CreateRequest): KeyRange | undefined {
   const from = key.length === 0 ? new Uint8Array([0]) : key.slice();
   if (rangeEnd.length === 0) return { key: from };
@@ -337,7 +342,8 @@ function watchedRange({ key, rangeEnd }: CreateRequest): KeyRange | undefined {
 }
 
 /**
- * Concatenated protobuf messages decode as one message, so these bytes can be appended to an encoded response header.
+ * Encodes events as a watch response without a header. Concatenated protobuf messages decode as one message, so the
+ * result can be appended to an encoded header.
  */
 function encodeEvents(events: readonly WatchEvent[]): Uint8Array {
   return methods.watch.response.encode({
@@ -349,7 +355,10 @@ function encodeEvents(events: readonly WatchEvent[]): Uint8Array {
   });
 }
 
-/** The store passes the same array to consecutive watches of the same kind, so caching the last one encodes it once. */
+/**
+ * The most recently encoded events. The store passes the same array to consecutive watches with the same options, so
+ * this cache avoids encoding the array once per watch.
+ */
 let lastEvents: readonly WatchEvent[] = [];
 let lastEncoded: Uint8Array = new Uint8Array(0);
 
