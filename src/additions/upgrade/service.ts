@@ -5,10 +5,11 @@ import type { UpgradeCluster } from "./cluster.ts";
 import { planRollback, planUpgrade, rejected } from "./plan.ts";
 import { defaultSoakSeconds, isRunning, type NodeProgress, type Upgrade, type UpgradeService } from "./status.ts";
 
-/** Keeps a node that is down from delaying the overview. */
+/** How long to wait for a node's status, so that an unreachable node does not delay the overview. */
 const statusTimeoutMs = 1500;
 
 export function upgradeService(cluster: UpgradeCluster, random: Random): UpgradeService {
+  /** Loads the stored state. Throws if an upgrade is in progress. */
   const loadIdle = async () => {
     const stored = await cluster.load();
     if (stored.upgrade === undefined || !isRunning(stored.upgrade)) return stored;
@@ -57,7 +58,10 @@ export function upgradeService(cluster: UpgradeCluster, random: Random): Upgrade
   };
 }
 
-/** A node can roll itself back after the upgrade has ended, which the stored state does not show. */
+/**
+ * Returns the upgrade with nodes marked as failed if they rolled themselves back after it finished. The stored state
+ * does not record such rollbacks.
+ */
 async function withLaterRollbacks(cluster: UpgradeCluster, upgrade: Upgrade): Promise<Upgrade> {
   if (isRunning(upgrade) || upgrade.archive === undefined) return upgrade;
   const finished = new AbortController();

@@ -1,4 +1,7 @@
-/** The API of upgrades. The state is also the stored format, which older and newer releases read: only add fields. */
+/**
+ * The types of the upgrade API. `Upgrade` is also the stored format, which older and newer releases read, so fields may
+ * only be added.
+ */
 import { z } from "zod";
 
 export { archivePath, chunkBytes, isRunning, upgradePath } from "./paths.ts";
@@ -15,11 +18,17 @@ export type ArchiveInfo = z.infer<typeof ArchiveInfo>;
 
 export const ArchiveChunk = ArchiveInfo.extend({
   offset: z.int().min(0),
-  /** Base64. */
+  /** The chunk's bytes, encoded as base64. */
   data: z.string(),
-  /** From the response to the first chunk, so that the other chunks may be sent to any server. */
+  /**
+   * The node that stores the archive, as returned for the first chunk. This lets the client send later chunks to any
+   * server.
+   */
   node: z.string().optional(),
-  /** The archives that were uploaded for the same upgrade. The first chunk deletes all others. */
+  /**
+   * The checksums of the archives already uploaded for this upgrade. Writing the first chunk deletes all other
+   * archives.
+   */
   keep: z.array(Sha256).max(8).optional(),
 });
 export type ArchiveChunk = z.infer<typeof ArchiveChunk>;
@@ -28,7 +37,10 @@ const UploadedArchive = ArchiveInfo.extend({ node: z.string() });
 
 export const defaultSoakSeconds = 20;
 
-/** The soak in an upgrade that an earlier release started. Such a trial has no extra time for it. */
+/**
+ * Returns the soak period (how long a node must stay ready) for an upgrade started by an older release. Such an upgrade
+ * does not add time for soaking, so the period must fit within the timeout.
+ */
 export const soakWithinMs = (timeoutMs: number): number => Math.min(defaultSoakSeconds * 1000, timeoutMs / 3);
 
 export const UpgradeBackup = z.object({ node: z.string(), path: z.string(), passphraseFile: z.string() });
@@ -36,7 +48,7 @@ export const UpgradeBackup = z.object({ node: z.string(), path: z.string(), pass
 export const UpgradeRequest = z
   .strictObject({
     archive: UploadedArchive.optional(),
-    /** The same version for other architectures, on the same node as `archive`. */
+    /** Archives of the same version for other architectures, stored on the same node as `archive`. */
     otherArchives: z.array(ArchiveInfo).max(8).default([]),
     rollback: z.boolean().default(false),
     skipBackup: z.boolean().default(false),
@@ -60,11 +72,14 @@ const NodeProgress = z.looseObject({
   to: z.string(),
   state: z.enum(["pending", "staged", "restarting", "done", "unchanged", "failed"]),
   architecture: z.string().optional(),
-  /** This node's archive, if it is not the upgrade's. */
+  /** The archive for this node, if it differs from `Upgrade.archive`. */
   archive: ArchiveInfo.optional(),
   /** The version that a rollback returns this node to, or null if no upgrade changed it. Earlier releases omit it. */
   origin: z.string().nullable().optional(),
-  /** Why a rollback left this node out. Its state is "unchanged", because earlier releases reject a new state. */
+  /**
+   * The reason why a rollback skipped this node. The state stays "unchanged", because older releases reject unknown
+   * states.
+   */
   skipped: z.string().optional(),
 });
 export type NodeProgress = z.infer<typeof NodeProgress>;
@@ -89,11 +104,11 @@ export const Upgrade = z.looseObject({
 });
 export type Upgrade = z.infer<typeof Upgrade>;
 
-/** `upgrade` is the running upgrade, or else the last one. */
+/** `upgrade` is the upgrade in progress, or the most recent upgrade if none is in progress. */
 export const UpgradeOverview = z.object({ upgrade: Upgrade.optional() });
 export type UpgradeOverview = z.infer<typeof UpgradeOverview>;
 
-/** The methods reject with StatusError. */
+/** The server side of the upgrade API. Methods throw `StatusError` on failure. */
 export interface UpgradeService {
   overview(): Promise<UpgradeOverview>;
   upload(chunk: ArchiveChunk): Promise<{ readonly node: string }>;

@@ -40,7 +40,7 @@ export type MutatingAdmissionPolicy = Infer<typeof MutatingAdmissionPolicy>;
 export type MutatingAdmissionPolicySpec = NonNullable<MutatingAdmissionPolicy["spec"]>;
 export type Mutation = NonNullable<MutatingAdmissionPolicySpec["mutations"]>[number];
 
-/** The stored version. */
+/** The v1beta1 kind, which is the storage version. */
 export const mutatingAdmissionPolicyKind = defineKind<typeof MutatingAdmissionPolicy>({
   group: "admissionregistration.k8s.io",
   version: "v1beta1",

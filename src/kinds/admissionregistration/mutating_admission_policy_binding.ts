@@ -27,7 +27,7 @@ export const MutatingAdmissionPolicyBinding = schemaOf("v1beta1");
 export type MutatingAdmissionPolicyBinding = Infer<typeof MutatingAdmissionPolicyBinding>;
 export type MutatingAdmissionPolicyBindingSpec = NonNullable<MutatingAdmissionPolicyBinding["spec"]>;
 
-/** The stored version. */
+/** The v1beta1 kind, which is the storage version. */
 export const mutatingAdmissionPolicyBindingKind = defineKind<typeof MutatingAdmissionPolicyBinding>({
   group: "admissionregistration.k8s.io",
   version: "v1beta1",

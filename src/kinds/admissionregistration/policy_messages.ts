@@ -12,7 +12,7 @@ const byName = {
 } as const;
 const atomic = { listType: "atomic" } as const;
 
-/** The messages that validating and mutating policies share, under the names of one version. */
+/** Builds the message schemas that validating and mutating policies share, for one API version. */
 function messagesOf(version: PolicyVersion) {
   const name = (short: string) => `io.k8s.api.admissionregistration.${version}.${short}`;
   const NamedRuleWithOperations = message(
@@ -70,8 +70,8 @@ const messages = { v1: messagesOf("v1"), v1beta1: messagesOf("v1beta1") };
 export const policyMessages = (version: PolicyVersion): Messages => messages[version];
 
 /**
- * The two versions of a mutating policy, or of its binding, have the same fields. Objects are stored as v1beta1, so
- * that releases which serve only v1beta1 can read them during an upgrade and after a rollback.
+ * Returns the version conversion for a mutating policy or its binding. v1 and v1beta1 have the same fields. Objects are
+ * stored as v1beta1, so that older releases can still read them during an upgrade and after a rollback.
  */
 export function mutatingVersions(plural: string): Versions {
   const group = "admissionregistration.k8s.io";

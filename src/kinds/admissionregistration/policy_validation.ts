@@ -7,8 +7,8 @@ import type { MatchResources, NamedRuleWithOperations, ParamKind, ParamRef, Vari
 import { defaultRule, validateRule } from "./rule.ts";
 
 /**
- * Validation shared by both kinds of policies. Admission compiles the expressions
- * (src/api/admission/expression_check.ts).
+ * The spec fields that validating and mutating policies share. CEL expressions are not checked in this file; they are
+ * compiled during admission (src/api/admission/expression_check.ts).
  */
 export interface PolicySpec {
   readonly failurePolicy?: string | undefined;

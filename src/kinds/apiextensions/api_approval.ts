@@ -10,8 +10,8 @@ export interface ApiApproval {
 }
 
 /**
- * Kubernetes community groups require an annotation that records their approval. Returns undefined for all other
- * groups.
+ * Returns the approval state of a CRD in a Kubernetes community group (k8s.io or kubernetes.io), where an approval
+ * annotation is required. Returns undefined for all other groups.
  */
 export function apiApproval(group: string, metadata: DeepReadonly<ObjectMeta>): ApiApproval | undefined {
   if (!/(^|\.)(k8s|kubernetes)\.io$/.test(group)) return undefined;

@@ -6,13 +6,13 @@ import { CustomResourceDefinition, type CustomResourceDefinitionCondition } from
 import { validateDefinition, validateStatus } from "./definition_validation.ts";
 import { checkNested, type JsonSchema } from "./json_schema.ts";
 
-/** Holds a CRD until its last object has been deleted. */
+/** The finalizer that blocks the deletion of a CRD until all its custom resources are deleted. */
 export const cleanupFinalizer = "customresourcecleanup.apiextensions.k8s.io";
 
 type Version = Observed<CustomResourceDefinition>["spec"]["versions"][number];
 
 export function schemaOf(version: Version): JsonSchema | undefined {
-  // The cast is safe: the value was checked against JsonSchemaProps, which JsonSchema mirrors.
+  // Safe cast: the value was checked against JsonSchemaProps, which JsonSchema mirrors.
   return version.schema?.openAPIV3Schema as JsonSchema | undefined;
 }
 
@@ -20,7 +20,7 @@ export function isConditionTrue({ status }: Observed<CustomResourceDefinition>, 
   return status.conditions?.some((condition) => condition.type === type && condition.status === "True") === true;
 }
 
-/** Modifies `definition`. `lastTransitionTime` changes only if the condition's status changes. */
+/** Sets a condition on `definition` in place. `lastTransitionTime` changes only if the condition's status changes. */
 export function setCondition(
   definition: CustomResourceDefinition,
   condition: Omit<CustomResourceDefinitionCondition, "lastTransitionTime">,
@@ -71,7 +71,7 @@ export const customResourceDefinitionKind = defineKind<typeof CustomResourceDefi
     const versions = object.spec?.versions?.map((version) => {
       const before = version.schema?.openAPIV3Schema;
       const after = checkNested(before);
-      // The cast is safe: `checkNested` checked the value against the same descriptor.
+      // Safe cast: `checkNested` checked the value against the same descriptor.
       return after === before ? version : { ...version, schema: { openAPIV3Schema: after as typeof before } };
     });
     return { object: versions ? { ...object, spec: { ...object.spec, versions } } : object, problems };

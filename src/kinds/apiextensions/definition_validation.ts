@@ -88,7 +88,7 @@ function validateVersions(
   compiler: SchemaCompiler | undefined,
 ): FieldError[] {
   const errors: FieldError[] = [];
-  /** Returns the error path of a per-version field, by version index. */
+  /** Returns a function that maps a version index to the error path of a per-version field. */
   const versionPath = (part: "schema" | "subresources" | "additionalPrinterColumns" | "selectableFields") => {
     const same = versions.every(
       (version) => version[part] !== undefined && sameValue(version[part], versions[0]?.[part]),
@@ -113,7 +113,7 @@ function validateVersions(
     if (problems.length > 0) errors.push(invalidValue(`${at}.name`, version.name, problems.join(",")));
     for (const problem of deprecationProblems(version))
       errors.push(invalidValue(`${at}.deprecationWarning`, version.deprecationWarning, problem));
-    // The cast is safe: the value was checked against JsonSchemaProps, which JsonSchema mirrors.
+    // Safe cast: the value was checked against JsonSchemaProps, which JsonSchema mirrors.
     const schema = version.schema?.openAPIV3Schema as JsonSchema | undefined;
     const status = version.subresources?.status !== undefined;
     const before = old.find(({ name }) => name === version.name)?.schema;
@@ -281,7 +281,10 @@ function validateConversion(conversion: DeepReadonly<CustomResourceConversion> |
   return errors;
 }
 
-/** Once a CRD is established, its CA bundle may not become invalid. Before that, installers may use a placeholder. */
+/**
+ * Validates a change to the CA bundle of an established CRD: a valid or empty bundle cannot be replaced with an invalid
+ * one. Before a CRD is established, installers may use a placeholder.
+ */
 function validateCaBundle(
   conversion: DeepReadonly<CustomResourceConversion> | undefined,
   old: DeepReadonly<CustomResourceConversion> | undefined,
@@ -297,7 +300,10 @@ function holdsCertificate(base64: string): boolean {
   return atob(base64).includes("-----BEGIN CERTIFICATE-----");
 }
 
-/** Validates acceptedNames, and that every stored version is still in the spec, so that its objects stay readable. */
+/**
+ * Validates `acceptedNames`, and checks that every stored version is still in the spec, so that its objects stay
+ * readable.
+ */
 export function validateStatus({ spec, status }: Definition): FieldError[] {
   const errors = validateNames(status?.acceptedNames ?? { kind: "", plural: "" }, "status.acceptedNames");
   const path = "status.storedVersions";

@@ -32,7 +32,10 @@ export const ValidationRule = message(`${published}.ValidationRule`, {
 });
 export type ValidationRule = Infer<typeof ValidationRule>;
 
-/** `json` is used where a schema may also be a boolean or a list. See `checkNested`. */
+/**
+ * An OpenAPI v3 schema in a CRD. Fields that accept a schema, a boolean or a list are declared as `json`, and
+ * `checkNested` checks their content.
+ */
 export const JsonSchemaProps: Message = message(`${published}.JSONSchemaProps`, {
   $ref: optional(3, string),
   $schema: optional(2, string),

@@ -14,7 +14,7 @@ export const ControllerRevision = message("io.k8s.api.apps.v1.ControllerRevision
 });
 export type ControllerRevision = Infer<typeof ControllerRevision>;
 
-/** A snapshot of a StatefulSet's or DaemonSet's template, which its controller rolls back to. */
+/** A snapshot of a StatefulSet's or DaemonSet's pod template, used for rollouts and rollbacks. */
 export const controllerRevisionKind = defineKind<typeof ControllerRevision>({
   group: "apps",
   version: "v1",

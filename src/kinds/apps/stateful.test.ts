@@ -19,7 +19,7 @@ const template = (image = "nginx") => ({
 const workload = (spec: Fields = {}) => ({ spec: { selector, template: template(), ...spec } });
 
 describe("a StatefulSet", () => {
-  test("gets Kubernetes' defaults, also in its claim templates", () => {
+  test("gets Kubernetes' defaults, including in its claim templates", () => {
     const claim = { metadata: { name: "data" }, spec: { accessModes: ["ReadWriteOnce"] } };
     expect(stored(statefulSetKind, workload({ volumeClaimTemplates: [claim] })).spec).toMatchObject({
       replicas: 1,
@@ -95,7 +95,7 @@ describe("a DaemonSet", () => {
   });
 });
 
-test("a ControllerRevision requires its data to be an object, and immutable", () => {
+test("a ControllerRevision's data must be an object and is immutable", () => {
   expect(createProblems(controllerRevisionKind, { revision: 1 })).toEqual(["data: Required value: data is mandatory"]);
   expect(createProblems(controllerRevisionKind, { revision: 1, data: [1] })).toEqual([
     "data: Required value: data must be a valid JSON object",
@@ -105,7 +105,7 @@ test("a ControllerRevision requires its data to be an object, and immutable", ()
   ).toEqual(['data: Invalid value: {"a":2}: field is immutable']);
 });
 
-test("a StatefulSet or DaemonSet without a selector is rejected, each with its own errors", () => {
+test("a StatefulSet or DaemonSet without a selector is rejected", () => {
   const mismatch =
     'spec.template.metadata.labels: Invalid value: {"app":"web"}: `selector` does not match template `labels`';
   const body = { spec: { template: template() } };

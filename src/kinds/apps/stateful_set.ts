@@ -171,7 +171,8 @@ function validateUpdateStrategy({ type, rollingUpdate }: StatefulSetUpdateStrate
 function validateStatefulSetUpdate(spec: StatefulSetSpec, old: Observed<StatefulSet>["spec"]): Errors {
   const fields = ["selector", "volumeClaimTemplates", "serviceName", "podManagementPolicy"] as const;
   const errors = fields.flatMap((field) => checkImmutable(spec[field], old[field], `spec.${field}`));
-  // Kubernetes 1.37 names only the fields. Tools match the earlier message to decide to re-create the object.
+  // Kubernetes 1.37 only reports the immutable fields. Also return the message of older versions, because tools match
+  // on it to decide whether to re-create the StatefulSet.
   const earlier =
     "updates to statefulset spec for fields other than 'replicas', 'ordinals', 'template', 'updateStrategy', 'revisionHistoryLimit', 'persistentVolumeClaimRetentionPolicy' and 'minReadySeconds' are forbidden";
   return errors.length === 0 ? [] : [...errors, forbiddenValue("spec", earlier)];
@@ -203,7 +204,7 @@ export const statefulSetKind = defineKind<typeof StatefulSet>({
   categories: ["all"],
   namespaced: true,
   schema: StatefulSet,
-  // Pod names are derived from this name, and are used as hostnames.
+  // The name must be a DNS label, because pod names are derived from it and are used as hostnames.
   nameRule: "label",
   status: true,
   generation: true,

@@ -16,7 +16,7 @@ for (const kind of kinds)
   describe(`a ${kind.kind}`, () => {
     const create = (more: Fields) => createProblems(kind, { spec: { selector, template: template(), ...more } });
 
-    test("that selects its own pods is accepted", () => {
+    test("is accepted if its selector matches its template", () => {
       expect(create({})).toEqual([]);
       const matchExpressions = [{ key: "app", operator: "In", values: ["web", "db"] }];
       expect(create({ selector: { matchExpressions }, replicas: 0 })).toEqual([]);
@@ -89,7 +89,7 @@ describe("a deployment's strategy", () => {
   const rolling = (maxUnavailable: unknown, maxSurge: unknown) =>
     create({ rollingUpdate: { maxUnavailable, maxSurge } });
 
-  test("may be in numbers or percent", () => {
+  test("accepts numbers and percentages", () => {
     expect(rolling(1, 0)).toEqual([]);
     expect(rolling(0, "50%")).toEqual([]);
     expect(create({ type: "Recreate" })).toEqual([]);

@@ -8,7 +8,10 @@ import type { LabelSelector } from "../meta/meta.ts";
 import { forbiddenValue, invalidValue, notSupportedValue, requiredValue } from "../meta/status_error.ts";
 import type { DeepReadonly } from "../schema.ts";
 
-/** Requires a non-empty selector, and a template that matches it and whose pods always restart. */
+/**
+ * Validates the selector and pod template of a Deployment or ReplicaSet. The selector must be non-empty and match the
+ * template, and the restart policy must be Always.
+ */
 export function validateSelectorAndTemplate(
   selector: DeepReadonly<LabelSelector> | undefined,
   template: DeepReadonly<PodTemplateSpec>,
@@ -20,7 +23,10 @@ export function validateSelectorAndTemplate(
   ];
 }
 
-/** `workload` is the kind's name in error messages. Kubernetes also uses "deployment" for a ReplicaSet. */
+/**
+ * Checks that the selector is valid and matches the template's labels. `workload` is the kind's name in error messages;
+ * Kubernetes uses "deployment" for a ReplicaSet too.
+ */
 export function validateWorkloadSelector(
   selector: DeepReadonly<LabelSelector> | undefined,
   template: DeepReadonly<PodTemplateSpec>,
@@ -45,7 +51,7 @@ export function validateWorkloadSelector(
   return errors;
 }
 
-/** The pods of these workloads must run indefinitely, so they must always restart and have no deadline. */
+/** Checks that the pods always restart and have no deadline, as long-running workloads require. */
 export function validateAlwaysRunning(spec: DeepReadonly<PodTemplateSpec>["spec"], kind: string): Errors {
   const errors: Errors = [];
   const path = "spec.template.spec";
@@ -64,7 +70,7 @@ export function templateWarnings(template: PodTemplateSpec | undefined, path: st
   return template === undefined ? [] : podTemplateWarnings(template, `${path}.`);
 }
 
-/** The count of name hash collisions may only increase. */
+/** Checks that `status.collisionCount` does not decrease. */
 export function checkCollisionCount(count: number | undefined, old: number | undefined): Errors {
   return (count ?? 0) < (old ?? 0) ? [invalidValue("status.collisionCount", count ?? 0, "cannot be decremented")] : [];
 }

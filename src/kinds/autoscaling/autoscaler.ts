@@ -177,5 +177,5 @@ export const HorizontalPodAutoscaler = message("io.k8s.api.autoscaling.v2.Horizo
 });
 export type HorizontalPodAutoscaler = Infer<typeof HorizontalPodAutoscaler>;
 
-/** The target, as a percentage of the CPU request, if no metrics are specified. */
+/** The default CPU utilization target, as a percentage of the CPU request. Used if no metrics are specified. */
 export const defaultCpuUtilization = 80;

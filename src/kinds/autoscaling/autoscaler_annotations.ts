@@ -156,7 +156,10 @@ export function statusInV1(status: DeepReadonly<MetricStatus>): unknown {
   };
 }
 
-/** The behavior annotation uses Go's field names, which start with a capital letter. */
+/**
+ * Recursively renames every object key. This is needed for the behavior annotation, which uses Go's capitalized field
+ * names.
+ */
 export function renamed(value: unknown, rename: (key: string) => string): unknown {
   if (Array.isArray(value)) return value.map((item) => renamed(item, rename));
   if (typeof value !== "object" || value === null) return value;
@@ -166,7 +169,10 @@ export function renamed(value: unknown, rename: (key: string) => string): unknow
 export const capitalize = (key: string) => key.charAt(0).toUpperCase() + key.slice(1);
 export const uncapitalize = (key: string) => key.charAt(0).toLowerCase() + key.slice(1);
 
-/** Returns undefined if the annotation is not JSON that matches the schema. Users can write any value. */
+/**
+ * Parses and converts a JSON annotation. Returns undefined if it is malformed or does not match the schema, because
+ * users can set the annotation to any value.
+ */
 export function parseAnnotation<M extends Message>(
   schema: M,
   annotation: string | undefined,

@@ -29,13 +29,14 @@ function validateReference({ apiVersion = "", kind, name }: Reference, path: str
 }
 
 /**
- * A scale target must have an API group, except for ReplicationControllers. A stored target without one stays valid.
+ * Whether the scale target is missing a required API group. The group is not required for a ReplicationController, or
+ * if the stored target already had no group.
  */
 function lacksGroup({ apiVersion = "", kind }: Reference, old: Reference | undefined): boolean {
   return !apiVersion.includes("/") && kind !== "ReplicationController" && (old?.apiVersion ?? "/").includes("/");
 }
 
-/** Whether a metric can be read while the target has no pods. */
+/** Whether any metric can be read while the target has no pods. */
 function hasMetricWithoutPods({ metrics = [] }: DeepReadonly<HorizontalPodAutoscalerSpec>): boolean {
   return metrics.some(({ type }) => type === "Object" || type === "External");
 }

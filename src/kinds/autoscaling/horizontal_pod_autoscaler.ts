@@ -111,7 +111,10 @@ function validateAutoscalerStatus(status: DeepReadonly<HorizontalPodAutoscaler>[
   ];
 }
 
-/** The registry cannot count generations, because v1 has parts of the spec in annotations. */
+/**
+ * Increments `metadata.generation` if the spec changed. The registry cannot do this generically, because v1 stores
+ * parts of the spec in annotations.
+ */
 function countGeneration(
   { metadata }: Pick<HorizontalPodAutoscaler, "metadata">,
   spec: DeepReadonly<HorizontalPodAutoscaler>["spec"],
@@ -183,7 +186,8 @@ export const horizontalPodAutoscalerV1Kind = defineKind<typeof HorizontalPodAuto
     );
     if (autoscaler.metadata) autoscaler.metadata.generation = 1;
   },
-  // Annotations hold parts of both spec and status, so each kind of update must restore the part it may not change.
+  // In v1, annotations hold parts of both the spec and the status. So a regular update must restore the old status, and
+  // a status update must restore the old spec.
   prepareForUpdate(autoscaler, old) {
     const before = editable(autoscalerConversion.toStored(old));
     changeAsStored(autoscalerConversion, autoscaler, (stored) => {

@@ -141,7 +141,7 @@ describe("a Job", () => {
 });
 
 describe("a list of indexes", () => {
-  test("is counted", () => {
+  test("is parsed and its indexes are counted", () => {
     expect(parseIndexes("0,2-4,7", 8)).toMatchObject({ total: 5 });
     expect(parseIndexes("", 8)).toMatchObject({ total: 0 });
   });
@@ -150,7 +150,7 @@ describe("a list of indexes", () => {
     expect(parseIndexes("1,1", 8)).toEqual({ problem: "non-increasing order, previous: 1, current: 1" });
     expect(parseIndexes("x", 8)).toEqual({ problem: 'cannot convert string to integer for index: "x"' });
   });
-  test("reports the first index that it shares with another list", () => {
+  test("is checked for overlap with another list", () => {
     expect(sharedIndex("0-3,6", "4-6", 8)).toBe(6);
     expect(sharedIndex("0-3", "4-6", 8)).toBeUndefined();
   });
@@ -189,7 +189,7 @@ describe("a CronJob", () => {
     expect(createProblems(cronJobKind, cron({ timeZone: "Europe/Berlin" }))).toEqual([]);
   });
 
-  test("is rejected with a zone in its schedule, an unknown zone, a selector, or a name too long for its Jobs", () => {
+  test("is rejected for an invalid time zone, an explicit selector or an overlong name", () => {
     expect(createProblems(cronJobKind, cron({ schedule: "TZ=UTC 0 2 * * *" }))).toEqual([
       'spec.schedule: Invalid value: "TZ=UTC 0 2 * * *": cannot use TZ or CRON_TZ in schedule, use timeZone field instead',
     ]);

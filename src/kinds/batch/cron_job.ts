@@ -48,7 +48,7 @@ export const CronJob = message("io.k8s.api.batch.v1.CronJob", {
 });
 export type CronJob = Infer<typeof CronJob>;
 
-/** A Job's name is the CronJob's name plus 11 characters. */
+/** The maximum length of a CronJob's name. Its Jobs' names add 11 characters and must fit in 63. */
 const maxNameLength = 63 - 11;
 
 function checkSchedule(schedule: string, timeZone: string | undefined, old: string | undefined): Errors {

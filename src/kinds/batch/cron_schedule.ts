@@ -33,12 +33,15 @@ export interface CalendarSchedule {
   readonly months: ReadonlySet<number>;
   /** Sunday is 0. */
   readonly weekdays: ReadonlySet<number>;
-  /** True if `days` or `weekdays` is "*", so only the other one applies. Otherwise a day may match either of them. */
+  /**
+   * True if the day-of-month or day-of-week field is "*". A day must then match both fields; otherwise, matching either
+   * field is enough.
+   */
   readonly anyDay: boolean;
 }
 
 export interface Schedule {
-  /** The zone in the schedule string ("TZ=Europe/Berlin 0 2 * * *"), which old CronJobs use. */
+  /** The time zone from a prefix in the schedule string ("TZ=Europe/Berlin 0 2 * * *"), which older CronJobs use. */
   readonly timeZone?: string;
   readonly times: CalendarSchedule | { readonly everyMs: number };
 }
@@ -127,7 +130,7 @@ function parseRange(
   return every === 0 ? `step of range should be a positive number: ${range}` : { start, end, step: every };
 }
 
-/** Returns a string on error. */
+/** Parses a non-negative integer. Returns an error message on failure. */
 function numberOf(text: string): number | string {
   const failed = (why: string) =>
     `failed to parse int from ${text}: strconv.Atoi: parsing ${JSON.stringify(text)}: ${why}`;

@@ -42,8 +42,8 @@ function defaultJob(job: Job): void {
 }
 
 /**
- * A Job without labels uses its template's labels. The map object is shared, which tells `prepareForCreate` that the
- * labels were inherited.
+ * Gives a Job without labels the labels of its template. Both share the same object, so that `prepareForCreate` can
+ * detect that the labels were inherited.
  */
 function inheritTemplateLabels(job: Job): void {
   const labels = job.spec?.template.metadata?.labels;
@@ -86,7 +86,10 @@ function completionsOf({ spec: { completions, parallelism = 0 }, status: { succe
   return parallelism > 1 ? `${succeeded}/1 of ${parallelism}` : `${succeeded}/1`;
 }
 
-/** The hostname of an indexed Job's pod includes its index, and must be a valid DNS label. */
+/**
+ * Checks that the Job's name plus its highest index is a valid DNS label, because an indexed Job uses that as a pod's
+ * hostname.
+ */
 function checkIndexedName(name: string, { completionMode, completions = 0 }: JobSpec): Errors {
   if (completionMode !== "Indexed" || completions <= 0) return [];
   const longest = `${name}-${completions - 1}`;

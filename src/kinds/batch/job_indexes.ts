@@ -29,7 +29,7 @@ export function parseIndexes(text: string, completions: number): Indexes {
   return { total, intervals };
 }
 
-/** The first index that two lists share. */
+/** Returns the first index that appears in both lists, if any. */
 export function sharedIndex(a: string, b: string, completions: number): number | undefined {
   const [left, right] = [parseIndexes(a, completions), parseIndexes(b, completions)];
   if ("problem" in left || "problem" in right) return undefined;

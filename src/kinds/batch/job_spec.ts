@@ -69,7 +69,10 @@ export type JobSpec = Infer<typeof JobSpec>;
 
 export const controllerUidLabel = "batch.kubernetes.io/controller-uid";
 
-/** The labels that tie pods to a Job: with the prefix, and without it for older clients. */
+/**
+ * Returns the labels that link pods to a Job. Each label has a "batch.kubernetes.io/" form, and an unprefixed form for
+ * older clients.
+ */
 export function generatedLabels(name: string, uid: string): Record<string, string> {
   return {
     [controllerUidLabel]: uid,

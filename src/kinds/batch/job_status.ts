@@ -45,9 +45,9 @@ function isConditionTrue({ conditions = [] }: DeepReadonly<JobStatus>, type: str
 }
 
 /**
- * Validates the invariants that clients rely on, whichever controller manages the Job. Only violations that this write
- * introduces are reported, so a status that was already invalid, or that a new spec made invalid, can be fixed step by
- * step.
+ * Validates the status invariants that clients rely on, regardless of which controller manages the Job. Only new
+ * violations are reported. This lets a controller gradually fix a status that was already invalid or was invalidated by
+ * a spec change.
  */
 export function validateJobStatus(job: JobLike, old: JobLike): Errors {
   const before = new Set(problemsOf(old).map(({ field, message }) => `${field} ${message}`));
@@ -148,7 +148,7 @@ function validateIndexes(spec: DeepReadonly<JobSpec>, status: DeepReadonly<JobSt
   return errors;
 }
 
-/** Terminal conditions cannot be removed, and counters cannot decrease. */
+/** Validates a status change: terminal conditions cannot be removed, and counters cannot decrease. */
 function validateTransition({ spec, status }: JobLike, { status: old }: JobLike): Errors {
   const errors: Errors = [];
   for (const type of ["Failed", "Complete", "FailureTarget"])

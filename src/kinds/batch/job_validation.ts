@@ -35,7 +35,7 @@ const highCompletions = 100_000;
 const limitForHighCompletions = 10_000;
 const actions = ["Count", "FailIndex", "FailJob", "Ignore"];
 
-/** Validation shared by a Job's spec and a CronJob's template. Defaults have already been applied. */
+/** Validates a Job's spec or a CronJob's job template. Expects defaults to have been applied. */
 export function validateJobTemplate(spec: DeepReadonly<JobSpec>, path: string): Errors {
   const errors = (
     [
@@ -62,7 +62,7 @@ export function validateJobTemplate(spec: DeepReadonly<JobSpec>, path: string): 
   errors.push(...validatePodTemplate(spec.template, `${path}.template`));
   const { restartPolicy } = spec.template.spec ?? {};
   const at = `${path}.template.spec.restartPolicy`;
-  // An absent policy has already been defaulted to "Always", so both get the "Required value" error.
+  // A missing restart policy has already been defaulted to "Always", so "Always" also gets the "Required value" error.
   if (restartPolicy === undefined || restartPolicy === "" || restartPolicy === "Always")
     errors.push(requiredValue(at, 'valid values: "OnFailure", "Never"'));
   else if (restartPolicy !== "OnFailure" && restartPolicy !== "Never")
@@ -242,7 +242,10 @@ export function validateGenerated(
   return errors;
 }
 
-/** Most of a Job's spec is immutable. Parts of the template may change while the Job is idle. */
+/**
+ * Checks that an update leaves the immutable fields of a Job's spec unchanged. Parts of the pod template may change if
+ * `isIdle` is true, which means that the Job is suspended and has no active pods.
+ */
 export function validateJobUpdate(spec: DeepReadonly<JobSpec>, old: DeepReadonly<JobSpec>, isIdle: boolean): Errors {
   const errors: Errors = [];
   const { completions } = spec;
@@ -264,7 +267,10 @@ export function validateJobUpdate(spec: DeepReadonly<JobSpec>, old: DeepReadonly
   return errors;
 }
 
-/** `old` with the fields that can change while a Job is idle: the placement of its pods, and their resources. */
+/**
+ * Returns `old` with the fields from `template` that may change while a Job is idle: labels, annotations, scheduling
+ * constraints and container resources.
+ */
 function withMutableFieldsOf(
   template: DeepReadonly<PodTemplateSpec>,
   old: DeepReadonly<PodTemplateSpec>,

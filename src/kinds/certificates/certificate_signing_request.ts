@@ -67,7 +67,7 @@ export type CertificateSigningRequest = Infer<typeof CertificateSigningRequest>;
 
 export const approvalTypes: readonly string[] = ["Approved", "Denied"];
 
-/** Does not include kubernetes.io/legacy-unknown, which v1 no longer accepts. */
+/** The signers that Kubernetes provides. Omits kubernetes.io/legacy-unknown, which v1 no longer accepts. */
 export const builtInSigners = {
   client: "kubernetes.io/kube-apiserver-client",
   kubeletClient: "kubernetes.io/kube-apiserver-client-kubelet",
@@ -145,7 +145,10 @@ function textOf(base64: string): string {
 
 type Status = DeepReadonly<CertificateSigningRequestStatus>;
 
-/** Approved, Denied and Failed conditions cannot be removed, and an issued certificate cannot change. */
+/**
+ * Validates a status update. Approved, Denied and Failed conditions cannot be removed, and an issued certificate cannot
+ * change.
+ */
 function validateStatusChange({ conditions = [], certificate }: Status, old: Status): Errors {
   const errors: Errors = [];
   const path = "status.conditions";

@@ -52,7 +52,8 @@ export const clusterTrustBundleKind = defineKind<typeof ClusterTrustBundle>({
   singular: "clustertrustbundle",
   namespaced: false,
   schema: ClusterTrustBundle,
-  // The name contains colons. Its rule depends on the signer, so `validate` checks the rest.
+  // Use the lenient path-segment rule, because the name may contain colons. `validate` applies the stricter rule, which
+  // depends on the signer.
   nameRule: "path",
   columns: [
     nameColumn,

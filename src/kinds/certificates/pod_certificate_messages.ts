@@ -52,7 +52,7 @@ export type PodCertificateRequest = Infer<typeof PodCertificateRequest>;
 
 export const outcomeTypes: readonly string[] = ["Issued", "Denied", "Failed"];
 
-/** The signer's decision, which is final. Undefined while the request is pending. */
+/** Returns the condition that records the signer's final decision, or undefined while the request is pending. */
 export function outcomeOf(
   status: DeepReadonly<PodCertificateRequestStatus> | undefined,
 ): DeepReadonly<Condition> | undefined {

@@ -66,7 +66,7 @@ function validateKey({ asymmetricKeyType: type, asymmetricKeyDetails: details }:
   return [invalidField(stubPath, "unknown public key type; supported types are Ed25519, ECDSA, and RSA")];
 }
 
-/** A signer decides once: the status goes from empty to Issued, Denied or Failed, and never changes again. */
+/** Validates a status update. The status can change only once: from empty to Issued, Denied or Failed. */
 export function validateStatusChange(spec: Spec, status: Status, old: Status, nowMs: number): Errors {
   const errors = validateOutcome(status);
   if (errors.length > 0) return errors;

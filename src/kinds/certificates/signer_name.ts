@@ -1,13 +1,16 @@
-/** Rules that the certificate kinds share with the volume projections that refer to them. */
+/** Validation rules shared by the certificate kinds and by projected volume sources that use certificates. */
 import { byteLength, dnsLabelProblems, dnsSubdomainProblems, nameProblems } from "../machinery/names.ts";
 import { checkQualifiedName, type Errors } from "../machinery/validation.ts";
 import { invalidValue, requiredValue, tooLongValue } from "../meta/status_error.ts";
 
-/** The signer of the API server's certificate, whose CA the leader publishes as a ClusterTrustBundle. */
+/**
+ * The signer name of the API server's serving certificate. The leader publishes this signer's CA as a
+ * ClusterTrustBundle.
+ */
 export const apiServerSigner = "kubernetes.io/kube-apiserver-serving";
 
 const maxDomainLength = 253;
-/** A domain, a slash, and a path long enough for "NAMESPACE.NAME". */
+/** The maximum length of a signer name: enough for a domain, a slash and a "NAMESPACE.NAME" path. */
 const maxSignerLength = 571;
 const maxAnnotationBytes = 256 * 1024;
 
@@ -32,10 +35,10 @@ export function checkSignerName(name: string, path: string): Errors {
   return errors;
 }
 
-/** The names of a signer's bundles begin with this prefix: "example.com:signer:". */
+/** Returns the required name prefix for a signer's ClusterTrustBundles, such as "example.com:signer:". */
 export const bundlePrefixOf = (signer: string): string => `${signer.replaceAll("/", ":")}:`;
 
-/** `signer` is "" for a bundle that belongs to no signer. */
+/** Validates a ClusterTrustBundle's name. `signer` is "" if the bundle has no signer. */
 export function bundleNameProblems(name: string, signer: string): string[] {
   if (signer === "")
     return name.includes(":")
@@ -47,7 +50,10 @@ export function bundleNameProblems(name: string, signer: string): string[] {
     : [`ClusterTrustBundle for signerName ${signer} must be named with prefix ${prefix}`];
 }
 
-/** The range of a pod certificate's `maxExpirationSeconds`. Kubernetes' own signers are limited to one day. */
+/**
+ * Returns the allowed range of a pod certificate's `maxExpirationSeconds`. Signers under kubernetes.io are limited to
+ * one day.
+ */
 export function certificateLifetimes(signer: string): { readonly min: number; readonly max: number } {
   return { min: 3600, max: (/^([^/]*\.)?kubernetes\.io(\/|$)/.test(signer) ? 1 : 91) * 86_400 };
 }

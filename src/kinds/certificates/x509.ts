@@ -1,4 +1,6 @@
-/** Reads the certificates and PKCS#10 requests that API objects contain. Nothing here throws on bad input. */
+/**
+ * Parses the X.509 certificates and PKCS#10 requests in API objects. These functions never throw on malformed input.
+ */
 
 import { constants, createPublicKey, type KeyObject, verify, X509Certificate } from "node:crypto";
 import { derTags, readDer, readDerSequence } from "../../lib/der.ts";
@@ -31,7 +33,7 @@ export function readSigningRequest(der: Uint8Array): SigningRequest | undefined 
   try {
     const key = createPublicKey({ key: Buffer.from(keyInfo.encoded), format: "der", type: "spki" });
     const name = Buffer.from(oid.content).toString("hex");
-    // A BIT STRING begins with the number of its unused bits.
+    // Skip the first byte of the BIT STRING, which holds the number of unused bits.
     return { publicKey: key, isSelfSigned: () => isSigned(info.encoded, signature.content.subarray(1), name, key) };
   } catch {
     return undefined;

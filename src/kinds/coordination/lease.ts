@@ -24,7 +24,7 @@ export const Lease = message("io.k8s.api.coordination.v1.Lease", {
 });
 export type Lease = Infer<typeof Lease>;
 
-/** The strategy for choosing the holder must be Kubernetes' built-in one, or have a domain prefix. */
+/** Checks that the leader election strategy is OldestEmulationVersion or a custom name with a domain prefix. */
 function checkStrategy(strategy: string): Errors {
   // Kubernetes repeats "strategy" in this path.
   const at = "spec.strategy.strategy";

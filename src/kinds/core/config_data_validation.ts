@@ -16,7 +16,10 @@ export function checkKeys(data: Texts, field: string): Errors {
   return Object.keys(data).flatMap((key) => checkName(configKeyProblems, key, `${field}[${key}]`));
 }
 
-/** `texts` count as UTF-8, and `bytes` as their decoded size. The error path "[]" matches Kubernetes. */
+/**
+ * Checks the total size of the data. Values in `texts` are measured as UTF-8, and values in `bytes` after base64
+ * decoding. The error path "[]" matches Kubernetes.
+ */
 export function checkSize(texts: Texts, bytes: Texts): Errors {
   let size = 0;
   for (const value of Object.values(texts)) size += byteLength(value);
@@ -28,7 +31,7 @@ interface MaybeImmutable {
   readonly immutable?: boolean | undefined;
 }
 
-/** Once `immutable` is true, neither it nor `fields` may change. */
+/** If `old.immutable` is true, checks that `immutable` and the listed `fields` are unchanged. */
 export function checkImmutableData<T extends MaybeImmutable>(
   object: T,
   old: T,

@@ -102,7 +102,7 @@ describe("a new pod", () => {
     expect(spec?.containers[0]?.ports).toEqual([{ containerPort: 80, hostPort: 80, protocol: "TCP" }]);
   });
 
-  test("has probes, hooks and references filled in", () => {
+  test("gets defaults in its probes, lifecycle hooks and field references", () => {
     const { spec } = defaulted(podKind, {
       spec: {
         containers: [
@@ -125,7 +125,7 @@ describe("a new pod", () => {
     });
   });
 
-  test("has volumes filled in", () => {
+  test("gets defaults in its volumes", () => {
     const { spec } = defaulted(podKind, {
       spec: {
         containers: [container],
@@ -181,7 +181,7 @@ describe("a new pod", () => {
     expect(written.status).toEqual({ phase: "Running", qosClass: "BestEffort" });
   });
 
-  test("with scheduling gates gets the SchedulingGated condition", () =>
+  test("gets the SchedulingGated condition if it has scheduling gates", () =>
     expect(
       defaulted(podKind, { spec: { containers: [container], schedulingGates: [{ name: "a" }] } }).status?.conditions,
     ).toEqual([
@@ -205,7 +205,7 @@ describe("an image without a pull policy", () => {
     ["nginx:latest@sha256:abc", "Always"],
   ];
   for (const [image, policy] of cases)
-    test(`${image} is pulled ${policy}`, () => expect(defaultPullPolicy(image)).toBe(policy as "Always"));
+    test(`gets the policy ${policy} for ${image}`, () => expect(defaultPullPolicy(image)).toBe(policy as "Always"));
 
   test("is parsed like a Docker image reference", () =>
     expect(parseImage("localhost:5000/a/b:c@sha256:d")).toEqual({
@@ -223,7 +223,7 @@ describe("a pod template", () => {
     spec: { ...defaultedSpec, containers: [defaultedContainer] },
   };
 
-  test("in a Deployment gets pod defaults, but not the fields that admission sets", () => {
+  test("gets pod defaults in a Deployment, except for fields set by admission", () => {
     expect<unknown>(defaulted(deploymentKind, { metadata: { name: "web" }, spec: { selector, template } })).toEqual({
       apiVersion: "apps/v1",
       kind: "Deployment",
@@ -240,7 +240,7 @@ describe("a pod template", () => {
     });
   });
 
-  test("in a Deployment with the Recreate strategy gets no rollingUpdate defaults", () => {
+  test("gets no rollingUpdate defaults in a Deployment with the Recreate strategy", () => {
     const { spec } = defaulted(deploymentKind, {
       spec: { selector, template, replicas: 0, strategy: { type: "Recreate" } },
     });
@@ -248,7 +248,7 @@ describe("a pod template", () => {
     expect(spec?.replicas).toBe(0);
   });
 
-  test("in a ReplicaSet gets pod defaults", () => {
+  test("gets pod defaults in a ReplicaSet", () => {
     const { spec, status } = defaulted(replicaSetKind, { spec: { selector, template } });
     expect<unknown>(spec).toEqual({ replicas: 1, selector, template: defaultedTemplate });
     expect(status).toEqual({ replicas: 0 });

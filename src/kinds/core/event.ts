@@ -17,15 +17,16 @@ function lastSeen(event: EventTimes): string | undefined {
 }
 
 /**
- * An event in the newer format, which has an eventTime, must name its reporter and action. `reporter` is the field's
- * name in this version.
+ * Validates an Event. An Event in the newer format (with `eventTime`) must also specify its reporting component and
+ * action. `reporter` is the name of the reporting component field in this API version.
  */
 export function validateEvent(event: DeepReadonly<Event>, reporter: string): Errors {
   const errors: Errors = [];
   const namespace = event.metadata.namespace ?? "";
   const involved = event.involvedObject.namespace ?? "";
   const newer = event.eventTime !== undefined;
-  // An Event about a cluster-scoped object belongs in `default`, or in the newer format also in `kube-system`.
+  // An Event about a cluster-scoped object must be in the `default` namespace. The newer format also allows
+  // `kube-system`.
   const allowedNamespaces = newer ? ["default", "kube-system"] : ["", "default"];
   if (involved === "" ? !allowedNamespaces.includes(namespace) : !newer && involved !== namespace)
     errors.push(invalidValue("involvedObject.namespace", involved, "does not match event.namespace"));

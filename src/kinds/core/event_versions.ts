@@ -96,7 +96,8 @@ export const eventConversion: Conversion<EventsEvent, Event> = {
     return {
       ...same,
       apiVersion: "events.k8s.io/v1",
-      // These times are required but may be absent, like Go's zero time. Events in the older format have none.
+      // The schema requires these timestamps, but Events in the older format lack them. They are then left unset, which
+      // corresponds to Go's zero time.
       eventTime: object.eventTime as string,
       series: series && { count: series.count ?? 0, lastObservedTime: series.lastObservedTime as string },
       regarding: involvedObject,

@@ -232,7 +232,7 @@ function validateNode({ spec, status }: Node): Errors {
   return errors;
 }
 
-/** A node's pod CIDRs and provider ID can be set only once. */
+/** Checks that a node's pod CIDRs and provider ID do not change once they are set. */
 function validateNodeUpdate({ spec }: Node, old: Observed<Node>): Errors {
   const errors: Errors = [];
   const { podCIDRs = [], providerID } = old.spec;

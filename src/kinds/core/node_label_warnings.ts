@@ -13,7 +13,10 @@ const deprecated: Readonly<Record<string, string>> = {
   "node-role.kubernetes.io/master": 'use "node-role.kubernetes.io/control-plane" instead',
 };
 
-/** Returns at most one warning. With `named`, the warning includes the key, for paths that do not show it. */
+/**
+ * Returns a warning if `key` is a deprecated node label. Set `named` to include the key in the warning when `path` does
+ * not contain it.
+ */
 export function nodeLabelWarnings(key: string, path: string, named = false): string[] {
   const text = Object.hasOwn(deprecated, key) ? deprecated[key] : undefined;
   return text === undefined ? [] : [named ? `${path}: ${key} is ${text}` : `${path}: ${text}`];

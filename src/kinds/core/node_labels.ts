@@ -1,4 +1,4 @@
-/** The labels that a node may set on its own Node. */
+/** Defines which labels a kubelet may set on its own Node object. */
 
 export const controlPlaneLabel = "node-role.kubernetes.io/control-plane";
 
@@ -16,7 +16,9 @@ const kubeletLabels: readonly string[] = [
   "topology.kubernetes.io/zone",
 ];
 
-/** Only administrators and servers may set such a label. */
+/**
+ * Whether a kubelet is forbidden to set this label. Only administrators and Wherry servers may set restricted labels.
+ */
 export function isRestrictedLabel(label: string): boolean {
   const domain = label.includes("/") ? label.slice(0, label.indexOf("/")) : "";
   const isIn = (...domains: string[]) => domains.some((each) => domain === each || domain.endsWith(`.${each}`));

@@ -155,7 +155,8 @@ export const persistentVolumeKind = defineKind<typeof PersistentVolume>({
   validate({ spec }, { old }) {
     const errors = validatePersistentVolumeSpec(spec ?? {}, "spec");
     if (old === undefined) return errors;
-    // One write switches a held volume to its new node. Deleting and re-creating it could be interrupted halfway.
+    // While a local volume is being relocated to another node, its path and node affinity may change. This lets a
+    // single update move the volume; deleting and re-creating it could be interrupted halfway.
     const local = isRelocating(old) && old.spec.local !== undefined ? spec?.local : undefined;
     const before = local === undefined ? old.spec : { ...old.spec, local, nodeAffinity: undefined };
     return [...errors, ...validateVolumeUpdate(spec ?? {}, before)];

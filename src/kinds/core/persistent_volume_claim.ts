@@ -71,13 +71,13 @@ export const PersistentVolumeClaim = message("io.k8s.api.core.v1.PersistentVolum
 });
 export type PersistentVolumeClaim = Infer<typeof PersistentVolumeClaim>;
 
-/** The annotation that held the class before the field existed. It still takes precedence. */
+/** The legacy annotation for the StorageClass name. It takes precedence over `spec.storageClassName`. */
 export const storageClassAnnotation = "volume.beta.kubernetes.io/storage-class";
 
 export const accessModes: readonly string[] = ["ReadOnlyMany", "ReadWriteMany", "ReadWriteOnce", "ReadWriteOncePod"];
 export const volumeModes: readonly string[] = ["Block", "Filesystem"];
 
-/** "RWO,ROX": always in this order. */
+/** Formats access modes as abbreviations in a fixed order, such as "RWO,ROX". */
 export function accessModesText(modes: readonly string[] | undefined): string {
   const short = { ReadWriteOnce: "RWO", ReadOnlyMany: "ROX", ReadWriteMany: "RWX", ReadWriteOncePod: "RWOP" };
   return Object.entries(short)
@@ -152,7 +152,9 @@ export function validateClaimSpec(spec: DeepReadonly<PersistentVolumeClaimSpec>,
   return errors;
 }
 
-/** A claim's spec is immutable, except that a bound claim may change its size and its VolumeAttributesClass. */
+/**
+ * Checks that a claim's spec is unchanged, except that a bound claim may change its size and its VolumeAttributesClass.
+ */
 function validateClaimUpdate(claim: PersistentVolumeClaim, old: Observed<PersistentVolumeClaim>): Errors {
   const spec = claim.spec ?? {};
   const bound = claim.status?.phase === "Bound";

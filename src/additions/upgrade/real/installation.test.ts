@@ -1,4 +1,4 @@
-/** Real files, tar and child processes. Shell scripts stand in for the executables. */
+/** Tests `NodeInstallation` with real files, tar and child processes. Shell scripts replace the Wherry executables. */
 import { afterEach, beforeEach, describe, expect, test } from "bun:test";
 import { execFileSync } from "node:child_process";
 import { createHash } from "node:crypto";
@@ -40,6 +40,7 @@ const attemptFile = () => join(dataDir(), "upgrade", "attempt.json");
 
 const script = (version: string, body = "") =>
   `#!/bin/sh\n[ "$1" != version ] || exec echo '{"clientVersion":{"version":"${version}"}}'\n${body}\n`;
+/** Returns a shell command that marks the upgrade attempt as confirmed. */
 const confirms = () => `sed -i s/trying/confirmed/ ${attemptFile()}`;
 const oldScript = () => script("0.2.0", confirms());
 
@@ -52,7 +53,7 @@ beforeEach(() => {
 });
 afterEach(() => rmSync(directory, { recursive: true, force: true }));
 
-/** A process that has started. */
+/** Simulates the start of a Wherry process with the given version. */
 async function boot(version: string, options: Partial<InstallationOptions> = {}) {
   const node = new NodeInstallation({
     dataDir: dataDir(),
@@ -90,11 +91,11 @@ async function requestTrial(body: string, timeoutMs = 60_000): Promise<void> {
   await node.handle({ type: "try", id: "1", version: "0.3.0", timeoutMs });
 }
 
-/** The state that a power cut leaves in this phase. */
+/** Rewrites the attempt file to simulate a power failure during the given phase. */
 const cutPowerIn = (phase: string) =>
   writeFileSync(attemptFile(), readFileSync(attemptFile(), "utf8").replace("requested", phase));
 
-test("a confirmed executable is installed, and the previous one can be restored once", async () => {
+test("installs a confirmed executable, and can restore the previous executable once", async () => {
   await requestTrial(confirms());
   await boot("0.2.0");
   expect([executed, readFileSync(executable, "utf8")]).toEqual([[executable], script("0.3.0", confirms())]);
@@ -132,7 +133,7 @@ test("after a power cut that follows the confirmation, the installation is finis
   expect([executed, readFileSync(executable, "utf8")]).toEqual([[executable], script("0.3.0", "exit 1")]);
 });
 
-test("damaged, foreign and outdated archives are rejected, and leave no files", async () => {
+test("rejects damaged, non-Wherry and outdated archives without leaving files behind", async () => {
   const { node } = await boot("0.2.0");
   const good = archiveOf(script("0.3.0"));
   await expect(stage(node, good, good.subarray(0, 50))).rejects.toThrow("the archive is damaged");
@@ -143,7 +144,7 @@ test("damaged, foreign and outdated archives are rejected, and leave no files", 
   expect(await realDisk.list(join(dataDir(), "upgrade"))).toEqual([]);
 });
 
-test("a node that forbids upgrades accepts no archive", async () => {
+test("a node rejects an archive if upgrades are disabled", async () => {
   const { node } = await boot("0.2.0", { blocker: async () => "turned off" });
   await expect(stage(node, archiveOf(script("0.3.0")))).rejects.toThrow("turned off");
 });
@@ -156,14 +157,14 @@ test("an executable that is too old for the data directory does not start", asyn
   expect((await boot("0.3.0")).exitCode).toBeUndefined();
 });
 
-test("an executable of the Debian package is left alone", async () => {
+test("an executable installed by the Debian package cannot be replaced", async () => {
   const packageFiles = join(directory, "wherry.list");
   expect(await whyIrreplaceable(executable, packageFiles)).toBeUndefined();
   writeFileSync(packageFiles, `/usr\n${executable}\n`);
   expect(await whyIrreplaceable(executable, packageFiles)).toContain("Debian package");
 });
 
-test.skipIf(process.getuid?.() !== 0)("a full disk rejects an archive, and a trial (needs root)", async () => {
+test.skipIf(process.getuid?.() !== 0)("uploads and trial runs fail on a full disk (needs root)", async () => {
   execFileSync("mount", ["-t", "tmpfs", "-o", "size=600m", "tmpfs", dataDir()]);
   try {
     await requestTrial(confirms());
@@ -188,7 +189,7 @@ function installManually(content: string): void {
   renameSync(`${executable}.new`, executable);
 }
 
-/** Installs 0.3.0, which has not started yet. The old version runs `oldBody` if it is started again. */
+/** Upgrades to 0.3.0 without starting it. If the old version is started again, it runs the shell code `oldBody`. */
 async function upgrade(oldBody = "echo ready now; exec sleep 60"): Promise<void> {
   writeFileSync(executable, script("0.2.0", oldBody));
   await requestTrial(confirms());
@@ -198,13 +199,13 @@ async function upgrade(oldBody = "echo ready now; exec sleep 60"): Promise<void>
 }
 
 describe("a version on probation", () => {
-  /** Shortens the margin of the previous version's trial, and does not wait for the probation's end. */
+  /** A clock that shortens the trial run of the previous version, and never fires the timer that ends the probation. */
   const clock: Clock = {
     ...realClock,
     schedule: (ms, action) =>
       ms === probationMs ? { cancel() {} } : realClock.schedule(ms < 10_000 ? 200 : ms, action),
   };
-  /** Each process is abandoned without a clean stop, unless `stop` performs one. */
+  /** Starts the new version up to `times` times. Each run counts as a crash, unless `stop` shuts it down cleanly. */
   async function run(times: number, options: Partial<InstallationOptions> = {}, stop = (_: NodeInstallation) => {}) {
     for (let count = 0; count < times && executed.length === 0; count++) {
       const { node, exitCode } = await boot("0.3.0", { clock, ...options });
@@ -214,7 +215,7 @@ describe("a version on probation", () => {
   }
   const expectNewVersion = () => expect([executed, installedText()]).toEqual([[], script("0.3.0", confirms())]);
 
-  test("is rolled back after three crashes, and the cluster can read why", async () => {
+  test("is rolled back after three crashes, and the reason is reported", async () => {
     await upgrade();
     await run(3, {}, (node) => node.beforeExit(1));
     expectNewVersion();
@@ -233,13 +234,13 @@ describe("a version on probation", () => {
     ["exits for invalid settings", {}, (node) => node.beforeExit(2)],
     ["starts of a second process", { lock: inUse }, () => {}],
     ["crashes once upgrades are turned off", { blocker: async () => "turned off" }, () => {}],
-  ])("stays after %s", async (_, options, stop) => {
+  ])("is not rolled back after %s", async (_, options, stop) => {
     await upgrade();
     await run(8, options, stop);
     expectNewVersion();
   });
 
-  test("has passed once it has stayed up", async () => {
+  test("is not rolled back once the probation period has ended", async () => {
     await upgrade();
     const passed: (() => void)[] = [];
     const schedule: Clock["schedule"] = (_, action) => ({ cancel: () => {}, count: passed.push(action) });
@@ -250,12 +251,15 @@ describe("a version on probation", () => {
     expectNewVersion();
   });
 
-  test.each(["exit 1", "echo ready now; exit 1"])("stays if the previous version fails too: %s", async (body) => {
-    await upgrade(body);
-    await run(4);
-    expectNewVersion();
-    expect(printed.join()).toContain("0.2.0 exited with code 1 too");
-  });
+  test.each(["exit 1", "echo ready now; exit 1"])(
+    "is not rolled back if the previous version also fails: %s",
+    async (body) => {
+      await upgrade(body);
+      await run(4);
+      expectNewVersion();
+      expect(printed.join()).toContain("0.2.0 exited with code 1 too");
+    },
+  );
 
   test.each([
     ["stays if it starts again after the previous version has", true],
@@ -270,14 +274,14 @@ describe("a version on probation", () => {
     expect(installedText()).toContain(recovers ? "0.3.0" : "0.2.0");
   });
 
-  test("does not roll back over a version that a user installs during the previous version's trial", async () => {
+  test("is not rolled back if a user installs another version in the meantime", async () => {
     writeFileSync(join(directory, "fix"), script("0.3.1"), { mode: 0o755 });
     await upgrade(`mv ${directory}/fix ${executable}; echo ready now; exec sleep 60`);
     await run(4);
     expect([executed, installedText()]).toEqual([[executable], script("0.3.1")]);
   });
 
-  test("stays, and the previous version never runs, if the data needs the new one", async () => {
+  test("is not rolled back if the stored data requires the new version", async () => {
     await upgrade(`touch ${directory}/ran`);
     await requireVersion(realDisk, dataDir(), { release: "0.3.0", format: "new-things" });
     await run(4);
@@ -287,7 +291,7 @@ describe("a version on probation", () => {
   });
 });
 
-test("one host is rolled back without the API, once, even if its executable is broken", async () => {
+test("a local rollback works once, even if the installed executable is broken", async () => {
   await upgrade();
   await boot("0.3.0");
   writeFileSync(executable, "#!/bin/sh\nexit 1\n");
@@ -296,7 +300,7 @@ test("one host is rolled back without the API, once, even if its executable is b
   await expect(rollBackLocally(dataDir(), noLock)).rejects.toThrow("there is nothing to roll back");
 });
 
-/** The files that a release without the installation record leaves after it has installed 0.3.0. */
+/** Creates the files that remain after an older release, which keeps no installation record, has installed 0.3.0. */
 function upgradeByEarlierRelease(from: string): void {
   const files = join(dataDir(), "upgrade");
   for (const name of ["previous", "next"]) mkdirSync(join(files, name), { recursive: true });
@@ -307,7 +311,7 @@ function upgradeByEarlierRelease(from: string): void {
   writeFileSync(attemptFile(), JSON.stringify({ id: "1", phase: "confirmed", version: "0.3.0", timeoutMs: 1 }));
 }
 
-test("an agent is not rolled back alone to a release that lacks a stored format", async () => {
+test("an agent rejects a local rollback to a release that does not support every stored format", async () => {
   upgradeByEarlierRelease("0.1.5");
   await updateRecord(realDisk, dataDir(), (record) => ({ ...record, executable }));
   await realDisk.makeDirectory(join(dataDir(), agentStateFile, ".."));
@@ -315,7 +319,7 @@ test("an agent is not rolled back alone to a release that lacks a stored format"
   await expect(rollBackLocally(dataDir(), noLock)).rejects.toThrow("an agent cannot tell whether the cluster uses it");
 });
 
-test("what an earlier release left is recorded, and is not offered after a manual installation", async () => {
+test("an executable saved by an older release is available for rollback until a manual installation", async () => {
   chmodSync(executable, 0o750);
   upgradeByEarlierRelease("0.2.0");
   expect((await statusOf((await boot("0.3.0")).node)).previous).toBe("0.2.0");
@@ -327,7 +331,7 @@ test("what an earlier release left is recorded, and is not offered after a manua
   expect((await statusOf((await boot("0.4.0")).node)).previous).toBeUndefined();
 });
 
-test("a trial soaks itself for a leader of an earlier release, and the record names the backup", async () => {
+test("a trial run waits for the soak period itself if the leader runs an older release", async () => {
   await requestTrial("");
   cutPowerIn("trying");
   const clock = { ...realClock, schedule: () => ({ cancel() {} }) };
@@ -344,7 +348,7 @@ test("a trial soaks itself for a leader of an earlier release, and the record na
 test.each([
   ["is still running", false],
   ["has restarted", true],
-])("a node that shares its executable is upgraded if it %s, and can go back", async (_, hasRestarted) => {
+])("a node with a shared executable can be upgraded and rolled back if it %s", async (_, hasRestarted) => {
   const running = join(directory, "running");
   linkSync(executable, running);
   let { node } = await boot("0.2.0", { running });

@@ -1,4 +1,7 @@
-/** A node's side of an upgrade: stages, tries and installs an executable. DESIGN.md lists the phases. */
+/**
+ * Performs an upgrade on one node: stages the new executable, runs it on trial as a child process, and installs it.
+ * DESIGN.md lists the phases.
+ */
 import { realpath, stat } from "node:fs/promises";
 import { processArchitecture } from "../../../env/architecture.ts";
 import type { Clock } from "../../../env/clock.ts";
@@ -19,9 +22,9 @@ export interface InstallationOptions {
   /** The file that this process was started from, and its arguments. */
   readonly executable: string;
   readonly args: readonly string[];
-  /** A path that leads to the running executable, even after `executable` has been replaced. */
+  /** A path that resolves to the running executable, even after `executable` has been replaced. */
   readonly running: string;
-  /** Changes when the host restarts. */
+  /** Returns an ID that changes when the host restarts. */
   readonly bootId: () => Promise<string>;
   /** Milliseconds since the host started. */
   readonly uptimeMs: () => number;
@@ -31,11 +34,11 @@ export interface InstallationOptions {
   readonly print: (line: string) => void;
   /** Locks a directory against other processes, and resolves to the function that unlocks it. */
   readonly lock: (directory: string) => Promise<() => Promise<void>>;
-  /** Replaces this process, keeping its ID. */
+  /** Replaces this process with another executable, keeping the process ID (execve). */
   readonly execute: (executable: string, args: readonly string[]) => void;
 }
 
-/** Lets the response reach the leader before the node shuts down. */
+/** How long to delay a shutdown, so that the response reaches the leader first. */
 const responseMs = 200;
 
 export class NodeInstallation implements Installation {
@@ -61,7 +64,7 @@ export class NodeInstallation implements Installation {
     return this.#stopping.promise;
   }
 
-  /** Never rejects. */
+  /** Records that the node has become ready. Never throws. */
   markReady(): Promise<void> {
     this.#readySinceMs ??= this.#options.clock.monotonicMs();
     return this.#probation.markReady();
@@ -160,7 +163,10 @@ export class NodeInstallation implements Installation {
     }
   }
 
-  /** On a full disk the result is not saved, and the next start reaches the same result again. */
+  /**
+   * Records the final result of an upgrade attempt. On a full disk the result is not saved, but the next start reaches
+   * the same result again.
+   */
   async #finish(attempt: Attempt): Promise<void> {
     this.#attempt = attempt;
     await this.#files.discard().catch(() => undefined);
@@ -236,7 +242,10 @@ export class NodeInstallation implements Installation {
     await this.#files.keepOutgoing((await isSameFile(executable, running)) ? executable : running, own);
   }
 
-  /** The installed file's version, if it is not the running one. A user or another node on this host replaced it. */
+  /**
+   * Returns the version of the installed executable if it differs from the running version. This happens when a user or
+   * another node on this host replaces the file.
+   */
   async #replacementVersion(): Promise<string | undefined> {
     const { executable, running, version } = this.#options;
     if (await isSameFile(executable, running)) return undefined;

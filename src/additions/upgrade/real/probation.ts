@@ -11,10 +11,13 @@ import { readJson, type UpgradeFiles, writeJson } from "./files.ts";
 import { installPrevious, stagePrevious } from "./rollback.ts";
 import { runTrial } from "./trial.ts";
 
-/** A version that stays up for this long after it is ready has passed. */
+/**
+ * How long a new version must stay up after it becomes ready. After this probation period, crashes no longer cause a
+ * rollback.
+ */
 export const probationMs = 600_000;
 const crashLimit = 3;
-/** The previous version must outlive the new one by this much. */
+/** Before a rollback, the previous version must run this much longer than the new version's longest run. */
 const marginMs = 5000;
 const readyTimeoutMs = 180_000;
 
@@ -23,14 +26,14 @@ export type Next = "start" | "execute" | "exit";
 
 const State = z.object({
   version: z.string(),
-  /** `afterMs` is the time from one start to the next, so it is an upper bound. */
+  /** The crashes so far. `afterMs` is the time from one start to the next, so it is an upper bound on the uptime. */
   crashes: z.array(z.object({ afterMs: z.number(), wasReady: z.boolean() })),
-  /** The previous version has started where this one could not. */
+  /** True if the previous version started successfully after this version had failed to start. */
   previousStarts: z.boolean().optional(),
 });
 type State = z.infer<typeof State>;
 
-/** Exists while the node runs. A clean stop deletes it, which also works on a full disk. */
+/** A marker file that exists while the node runs. A clean stop deletes the file, which works even on a full disk. */
 const Run = z.object({ bootId: z.string(), startedMs: z.number(), wasReady: z.boolean() });
 type Run = z.infer<typeof Run>;
 
@@ -47,7 +50,10 @@ export interface ProbationOptions {
   readonly print: (line: string) => void;
 }
 
-/** No method rejects, because a node must also start on a full disk. */
+/**
+ * Counts the crashes of a newly installed version. Methods never throw, because a node must be able to start on a full
+ * disk.
+ */
 export class Probation {
   readonly #files: UpgradeFiles;
   readonly #options: ProbationOptions;
@@ -103,12 +109,12 @@ export class Probation {
     const [state, run] = [this.#state, this.#run];
     if (state === undefined || run === undefined || run.wasReady) return;
     this.#options.clock.schedule(probationMs, () => void this.#end());
-    // This start succeeded, so the cause of the failed ones was not the executable.
+    // This start succeeded, so the earlier failures to start were not caused by the executable.
     const crashes = state.crashes.filter(({ wasReady }) => wasReady);
     await Promise.all([this.#save({ version: state.version, crashes }), this.#saveRun({ ...run, wasReady: true })]);
   }
 
-  /** Synchronous, because the process may be exiting. */
+  /** Records a clean stop. This is synchronous because the process may be exiting. */
   markStopped(): void {
     if (this.#run === undefined) return;
     this.#run = undefined;
@@ -129,7 +135,7 @@ export class Probation {
       if (result.isInterrupted) return "exit";
       if (!result.isProven) throw new Error(`${previous} ${result.outcome} too, so the cause is not the new version`);
       if (crashes.at(-1)?.wasReady === false && state.previousStarts !== true) {
-        // A port or a disk may have become available just before the trial.
+        // The new version may have failed only because a port or disk was unavailable until just before the trial.
         print(`Wherry ${previous} starts; trying ${version} once more`);
         await this.#files.discard();
         await this.#save({ version, crashes: crashes.slice(1 - crashLimit), previousStarts: true });
@@ -171,7 +177,8 @@ export class Probation {
     try {
       rmSync(this.#runPath, { force: true });
     } catch {
-      // The stop then counts as a crash, but the previous version cannot be staged on such a disk either.
+      // The stop will count as a crash. This cannot cause a rollback, because staging the previous version also fails
+      // on a disk that is not writable.
     }
   }
 

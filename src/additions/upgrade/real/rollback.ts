@@ -1,4 +1,4 @@
-/** Returns one node to its previous executable without the cluster. */
+/** Rolls one node back to its previous executable without contacting the cluster. */
 import { storedFormats } from "../../../client/stored_formats.ts";
 import { realDisk } from "../../../env/real/fs/disk.ts";
 import { isOlderRelease } from "../../../lib/version.ts";
@@ -8,7 +8,10 @@ import { whyTooOld } from "../data_version.ts";
 import { versionOf, whyIrreplaceable } from "./executable.ts";
 import { UpgradeFiles } from "./files.ts";
 
-/** Stages the version that `version` replaced, and resolves to it. Rejects if it is gone, or too old for the data. */
+/**
+ * Stages the executable that `version` replaced, and returns its version. Throws if that executable is missing or too
+ * old for the stored data.
+ */
 export async function stagePrevious(files: UpgradeFiles, dataDir: string, version: string): Promise<string> {
   const previous = (await files.previous(version))?.version;
   if (previous === undefined)
@@ -43,11 +46,11 @@ interface Rollback {
   readonly reason: string;
 }
 
-/** Installs what `stagePrevious` staged. */
+/** Installs the executable that `stagePrevious` staged. */
 export async function installPrevious(files: UpgradeFiles, { dataDir, version, executable, reason }: Rollback) {
-  // A server that has run since the staging may have learnt of a newer format.
+  // Check again, because a server that has run since the staging may have recorded a newer stored format.
   await rejectIfTooOld(files, dataDir, version);
-  // An earlier release deletes the staged file on a leader's request, even if it runs from that file.
+  // Stage again: older releases delete the staged file when the leader requests it, even while running from that file.
   await files.stage(undefined);
   await files.install(executable, version);
   // The rollback has happened, so a full disk must not make it look failed.
@@ -63,7 +66,7 @@ export interface LocalRollback {
   readonly to: string;
 }
 
-/** `wherry upgrade --rollback --local`. A running node continues with its version until it is restarted. */
+/** Implements `wherry upgrade --rollback --local`. A running node keeps its version until it is restarted. */
 export async function rollBackLocally(
   dataDir: string,
   lock: (directory: string) => Promise<() => Promise<void>>,

@@ -6,7 +6,7 @@ import { whyIrreplaceable } from "./executable.ts";
 import { type InstallationOptions, NodeInstallation } from "./installation.ts";
 
 interface ProcessOptions extends Pick<InstallationOptions, "dataDir" | "version" | "print" | "lock"> {
-  /** Why the settings forbid an upgrade, if they do. */
+  /** Returns the reason why the settings forbid an upgrade, or undefined if they allow it. */
   readonly forbidden: (isCompiled: boolean) => string | undefined;
 }
 
@@ -27,7 +27,10 @@ export function installationOfProcess({ forbidden, ...options }: ProcessOptions)
   return installation;
 }
 
-/** A system container shares the kernel's boot ID with its host, so the start time of process 1 is part of it. */
+/**
+ * Returns an ID for the current boot. It includes the start time of PID 1, because a system container shares the
+ * kernel's boot ID with its host.
+ */
 async function bootId(): Promise<string> {
   const read = (path: string) => readFile(path, "utf8").catch(() => "");
   const init = await read("/proc/1/stat");

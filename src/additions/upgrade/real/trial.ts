@@ -1,4 +1,4 @@
-/** Runs another version as a child of the installed one, until it exits or its time is up. */
+/** Runs another Wherry version on trial as a child process, until it exits or times out. */
 import { spawn } from "node:child_process";
 import { createInterface } from "node:readline";
 import type { Clock } from "../../../env/clock.ts";
@@ -8,9 +8,9 @@ import { describeError } from "../../../env/log.ts";
 const killAfterMs = 20_000;
 
 export interface TrialResult {
-  /** How the child ended, to follow "the new version". */
+  /** How the child terminated, as a phrase that completes "the new version ...", such as "exited with code 1". */
   readonly outcome: string;
-  /** True if this process was told to stop. */
+  /** True if this process received SIGTERM or SIGINT during the trial. */
   readonly isInterrupted: boolean;
   /** True if the child became ready, and ran for `provingMs`. */
   readonly isProven: boolean;
@@ -21,7 +21,7 @@ export async function runTrial(
   args: readonly string[],
   timeoutMs: number,
   clock: Clock,
-  /** Given if no leader confirms the trial: the time from its start for which the child must run to pass. */
+  /** How long the child must run, from its start, to pass the trial. Set only if no leader will confirm the trial. */
   provingMs?: number,
 ): Promise<TrialResult> {
   const ended = Promise.withResolvers<string>();
@@ -40,7 +40,7 @@ export async function runTrial(
       stop();
     }),
   ];
-  // Every release prints this line, so it also works for one that knows nothing of this trial.
+  // Detect readiness from the "ready" line, because every release prints it, including those that predate trials.
   if (provingMs !== undefined && child.stdout !== null)
     createInterface({ input: child.stdout }).on("line", (line) => {
       console.log(line);

@@ -21,7 +21,7 @@ interface NewPod {
   status?: PodStatus | undefined;
 }
 
-/** Whether the pod mirrors a static pod. Nothing may be added to a mirror pod. */
+/** Whether the pod is the mirror of a static pod. Admission must not add a service account to a mirror pod. */
 export function isMirrorPod({ metadata }: Pick<NewPod, "metadata">): boolean {
   return metadata?.annotations?.["kubernetes.io/config.mirror"] !== undefined;
 }
@@ -64,11 +64,11 @@ export function preparePodUpdate(
   if (pod.spec === undefined) return;
   pod.spec.priority ??= old.spec.priority;
   pod.spec.preemptionPolicy ??= old.spec.preemptionPolicy;
-  // A manifest lacks the defaults that the pod got when it was created.
+  // A re-applied manifest lacks the pod-level resources that were defaulted at creation, so keep the stored values.
   const { resources } = pod.spec;
   if (old.spec.resources !== undefined && isPartOf(resources, old.spec.resources))
     pod.spec.resources = editable(old.spec.resources);
-  // The pod keeps the times that it was created with, which depend on the server's settings.
+  // Reuse the toleration durations that the pod got at creation, because they depend on the server's settings.
   const before = (key: string) =>
     Number(
       old.spec.tolerations?.find((one) => one.key === key && covers(one, key))?.tolerationSeconds ?? standardSeconds,
@@ -106,7 +106,7 @@ function covers({ key = "", effect = "" }: Toleration, wanted: string): boolean 
   return (key === wanted || key === "") && (effect === "NoExecute" || effect === "");
 }
 
-/** The QoS class, which determines the order in which a node under memory pressure evicts pods. */
+/** Returns the pod's QoS class, which determines the eviction order when a node is under memory pressure. */
 export function qosClass(spec: DeepReadonly<PodSpec>): "Guaranteed" | "Burstable" | "BestEffort" {
   const containers: readonly { readonly resources?: DeepReadonly<ResourceRequirements> | undefined }[] =
     spec.resources !== undefined && hasResources(spec.resources)

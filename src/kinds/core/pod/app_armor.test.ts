@@ -10,7 +10,7 @@ const pod = (annotations: Record<string, string>, profile?: object) => ({
   },
 });
 
-test("an AppArmor annotation becomes the container's field", () => {
+test("an AppArmor annotation is copied to the container's appArmorProfile field", () => {
   const fieldOf = (value: string) =>
     stored(podKind, pod({ [key("a")]: value })).spec?.containers[0]?.securityContext?.appArmorProfile;
   expect(fieldOf("localhost/harbour")).toEqual({ type: "Localhost", localhostProfile: "harbour" });
@@ -18,7 +18,7 @@ test("an AppArmor annotation becomes the container's field", () => {
   expect(fieldOf("unconfined")).toEqual({ type: "Unconfined" });
 });
 
-test("an annotation is rejected if its profile is invalid, its container is unknown, or it contradicts the field", () => {
+test("an invalid or conflicting AppArmor annotation is rejected", () => {
   expect(createProblems(podKind, pod({ [key("a")]: "bogus" }))).toEqual([
     `metadata.annotations[${key("a")}]: Invalid value: "bogus": invalid AppArmor profile name: "bogus"`,
   ]);

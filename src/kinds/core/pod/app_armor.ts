@@ -1,6 +1,6 @@
 /**
- * AppArmor profiles were annotations before they became fields. An annotation is still accepted, and is copied to the
- * field.
+ * Supports the legacy AppArmor annotations, which predate the `appArmorProfile` field. An annotation is still accepted,
+ * and is copied to the field.
  */
 
 import { type FieldError, forbiddenValue, invalidValue } from "../../meta/status_error.ts";
@@ -11,7 +11,7 @@ import type { PodSpec } from "./spec.ts";
 export const appArmorAnnotation = "container.apparmor.security.beta.kubernetes.io/";
 const localhost = "localhost/";
 
-/** Returns undefined if the value is not a valid profile name. */
+/** Parses an annotation value into a profile. Returns undefined if the value is not a valid profile name. */
 export function profileOfAnnotation(value: string): AppArmorProfile | undefined {
   if (value === "" || value === "runtime/default") return { type: "RuntimeDefault" };
   if (value === "unconfined") return { type: "Unconfined" };

@@ -13,7 +13,9 @@ import type { ClusterTrustBundleProjection, PodCertificateProjection } from "./v
 export const podKeyTypes = ["RSA3072", "RSA4096", "ECDSAP256", "ECDSAP384", "ECDSAP521", "ED25519"] as const;
 export const certificatePathFields = ["credentialBundlePath", "keyPath", "certificateChainPath"] as const;
 
-/** Does not check `path`, which the caller checks with the volume's other files. */
+/**
+ * Validates a `clusterTrustBundle` source. The caller validates its file path, together with the volume's other paths.
+ */
 export function validateBundleProjection(source: DeepReadonly<ClusterTrustBundleProjection>, path: string): Errors {
   const { name, signerName, labelSelector } = source;
   if (name !== undefined && signerName !== undefined)
@@ -36,7 +38,10 @@ export function validateBundleProjection(source: DeepReadonly<ClusterTrustBundle
   return errors;
 }
 
-/** Does not check the form of the paths, which the caller checks with the volume's other files. */
+/**
+ * Validates a `podCertificate` source. The caller validates the format of its file paths, together with the volume's
+ * other paths.
+ */
 export function validateCertificateProjection(source: DeepReadonly<PodCertificateProjection>, path: string): Errors {
   const { signerName, keyType, maxExpirationSeconds: seconds } = source;
   const errors = [

@@ -17,7 +17,7 @@ export interface PodView {
 
 /** The values of the STATUS, READY and RESTARTS columns of `kubectl get pods`. */
 export interface PodSummary {
-  /** "Running", "Init:0/1", "CrashLoopBackOff", "Terminating" ... */
+  /** The STATUS column, such as "Running", "Init:0/1", "CrashLoopBackOff" or "Terminating". */
   readonly status: string;
   readonly ready: number;
   readonly total: number;

@@ -291,7 +291,10 @@ function validateEnvFrom(sources: readonly DeepReadonly<EnvFromSource>[], path: 
   return errors;
 }
 
-/** `allowed` lists the paths without a subscript. A single label or annotation can always be selected. */
+/**
+ * Validates a downward API field selector. `allowed` lists the supported plain paths; a single label or annotation,
+ * such as `metadata.labels['app']`, is always allowed.
+ */
 export function validateFieldRef(
   { apiVersion = "", fieldPath }: DeepReadonly<ObjectFieldSelector>,
   allowed: readonly string[],

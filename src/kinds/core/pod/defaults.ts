@@ -5,7 +5,7 @@ import { defaultPullPolicy } from "./image.ts";
 import type { PodSpec, PodTemplateSpec } from "./spec.ts";
 import { defaultVolume } from "./volume_defaults.ts";
 
-/** Applies the defaults that pods and templates share, and those that Kubernetes applies only to pods. */
+/** Applies a Pod's defaults: those shared with pod templates, plus those that Kubernetes applies only to Pods. */
 export function defaultPod(pod: { spec?: PodSpec | undefined }): void {
   pod.spec ??= { containers: [] };
   const { spec } = pod;
@@ -84,7 +84,7 @@ function defaultHttpGet(action: NonNullable<Probe["httpGet"]>): void {
   action.scheme ||= "HTTP";
 }
 
-/** A resource that has a limit but no request gets the limit as its request. */
+/** Defaults each missing resource request to the corresponding limit. */
 function defaultRequestsToLimits(container: Container): void {
   const limits = container.resources?.limits;
   if (container.resources === undefined || limits === undefined || Object.keys(limits).length === 0) return;

@@ -16,7 +16,9 @@ export function parseImage(image: string): ImageName {
     : { repository: name.slice(0, colon), tag: name.slice(colon + 1), digest };
 }
 
-/** The default is Always for `latest`, and for a reference with neither a tag nor a digest. */
+/**
+ * Returns Always if the tag is `latest` or the image has neither a tag nor a digest. Otherwise returns IfNotPresent.
+ */
 export function defaultPullPolicy(image: string): "Always" | "IfNotPresent" {
   const { tag, digest } = parseImage(image);
   return tag === "latest" || (tag === undefined && digest === undefined) ? "Always" : "IfNotPresent";

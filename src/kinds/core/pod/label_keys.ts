@@ -3,8 +3,9 @@ import type { PodAffinityTerm } from "./node_selector.ts";
 import type { PodSpec } from "./spec.ts";
 
 /**
- * A term can match pods that have the same or a different value of a label than the pod itself. That value is written
- * into the term's selector when the pod is created, so later readers need only the selector.
+ * Merges `matchLabelKeys` and `mismatchLabelKeys` into the label selectors of affinity terms and topology spread
+ * constraints, using the pod's own label values. This runs when the pod is created, so other code only needs to read
+ * the selectors.
  */
 export function mergeLabelKeys(spec: PodSpec, labels: Readonly<Record<string, string>> = {}): void {
   const { podAffinity, podAntiAffinity } = spec.affinity ?? {};

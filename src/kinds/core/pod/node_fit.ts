@@ -27,7 +27,7 @@ export function matchesNodeSelection(spec: DeepReadonly<PodSpec>, node: NodeLabe
   return required === undefined || required.nodeSelectorTerms.some((term) => matchesNodeTerm(term, node));
 }
 
-/** All requirements of a term must hold; a term without any matches no node. */
+/** Whether the node satisfies all requirements of the term. An empty term matches no node. */
 export function matchesNodeTerm(term: DeepReadonly<NodeSelectorTerm>, { metadata }: NodeLabels): boolean {
   const { matchExpressions = [], matchFields = [] } = term;
   if (matchExpressions.length + matchFields.length === 0) return false;

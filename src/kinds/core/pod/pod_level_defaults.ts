@@ -3,8 +3,8 @@ import { podResources } from "./resources.ts";
 import type { PodSpec } from "./spec.ts";
 
 /**
- * Completes a pod's own requests and limits from those of its containers. This runs after admission, so that it counts
- * injected containers and the defaults of a LimitRange.
+ * Fills in missing pod-level requests and limits from the containers' values. This runs after admission, so that
+ * injected containers and LimitRange defaults are included.
  */
 export function defaultPodLevelResources(spec: PodSpec): void {
   const { resources } = spec;
@@ -21,7 +21,7 @@ export function defaultPodLevelResources(spec: PodSpec): void {
     if (request === undefined) continue;
     requests[name] = request;
     const total = limited.get(name);
-    // If one container has no limit, the pod has none.
+    // If any container has no limit, the pod gets no default limit.
     if (total === undefined || containers.some((one) => one.resources?.limits?.[name] === undefined)) continue;
     limits[name] ??= compareQuantities(parseQuantity(request), total) > 0 ? request : formatQuantity(total);
   }

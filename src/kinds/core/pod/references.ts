@@ -1,7 +1,7 @@
 import type { DeepReadonly } from "../../schema.ts";
 import type { PodSpec } from "./spec.ts";
 
-/** Names of the objects in the pod's namespace that it cannot run without. */
+/** The names of the objects that a pod references and needs in order to run. */
 export interface PodReferences {
   readonly secrets: ReadonlySet<string>;
   readonly configMaps: ReadonlySet<string>;
@@ -13,7 +13,7 @@ export interface PodReferences {
   readonly audiences: ReadonlySet<string>;
 }
 
-/** `podName` is needed to derive the claim names of ephemeral volumes. */
+/** Collects a pod's references. `podName` is needed to derive the claim names of ephemeral volumes. */
 export function podReferences(spec: DeepReadonly<PodSpec>, podName: string): PodReferences {
   const secrets = new Set<string>();
   const configMaps = new Set<string>();

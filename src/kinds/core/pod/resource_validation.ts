@@ -13,7 +13,7 @@ function isHugePages(name: string): boolean {
   return name.startsWith("hugepages-");
 }
 
-/** Such as "example.com/gpu". */
+/** Whether `name` is an extended resource, such as "example.com/gpu". */
 export function isExtendedResource(name: string): boolean {
   return (
     name.includes("/") &&

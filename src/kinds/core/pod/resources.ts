@@ -3,8 +3,10 @@ import type { DeepReadonly } from "../../schema.ts";
 import type { PodSpec } from "./spec.ts";
 
 /**
- * A pod's effective requests or limits. This is the sum over its containers and sidecars or, if larger, the largest
- * init container plus the sidecars that start before it. Pod-level resources take precedence.
+ * Returns a pod's effective requests or limits. For each resource, this is the larger of:
+ * - the sum over all containers and sidecars
+ * - the largest init container plus the sidecars that start before it
+ * Pod-level resources override the result.
  */
 export function podResources(spec: DeepReadonly<PodSpec>, part: "requests" | "limits"): Quantities {
   let total: Quantities = new Map();
