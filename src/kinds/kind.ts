@@ -36,7 +36,7 @@ export type Editable<T> = T extends readonly (infer Item)[]
 
 /** Returns a mutable deep copy. */
 export function editable<T>(object: T): Editable<T> {
-  // The cast is safe: the copy is not shared.
+  // Safe cast: the copy is not shared.
   return copyJson(object) as Editable<T>;
 }
 
@@ -50,7 +50,10 @@ export interface Column<T> {
   /** Columns with a priority of 1 or more are shown only with -o wide. */
   readonly priority?: number;
   readonly description: string;
-  /** `nowMs` (milliseconds since the epoch) for ages. `rows` are all objects of the table. */
+  /**
+   * Returns the cell's value. `nowMs` is the current time since the epoch, for computing ages. `rows` holds all objects
+   * in the table.
+   */
   cell(object: Observed<T>, nowMs: number, rows?: readonly Observed<T>[]): string | number | bigint | boolean | null;
 }
 
@@ -76,18 +79,20 @@ export interface ValidationContext<T> {
 /** The result of checking untyped JSON against a schema (machinery/check.ts). */
 export interface Checked<T> {
   readonly object: T;
-  /** `unknown field "spec.foo"`, for strict decoding and for warnings; at most 100, each once. */
+  /** Messages such as `unknown field "spec.foo"`, for strict decoding and warnings. At most 100, without duplicates. */
   readonly problems: readonly string[];
   /** One warning for each field that was dropped because its feature gate is off. */
   readonly dropped?: readonly string[];
 }
 
 export interface CheckOptions {
-  /** If false, absent required fields stay absent, as an apply configuration needs (default: true). */
+  /**
+   * Whether to fill in absent required fields (default: true). Set it to false for server-side apply configurations.
+   */
   readonly fillRequired?: boolean;
   /**
-   * Canonicalizes every quantity ("+1" becomes "1"), for comparing objects. By default, a quantity keeps its spelling
-   * wherever Kubernetes keeps it.
+   * Canonicalizes every quantity ("+1" becomes "1"), for comparing objects. By default, a quantity keeps its original
+   * spelling in the same cases as in Kubernetes.
    */
   readonly onlyCanonicalQuantities?: boolean;
   /** Keeps fields whose feature gate is off, for tests of the codecs. Default false. */
@@ -95,13 +100,16 @@ export interface CheckOptions {
 }
 
 /**
- * The properties that only a custom resource has. It has no Go struct, so no zero values are filled in, its status is
- * absent until it is set, and strategic merge patches are rejected.
+ * Properties specific to custom resources. A custom resource has no Go struct, so zero values are not filled in, its
+ * status is absent until it is set, and strategic merge patches are rejected.
  */
 export interface CustomResource {
   /** The CustomResourceDefinition's name. */
   readonly definition: string;
-  /** Set for a built-in CRD, which is served until a user creates one with its name. Call it before each write. */
+  /**
+   * Set for a built-in CRD, which is served until a user creates a CRD with the same name. Call `prepareValidation`
+   * before each write.
+   */
   readonly builtIn?: { prepareValidation(): Promise<void> };
   /** The object's schema in OpenAPI v2 or v3. `objectFields` are the schemas of apiVersion, kind and metadata. */
   openApi(objectFields: Readonly<Record<string, unknown>>, version: 2 | 3): Readonly<Record<string, unknown>>;
@@ -151,18 +159,21 @@ export interface KindDefinition<T extends KubeObject> {
   readonly plural: string;
   readonly singular: string;
   readonly shortNames?: readonly string[];
-  /** "all" puts it into `kubectl get all`. */
+  /** The resource's categories. For example, "all" includes it in `kubectl get all`. */
   readonly categories?: readonly string[];
   readonly namespaced: boolean;
   readonly schema: Message;
-  /** Default: the kind's name and "List". */
+  /** The kind of a list of these objects (default: `kind` followed by "List"). */
   readonly listKind?: string;
   readonly custom?: CustomResource;
   /** Set only if the resource has several versions. */
   readonly versions?: Versions;
   /** A warning that is returned with every request: "v1 X is deprecated in v1.33+; use Y". */
   readonly deprecation?: string;
-  /** Has a status subresource: writes to the main resource ignore status, writes to /status ignore all else. */
+  /**
+   * Whether the kind has a status subresource. If so, writes to the main resource ignore `status`, and writes to
+   * /status ignore all other fields.
+   */
   readonly status?: boolean;
   /** Whether metadata.generation is maintained: it starts at 1, and is incremented whenever the spec changes. */
   readonly generation?: boolean;
@@ -172,14 +183,16 @@ export interface KindDefinition<T extends KubeObject> {
   readonly verbs?: readonly string[];
   /** The validation rule for metadata.name (default: "subdomain", RFC 1123). */
   readonly nameRule?: NameRule;
-  /** A fallback kind is served only while no APIService delegates its group version to an extension API server. */
+  /** If true, the kind is served only while no APIService delegates its group version to an extension API server. */
   readonly isFallback?: boolean;
   /** Objects expire this long after their last write. Events use this. */
   readonly timeToLiveSeconds?: number;
   readonly columns: readonly Column<T>[];
   /** Field selectors beyond metadata.name and metadata.namespace. */
   readonly selectableFields?: Readonly<Record<string, FieldGetter<T>>>;
-  /** Replaces the check against `schema`, for kinds that need more than descriptors. Throws TypeMismatch. */
+  /**
+   * Replaces the type check against `schema`, for kinds that descriptors cannot fully describe. Throws TypeMismatch.
+   */
   check?(value: unknown, options?: CheckOptions): Checked<T>;
   /** The grace period of a DELETE request that specifies none. If 0 or absent, the object is deleted immediately. */
   gracePeriodSeconds?(object: Observed<T>): number;
@@ -188,11 +201,9 @@ export interface KindDefinition<T extends KubeObject> {
    * replace the `metadata` object, because the registry holds a reference to it.
    */
   defaults?(object: T): void;
-  /**
-   * Modifies the object before validation: resets fields that users may not set, and restores those they may not
-   * change.
-   */
+  /** Modifies a new object before validation, to reset fields that users may not set. */
   prepareForCreate?(object: T): void;
+  /** Modifies an updated object before validation, to restore fields that users may not change. */
   prepareForUpdate?(object: T, old: Observed<T>, nowMs?: number): void;
   /** Modifies an object that a DELETE request marks for deletion. */
   prepareForDelete?(object: T, nowMs: number): void;
@@ -200,11 +211,13 @@ export interface KindDefinition<T extends KubeObject> {
   prepareForStatusUpdate?(object: T, old: Observed<T>, nowMs: number): void;
   /** Kind-specific validation, after the type and metadata checks. On update, `context.old` is set. */
   validate?(object: T, context: ValidationContext<T>): FieldError[];
-  /** For /status writes. */
+  /** Kind-specific validation for writes to /status. */
   validateStatus?(object: T, context: ValidationContext<T>): FieldError[];
   /** Warning headers for values that are valid but discouraged. `old` is absent on create. */
   warnings?(object: T, old?: Observed<T>): string[];
-  /** Returns warnings on an update only if the generation changes, so that metadata changes do not repeat them. */
+  /**
+   * If true, an update returns warnings only if it changes the generation, so that metadata changes do not repeat them.
+   */
   readonly warnsOfNewGenerationsOnly?: boolean;
   /** If set, a completed DELETE returns the deleted object instead of a Status. */
   readonly deleteShowsObject?: true;
@@ -235,7 +248,8 @@ export interface Kind<T extends KubeObject = KubeObject> extends KindDefinition<
 export type AnyKind = Kind<KubeObject>;
 
 /**
- * True for exactly one served version of each resource, normally the storage version. Use it to visit each object once.
+ * Whether this version is the one to use when iterating over all objects. This is true for exactly one served version
+ * of each resource, normally the storage version, so that each object is visited once.
  */
 export function isStoredVersion({ apiVersion, versions }: AnyKind): boolean {
   return versions === undefined || (versions.controllerVersion ?? versions.storedVersion) === apiVersion;

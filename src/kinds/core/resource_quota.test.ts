@@ -7,7 +7,7 @@ const quota = (spec: object) => createProblems(resourceQuotaKind, { spec });
 const limits = (...items: object[]) => createProblems(limitRangeKind, { spec: { limits: items } });
 
 describe("a quota", () => {
-  test("limits compute, storage, objects and classes", () => {
+  test("accepts compute, storage, object count and storage class limits", () => {
     const hard = {
       "requests.cpu": "1",
       "limits.memory": "2Gi",
@@ -36,7 +36,7 @@ describe("a quota", () => {
     ],
   ];
   for (const [spec, text] of cases)
-    test(`of ${JSON.stringify(spec)} is rejected`, () => expect(quota(spec)).toEqual([text]));
+    test(`is rejected with the spec ${JSON.stringify(spec)}`, () => expect(quota(spec)).toEqual([text]));
 
   test("has immutable scopes", () => {
     const [before, after] = [{ spec: { scopes: ["Terminating"] } }, { spec: {} }];
@@ -80,7 +80,8 @@ describe("a limit range", () => {
     ],
   ];
   for (const [item, text] of cases)
-    test(`of ${JSON.stringify(item)} is rejected`, () => expect(limits(item)).toEqual([`spec.limits[0].${text}`]));
+    test(`is rejected with the item ${JSON.stringify(item)}`, () =>
+      expect(limits(item)).toEqual([`spec.limits[0].${text}`]));
   test("may list each type only once", () => {
     expect(limits({ type: "Pod" }, { type: "Pod" })).toEqual(['spec.limits[1].type: Duplicate value: "Pod"']);
   });

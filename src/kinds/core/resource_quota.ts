@@ -50,7 +50,10 @@ export const resourceQuotaKind = defineKind<typeof ResourceQuota>({
   },
 });
 
-/** "pods: 1/10, requests.cpu: 100m/2" */
+/**
+ * Formats quota usage, such as "pods: 1/10, requests.cpu: 100m/2". `limits` selects either the "limits.*" resources or
+ * all others.
+ */
 function usageText({ status }: Observed<ResourceQuota>, limits: boolean): string {
   const { hard = {}, used = {} } = status;
   return Object.keys(hard)

@@ -17,7 +17,7 @@ const base64 = (text: string) => btoa(text);
 const mebibyte = 1024 * 1024;
 const immutableError = "field is immutable when `immutable` is set";
 
-describe("is accepted:", () => {
+describe("validation accepts", () => {
   const cases: [string, AnyKind, Fields][] = [
     ["a config map", configMapKind, { data: { "a.b": "x" }, binaryData: { c: base64("y") } }],
     ["a config map of exactly 1 MiB", configMapKind, { data: { a: "x".repeat(mebibyte) } }],
@@ -57,7 +57,7 @@ describe("is accepted:", () => {
   for (const [what, kind, body] of cases) test(what, () => expect(createProblems(kind, body)).toEqual([]));
 });
 
-describe("is rejected:", () => {
+describe("validation rejects", () => {
   const cases: [string, AnyKind, Fields, string[]][] = [
     [
       "a config map key that is not a valid file name",
@@ -241,7 +241,7 @@ describe("an update", () => {
     expect(object.metadata?.labels).toEqual({ "kubernetes.io/metadata.name": "web" });
   });
 
-  test("makes a namespace Terminating only when it is being deleted", () => {
+  test("cannot set a namespace to Terminating unless it is being deleted", () => {
     const terminating = { status: { phase: "Terminating" } };
     expect(statusProblems(namespaceKind, {}, { phase: "Active" }, terminating)).toEqual([
       "status.phase: Invalid value: \"Terminating\": may only be 'Active' if `deletionTimestamp` is empty",

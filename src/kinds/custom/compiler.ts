@@ -2,8 +2,9 @@ import type { JsonSchema } from "../apiextensions/json_schema.ts";
 import type { FieldError } from "../meta/status_error.ts";
 
 /**
- * The schema features that are too large to load in every process: linear-time patterns and CEL rules. The API server
- * injects this (api/schema_compiler.ts loads it with the first schema that uses either). Clients work without it.
+ * Compiles the schema features whose code is too large to load in every process: regular expressions (with a
+ * linear-time engine) and CEL rules. The API server injects it, and api/schema_compiler.ts loads it for the first
+ * schema that needs it. Clients run without a compiler.
  */
 export interface SchemaCompiler {
   /** Compiles a pattern. Throws if the pattern is invalid. */
@@ -17,12 +18,12 @@ export interface SchemaCompiler {
 export interface Pattern {
   /** The number of instructions. Matching time is proportional to this size times the length of the text. */
   readonly size: number;
-  /** Whether it matches anywhere in the text. */
+  /** Whether the pattern matches anywhere in the text. */
   test(text: string): boolean;
 }
 
 export interface ObjectRules {
-  /** `old` is absent on create. */
+  /** Evaluates the CEL rules against an object. `old` is absent on create. */
   validate(
     object: unknown,
     old?: unknown,

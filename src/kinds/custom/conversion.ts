@@ -45,7 +45,7 @@ export function customVersions({ schemas, converter, ...resource }: VersionsOpti
   };
 }
 
-/** Returns the same object if no default applies. */
+/** Returns a copy of the object with the schema's defaults applied, or the object itself if no default applies. */
 function withDefaults(schema: JsonSchema | undefined, object: Shared): Shared {
   if (!hasDefaults(schema)) return object;
   const copy = structuredClone(object);
@@ -53,6 +53,6 @@ function withDefaults(schema: JsonSchema | undefined, object: Shared): Shared {
 }
 
 function pruned(schema: JsonSchema | undefined, object: Shared): Shared {
-  // The cast is safe: pruning only removes fields, and the metadata was checked on write.
+  // Safe cast: pruning only removes fields, and the metadata was checked on write.
   return schema === undefined ? object : (prune(schema, object, { fillRequired: false }).object as Shared);
 }

@@ -26,8 +26,8 @@ type Definition = Observed<CustomResourceDefinition>;
 type Version = Definition["spec"]["versions"][number];
 
 /**
- * Creates one kind for each served version of a CRD, or none before its names are accepted. The storage version of a
- * terminating CRD is always served, so that its objects can be deleted.
+ * Creates one kind for each served version of a CRD. Returns no kinds until the CRD's names are accepted. The storage
+ * version of a terminating CRD is always served, so that its objects can be deleted.
  */
 export function customKinds(definition: Definition, serving: ServingOptions = {}): readonly AnyKind[] {
   if (!isConditionTrue(definition, "NamesAccepted") && !isConditionTrue(definition, "Established")) return [];
@@ -77,7 +77,7 @@ function kindOf(
   const { subresources } = version;
   const schema = schemaOf(version) ?? openSchema;
   const apiVersion = apiVersionOf(group, version.name);
-  // Compiled on the first write.
+  // The CEL rules are compiled lazily, on the first write.
   let compiled: ObjectCheck | undefined;
   const check = () => {
     compiled ??= { schema, compiler, rules: compiler?.rules(schema) };
@@ -119,7 +119,7 @@ function kindOf(
         throw new TypeMismatch(`json: cannot unmarshal ${found} into Go value of type map[string]interface {}`);
       }
       const { object, problems } = prune(schema, value, options);
-      // The cast is safe: KubeObject requires only metadata, which was checked. The caller checks apiVersion and kind.
+      // Safe cast: KubeObject requires only metadata, which was checked. The caller checks apiVersion and kind.
       return { object: object as KubeObject, problems };
     },
     defaults: (object) => void setDefaults(schema, object),

@@ -50,7 +50,7 @@ function mayNotBeNull(schema: JsonSchema): boolean {
 
 const hasDefaultsCache = new WeakMap<JsonSchema, boolean>();
 
-/** Whether the schema has any defaults. Most do not, so reads can skip copying the object. */
+/** Whether the schema has any defaults. Most schemas have none, which lets reads skip copying the object. */
 export function hasDefaults(schema: JsonSchema | undefined): boolean {
   if (schema === undefined) return false;
   let found = hasDefaultsCache.get(schema);

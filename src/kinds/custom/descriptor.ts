@@ -65,7 +65,8 @@ function typeOf(name: string, schema: JsonSchema): Type {
       if (schema["x-kubernetes-map-type"] === "atomic") return json;
       const values = valuesOf(schema);
       if (values !== undefined && schema.additionalProperties !== true) return map(typeOf(`${name}.values`, values));
-      // With `any`, objects are owned field by field and other values atomically. `json` is always atomic.
+      // The `any` type tracks ownership per field in objects, and atomically for other values. The `json` type is
+      // always atomic.
       return schema.properties === undefined ? any : message(name, fieldsOf(name, schema));
     }
   }

@@ -8,7 +8,7 @@ export function fieldAt(object: unknown, path: string): unknown {
   return value;
 }
 
-/** Modifies `object`, and creates missing intermediate objects. */
+/** Sets the value at a simple path in `object`, creating any missing intermediate objects. */
 export function setFieldAt(object: object, path: string, value: unknown): void {
   const steps = stepsOf(path);
   const last = steps.pop();

@@ -49,7 +49,10 @@ const formats: Readonly<Record<string, Format>> = {
   "k8s-long-name": (text) => dnsSubdomainProblems(text).length === 0,
 };
 
-/** Returns undefined for a format that is not validated. "date-time" and "datetime" are the same format. */
+/**
+ * Returns the validator for a string format, or undefined if the format is not validated. "date-time" and "datetime"
+ * are the same format.
+ */
 export function formatOf(name: string): Format | undefined {
   if (Object.hasOwn(formats, name)) return formats[name];
   const bare = name.replaceAll("-", "");
@@ -68,7 +71,7 @@ function isDate(text: string): boolean {
   const parts = /^(\d{4})-(\d\d)-(\d\d)$/.exec(text);
   if (parts === null) return false;
   const date = new Date(`${text}T00:00:00Z`);
-  // Date would roll February 30 over into March.
+  // Compare with the input, because Date rolls an invalid day such as February 30 over into March.
   return !Number.isNaN(date.getTime()) && date.toISOString().startsWith(text);
 }
 

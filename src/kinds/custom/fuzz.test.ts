@@ -60,7 +60,7 @@ const { schema } = fc.letrec<{ schema: JsonSchema; some: readonly JsonSchema[] }
   ),
 }));
 
-test("pruning, defaulting and validation never throw unexpectedly, and pruning and defaulting are idempotent", () => {
+test("pruning and defaulting are idempotent, and no step throws unexpectedly", () => {
   fc.assert(
     fc.property(schema, value, (anySchema, anyValue) => {
       schemaProblems(anySchema, "schema", { status: true, compiler });

@@ -10,7 +10,7 @@ import { type JsonObject, own } from "./json_value.ts";
 import { itemsOf, valuesOf } from "./prune.ts";
 import { validateListTypes, validateValue } from "./value_validation.ts";
 
-/** After errors of these types, the CEL rules cannot be evaluated reliably. */
+/** The error reasons that prevent CEL rules from being evaluated, because the results would be unreliable. */
 const blocking: readonly FieldError["reason"][] = [
   "FieldValueNotSupported",
   "FieldValueRequired",
@@ -56,7 +56,10 @@ function withRules({ rules }: ObjectCheck, object: unknown, old: unknown, errors
   return [...errors, invalidValue("<nil>", "null", unchecked)];
 }
 
-/** If the old object already had duplicate list entries, the check is skipped so that it does not block updates. */
+/**
+ * Reports duplicate entries in set and map lists. The check is skipped if the old object already had duplicates, so
+ * that it does not block updates.
+ */
 function listErrors(schema: JsonSchema, value: unknown, old: unknown, path = ""): FieldError[] {
   if (old !== undefined && fieldErrors(() => validateListTypes(schema, old)).length > 0) return [];
   return validateListTypes(schema, value, path);

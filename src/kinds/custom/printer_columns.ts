@@ -13,7 +13,10 @@ const age: CustomResourceColumnDefinition = {
   jsonPath: ".metadata.creationTimestamp",
 };
 
-/** The name column, followed by the CRD's columns, or by the age if the CRD defines none. */
+/**
+ * Returns the name column followed by the CRD's printer columns. If the CRD defines none, the Age column is used
+ * instead.
+ */
 export function printerColumns(
   definitions: DeepReadonly<CustomResourceColumnDefinition[]> = [],
 ): readonly Column<KubeObject>[] {
@@ -42,7 +45,7 @@ function columnOf(definition: DeepReadonly<CustomResourceColumnDefinition>): Col
   };
 }
 
-/** Returns null, an empty cell, if the value does not have the column's type. */
+/** Converts a value to a table cell. Returns null (an empty cell) if the value does not have the column's type. */
 function cellOf(type: string, value: unknown, nowMs: number): ReturnType<Column<KubeObject>["cell"]> {
   if (typeof value === "bigint" && (type === "integer" || type === "number")) return value;
   switch (type) {

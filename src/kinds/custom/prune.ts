@@ -10,9 +10,9 @@ const problemLimit = 100;
 const typeFields: readonly string[] = ["apiVersion", "kind"];
 
 /**
- * Removes and reports the fields that a structural schema does not declare. Metadata is checked as for any object, also
- * in embedded resources. The input is not modified, and unchanged parts are shared with the result. Throws TypeMismatch
- * for metadata of the wrong type.
+ * Removes and reports the fields that a structural schema does not declare. Metadata, including that of embedded
+ * resources, is checked against the ObjectMeta schema. The input is not modified, and unchanged parts are shared with
+ * the result. Throws TypeMismatch if the metadata has the wrong type.
  */
 export function prune(
   schema: JsonSchema,
@@ -33,7 +33,10 @@ class Pruning {
     this.#options = options;
   }
 
-  /** `resource` is true for the root object and embedded resources. Without a schema, all fields are unknown. */
+  /**
+   * Prunes one value. `resource` is true for the root object and for embedded resources. Without a schema, all fields
+   * are unknown.
+   */
   value(value: unknown, schema: JsonSchema | undefined, resource: boolean): unknown {
     if (Array.isArray(value)) {
       const item = itemsOf(schema);
@@ -100,7 +103,7 @@ class Pruning {
 
 export function itemsOf(schema: JsonSchema | undefined): JsonSchema | undefined {
   const items = schema?.items;
-  // CRD validation rejects a list of schemas.
+  // Safe cast: CRD validation rejects an array of schemas in `items`.
   return items === undefined || Array.isArray(items) ? undefined : (items as JsonSchema);
 }
 

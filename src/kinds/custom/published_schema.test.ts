@@ -15,7 +15,7 @@ test("an embedded resource gets apiVersion, kind and metadata", () => {
   });
 });
 
-test("OpenAPI v2 omits unsupported keywords, and the properties of nullable and open objects", () => {
+test("OpenAPI v2 omits the keywords and properties that it cannot express", () => {
   const open = { "x-kubernetes-preserve-unknown-fields": true };
   const schema: JsonSchema = {
     type: "object",

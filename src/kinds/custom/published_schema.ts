@@ -4,8 +4,8 @@ import { itemsOf } from "./prune.ts";
 type Json = Readonly<Record<string, unknown>>;
 
 /**
- * The OpenAPI schema of a custom resource: the CRD's schema plus the fields that every object has (`objectFields`:
- * apiVersion, kind and metadata). OpenAPI v2 supports fewer keywords.
+ * Returns the OpenAPI schema to publish for a custom resource: the CRD's schema plus `objectFields` (apiVersion, kind
+ * and metadata). Keywords that OpenAPI v2 does not support are removed for that version.
  */
 export function publishedSchema(
   schema: JsonSchema,
@@ -15,7 +15,8 @@ export function publishedSchema(
 ): Json {
   const fields = selectableFields.map(({ jsonPath }) => ({ fieldPath: jsonPath.replace(/^\./, "") }));
   const selectable = fields.length > 0 ? { "x-kubernetes-selectable-fields": fields } : {};
-  // OpenAPI v2 clients reject fields that are not listed, so an open schema is published without properties.
+  // OpenAPI v2 clients reject unlisted fields, so a schema that preserves unknown fields is published without
+  // properties.
   if (version === 2 && isOpen(schema)) return { type: "object", ...selectable };
   const { properties, ...rest } = withEmbedded(version === 2 ? toOpenApiV2(schema) : schema, objectFields, version);
   return { ...rest, type: "object", ...selectable, properties: { ...properties, ...objectFields } };
@@ -23,7 +24,7 @@ export function publishedSchema(
 
 const isOpen = (schema: JsonSchema) => schema["x-kubernetes-preserve-unknown-fields"] === true;
 
-/** Adds `objectFields` to embedded resources. Returns the same schema if it has none. */
+/** Adds `objectFields` to every embedded resource. Returns the schema unchanged if it has no embedded resources. */
 function withEmbedded(schema: JsonSchema, objectFields: Json, version: 2 | 3): JsonSchema {
   const inner = (part: JsonSchema) => withEmbedded(part, objectFields, version);
   const { properties = {}, additionalProperties: values } = schema;
@@ -43,7 +44,8 @@ function withEmbedded(schema: JsonSchema, objectFields: Json, version: 2 | 3): J
 }
 
 /**
- * Removes the keywords that OpenAPI v2 lacks. A nullable or open schema loses its type, so that it accepts any value.
+ * Removes the keywords that OpenAPI v2 does not support. If a schema is nullable or preserves unknown fields, its type
+ * is removed too, so that it accepts any value.
  */
 function toOpenApiV2(schema: JsonSchema): JsonSchema {
   const { allOf: _all, anyOf: _any, oneOf: _one, not: _not, nullable, ...rest } = schema;

@@ -65,7 +65,7 @@ export function schemaProblems(
 
 interface SchemaContext {
   readonly root: boolean;
-  /** Within apiVersion, kind or metadata of an object. */
+  /** True inside an object's apiVersion, kind or metadata. */
   readonly inMetadata: boolean;
   /** Set if defaults are forbidden here. It completes the message "must not be set ...". */
   readonly noDefault?: string;
@@ -230,7 +230,7 @@ interface DefaultContext {
   readonly compiler: SchemaCompiler | undefined;
 }
 
-/** Each default must be valid for its schema, and have no unknown fields. */
+/** Checks that each default value is valid for its schema and has no unknown fields. */
 function defaultProblems(schema: JsonSchema, path: string, context: DefaultContext): FieldError[] {
   const errors: FieldError[] = [];
   const { compiler } = context;

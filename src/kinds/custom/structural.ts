@@ -10,8 +10,8 @@ const intOrString: readonly JsonSchema[] = [{ type: "integer" }, { type: "string
 const metadataFields: readonly string[] = ["name", "generateName"];
 
 /**
- * Returns the reasons why a schema is not structural. Every field must have a type outside of anyOf and similar
- * keywords, which only validate values. Rules and messages match Kubernetes (KEP "Vanilla OpenAPI Subset: Structural
+ * Returns the reasons why a schema is not structural. In a structural schema, every field declares its type outside of
+ * allOf, anyOf, oneOf and not. The rules and messages match Kubernetes (KEP "Vanilla OpenAPI Subset: Structural
  * Schema").
  */
 export function structuralProblems(schema: JsonSchema, path: string): FieldError[] {
@@ -109,7 +109,10 @@ function resourceErrors(properties: Readonly<Record<string, JsonSchema>>, level:
   return errors;
 }
 
-/** allOf, anyOf, oneOf and not may contain only value validations, except for the standard int-or-string pattern. */
+/**
+ * Checks that allOf, anyOf, oneOf and not contain only value validations, except for the standard int-or-string
+ * pattern.
+ */
 function junctorErrors(schema: JsonSchema, level: Level, path: string): FieldError[] {
   const { allOf = [], anyOf = [], oneOf = [], not } = schema;
   const isIntOrStringPattern = sameValue(anyOf, intOrString);
@@ -162,7 +165,8 @@ function nestedValidationErrors(schema: JsonSchema, level: Level, path: string):
 }
 
 /**
- * A field in the root's allOf, anyOf, oneOf or not must also be declared outside them. Kubernetes checks only the root.
+ * Checks that every field used in allOf, anyOf, oneOf or not is also declared outside them. As in Kubernetes, the check
+ * starts only from these keywords in the root schema.
  */
 function completeness(nested: JsonSchema, schema: JsonSchema, at: string, nestedPath: string): FieldError[] {
   const { allOf = [], anyOf = [], oneOf = [], not } = nested;

@@ -113,7 +113,7 @@ test("failed anyOf alternatives do not count towards the error limit", () => {
   expect(fieldErrors(() => validateValue(schema, ports))).toEqual([]);
 });
 
-test("unchanged values are not validated on update, also in lists of type map", () => {
+test("unchanged values are not validated on update, including items in map lists", () => {
   const item = objectOf({ name: { type: "string" }, port: { type: "integer", maximum: 9 } });
   const list: JsonSchema = {
     type: "array",

@@ -11,7 +11,10 @@ import { type JsonObject, own } from "./json_value.ts";
 import { itemsOf, valuesOf } from "./prune.ts";
 
 const errorLimit = 100;
-/** The limit on values visited, plus pattern characters and instructions. It amounts to a second or two. */
+/**
+ * The default work budget, counted in values visited plus pattern matching cost. It corresponds to one or two seconds
+ * of validation.
+ */
 const defaultWorkLimit = 1_000_000;
 
 export interface ValueCheck {
@@ -253,7 +256,7 @@ function fewest(failures: readonly FieldError[][]): readonly FieldError[] {
   return failures.reduce((best, errors) => (errors.length < best.length ? errors : best), failures[0] ?? []);
 }
 
-/** Tolerates floating-point error, so that 0.3 is a multiple of 0.1. */
+/** Whether `value` is a multiple of `factor`. Tolerates floating-point error, so that 0.3 is a multiple of 0.1. */
 function isMultiple(value: number, factor: number): boolean {
   if (factor <= 0) return true;
   const quotient = value / factor;
@@ -264,7 +267,7 @@ function keyOf(item: unknown, keys: readonly string[]): string {
   return stringifyJson(keys.map((key) => (isRecord(item) ? own(item, key) : undefined) ?? null));
 }
 
-/** The index of each value's second occurrence. Further occurrences are not reported. */
+/** Returns the index of the second occurrence of each duplicated value. Later occurrences are not reported. */
 function repeated(values: readonly unknown[]): number[] {
   const seen = new Map<string, number>();
   return values.flatMap((value, index) => {

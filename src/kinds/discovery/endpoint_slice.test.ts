@@ -6,7 +6,7 @@ import { endpointSliceKind } from "./endpoint_slice.ts";
 const problems = (addressType: string, endpoint: object) =>
   createProblems(endpointSliceKind, { addressType, endpoints: [endpoint] });
 
-test("hints name each zone once, and at most eight", () => {
+test("hints may list at most eight zones, without duplicates", () => {
   const forZones = (...names: string[]) => ({
     addresses: ["10.0.0.1"],
     hints: { forZones: names.map((name) => ({ name })) },

@@ -6,7 +6,10 @@ import { columnsThrough } from "../machinery/versions.ts";
 import { invalidValue, requiredValue } from "../meta/status_error.ts";
 import type { DeepReadonly } from "../schema.ts";
 
-/** The validation that this group adds to core/v1's. As in Kubernetes, errors use core/v1's field paths. */
+/**
+ * Applies core/v1's Event validation plus the stricter rules of events.k8s.io. As in Kubernetes, errors use core/v1's
+ * field paths.
+ */
 function validateStrictly(event: DeepReadonly<EventsEvent>, old: Observed<EventsEvent> | undefined): Errors {
   const stored = eventConversion.toStored(event);
   const errors = validateEvent(stored, "reportingController");
@@ -53,7 +56,10 @@ function validateSeries({ series }: DeepReadonly<EventsEvent>): Errors {
   return errors;
 }
 
-/** events.k8s.io/v1, which client-go's newer recorder writes. It serves core/v1's Events with other field names. */
+/**
+ * The events.k8s.io/v1 Event, which client-go's newer event recorder writes. It exposes the stored core/v1 Events under
+ * different field names.
+ */
 export const eventsEventKind = defineKind<typeof EventsEvent>({
   group: "events.k8s.io",
   version: "v1",

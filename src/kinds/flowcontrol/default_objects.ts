@@ -1,13 +1,13 @@
-/**
- * The default objects of every cluster, as in Kubernetes 1.37: four priority levels for system components, and three
- * for other clients.
- */
+/** The default API Priority and Fairness objects of every cluster, as in Kubernetes 1.37. */
 import type { FlowSchema, PolicyRulesWithSubjects, ResourcePolicyRule, Subject } from "./flow_schema.ts";
 import type { PriorityLevelConfiguration } from "./priority_level_configuration.ts";
 
 const annotations = { "apf.kubernetes.io/autoupdate-spec": "true" };
 
-/** [shares, lendable percent, queues, hand size]. Each queue holds up to 50 requests. */
+/**
+ * The queuing priority levels, as [concurrency shares, lendable percent, queues, hand size]. Each queue holds up to 50
+ * requests.
+ */
 const limited: Readonly<Record<string, readonly [number, number, number, number]>> = {
   system: [30, 33, 64, 6],
   "node-high": [40, 25, 64, 6],

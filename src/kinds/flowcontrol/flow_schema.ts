@@ -194,7 +194,7 @@ function validateRule(rule: PolicyRulesWithSubjects, at: string): FieldError[] {
   return errors;
 }
 
-/** A subject must set the field that matches its kind, and no other. */
+/** Checks that a subject sets only the field that matches its kind. */
 function validateSubject(subject: Subject, at: string): FieldError[] {
   const fields = { Group: "group", ServiceAccount: "serviceAccount", User: "user" } as const;
   const errors = checkOneOf(subject.kind, Object.keys(fields), `${at}.kind`, "required");

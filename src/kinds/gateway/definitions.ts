@@ -5,14 +5,16 @@ import type { Observed } from "../kind.ts";
 type Definition = Observed<CustomResourceDefinition>;
 
 /**
- * Loads the built-in Gateway API CRDs, which are served until a user installs their own. The kinds are therefore
- * available from the start, and neither `kubectl apply -f standard-install.yaml` nor a chart that includes them
- * conflicts. They are stored compressed in the executable: scripts/gateway_definitions.ts generates definitions.json,
- * which records their origin.
+ * Loads the built-in Gateway API CRDs, which are served until a user installs their own. This makes the kinds available
+ * from the start, without conflicting with `kubectl apply -f standard-install.yaml` or with a chart that includes the
+ * CRDs.
+ *
+ * The CRDs are stored compressed in definitions.json, which also records their source. scripts/gateway_definitions.ts
+ * generates that file.
  */
 export async function loadGatewayDefinitions(): Promise<readonly Definition[]> {
   const { default: packed } = await import("./definitions.json", { with: { type: "json" } });
-  // The cast is safe: the script generates this data from the published CRDs.
+  // Safe cast: the script generates this data from the published CRDs.
   const published = JSON.parse(
     new TextDecoder().decode(brotliDecompressSync(Buffer.from(packed.brotli, "base64"))),
   ) as readonly Pick<Definition, "metadata" | "spec">[];

@@ -8,7 +8,7 @@ export interface ReferenceGrant extends KubeObject {
   };
 }
 
-/** Uses the version that every release of the Gateway API serves. */
+/** The ReferenceGrant kind. It uses v1beta1, because every Gateway API release serves that version. */
 export const referenceGrantKind = gatewayKindOf<ReferenceGrant>({
   version: "v1beta1",
   kind: "ReferenceGrant",

@@ -1,7 +1,7 @@
 import type { KubeObject } from "../kind.ts";
 import type { Condition, ObjectRef } from "./gateway_kind.ts";
 
-/** Types that all Gateway API routes share. */
+/** A reference from a route to its parent, usually a Gateway. */
 export interface ParentRef extends ObjectRef {
   sectionName?: string | undefined;
   port?: number | undefined;
@@ -67,7 +67,7 @@ export interface RouteParentStatus {
   conditions: Condition[];
 }
 
-/** The kinds of routes differ only in their rules. */
+/** The fields that all Gateway API routes share. Route kinds differ only in the type of their rules. */
 export interface Route<Rule> extends KubeObject {
   spec?: { parentRefs?: ParentRef[]; hostnames?: string[]; rules?: Rule[] };
   status?: { parents?: RouteParentStatus[] };

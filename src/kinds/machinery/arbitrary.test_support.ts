@@ -2,7 +2,8 @@ import fc from "fast-check";
 import { fieldType, type Message, type Type } from "../schema.ts";
 
 /**
- * Generates values of a descriptor's type. They come from small sets of typical and edge cases, so that they collide.
+ * Generates values of a descriptor's type. Values come from small sets of typical and edge cases, so that duplicates
+ * and matches are likely.
  */
 export function valuesOf(type: Type, depth: number): fc.Arbitrary<unknown> {
   switch (type.type) {
@@ -59,7 +60,10 @@ export function valuesOf(type: Type, depth: number): fc.Arbitrary<unknown> {
 
 const messages = new Map<string, fc.Arbitrary<unknown>>();
 
-/** Picks a few fields first and generates only those, because generating complete pods would take seconds. */
+/**
+ * Generates objects for a message. It picks a few fields first and generates only those, because generating complete
+ * pods would take seconds.
+ */
 function messagesOf(message: Message, depth: number): fc.Arbitrary<unknown> {
   const key = `${message.name} ${depth}`;
   const known = messages.get(key);

@@ -39,7 +39,7 @@ describe("checking a valid object", () => {
     expect<unknown>(checkObject(podKind, frozen(bare)).object).toEqual(pod());
   });
 
-  test("gives absent required fields Go's zero values, and an absent spec an empty one", () => {
+  test("fills in Go's zero values for absent required fields and an absent spec", () => {
     expect<unknown>(checkObject(podKind, {}).object).toEqual({
       apiVersion: "v1",
       kind: "Pod",
@@ -51,7 +51,7 @@ describe("checking a valid object", () => {
     expect<unknown>(partial.object.spec).toEqual({ containers: [{}] });
   });
 
-  test("writes quantities, numbers for quantities, times and base64 in their canonical form", () => {
+  test("converts quantities, times and base64 to their canonical form", () => {
     const { object } = checkObject(nodeKind, {
       metadata: { creationTimestamp: "2026-11-23T22:44:00+01:00" },
       status: { capacity: { cpu: 4, memory: "2048Mi", "example.com/odd": 0.5 } },
@@ -61,13 +61,13 @@ describe("checking a valid object", () => {
     expect(checkObject(secretKind, { data: { a: "YWJj\nZGVm" } }).object.data).toEqual({ a: "YWJjZGVm" });
   });
 
-  test("keeps integers as far as Go's int64 reaches, and rejects larger ones", () => {
+  test("accepts the full int64 range, and rejects larger integers", () => {
     const pod = (seconds: string) => parseJson(`{"spec":{"terminationGracePeriodSeconds":${seconds}}}`);
     for (const seconds of ["9007199254740993", "9223372036854775807", "-9223372036854775808"]) {
       const { spec } = checkObject(podKind, pod(seconds)).object;
       expect(stringifyJson(spec?.terminationGracePeriodSeconds)).toBe(seconds);
     }
-    // Typed clients could not decode any list that contained this object.
+    // Typed clients would fail to decode any list that contained such an object.
     expect(() => checkObject(podKind, pod("9223372036854775808"))).toThrow("of type int64");
   });
 
@@ -130,12 +130,12 @@ describe("unknown fields", () => {
     });
   });
 
-  test("are reported at most a hundred times", () => {
+  test("are reported up to a limit of 100", () => {
     const many = Object.fromEntries(Array.from({ length: 500 }, (_, at) => [`x${at}`, at]));
     expect(checkMessage(ObjectMeta, many).problems.length).toBe(100);
   });
 
-  test("do not include keys of maps, whatever they are called", () => {
+  test("do not include map keys, even special ones such as __proto__", () => {
     const labels: unknown = JSON.parse('{"__proto__":"a","constructor":"b","toString":null}');
     const { object, problems } = checkMessage(ObjectMeta, { labels });
     expect(problems).toEqual([]);
@@ -240,7 +240,7 @@ describe("a value of the wrong type", () => {
     expect(() => checkMessage(DeleteOptions, { gracePeriodSeconds: "0" })).toThrow(TypeMismatch);
   });
 
-  test("includes an object of another kind or version", () => {
+  test("is reported for an object of another kind or version", () => {
     expect(() => checkObject(deploymentKind, { apiVersion: "v1", kind: "Deployment" })).toThrow(
       "the API version in the data (v1) does not match the expected API version (apps/v1)",
     );

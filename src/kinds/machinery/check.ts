@@ -31,12 +31,15 @@ export function checkMessage<M extends Message>(schema: M, value: unknown, optio
   const run = new Run(options?.fillRequired ?? true, options?.onlyCanonicalQuantities ?? false);
   run.keepDisabled = options?.keepDisabled ?? false;
   const object = planOf(schema).check(value, run, goType(schema));
-  // The cast is safe: each field was checked against the descriptor from which Infer derives the type, and absent
-  // required fields were filled in. With `fillRequired: false`, the caller accepts a partial object.
+  // Safe cast: each field was checked against the descriptor from which Infer derives the type, and absent required
+  // fields were filled in. With `fillRequired: false`, the caller accepts a partial object.
   return { object: object as Infer<M>, problems: run.problems, ...(run.dropped && { dropped: run.dropped }) };
 }
 
-/** Throws StatusError 400. apiVersion and kind are filled in where they are absent. */
+/**
+ * Checks untyped JSON against a kind's schema, and fills in a missing apiVersion or kind. Throws StatusError 400 on a
+ * mismatch.
+ */
 export function checkObject<T extends KubeObject>(kind: Kind<T>, value: unknown, options?: CheckOptions): Checked<T> {
   const cannot = (detail: string) => {
     const givenKind = isRecord(value) && typeof value.kind === "string" && value.kind !== "" ? value.kind : kind.kind;
@@ -50,7 +53,7 @@ export function checkObject<T extends KubeObject>(kind: Kind<T>, value: unknown,
     if (error instanceof TypeMismatch) throw cannot(error.message);
     throw error;
   }
-  // The cast is safe as in checkMessage, because defineKind ensures that `T` is inferred from `kind.schema`.
+  // Safe cast: as in checkMessage, because defineKind ensures that `T` is inferred from `kind.schema`.
   let object = checked.object as T;
   const { apiVersion, kind: givenKind } = object;
   if (apiVersion !== undefined && apiVersion !== "" && apiVersion !== kind.apiVersion)
@@ -71,15 +74,20 @@ function withSpec(kind: Pick<AnyKind, "schema" | "custom">, value: unknown): unk
 }
 
 const problemLimit = 100;
-/** The limit for a field path in a message. A path can contain a map key, which may be as long as the request body. */
+/**
+ * The maximum length of a field path in a message. A path can contain a map key, which may be as long as the request
+ * body.
+ */
 export const maxPathLength = 2048;
 
-/** The state of one check. Map keys in `path` are wrapped, because Go omits them from type errors. */
+/**
+ * The state of one check. Map keys in `path` are wrapped as `{ key }`, so that type errors can omit them as Go does.
+ */
 class Run {
   readonly problems: string[] = [];
   readonly path: (string | number | { readonly key: string })[] = [];
   readonly fillRequired: boolean;
-  /** The innermost message. */
+  /** The Go struct name of the message that is currently being checked. */
   struct = "";
   keepDisabled = false;
   dropped: string[] | undefined;
@@ -131,7 +139,7 @@ function jsonTypeOf(value: unknown): string {
   return typeof value;
 }
 
-/** Returns the value itself, or a modified copy. `goType` names the expected type in errors. */
+/** Checks a value, and returns it or a normalized copy. `goType` names the expected type in errors. */
 type Check = (value: unknown, run: Run, goType: string) => unknown;
 
 interface FieldPlan {
@@ -231,7 +239,7 @@ function checkOf(type: Type): Check {
   }
 }
 
-/** The replacement for null in a list or a map, where it cannot be omitted. */
+/** Returns the zero value that replaces null in a list or map, where an entry cannot be omitted. */
 function zeroOf(type: Type): unknown {
   switch (type.type) {
     case "message":
@@ -318,12 +326,18 @@ function checkInteger(minimum: number, maximum: number): Check {
 }
 
 const checkInt32 = checkInteger(-(2 ** 31), 2 ** 31 - 1);
-/** The maximum is the largest double below 2 ** 63. Valid integers beyond 2 ** 53 are parsed as bigints. */
+/**
+ * Checks an int64 that was parsed as a number. The maximum is the largest double below 2 ** 63. Valid integers beyond 2
+ * ** 53 are parsed as bigints instead.
+ */
 const checkExactInt64 = checkInteger(-(2 ** 63), 2 ** 63 - 2 ** 10);
 const checkInt64: Check = (value, run, goType) =>
   typeof value === "bigint" ? value : checkExactInt64(value, run, goType);
 
-/** If `canonical` throws a TimeError or QuantityError, its message is used unchanged, as in Kubernetes. */
+/**
+ * Creates a check that requires a string and canonicalizes it. If `canonical` throws a TimeError or QuantityError, that
+ * message is reported unchanged, as in Kubernetes.
+ */
 function checkText(canonical: (text: string) => string): Check {
   return (value, run, goType) => {
     if (typeof value !== "string") throw run.mismatch(value, goType);
@@ -384,7 +398,7 @@ const scalarChecks: Readonly<Record<Exclude<Type["type"], "message" | "list" | "
 
 const base64 = /^[A-Za-z0-9+/]*={0,2}$/;
 
-/** Line breaks are allowed and removed, as in Go's decoder. */
+/** Validates base64 text and removes its line breaks, which Go's decoder allows. */
 function canonicalBase64(value: string): string {
   const text = value.includes("\n") || value.includes("\r") ? value.replace(/[\r\n]/g, "") : value;
   if (text.length % 4 === 0 && base64.test(text)) return text;

@@ -20,7 +20,7 @@ function rowOf(name: string, body: Record<string, unknown>): unknown[] {
   if (kind === undefined) throw new Error(`Cannot find a kind called ${name}`);
   const own = typeof body.metadata === "object" ? body.metadata : {};
   const checked = checkObject(kind, { status: {}, ...body, metadata: { ...metadata, ...own } }).object;
-  // The cast is safe: `metadata` above has the fields that Observed requires.
+  // Safe cast: `metadata` above has the fields that Observed requires.
   const object = checked as Observed<KubeObject>;
   return kind.columns.map((column) => column.cell(object, now));
 }

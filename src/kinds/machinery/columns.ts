@@ -16,7 +16,7 @@ export const ageColumn: Column<KubeObject> = {
   cell: (object, nowMs) => ageOf(object.metadata.creationTimestamp, nowMs),
 };
 
-/** The column for kinds that define no columns. */
+/** The "Created At" column, for kinds that have no specific columns. */
 export const creationColumn: Column<KubeObject> = {
   name: "Created At",
   type: "date",
@@ -29,7 +29,10 @@ export function wide<T>(column: Column<T>): Column<T> {
   return { ...column, priority: 1 };
 }
 
-/** At most three items, then how many more there are. */
+/**
+ * Joins the first three items and appends the number omitted, such as "a,b,c + 2 more...". Returns `none` for an empty
+ * list.
+ */
 export function shortList(items: readonly string[], none: string): string {
   if (items.length === 0) return none;
   const shown = items.slice(0, 3).join(",");

@@ -1,8 +1,8 @@
 import type { Field, Message, Type } from "../schema.ts";
 
 /**
- * The Go type names that Kubernetes' error messages show, and that users search for. String fields with a named Go type
- * are listed here. All other names are derived from the descriptor.
+ * The Go type names of fields that have a named type. Kubernetes' error messages include these names, and users search
+ * for them. The type names of all other fields are derived from the descriptor.
  */
 const named: Readonly<Record<string, string>> = {
   "ObjectMeta.uid": "types.UID",

@@ -51,7 +51,7 @@ for (const [what, check, valid, invalid] of checks)
         expect(check(value)).not.toEqual([]));
   });
 
-describe("the messages, as in Kubernetes,", () => {
+describe("Kubernetes-compatible error messages", () => {
   test("describe a valid label", () => {
     expect(dnsLabelProblems("A")).toEqual([
       "a lowercase RFC 1123 label must consist of lower case alphanumeric characters or '-', and must start and end with an alphanumeric character (e.g. 'my-name',  or '123-abc', regex used for validation is '[a-z0-9]([-a-z0-9]*[a-z0-9])?')",

@@ -88,7 +88,10 @@ function checkWeight(weight: number, path: string): Errors {
   return weight < 1 || weight > 100 ? [invalidValue(`${path}.weight`, weight, "must be in the range 1-100")] : [];
 }
 
-/** With `strict`, label values are validated too. A preference with an invalid value is allowed; it never matches. */
+/**
+ * Validates a node selector term. Label values are validated only if `strict` is true, because a preferred term may
+ * contain an invalid value (which never matches).
+ */
 function validateNodeTerm(term: DeepReadonly<NodeSelectorTerm>, path: string, strict: boolean): Errors {
   const errors: Errors = [];
   for (const [index, requirement] of (term.matchExpressions ?? []).entries())

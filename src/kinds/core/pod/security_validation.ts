@@ -49,7 +49,10 @@ function validateAppArmor(profile: DeepReadonly<AppArmorProfile> | undefined, pa
   return errors;
 }
 
-/** `hostUsers` is true if the pod uses the host's user namespace, which is the default. */
+/**
+ * Validates a container's security context. `hostUsers` is true if the pod uses the host's user namespace, which is the
+ * default.
+ */
 export function validateContainerSecurity(
   security: DeepReadonly<SecurityContext> | undefined,
   hostUsers: boolean,
@@ -87,7 +90,8 @@ const sysctlName = "([a-z0-9]([-_a-z0-9]*[a-z0-9])?[\\./])*[a-z0-9]([-_a-z0-9]*[
 const sysctlRegExp = new RegExp(`^${sysctlName}$`);
 
 /**
- * The spec field that shares each namespace with the host. A pod that sets it may not set sysctls in that namespace.
+ * Maps each kernel namespace to the pod field that shares it with the host. A pod may not set sysctls in a shared
+ * namespace.
  */
 const sharedNamespaces = { network: "hostNetwork", ipc: "hostIPC" } as const;
 

@@ -4,7 +4,9 @@ export function dottedSysctl(name: string): string {
   return separator === "/" ? name.replace(/[./]/g, (one) => (one === "/" ? "." : "/")) : name;
 }
 
-/** The kernel namespace of a sysctl. Undefined if the sysctl is not namespaced, so that pods may not set it. */
+/**
+ * Returns the kernel namespace of a sysctl, or undefined if it is not namespaced. Pods may set only namespaced sysctls.
+ */
 export function sysctlNamespace(name: string): "ipc" | "network" | undefined {
   if (name.startsWith("net.")) return "network";
   return /^(kernel\.(shm|msg)|kernel\.sem$|fs\.mqueue\.)/.test(name) ? "ipc" : undefined;

@@ -151,7 +151,7 @@ describe("a resize", () => {
       "spec: Forbidden: only cpu and memory resources are mutable",
     ]);
   });
-  test("neither renames, moves, adds nor removes containers, and applies to init containers too", () => {
+  test("may resize init containers, but may not rename, reorder, add or remove containers", () => {
     const one = (name: string, cpu = "1", restartPolicy?: string) => ({
       name,
       image: "x",

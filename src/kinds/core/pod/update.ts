@@ -20,7 +20,10 @@ const mutableFields = [
 
 const maxInt32 = 2 ** 31 - 1;
 
-/** Allows only these updates to a pod's spec: images, a shorter deadline, more tolerations, fewer scheduling gates. */
+/**
+ * Validates an update to a pod's spec. An update may change images, shorten the deadline, add tolerations and remove
+ * scheduling gates.
+ */
 export function validatePodSpecUpdate(spec: Spec, old: Spec): Errors {
   const errors: Errors = [];
   for (const field of ["containers", "initContainers"] as const) {
@@ -189,7 +192,10 @@ function resizable(
   };
 }
 
-/** A status update may not change the QoS class, or restart a container that its policy does not restart. */
+/**
+ * Validates a pod status update. The QoS class may not change, and a terminated container may run again only if its
+ * restart policy allows it.
+ */
 export function validatePodStatusUpdate(
   status: DeepReadonly<PodStatus>,
   old: DeepReadonly<PodStatus>,

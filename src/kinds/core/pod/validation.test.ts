@@ -186,21 +186,21 @@ describe("a container is rejected for", () => {
       "an unknown resource",
       { resources: { limits: { disk: "1" } } },
       `${at}.resources.limits[disk]: Invalid value: "disk": must be a standard resource for containers`,
-      // The limit is also the request.
+      // Two errors, because the request defaults to the limit.
       2,
     ],
     [
       "a negative quantity",
       { resources: { limits: { memory: "-1Gi" } } },
       `${at}.resources.limits[memory]: Invalid value: "-1Gi": must be greater than or equal to 0`,
-      // The limit is also the request.
+      // Two errors, because the request defaults to the limit.
       2,
     ],
     [
       "a fractional extended resource",
       { resources: { limits: { "example.com/gpu": "500m" } } },
       `${at}.resources.limits[example.com/gpu]: Invalid value: "500m": must be an integer`,
-      // The limit is also the request.
+      // Two errors, because the request defaults to the limit.
       2,
     ],
     [

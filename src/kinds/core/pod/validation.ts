@@ -26,7 +26,7 @@ import { validateVolumes } from "./volume_validation.ts";
 
 const maxInt32 = 2 ** 31 - 1;
 
-/** `isPod` is true for a pod's spec and false for a template's. Defaults have already been applied. */
+/** Validates a pod spec after defaulting. `isPod` is true for a Pod's spec, and false for a pod template's. */
 export function validatePodSpec(spec: DeepReadonly<PodSpec>, path: string, isPod: boolean): Errors {
   const initContainers = spec.initContainers ?? [];
   const context: ContainerValidationContext = {
@@ -85,7 +85,7 @@ export function validatePodTemplate(template: DeepReadonly<PodTemplateSpec>, pat
   return errors;
 }
 
-/** The rules that apply only on create, in addition to `validatePodSpec`. */
+/** Checks the rules that apply only when a pod is created, in addition to `validatePodSpec`. */
 export function validateNewPod(spec: DeepReadonly<PodSpec>): Errors {
   const errors: Errors = [];
   if ((spec.ephemeralContainers ?? []).length > 0)

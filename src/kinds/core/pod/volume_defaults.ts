@@ -1,7 +1,7 @@
 import { defaultPullPolicy } from "./image.ts";
 import type { Volume } from "./volume.ts";
 
-/** 0644 */
+/** The default file mode: 0644 in octal. */
 const fileMode = 420;
 
 export function defaultVolume(volume: Volume): void {

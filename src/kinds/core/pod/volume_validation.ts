@@ -189,7 +189,7 @@ function validateCertificateSources(
   return errors;
 }
 
-/** No other file of the volume may have the path of a key, a certificate or a trust bundle. */
+/** Checks that the paths of keys, certificates and trust bundles do not conflict with other files in the volume. */
 function checkCertificatePaths(sources: readonly DeepReadonly<VolumeProjection>[], path: string): Errors {
   const own = sources.flatMap(({ clusterTrustBundle, podCertificate }) =>
     [clusterTrustBundle?.path, ...certificatePathFields.map((field) => podCertificate?.[field])].filter((file) => file),

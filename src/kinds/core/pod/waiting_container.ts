@@ -1,6 +1,6 @@
 /**
- * The kubelet's message for a container that has no logs and cannot run commands yet. `reason` is from its `waiting`
- * state.
+ * Returns the kubelet's error message for a logs or exec request to a container that has not started yet. `reason`
+ * comes from the container's `waiting` state.
  */
 export function waitingText(container: string, pod: string, reason: string): string {
   const why =

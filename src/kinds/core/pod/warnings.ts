@@ -18,13 +18,19 @@ interface PodParts {
   readonly spec?: PodSpec | undefined;
 }
 
-/** Warning headers for values that are valid but probably mistakes. Sent only on create, because most are immutable. */
+/**
+ * Returns warnings for values that are valid but probably mistakes. Warns only on create, because most pod fields are
+ * immutable.
+ */
 export function podWarnings(pod: PodParts, old?: unknown): string[] {
   if (old !== undefined) return [];
   return [...hostNameWarnings(pod, old, "the Pod's hostname"), ...podTemplateWarnings(pod, "")];
 }
 
-/** Warns on create if the name is not a DNS label. `what` describes the hostnames that the name becomes part of. */
+/**
+ * Warns on create if the object's name is not a DNS label. `usage` describes where the name is used, for the warning
+ * text.
+ */
 export function hostNameWarnings({ metadata }: Named, old: unknown, what = "Pod names and hostnames"): string[] {
   const name = metadata?.name;
   const problems = old === undefined && name !== undefined ? dnsLabelProblems(name) : [];
@@ -56,7 +62,10 @@ const volumeTexts: readonly (readonly [keyof Volume, string])[] = [
   ["rbd", "deprecated in v1.28, non-functional in v1.31+"],
 ];
 
-/** `path` is the prefix of "spec" and "metadata" in messages, such as "spec.template.". */
+/**
+ * Returns warnings for a pod or pod template. `path` is the field path prefix for the messages, such as
+ * "spec.template.".
+ */
 export function podTemplateWarnings({ metadata, spec }: PodParts, path: string): string[] {
   if (spec === undefined) return [];
   const annotations = metadata?.annotations ?? {};

@@ -1,8 +1,11 @@
-/** The persistent data that a pod can write to. */
+/** Determines which persistent storage a pod can write to. */
 import type { DeepReadonly } from "../../schema.ts";
 import type { PodSpec } from "./spec.ts";
 
-/** Paths such as "claim/NAME/" and "host/srv/db/", for comparing pods of one namespace with `sharesData`. */
+/**
+ * Returns the pod's writable storage locations as paths such as "claim/NAME/" and "host/srv/db/". Pass the results for
+ * two pods in the same namespace to `sharesData` to check for overlap.
+ */
 export function writableData({ containers, initContainers, volumes }: DeepReadonly<PodSpec>): string[] {
   const mounts = [...containers, ...(initContainers ?? [])].flatMap(({ volumeMounts }) => volumeMounts ?? []);
   return mounts.flatMap(({ name, readOnly, subPath }) => {

@@ -48,7 +48,10 @@ function validateItem(item: Item, path: string): Errors {
   return errors;
 }
 
-/** Pairs of fields where the first must not exceed the second, with the value to show and the error message. */
+/**
+ * Ordering rules between fields. Each entry lists the lower field, the upper field, the field to report the error on,
+ * the field whose value is reported, and the error message.
+ */
 const orders: readonly (readonly [less: Field, more: Field, errorField: Field, shown: Field, text: string])[] = [
   ["min", "max", "min", "min", "min value % is greater than max value %"],
   ["min", "defaultRequest", "defaultRequest", "defaultRequest", "min value % is greater than default request value %"],

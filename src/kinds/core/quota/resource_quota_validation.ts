@@ -124,7 +124,7 @@ function validateSelector({ hard = {}, scopeSelector, scopes: specified }: Spec,
   ];
 }
 
-/** A quota's scopes are immutable. */
+/** Checks that a quota's scopes are unchanged. */
 export function validateScopesUpdate({ scopes: now = [] }: Spec, { scopes: before = [] }: Spec): Errors {
   const same = new Set(now).size === new Set(before).size && now.every((scope) => before.includes(scope));
   return same ? [] : [invalidValue("spec.scopes", now, "field is immutable")];

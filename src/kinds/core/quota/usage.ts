@@ -41,7 +41,7 @@ export function usageOf(resource: ResourceName, object: CountedObject): Quantiti
     return addAll(usage, deviceUsage((object.spec ?? {}) as DeepReadonly<ResourceClaimSpec>));
   if (resource.group !== "") return usage;
   if (countedByName.includes(resource.plural)) usage.set(resource.plural, one);
-  // The casts are safe: a CountedObject has been checked against its schema.
+  // Safe casts: a CountedObject has been checked against its schema.
   if (resource.plural === "pods") return addAll(usage, podUsage(object as DeepReadonly<Pod>));
   if (resource.plural === "services")
     return addAll(usage, serviceUsage((object.spec ?? {}) as DeepReadonly<ServiceSpec>));
@@ -49,7 +49,7 @@ export function usageOf(resource: ResourceName, object: CountedObject): Quantiti
   return usage;
 }
 
-/** A terminated pod uses no quota, except for its object count. */
+/** Returns a pod's quota usage, excluding "count/pods". The result is empty for a terminated pod. */
 function podUsage({ spec = { containers: [] }, status }: DeepReadonly<Pod>): Quantities {
   if (status?.phase === "Succeeded" || status?.phase === "Failed") return new Map();
   const usage = new Map([["pods", one]]);
@@ -91,7 +91,7 @@ function claimUsage({ metadata, spec, status }: Claim): Quantities {
   const requested = spec?.resources?.requests?.storage;
   const allocated = status?.allocatedResources?.storage;
   if (requested !== undefined) {
-    // During an expansion, the larger of the requested and the allocated size counts.
+    // During an expansion, count the larger of the requested size and the allocated size.
     const sizes = [requested, ...(allocated === undefined ? [] : [allocated])].map((text) =>
       wholeUnits(parseQuantity(text)),
     );
@@ -107,7 +107,7 @@ function claimUsage({ metadata, spec, status }: Claim): Quantities {
   return usage;
 }
 
-/** The maximum number of devices that the claim can be allocated, for each device class. */
+/** Returns, for each device class, the maximum number of devices that could be allocated to the claim. */
 function deviceUsage({ devices }: DeepReadonly<ResourceClaimSpec>): Quantities {
   let usage: Quantities = new Map();
   for (const { exactly, firstAvailable = [] } of devices?.requests ?? []) {
@@ -126,7 +126,7 @@ function wholeUnits({ nanos, format }: Quantity): Quantity {
   return { nanos: ((nanos + unit - 1n) / unit) * unit, format };
 }
 
-/** The resources whose objects a quota with these names must count. */
+/** Maps quota resource names, such as "requests.cpu", to the API resources whose objects must be counted. */
 export function countedResources(names: readonly string[]): ResourceName[] {
   const found = new Map<string, ResourceName>();
   const add = (plural: string, group = "") => found.set(`${plural}.${group}`, { group, plural });
@@ -214,7 +214,10 @@ function reachesOtherNamespaces({ affinity }: DeepReadonly<PodSpec>): boolean {
 
 const compute = ["cpu", "limits.cpu", "limits.memory", "memory", "requests.cpu", "requests.memory"];
 
-/** A CPU or memory quota requires every container to specify that resource. Returns the error message, if any. */
+/**
+ * Checks that every container specifies the CPU and memory values that the quota limits. Returns the error message, if
+ * any.
+ */
 export function missingQuotaResources(names: readonly string[], spec: DeepReadonly<PodSpec>): string | undefined {
   const missing = compute.flatMap((name) => {
     if (!names.includes(name)) return [];
@@ -230,8 +233,9 @@ export function missingQuotaResources(names: readonly string[], spec: DeepReadon
 }
 
 /**
- * The time at which a terminating pod stops using quota, so that a pod on a lost node does not block its replacement.
- * It is one minute after twice the grace period, to allow for clock skew between servers.
+ * Returns the time at which a terminating pod stops counting against quota, so that a pod on a lost node does not block
+ * its replacement. This is `deletionTimestamp` plus another grace period, plus one minute for clock skew between
+ * servers.
  */
 export function overdueAtMs({ metadata }: { readonly metadata?: DeepReadonly<ObjectMeta> | undefined }): number {
   const { deletionTimestamp, deletionGracePeriodSeconds = 0 } = metadata ?? {};
@@ -239,7 +243,7 @@ export function overdueAtMs({ metadata }: { readonly metadata?: DeepReadonly<Obj
   return Date.parse(deletionTimestamp) + Number(deletionGracePeriodSeconds) * 1000 + 60_000;
 }
 
-/** The quota's status, given all objects of the resources that it counts (countedResources). */
+/** Computes a quota's status. `objects` must include all objects of the resources that `countedResources` returns. */
 export function countQuota(
   spec: DeepReadonly<ResourceQuotaSpec>,
   objects: Iterable<readonly [ResourceName, CountedObject & { readonly metadata?: DeepReadonly<ObjectMeta> }]>,

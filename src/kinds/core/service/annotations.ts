@@ -1,16 +1,25 @@
-/** Annotations that make a Service behave like a container's name in a Docker network. */
+/** Annotations that let a Service emulate how containers reach each other by name in a Docker network. */
 
 type Annotated = { readonly metadata?: { readonly annotations?: Readonly<Record<string, string>> | null | undefined } };
 
-/** "true": ports that the Service does not list are forwarded to the same port of its pods. It needs no ports. */
+/**
+ * If "true", traffic to any port that the Service does not list is forwarded to the same port on its pods. Such a
+ * Service does not need to list any ports.
+ */
 export const allPortsAnnotation = "wherry.io/all-ports";
-/** "true": while none of the Service's pods is ready, all of them get traffic. */
+/** If "true", traffic is sent to all of the Service's pods when none of them is ready. */
 export const serveUnreadyAnnotation = "wherry.io/serve-unready";
-/** Further DNS names in the Service's namespace, separated by commas. They may contain underscores and dots. */
+/** Additional DNS names in the Service's namespace, separated by commas. They may contain underscores and dots. */
 export const dnsAliasesAnnotation = "wherry.io/dns-aliases";
-/** "true": a load balancer with a node's IP also gets the port on that node's other addresses, such as localhost. */
+/**
+ * If "true", a LoadBalancer Service that uses a node's IP is also exposed on that node's other addresses, such as
+ * localhost.
+ */
 export const allAddressesAnnotation = "wherry.io/all-addresses";
-/** The Compose networks of the Service's pods, separated by commas. "shared:NAME" is the same in all namespaces. */
+/**
+ * The Compose networks of the Service's pods, separated by commas. "shared:NAME" refers to the same network in every
+ * namespace.
+ */
 export const networksAnnotation = "compose.wherry.io/networks";
 
 export const hasAllAddresses = ({ metadata }: Annotated) => metadata?.annotations?.[allAddressesAnnotation] === "true";

@@ -59,8 +59,8 @@ function decideFamilies(spec: ServiceSpec): void {
 }
 
 /**
- * Keeps allocated values that an update omits, as `kubectl replace` with a manifest does. Drops the values that the new
- * type does not use.
+ * Preserves allocated values that an update omits, as happens with `kubectl replace`. Also drops the values that the
+ * new Service type does not use.
  */
 export function prepareServiceForUpdate(service: ServiceParts, old: DeepReadonly<ServiceParts>): void {
   const spec = service.spec;

@@ -207,13 +207,13 @@ describe("an update of a service", () => {
     expect(object.spec?.ports?.map(({ nodePort }) => nodePort)).toEqual([undefined, 30080]);
   });
 
-  test("to a type without node ports releases them", () => {
+  test("releases the node ports if the new type does not use them", () => {
     const old = { ...before, type: "NodePort", ports: [{ port: 80, nodePort: 30080 }] };
     const { object } = updated(serviceKind, { spec: old }, { spec: { ...old, type: "ClusterIP" } });
     expect(object.spec?.ports?.[0]).toEqual({ port: 80, protocol: "TCP", targetPort: 80 });
   });
 
-  test("to another type drops the old type's unchanged fields", () => {
+  test("drops the old type's unchanged fields if the type changes", () => {
     const address = {
       clusterIP: "10.43.0.1",
       clusterIPs: ["10.43.0.1"],
@@ -250,7 +250,7 @@ describe("an update of a service", () => {
     expect(update(nodePort, { ...nodePort, type: "ClusterIP", externalTrafficPolicy: "Local" })).toHaveLength(1);
   });
 
-  test("to another type clears the load balancer status, but keeps the conditions", () => {
+  test("clears the load balancer status if the type changes", () => {
     const status = {
       loadBalancer: { ingress: [{ ip: "192.0.2.100" }] },
       conditions: [{ type: "X", status: "True", reason: "Y", message: "", lastTransitionTime: "2026-01-01T00:00:00Z" }],
@@ -264,7 +264,7 @@ describe("an update of a service", () => {
       expect(statusAfter({ ...old, type })).toEqual({ ...status, loadBalancer: {} });
   });
 
-  test("to ExternalName releases the cluster IP", () => {
+  test("releases the cluster IP if the type changes to ExternalName", () => {
     const after = { ...before, type: "ExternalName", externalName: "a.example.com" };
     const { object } = updated(serviceKind, { spec: before }, { spec: after });
     expect(object.spec).not.toHaveProperty("clusterIP");

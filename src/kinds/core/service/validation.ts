@@ -224,7 +224,7 @@ function validateTraffic(spec: Spec): Errors {
   return errors;
 }
 
-/** The primary cluster IP and IP family are immutable, unless the type changes from or to ExternalName. */
+/** Checks that the primary cluster IP and IP family are unchanged, unless the type changes from or to ExternalName. */
 export function validateServiceUpdate(spec: Spec, old: Spec): Errors {
   const errors: Errors = [];
   if (spec.type !== "ExternalName" && old.type !== "ExternalName") {
