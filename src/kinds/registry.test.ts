@@ -52,7 +52,7 @@ describe("the registry", () => {
     expect(registry.byKind("v1", "Deployment")).toBeUndefined();
   });
 
-  test("lists the category all as kubectl get all shows it", () => {
+  test('lists the same kinds in the "all" category as kubectl get all', () => {
     const kinds = registry.inCategory("all").map(({ kind }) => kind);
     expect(kinds.sort()).toEqual([
       "CronJob",
@@ -68,7 +68,7 @@ describe("the registry", () => {
     ]);
   });
 
-  test("has every kind once", () => {
+  test("contains each kind exactly once", () => {
     expect(new Set(allKinds.map(({ apiVersion, kind }) => `${apiVersion}/${kind}`)).size).toBe(allKinds.length);
     for (const kind of allKinds) expect(registry.names()).toContain(kind.plural);
   });

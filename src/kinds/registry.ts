@@ -22,7 +22,7 @@ export class KindRegistry {
     this.setCustom([]);
   }
 
-  /** Each change creates a new array. */
+  /** All currently served kinds. Each change creates a new array. */
   get kinds(): readonly AnyKind[] {
     return this.#kinds;
   }
@@ -38,7 +38,10 @@ export class KindRegistry {
     this.#rebuild();
   }
 
-  /** Sets the API versions that other servers serve. Only `ownResource` still finds their fallback kinds. */
+  /**
+   * Sets the API versions that extension API servers serve. The fallback kinds of those versions are then hidden from
+   * every lookup except `ownResource`.
+   */
   setReplaced(apiVersions: ReadonlySet<string>): void {
     const present = this.#replaced;
     if (apiVersions.size === present.size && apiVersions.isSubsetOf(present)) return;
@@ -80,7 +83,10 @@ export class KindRegistry {
     return true;
   }
 
-  /** If two kinds have the same name, the first one wins. As in kubectl, the core group comes first. */
+  /**
+   * Registers a name for a kind. If two kinds have the same name, the first one wins; as in kubectl, the core group
+   * comes first.
+   */
   #addName(name: string, kind: AnyKind): void {
     if (!this.#byName.has(name)) this.#byName.set(name, kind);
   }
@@ -91,8 +97,8 @@ export class KindRegistry {
   }
 
   /**
-   * Like `byResource`, but also finds a replaced fallback kind. In-process clients use it, because they are not
-   * proxied.
+   * Like `byResource`, but also finds a fallback kind that an extension API server has replaced. In-process clients use
+   * this, because their requests are not proxied to extension API servers.
    */
   ownResource(group: string, version: string, plural: string): AnyKind | undefined {
     const isFallback = (kind: AnyKind) =>

@@ -1,7 +1,8 @@
 /**
- * Field descriptors: a field's JSON type, protobuf number and patch strategy. They are deliberately compact; the 735
- * definitions took 24 to 44 MB as zod objects. Everything else is derived from them: validation of types and unknown
- * fields, protobuf decoding, strategic merge, field ownership, OpenAPI and TypeScript types.
+ * Field descriptors, which record each field's JSON type, protobuf number and patch strategy. They are deliberately
+ * compact: as zod objects, the 735 Kubernetes definitions used 24 to 44 MB of memory. Type checks, unknown-field
+ * detection, protobuf decoding, strategic merge, field ownership, OpenAPI and TypeScript types are all derived from the
+ * descriptors.
  */
 export type ScalarName =
   | "string"
@@ -23,7 +24,7 @@ export type ScalarName =
   | "fieldsV1"
   /** runtime.RawExtension: any JSON value, usually an object. */
   | "any"
-  /** apiextensions' JSON, and its unions of a schema with a boolean or a list: any JSON value. */
+  /** Any JSON value. Used for apiextensions.JSON, and for fields that accept a schema, a boolean or a list. */
   | "json";
 
 export interface Scalar<Name extends ScalarName = ScalarName> {
@@ -63,10 +64,12 @@ export interface FieldOptions {
 }
 
 export interface Field<T extends Type = Type, Required extends boolean = boolean> {
-  /** A thunk if the type is recursive. */
+  /** The field's type, or a function that returns it if the type is recursive. */
   readonly of: T | (() => T);
   readonly required: Required;
-  /** The path of protobuf field numbers from the enclosing message. It has several if Go inlines a struct. */
+  /**
+   * The path of protobuf field numbers from the enclosing message. The path has several numbers if Go inlines a struct.
+   */
   readonly number: readonly number[];
   readonly options: FieldOptions;
 }
@@ -104,7 +107,7 @@ export function message<Fields extends FieldMap>(
 
 const none: FieldOptions = {};
 
-/** A field that gets its zero value if it is absent, as in Go. See `Field.number` for `number`. */
+/** Declares a required field. If it is absent, it gets its zero value, as in Go. See `Field.number` for `number`. */
 export function required<T extends Type>(
   number: number | readonly number[],
   of: T | (() => T),
@@ -121,7 +124,7 @@ export function optional<T extends Type>(
   return { of, required: false, number: typeof number === "number" ? [number] : number, options };
 }
 
-/** The type of a field, its thunk resolved. */
+/** Returns a field's type, resolving a lazily declared (recursive) type. */
 export function fieldType(field: Field): Type {
   return typeof field.of === "function" ? field.of() : field.of;
 }
@@ -149,7 +152,7 @@ type FieldValue<F> = F extends Field<infer T, boolean> ? Infer<T> : never;
 type RequiredKeys<Fields> = { [K in keyof Fields]: Fields[K] extends Field<Type, true> ? K : never }[keyof Fields];
 type OptionalKeys<Fields> = Exclude<keyof Fields, RequiredKeys<Fields>>;
 
-/** The TypeScript type of a descriptor's JSON. An optional field may be absent or undefined, which means the same. */
+/** The TypeScript type of a descriptor's JSON. For an optional field, absent and undefined are equivalent. */
 export type Infer<T> =
   T extends Message<infer Fields>
     ? { -readonly [K in RequiredKeys<Fields>]: FieldValue<Fields[K]> } & {

@@ -103,7 +103,7 @@ export const dns1035LabelProblems: NameCheck = (value) => {
   return problems;
 };
 
-/** Any name that is a valid URL path segment. */
+/** Accepts any name that is a valid URL path segment. */
 export const pathSegmentProblems: NameCheck = (value) => {
   if (value === "." || value === "..") return [`may not be '${value}'`];
   const problems: string[] = [];
@@ -121,7 +121,10 @@ const qualifiedNameText = explained(
   "123-abc",
 );
 
-/** Label keys, annotation keys (lower-cased first), finalizers, resource names: a name, optionally after "PREFIX/". */
+/**
+ * Validates a qualified name: a name with an optional "PREFIX/". Used for label keys, annotation keys (converted to
+ * lower case first), finalizers and resource names.
+ */
 export const qualifiedNameProblems: NameCheck = (value) => {
   const problems: string[] = [];
   const parts = value.split("/");
@@ -183,7 +186,7 @@ export const envNameProblems: NameCheck = (value) => {
     : ["a valid environment variable name must consist only of printable ASCII characters other than '='"];
 };
 
-/** The keys of ConfigMaps and Secrets: they become file names. */
+/** Validates a ConfigMap or Secret key, which must be usable as a file name. */
 export const configKeyProblems: NameCheck = (value) => {
   const problems: string[] = [];
   if (byteLength(value) > 253) problems.push(tooManyCharacters(253));
@@ -241,7 +244,10 @@ const rules: Readonly<Record<NameRule, NameCheck>> = {
   ip: strictIpProblems,
 };
 
-/** With `prefix`, the value is a generateName, which gets a random suffix and so may end in "-" or ".". */
+/**
+ * Validates a name with the given rule. If `prefix` is true, the value is a generateName prefix, which may end in "-"
+ * or "." because a random suffix is appended.
+ */
 export function nameProblems(rule: NameRule, value: string, prefix = false): string[] {
   // Like Kubernetes, replace the trailing character with a letter.
   return rules[rule](

@@ -1,7 +1,7 @@
 /**
- * Which zero values Kubernetes omits; only its Go types record this. A typed client sends every non-pointer field,
- * even if it is empty, whereas its JSON would omit the field. In a pointer field, 0, false and "" are meaningful.
- * `scripts/api_gaps.ts` compares these tables with k8s.io/api.
+ * Records which zero values Kubernetes omits from JSON. This information exists only in its Go types. A typed
+ * (protobuf) client sends every non-pointer field even if it is empty, whereas JSON would omit the field. In a pointer
+ * field, 0, false and "" are meaningful and are kept. `scripts/api_gaps.ts` compares these tables with k8s.io/api.
  */
 
 /** Optional numbers and booleans that are not pointers. */
@@ -237,7 +237,7 @@ export function omitsZero(message: string, field: string, type: string): boolean
   }
 }
 
-/** 0, false, "", [] or {}. */
+/** Whether the value is 0, false, "", [] or {}. */
 export function isZero(value: unknown): boolean {
   if (typeof value === "object" && value !== null) {
     for (const _ in value) return false;

@@ -5,7 +5,10 @@ export type Quantities = ReadonlyMap<string, Quantity>;
 
 export const zero: Quantity = { nanos: 0n, format: "DecimalSI" };
 
-/** Throws QuantityError, but never for values that passed a kind's schema check. */
+/**
+ * Parses a map of quantity strings. Throws QuantityError for an invalid value, which cannot happen after a kind's
+ * schema check.
+ */
 export function quantitiesOf(texts: Readonly<Record<string, string>> | undefined): Map<string, Quantity> {
   return new Map(Object.entries(texts ?? {}).map(([name, text]) => [name, parseQuantity(text)]));
 }
@@ -16,7 +19,7 @@ export function addAll(a: Quantities, b: Quantities): Map<string, Quantity> {
   return sum;
 }
 
-/** A resource that is only in `a` is unchanged. A resource that is only in `b` becomes negative. */
+/** Subtracts `b` from `a` for each resource. A resource that is missing from either map counts as zero. */
 export function subtractAll(a: Quantities, b: Quantities): Map<string, Quantity> {
   const rest = new Map(a);
   for (const [name, quantity] of b) rest.set(name, subtractQuantities(rest.get(name) ?? zero, quantity));

@@ -49,12 +49,12 @@ describe("a quantity's canonical form", () => {
   for (const [text, canonical] of cases)
     test(`of ${text} is ${canonical}`, () => expect(canonicalQuantity(text)).toBe(canonical));
 
-  test("keeps the spelling if it differs only by a sign, leading zeros, a trailing point or a capital E", () => {
+  test("preserves the original spelling in the same cases as Kubernetes", () => {
     for (const text of ["1E3", "+1", "5.", "5.Mi", "+5Mi", "0005Ki", "0100m", "12E18", "1E+3"])
       expect(canonicalQuantity(text)).toBe(text);
   });
 
-  test("is the same string where the text is canonical, and parsing it changes nothing", () => {
+  test("preserves the value and is idempotent", () => {
     const suffixes = ["", "n", "u", "m", "k", "M", "G", "T", "P", "Ki", "Mi", "Gi", "Ti", "e3", "e6", "E"];
     const texts = fc
       .tuple(fc.constantFrom("", "-", "+"), fc.nat(5_000_000), fc.nat(999), fc.constantFrom(...suffixes))

@@ -10,7 +10,7 @@ export interface Quantity {
   readonly format: QuantityFormat;
 }
 
-/** The message matches Kubernetes, and is returned to clients. */
+/** The error for an invalid quantity. Its message matches Kubernetes, and is returned to clients. */
 export class QuantityError extends Error {
   override readonly name = "QuantityError";
 }
@@ -67,7 +67,7 @@ function powerOfTen(exponent: number, format: QuantityFormat): Scale {
 const parsed = new Map<string, Quantity>();
 const parsedLimit = 2048;
 
-/** Throws QuantityError. */
+/** Parses a quantity such as "100m" or "1Gi". Throws QuantityError if it is invalid. */
 export function parseQuantity(text: string): Quantity {
   const known = parsed.get(text);
   if (known !== undefined) return known;
@@ -78,7 +78,7 @@ export function parseQuantity(text: string): Quantity {
 }
 
 function parseFresh(text: string): Quantity {
-  // Parsing a huge number takes superlinear time, and the result would stay in the cache.
+  // Reject overlong input, because parsing a huge number takes superlinear time and the result would stay in the cache.
   if (text.length > maxTextLength) throw new QuantityError(wrongNumber);
   // Suffix digits must follow a letter or a sign. This keeps the pattern unambiguous, so it does not backtrack.
   const match = /^([+-]?)([0-9.]*)((?:[eEinumkKMGTP]+[-+]?|[-+])[0-9]*)?$/.exec(text);
@@ -112,7 +112,10 @@ export function tryParseQuantity(text: string): Quantity | undefined {
   }
 }
 
-/** The canonical form: no fraction, the largest suffix that needs none. "0.5" is "500m", "1024Mi" is "1Gi". */
+/**
+ * Formats a quantity in canonical form, using the largest suffix that needs no fraction: "0.5" becomes "500m", and
+ * "1024Mi" becomes "1Gi".
+ */
 export function formatQuantity({ nanos, format }: Quantity): string {
   if (nanos === 0n) return "0";
   const negative = nanos < 0n;
@@ -140,7 +143,10 @@ export function formatQuantity({ nanos, format }: Quantity): string {
 
 const surelyCanonical = /^(0|[1-9]\d{0,2}(n|u|m|k|M|G|T|P|E|Ki|Mi|Gi|Ti|Pi)?)$/;
 
-/** Throws QuantityError. Returns the same string if Kubernetes treats it as canonical. */
+/**
+ * Returns the canonical form of a quantity, or the same string if Kubernetes would keep its spelling. Throws
+ * QuantityError if it is invalid.
+ */
 export function canonicalQuantity(text: string): string {
   if (surelyCanonical.test(text)) return text;
   const quantity = parseQuantity(text);
@@ -148,8 +154,8 @@ export function canonicalQuantity(text: string): string {
 }
 
 /**
- * Kubernetes keeps the original spelling if its digits match the canonical form: "+1", "5.", "1E3", "0100m". This
- * matters because clients compare what they sent with what they read back.
+ * Whether Kubernetes keeps this spelling, which it does if the digits match the canonical form: "+1", "5.", "1E3",
+ * "0100m". This matters because clients compare what they sent with what they read back.
  */
 function staysAsWritten(text: string): boolean {
   const [, whole = "", fraction = "", suffix = ""] = /^[+-]?0*(\d*)\.?(\d*)(.*)$/.exec(text) ?? [];
@@ -164,12 +170,12 @@ function staysAsWritten(text: string): boolean {
   return digits.length <= 18 && scale >= -9 && scale % 3 === 0 && !digits.endsWith("000") && !digits.startsWith("0");
 }
 
-/** Negative, zero or positive, as `a` is less than, equal to or more than `b`. */
+/** Returns -1 if `a` is less than `b`, 0 if they are equal, and 1 if `a` is greater. */
 export function compareQuantities(a: Quantity, b: Quantity): number {
   return a.nanos < b.nanos ? -1 : a.nanos > b.nanos ? 1 : 0;
 }
 
-/** As in Kubernetes, the result has the format of `a`, unless `a` is zero. */
+/** Adds two quantities. As in Kubernetes, the result has the format of `a`, unless `a` is zero. */
 export function addQuantities(a: Quantity, b: Quantity): Quantity {
   return { nanos: a.nanos + b.nanos, format: a.nanos === 0n ? b.format : a.format };
 }
@@ -187,7 +193,7 @@ export function milliValue(quantity: Quantity): number {
   return saturated(divideUp(quantity.nanos, 1_000_000n));
 }
 
-/** Whole units (bytes of memory), rounded away from zero; saturates at 2^53-1. */
+/** The value in whole units (such as bytes of memory), rounded away from zero. Saturates at 2^53-1. */
 export function integerValue(quantity: Quantity): number {
   return saturated(divideUp(quantity.nanos, billion));
 }

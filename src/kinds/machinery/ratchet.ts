@@ -1,6 +1,6 @@
 /**
- * Validation rules that are newer than objects that may already be stored. Such a rule rejects new violations, but must
- * not freeze a stored object, stop a running workload or fail a restore.
+ * Validation ratcheting, for rules that were added after objects violating them may have been stored. A ratcheted rule
+ * rejects new violations. It must not block updates to a stored object, stop a running workload or fail a restore.
  */
 import type { AnyKind, KubeObject } from "../kind.ts";
 import type { FieldError } from "../meta/status_error.ts";
@@ -8,21 +8,22 @@ import type { FieldError } from "../meta/status_error.ts";
 const marked = new WeakSet<FieldError>();
 const rejectsEveryCreate = new WeakSet<FieldError>();
 
-/** Marks errors as those of a newer rule. */
+/** Marks errors as coming from a ratcheted rule, and returns them. */
 export function ratcheted(errors: FieldError[]): FieldError[] {
   for (const error of errors) marked.add(error);
   return errors;
 }
 
 /**
- * Like `ratcheted`, for a rule that protects the node. It applies to every create, because `restored` can be forged.
+ * Like `ratcheted`, but only updates are exempt. Use it for rules that protect the node: they must apply to every
+ * create, because a client can falsely claim that an object is being restored.
  */
 export function ratchetedOnUpdate(errors: FieldError[]): FieldError[] {
   for (const error of errors) rejectsEveryCreate.add(error);
   return ratcheted(errors);
 }
 
-/** The errors that reject an object that an earlier release may have accepted. */
+/** Removes the errors of ratcheted rules, except for those marked with `ratchetedOnUpdate`. */
 export function withoutRatcheted(errors: readonly FieldError[]): readonly FieldError[] {
   return errors.filter((error) => !marked.has(error) || rejectsEveryCreate.has(error));
 }
@@ -30,7 +31,10 @@ export function withoutRatcheted(errors: readonly FieldError[]): readonly FieldE
 /** Kinds that controllers create from the template of a stored object. */
 const templated: readonly string[] = ["/pods", "apps/replicasets", "batch/jobs"];
 
-/** The errors that reject a create. Newer rules do not apply to an object from a backup or from a stored template. */
+/**
+ * Returns the errors that should reject a create. Ratcheted rules are skipped for an object that is restored from a
+ * backup, or that a controller creates from a stored template.
+ */
 export function errorsOfCreate(
   errors: readonly FieldError[],
   { group, plural }: AnyKind,
@@ -42,7 +46,10 @@ export function errorsOfCreate(
   return isRestored || (isControlled && templated.includes(`${group}/${plural}`)) ? withoutRatcheted(errors) : errors;
 }
 
-/** The errors that reject an update. A violation that the stored object also has is allowed, even at another index. */
+/**
+ * Returns the errors that should reject an update. A ratcheted error is ignored if the stored object has the same
+ * error, even at a different list index.
+ */
 export function errorsOfUpdate(
   errors: readonly FieldError[],
   validateStored: () => readonly FieldError[],

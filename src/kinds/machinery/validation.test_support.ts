@@ -22,7 +22,7 @@ export function stored<T extends KubeObject>(kind: Kind<T>, body: Body): Observe
   const object = named(kind, body);
   kind.prepareForCreate?.(object);
   Object.assign(object, { metadata: { ...object.metadata, ...identity } });
-  // The cast is safe: the object now has the metadata that Observed requires.
+  // Safe cast: the object now has the metadata that Observed requires.
   return object as Observed<T>;
 }
 

@@ -23,7 +23,7 @@ import {
 } from "./names.ts";
 import { ratcheted } from "./ratchet.ts";
 
-/** Validation rules that many kinds share. Each returns the errors of the value at `path`. */
+/** The result of a validation rule. The shared rules in this file each return the errors for the value at `path`. */
 export type Errors = FieldError[];
 
 export function checkName(check: NameCheck, value: string, path: string): Errors {
@@ -58,7 +58,7 @@ export function checkPort(value: number | string, path: string): Errors {
   return typeof value === "number" ? checkPortNumber(value, path) : checkName(portNameProblems, value, path);
 }
 
-/** `absent` specifies whether an absent or empty value is an error. */
+/** Checks that the value is in `allowed`. `absent` specifies whether an absent or empty value is an error. */
 export function checkOneOf(
   value: string | undefined,
   allowed: readonly string[],

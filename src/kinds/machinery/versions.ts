@@ -7,7 +7,10 @@ export interface Conversion<T extends KubeObject, Stored extends KubeObject> {
   fromStored(object: DeepReadonly<Stored>): DeepReadonly<T>;
 }
 
-/** The versions of a built-in resource. `others` is keyed by apiVersion, and converts through the storage version. */
+/**
+ * Creates the `Versions` of a built-in resource. `others` maps each additional apiVersion to its conversion. All
+ * conversions go through the storage version.
+ */
 export function versionsOf(
   resource: Pick<Versions, "group" | "plural" | "storedVersion">,
   others: Readonly<Record<string, Conversion<KubeObject, KubeObject>>>,
@@ -31,18 +34,18 @@ export function columnsThrough<T extends KubeObject, Stored extends KubeObject>(
 ): Column<T>[] {
   return columns.map((column) => ({
     ...column,
-    // The casts are safe: conversion preserves the metadata, spec and status that Observed requires.
+    // Safe casts: conversion preserves the metadata, spec and status that Observed requires.
     cell: (object, nowMs) => column.cell(conversion.toStored(object as DeepReadonly<T>) as Observed<Stored>, nowMs),
   }));
 }
 
-/** Modifies `object` in place, by applying `change` to it in the storage version. */
+/** Converts `object` to the storage version, applies `change`, and writes the result back into `object`. */
 export function changeAsStored<T extends KubeObject, Stored extends KubeObject>(
   conversion: Conversion<T, Stored>,
   object: T,
   change: (stored: Stored) => void,
 ): void {
-  // The casts are safe: the copies are not shared.
+  // Safe casts: the copies are not shared.
   const stored = structuredClone(conversion.toStored(object as DeepReadonly<T>)) as Stored;
   change(stored);
   const changed = structuredClone(conversion.fromStored(stored as DeepReadonly<Stored>)) as T;

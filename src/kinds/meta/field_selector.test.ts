@@ -40,13 +40,13 @@ describe("a field selector", () => {
     expect(() => parseFieldSelector("a=\\n")).toThrow("invalid field selector");
   });
 
-  test("without an operator is rejected", () => {
+  test("is rejected if it has no operator", () => {
     expect(() => parseFieldSelector("metadata.name")).toThrow(
       "invalid selector: 'metadata.name'; can't understand 'metadata.name'",
     );
   });
 
-  test("on a field that the kind does not support is rejected", () => {
+  test("is rejected if the kind does not support the field", () => {
     expect(() => fieldMatcher(podKind, parseFieldSelector("spec.foo=1"))).toThrow(
       "field label not supported: spec.foo",
     );

@@ -7,7 +7,7 @@ export interface FieldRequirement {
   readonly value: string;
 }
 
-/** Parses `fieldSelector=`: terms with =, == or != between commas; a backslash escapes `\`, `,` and `=`. */
+/** Parses a field selector: comma-separated terms that use =, == or !=. A backslash escapes `\`, `,` and `=`. */
 export function parseFieldSelector(text: string): readonly FieldRequirement[] {
   const found = terms(text);
   if (found.length > maxRequirements) throw tooManyRequirements();
@@ -73,7 +73,7 @@ export function fieldMatcher(
     if (get === undefined) throw new SelectorError(unknownField(kind, field));
     return { get, value, isEqual: operator === "=" };
   });
-  // A plain loop, because this runs twice for each change and watcher.
+  // Use a plain loop for speed, because this runs twice per watcher for every change.
   return (object) => {
     for (const { get, value, isEqual } of compiled) if ((get(object) === value) !== isEqual) return false;
     return true;
@@ -91,9 +91,13 @@ export function requiredFieldValue(requirements: readonly FieldRequirement[], fi
   return requirements.find((requirement) => requirement.field === field && requirement.operator === "=")?.value;
 }
 
-/** The single name that a list or watch selects. As in Kubernetes, RBAC permission for that name is then sufficient. */
+/**
+ * Returns the object name that a list or watch selects with `metadata.name`, if any. As in Kubernetes, RBAC permission
+ * for that name is then sufficient.
+ */
 export function selectedName(fieldSelector: string): string | undefined {
-  // Names never need escaping, and the text after an escaped comma is not a separate term.
+  // Ignore selectors with escapes. Names never need escaping, and the pattern below would mistake an escaped comma for
+  // a term separator.
   if (fieldSelector.includes("\\")) return undefined;
   return /(?:^|,)metadata\.name==?([^,=!]+)(?:,|$)/.exec(fieldSelector)?.[1];
 }

@@ -1,4 +1,7 @@
-/** Messages of fields whose feature gate is off (`disabledGate` in schema.ts). They are decoded, and never stored. */
+/**
+ * Schemas for fields behind a disabled feature gate (see `disabledGate` in schema.ts). These fields are decoded but
+ * never stored.
+ */
 import { message, required, string } from "../schema.ts";
 
 export const ShardInfo = message("io.k8s.apimachinery.pkg.apis.meta.v1.ShardInfo", {

@@ -65,7 +65,7 @@ describe("a label selector", () => {
     test(`${JSON.stringify(text)} is rejected`, () =>
       expect(() => parseLabelSelector(text)).toThrow(new SelectorError(message)));
 
-  test("with an invalid key or value is rejected", () => {
+  test("is rejected if a key or value is invalid", () => {
     expect(() => parseLabelSelector("a/b/c=d")).toThrow('unable to parse requirement: key: Invalid value: "a/b/c"');
     expect(() => parseLabelSelector("a=-b")).toThrow('unable to parse requirement: values[0][a]: Invalid value: "-b"');
     expect(() => parseLabelSelector("a>b")).toThrow("the value must be an integer");
@@ -103,7 +103,7 @@ describe("a LabelSelector object", () => {
     ],
   };
 
-  test("is written in the order of its keys", () => {
+  test("is formatted with its terms sorted by key", () => {
     expect(selectorString(selector)).toBe("app=web,!canary,env notin (test),owner,tier=front,zone in (a,b)");
     expect(selectorText({})).toBe("<none>");
     expect(selectorText({ matchExpressions: [{ key: "a", operator: "Like" }] })).toBe("<error>");
@@ -123,7 +123,7 @@ describe("a LabelSelector object", () => {
   });
 });
 
-test("a map of labels matches when each pair is there", () => {
+test("a map selector matches if the labels contain all of its pairs", () => {
   expect(matchesMap({ app: "web" }, { app: "web", x: "y" })).toBe(true);
   expect(matchesMap({ app: "web" }, { app: "db" })).toBe(false);
   expect(matchesMap({ app: "web" }, undefined)).toBe(false);

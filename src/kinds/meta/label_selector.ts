@@ -11,10 +11,10 @@ export interface LabelRequirement {
   readonly values: readonly string[];
 }
 
-/** All terms must match. An empty list matches everything. */
+/** A parsed selector. All terms must match, and an empty list matches everything. */
 export type LabelRequirements = readonly LabelRequirement[];
 
-/** The message matches Kubernetes, and the API returns it with status 400. */
+/** The error for an invalid selector. Its message matches Kubernetes, and the API returns it with status 400. */
 export class SelectorError extends Error {
   override readonly name = "SelectorError";
 }
@@ -27,7 +27,7 @@ export function matchesLabels(requirements: LabelRequirements, labels: Labels): 
 /** Like `matchesLabels`, but faster for many objects, because the values are indexed once. */
 export function labelMatcher(requirements: LabelRequirements): (labels: Labels) => boolean {
   const compiled = requirements.map((requirement) => ({ requirement, listed: new Set(requirement.values) }));
-  // A plain loop, because this runs twice for each change and watcher.
+  // Use a plain loop for speed, because this runs twice per watcher for every change.
   return (labels) => {
     for (const { requirement, listed } of compiled) if (!matchesRequirement(requirement, labels, listed)) return false;
     return true;
@@ -63,7 +63,10 @@ function matchesRequirement(
   }
 }
 
-/** A Service's selector, or matchLabels alone: every pair must be there. Empty matches everything. */
+/**
+ * Whether `labels` contains every pair in a map selector, such as a Service's selector or matchLabels. An empty
+ * selector matches everything.
+ */
 export function matchesMap(selector: Labels, labels: Labels): boolean {
   if (selector === undefined) return true;
   for (const [key, value] of Object.entries(selector)) {
@@ -115,7 +118,10 @@ export function requirementsString(requirements: LabelRequirements): string {
     .join(",");
 }
 
-/** A LabelSelector object in the query language: "app=web,!canary,tier in (a,b)". "" for an absent or empty one. */
+/**
+ * Formats a LabelSelector object as a query string, such as "app=web,!canary,tier in (a,b)". Returns "" for an absent
+ * or empty selector.
+ */
 export function selectorString(selector: DeepReadonly<LabelSelector> | undefined): string {
   return requirementsString(requirementsOf(selector) ?? []);
 }
@@ -141,7 +147,10 @@ export function parseLabelSelector(text: string): LabelRequirements {
   return byKey(new Parser(text).parse());
 }
 
-/** Every requirement is evaluated for every object, so this limits the work that one request can cause. */
+/**
+ * The maximum number of requirements in a selector. This limits the work per request, because every requirement is
+ * evaluated for every object.
+ */
 export const maxRequirements = 1000;
 
 const special = /^(==|!=|[=!(),<>])$/;

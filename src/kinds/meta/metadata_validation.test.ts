@@ -10,7 +10,7 @@ const texts = (errors: readonly FieldError[]) => errors.map(({ field, message })
 const valid: ObjectMeta = { name: "web", namespace: "default" };
 
 describe("metadata of a new object", () => {
-  test("needs a name and, where the kind has one, a namespace", () => {
+  test("requires a name, and a namespace if the kind is namespaced", () => {
     expect(texts(validateMetadata(podKind, valid))).toEqual([]);
     expect(texts(validateMetadata(podKind, {}))).toEqual([
       "metadata.name: Required value: name or generateName is required",
@@ -75,10 +75,10 @@ describe("metadata of a new object", () => {
     test(`is rejected for ${what}`, () =>
       expect(texts(validateMetadata(podKind, { ...valid, ...part }))[0]).toStartWith(text));
 
-  test("may name any annotation key in upper case", () =>
+  test("may have annotation keys with upper-case letters", () =>
     expect(validateMetadata(podKind, { ...valid, annotations: { "Example.com/Key": "x" } })).toEqual([]));
 
-  test("may have one controller only", () => {
+  test("may have only one controller", () => {
     const owner = (name: string) => ({ apiVersion: "apps/v1", kind: "ReplicaSet", name, uid: name, controller: true });
     expect(validateMetadata(podKind, { ...valid, ownerReferences: [owner("a")] })).toEqual([]);
     expect(texts(validateMetadata(podKind, { ...valid, ownerReferences: [owner("a"), owner("b")] }))[0]).toContain(

@@ -90,7 +90,10 @@ export function validateLabels(labels: Readonly<Record<string, string>> | undefi
   return errors;
 }
 
-/** Keys are validated in lower case. The total size of keys and values is at most 256 KiB. */
+/**
+ * Validates annotations. Keys are converted to lower case for validation. The total size of keys and values may not
+ * exceed 256 KiB.
+ */
 export function validateAnnotations(
   annotations: Readonly<Record<string, string>> | undefined,
   path: string,

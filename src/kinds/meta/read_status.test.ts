@@ -7,7 +7,7 @@ const read = (code: number, body: unknown) => {
   return [error.code, error.reason, error.message];
 };
 
-test("a Status is read as it was written, with its details", () => {
+test("a Status round-trips with its details", () => {
   const error = notFound({ group: "apps", plural: "deployments" }, "web");
   const again = readStatus(500, JSON.stringify(error.toStatus()));
   expect(again.toStatus()).toEqual(error.toStatus());
@@ -21,7 +21,7 @@ test("the Status at the end of an exec stream is recognized without a kind", () 
   ]);
 });
 
-test("a body that is not a Status is reported with the HTTP code, and truncated if it is long", () => {
+test("a non-Status body is truncated and reported with the HTTP code", () => {
   const prefix = "the server responded with HTTP status 502: ";
   expect(read(502, "<h1>Bad gateway</h1>\n")).toEqual([502, "", `${prefix}<h1>Bad gateway</h1>`]);
   expect(read(502, "")).toEqual([502, "", `${prefix}the server gave no reason`]);
@@ -29,7 +29,7 @@ test("a body that is not a Status is reported with the HTTP code, and truncated 
   expect(String(read(502, "x".repeat(5000))[2]).length).toBe(prefix.length + 1024);
 });
 
-test("only the fields of a Status that have the wrong type are dropped", () => {
+test("Status fields of the wrong type are dropped, and the rest are kept", () => {
   const details = { name: 7, uid: "u", causes: [{ reason: "ExitCode", message: "3" }, 4] };
   const error = readStatus(500, JSON.stringify({ kind: "Status", code: "x", reason: {}, message: "m", details }));
   expect([error.code, error.reason, error.message]).toEqual([500, "", "m"]);

@@ -15,7 +15,8 @@ const StatusBody = z.object({
 });
 
 /**
- * Parses the Status in a response body. Builds one from the code and text if the body is not a Status, as from a proxy.
+ * Parses the Status in a response body. If the body is not a Status, such as a proxy's error page, builds one from the
+ * HTTP code and the body text.
  */
 export function readStatus(code: number, body: string): StatusError {
   const status = StatusBody.safeParse(parsed(body)).data;

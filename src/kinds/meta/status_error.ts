@@ -18,11 +18,11 @@ export interface FieldError {
     | "FieldValueTypeInvalid";
   /** The field path, such as "spec.template.spec.containers[0].name". */
   readonly field: string;
-  /** Without the field: "Required value: ..." */
+  /** The message without the field path, such as "Required value: ...". */
   readonly message: string;
 }
 
-/** The limit for a value that is quoted in a message, so that each error does not repeat a large request body. */
+/** The maximum length of a value quoted in a message, so that each error does not repeat a large request body. */
 const maxShownLength = 4096;
 
 /** Formats a value as JSON, truncated to the limit. */
@@ -51,7 +51,10 @@ function formatWithin(value: unknown, budget: { left: number }): string {
   return isList ? `[${parts.join(",")}]` : `{${parts.join(",")}}`;
 }
 
-/** A body of a few megabytes can have a million errors, whose messages would not fit in memory. */
+/**
+ * The maximum number of errors per validation. A body of a few megabytes could produce a million errors, whose messages
+ * would not fit in memory.
+ */
 const maxErrors = 1000;
 /** The errors of the validation that is currently running. */
 let found: FieldError[] | undefined;
@@ -65,7 +68,7 @@ function counted(error: FieldError): FieldError {
   return error;
 }
 
-/** Runs `validate`, which must be synchronous, and returns its errors. It is aborted after 1000 errors. */
+/** Runs `validate`, which must be synchronous, and returns its errors. Validation is aborted after 1000 errors. */
 export function fieldErrors(validate: () => readonly FieldError[]): readonly FieldError[] {
   const outer = found;
   const own: FieldError[] = [];
@@ -81,7 +84,8 @@ export function fieldErrors(validate: () => readonly FieldError[]): readonly Fie
 }
 
 /**
- * Runs `search` without counting its errors towards the limit, as for anyOf alternatives. It must have its own limit.
+ * Runs `search` without counting its errors towards the limit, for example while trying anyOf alternatives. `search`
+ * must limit its own errors.
  */
 export function withoutCounting<T>(search: () => T): T {
   const outer = found;
@@ -114,7 +118,10 @@ export function duplicateValue(field: string, value: unknown): FieldError {
 export function forbiddenValue(field: string, detail: string): FieldError {
   return counted({ reason: "FieldValueForbidden", field, message: withDetail("Forbidden", detail) });
 }
-/** `inOrder` keeps the order of `supported`, because a few of Kubernetes' messages do not sort it. */
+/**
+ * Creates an "Unsupported value" error. The supported values are sorted unless `inOrder` is true, because a few of
+ * Kubernetes' messages do not sort them.
+ */
 export function notSupportedValue(
   field: string,
   value: unknown,
@@ -196,11 +203,11 @@ export class StatusError extends Error {
 export interface ResourceName {
   readonly group: string;
   readonly plural: string;
-  /** A resource with several versions is reported under one name, which may be in another group. */
+  /** For a resource with several versions, the canonical name to use in errors. It may be in another API group. */
   readonly versions?: ResourceName;
 }
 
-/** "pods" or "deployments.apps". */
+/** Formats a resource name with its group, such as "pods" or "deployments.apps". */
 export function qualifiedResource({ group, plural, versions }: ResourceName): string {
   if (versions !== undefined) return qualifiedResource(versions);
   return group === "" ? plural : `${plural}.${group}`;

@@ -19,7 +19,7 @@ describe("a time", () => {
     ["0001-01-01T00:00:00Z", "0001-01-01T00:00:00Z"],
   ];
   for (const [text, canonical] of cases)
-    test(`${text} is kept as ${canonical}`, () => expect(canonicalTime(text)).toBe(canonical));
+    test(`${text} is canonicalized to ${canonical}`, () => expect(canonicalTime(text)).toBe(canonical));
 
   test("with microsecond precision keeps six digits", () => {
     expect(canonicalMicroTime("2026-11-23T21:44:00.9876543Z")).toBe("2026-11-23T21:44:00.987654Z");
@@ -82,7 +82,7 @@ describe("a duration", () => {
     });
 });
 
-test("a duration is written as Go writes it, and read again", () => {
+test("a duration round-trips through Go's format", () => {
   const cases: readonly [ms: number, text: string][] = [
     [0, "0s"],
     [500, "500ms"],

@@ -1,6 +1,8 @@
-/** metav1.Time and metav1.MicroTime: RFC 3339, always written in UTC, in seconds and in microseconds. */
+/**
+ * Parses and formats metav1.Time (second precision) and metav1.MicroTime (microsecond precision) as RFC 3339 in UTC.
+ */
 
-/** Throws TimeError with Go's message. `fraction` is the digits after the decimal point. */
+/** Parses an RFC 3339 time. `fraction` holds the digits after the decimal point. Throws TimeError with Go's message. */
 function parse(text: string): { readonly seconds: number; readonly fraction: string } {
   const match = /^(\d{4})-(\d\d)-(\d\d)T(\d\d):(\d\d):(\d\d)(?:[.,](\d+))?(?:Z|([+-])(\d\d):(\d\d))$/.exec(text);
   if (match === null) throw new TimeError(text, layoutError(text));
@@ -57,19 +59,19 @@ export class TimeError extends Error {
   }
 }
 
-/** "2026-11-23T21:44:00Z". */
+/** Formats a time with second precision, such as "2026-11-23T21:44:00Z". */
 export function formatTime(milliseconds: number): string {
   return `${new Date(Math.floor(milliseconds / 1000) * 1000).toISOString().slice(0, 19)}Z`;
 }
 
 const plainTime = /^\d{4}-(0[1-9]|1[0-2])-(0[1-9]|1\d|2[0-8])T([01]\d|2[0-3]):[0-5]\d:[0-5]\dZ$/;
 
-/** Throws TimeError. Returns the same string if it is already canonical. */
+/** Converts a time to UTC with second precision. Throws TimeError if it is invalid. */
 export function canonicalTime(text: string): string {
   return plainTime.test(text) ? text : formatTime(parse(text).seconds * 1000);
 }
 
-/** Throws TimeError. Digits after the sixth are cut off. */
+/** Converts a time to UTC, truncated to microsecond precision. Throws TimeError if it is invalid. */
 export function canonicalMicroTime(text: string): string {
   const { seconds, fraction } = parse(text);
   return `${formatTime(seconds * 1000).slice(0, 19)}.${fraction.slice(0, 6).padEnd(6, "0")}Z`;
@@ -113,7 +115,7 @@ export function durationMs(text: string): number | undefined {
   return sign === "-" ? -total : total;
 }
 
-/** Milliseconds as Go writes a duration: "1m30s", "2h0m0s", "500ms". */
+/** Formats milliseconds as a Go duration, such as "1m30s", "2h0m0s" or "500ms". */
 export function durationText(milliseconds: number): string {
   if (milliseconds > 0 && milliseconds < 1000) return `${milliseconds}ms`;
   const minutes = Math.floor(milliseconds / 60_000);

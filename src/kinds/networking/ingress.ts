@@ -194,7 +194,8 @@ function validateStatus({ status }: Ingress): Errors {
 
 function hostsText(rules: DeepReadonly<IngressRule[]>): string {
   const hosts: string[] = [];
-  // As in Kubernetes, the "more" count includes rules without a host, but appears only after three hosts.
+  // As in Kubernetes, the "+ N more" suffix appears once three hosts are listed, and N also counts rules without a
+  // host.
   for (const { host = "" } of rules) {
     if (hosts.length === 3) return `${hosts.join(",")} + ${rules.length - 3} more...`;
     if (host !== "") hosts.push(host);

@@ -66,7 +66,7 @@ export const NetworkPolicy = message("io.k8s.api.networking.v1.NetworkPolicy", {
 export type NetworkPolicy = Infer<typeof NetworkPolicy>;
 
 const policyTypes: readonly string[] = ["Ingress", "Egress"];
-/** In the order in which Kubernetes' error message lists them. */
+/** The supported protocols, in the order of Kubernetes' error message. */
 const policyProtocols: readonly string[] = ["TCP", "UDP", "SCTP"];
 
 function validatePort({ protocol, port, endPort }: DeepReadonly<NetworkPolicyPort>, path: string): Errors {
@@ -113,7 +113,7 @@ function validatePeer(peer: DeepReadonly<NetworkPolicyPeer>, path: string): Erro
   return errors;
 }
 
-/** Rules of both directions, each with its path and its peers. */
+/** Returns all ingress and egress rules, each with its field path and its peers. */
 function rulesOf({ ingress = [], egress = [] }: DeepReadonly<NetworkPolicySpec>) {
   return [
     ...ingress.map(({ ports = [], from = [] }, index) => ({

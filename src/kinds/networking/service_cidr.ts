@@ -49,7 +49,7 @@ function validateRanges(cidrs: readonly string[], spec: unknown): Errors {
   return errors;
 }
 
-/** The only allowed change is from one CIDR to two, one of each IP family. */
+/** Validates a change to `spec.cidrs`. The only allowed change is adding a second CIDR of the other IP family. */
 function validateChange(cidrs: readonly string[], old: readonly string[]): Errors {
   const grows = old.length === 1 && cidrs.length === 2;
   if (!grows && old.length !== cidrs.length) return [invalidValue("spec.cidrs", cidrs, immutable)];

@@ -14,7 +14,7 @@ const rule = (changes: Fields) => ({ rules: [{ http: { paths: [{ ...path, ...cha
 const from = (peer: Fields) => ({ ingress: [{ from: [peer] }] });
 const port = (port: Fields) => ({ ingress: [{ ports: [port] }] });
 
-describe("is rejected with Kubernetes' message:", () => {
+describe("validation rejects, with Kubernetes' message,", () => {
   const cases: [string, AnyKind, Fields, string][] = [
     [
       "an Ingress without rules or a default backend",

@@ -11,7 +11,10 @@ type Labelled = {
 };
 type Budget = Labelled & { readonly spec: { readonly selector?: DeepReadonly<LabelSelector> | undefined } };
 
-/** An empty selector matches every pod in the namespace. A missing or invalid selector matches none. */
+/**
+ * Whether the PodDisruptionBudget applies to the pod. An empty selector matches every pod in the namespace. A missing
+ * or invalid selector matches none.
+ */
 export function protects({ metadata, spec }: Budget, pod: Labelled): boolean {
   if (metadata.namespace !== pod.metadata.namespace) return false;
   try {

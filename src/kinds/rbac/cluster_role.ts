@@ -22,7 +22,8 @@ export const ClusterRole = message("io.k8s.api.rbac.v1.ClusterRole", {
 export type ClusterRole = Infer<typeof ClusterRole>;
 
 /**
- * With an aggregationRule, a controller sets `rules` to the rules of all ClusterRoles that match one of its selectors.
+ * The ClusterRole kind. If a role has an aggregationRule, a controller sets its `rules` to the combined rules of all
+ * ClusterRoles that match any of its selectors.
  */
 export const clusterRoleKind = defineKind<typeof ClusterRole>({
   group: rbacGroup,

@@ -13,7 +13,10 @@ export function has(list: readonly string[], wanted: string): boolean {
   return list.includes(wanted) || list.includes("*");
 }
 
-/** "*" covers every resource and subresource. "*" followed by "/scale" covers that subresource of every resource. */
+/**
+ * Whether a rule's resource list covers `full` (a resource or "resource/subresource"). "*" covers every resource and
+ * subresource. "*" followed by "/scale" covers that subresource of every resource.
+ */
 export function coversResource(list: readonly string[], full: string): boolean {
   if (has(list, full)) return true;
   const slash = full.indexOf("/");
@@ -36,14 +39,20 @@ export type Grant =
   | { readonly verb: string; readonly path: string }
   | { readonly verb: string; readonly group: string; readonly resource: string; readonly name: string | undefined };
 
-/** A rule expands to the product of its lists, so a small role could otherwise require billions of comparisons. */
+/**
+ * The maximum number of grants to check. A rule expands to the product of its lists, so a small role could otherwise
+ * require billions of comparisons.
+ */
 const maxGrants = 50_000;
 
 export class TooManyGrants extends Error {
   override readonly name = "TooManyGrants";
 }
 
-/** The grants of `wanted` that no single rule of `held` covers. Throws TooManyGrants. */
+/**
+ * Returns the grants in the `requested` rules that no rule in `held` covers. Throws TooManyGrants if there are too many
+ * to check.
+ */
 export function missingGrants(held: readonly Rule[], wanted: readonly Rule[]): Grant[] {
   const missing: Grant[] = [];
   let count = 0;

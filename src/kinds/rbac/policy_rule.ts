@@ -11,7 +11,10 @@ export const PolicyRule = message("io.k8s.api.rbac.v1.PolicyRule", {
 });
 export type PolicyRule = Infer<typeof PolicyRule>;
 
-/** A rule applies to resources or to non-resource URLs, never both. A namespaced rule cannot have URLs. */
+/**
+ * Validates a role's rules. Each rule applies either to resources or to non-resource URLs, and a namespaced role cannot
+ * have non-resource URLs.
+ */
 export function validateRules(rules: DeepReadonly<PolicyRule[]> = [], namespaced: boolean): Errors {
   return rules.flatMap((rule, at) => validateRule(rule, namespaced, `rules[${at}]`));
 }

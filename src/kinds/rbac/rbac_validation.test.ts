@@ -16,7 +16,7 @@ function problems(kind: AnyKind, body: object, old?: object): string[] {
 const roleRef = { kind: "ClusterRole", name: "view" };
 
 describe("a rule", () => {
-  test("needs verbs, and groups with resources", () => {
+  test("requires verbs, API groups and resources", () => {
     expect(problems(roleKind, { rules: [{ verbs: [] }] })).toEqual([
       "rules[0].verbs: Required value: verbs must contain at least one value",
       "rules[0].apiGroups: Required value: resource rules must supply at least one api group",
@@ -47,7 +47,7 @@ describe("a binding", () => {
     expect(problems(clusterRoleBindingKind, { roleRef, subjects })).toEqual([]);
   });
 
-  test("at cluster scope requires a ClusterRole, and a namespace for each ServiceAccount", () => {
+  test("requires a ClusterRole and ServiceAccount namespaces if it is cluster-scoped", () => {
     const subjects = [{ kind: "ServiceAccount", name: "web" }];
     expect(problems(clusterRoleBindingKind, { roleRef: { kind: "Role", name: "view" }, subjects })).toEqual([
       'roleRef.kind: Unsupported value: "Role": supported values: "ClusterRole"',

@@ -6,7 +6,7 @@ import { checkList, checkUnique } from "./device_validation.ts";
 const maxPoolNameBytes = 253;
 const maxBindingConditions = 4;
 
-/** A pool name is one or more DNS subdomains, separated by slashes. */
+/** Validates a pool name: one or more DNS subdomains, separated by slashes. */
 export function checkPoolName(name: string, path: string): Errors {
   if (name === "") return [requiredValue(path)];
   const errors = byteLength(name) > maxPoolNameBytes ? [tooLongValue(path, maxPoolNameBytes)] : [];
@@ -29,7 +29,7 @@ interface BindingConditions {
   readonly bindingFailureConditions?: readonly string[] | undefined;
 }
 
-/** bindingConditions and bindingFailureConditions must be set together, and must not overlap. */
+/** Checks that bindingConditions and bindingFailureConditions are set together and do not overlap. */
 export function checkBindingConditions(device: BindingConditions, path: string): Errors {
   const { bindingConditions: waits = [], bindingFailureConditions: fails = [] } = device;
   const errors: Errors = [];

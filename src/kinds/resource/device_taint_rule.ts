@@ -67,7 +67,10 @@ export const deviceTaintRuleKind = defineKind<typeof DeviceTaintRule>({
   prepareForCreate({ metadata, spec: { taint } }) {
     taint.timeAdded ??= metadata?.creationTimestamp;
   },
-  /** A new effect restarts the time that tolerations count from, unless the client sets another time. */
+  /**
+   * Resets `timeAdded` when the effect changes, unless the client sets a new value. Toleration periods are measured
+   * from that time.
+   */
   prepareForUpdate({ spec: { taint } }, { spec: { taint: old } }, nowMs) {
     taint.timeAdded ??= old.timeAdded;
     if (nowMs !== undefined && taint.effect !== old.effect && taint.timeAdded === old.timeAdded)

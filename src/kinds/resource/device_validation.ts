@@ -25,7 +25,7 @@ import type {
 /** The maximum number of requests, constraints, configurations or selectors in one list. */
 export const maxDeviceItems = 32;
 const maxSubrequests = 8;
-/** Also the limit for opaque parameters. */
+/** The maximum size of a CEL expression or of opaque parameters. */
 const maxExpressionBytes = 10 * 1024;
 const maxIdentifierBytes = 32;
 export const deviceTaintEffects: readonly string[] = ["NoExecute", "NoSchedule", "None"];
@@ -56,7 +56,10 @@ export function checkUnique<Item>(
   });
 }
 
-/** Validates a name such as "model" or "gpu.example.com/model". With `full`, the domain is required. */
+/**
+ * Validates an attribute or capacity name, such as "model" or "gpu.example.com/model". If `full` is true, the domain is
+ * required.
+ */
 export function checkDeviceProperty(name: string, path: string, full = false): Errors {
   const [first = "", second, ...more] = name.split("/");
   const errors: Errors = [];
@@ -76,7 +79,7 @@ export function checkDeviceProperty(name: string, path: string, full = false): E
   return errors;
 }
 
-/** A JSON object that only the driver reads. */
+/** Validates opaque driver data, which must be a JSON object within the size limit. */
 export function checkOpaqueObject(value: unknown, path: string): Errors {
   if (value === undefined || value === null) return [requiredValue(path)];
   if (byteLength(stringifyJson(value)) > maxExpressionBytes) return [tooLongValue(path, maxExpressionBytes)];
@@ -203,7 +206,7 @@ export function validateDeviceClaim(claim: DeepReadonly<DeviceClaim>, path: stri
   ];
 }
 
-/** As in Kubernetes, a request is for one device by default. */
+/** Applies Kubernetes' defaults to a claim. By default, each request is for exactly one device. */
 export function defaultDeviceClaim({ requests = [] }: DeviceClaim): void {
   for (const { exactly, firstAvailable = [] } of requests)
     for (const request of exactly === undefined ? firstAvailable : [exactly, ...firstAvailable]) {

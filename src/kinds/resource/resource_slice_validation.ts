@@ -31,7 +31,10 @@ import type {
 type Spec = DeepReadonly<ResourceSliceSpec>;
 
 const maxDevices = 128;
-/** The limit if devices have taints or consume counters, which make them large. */
+/**
+ * The maximum number of devices in a slice if any device has taints or consumes counters, because such devices are
+ * larger.
+ */
 const maxLargeDevices = 64;
 const maxCounterSets = 8;
 const maxCounters = 32;
@@ -80,7 +83,7 @@ export function validateSliceSpec(spec: Spec, old: Spec | undefined): Errors {
   return errors;
 }
 
-/** Exactly one field must specify which nodes can access the devices. */
+/** Checks that exactly one field specifies which nodes can access the devices. */
 function validateNodeSelection(spec: Spec): Errors {
   const errors: Errors = [];
   const setFields: string[] = [];

@@ -13,7 +13,7 @@ const slice = (spec: Fields) => ({
 });
 const device = (fields: Fields) => slice({ devices: [{ name: "gpu-0", ...fields }] });
 
-describe("is rejected with Kubernetes' message:", () => {
+describe("validation rejects, with Kubernetes' message,", () => {
   const capacity = (requestPolicy: Fields) => ({
     allowMultipleAllocations: true,
     capacity: { memory: { value: "8Gi", requestPolicy } },
@@ -100,7 +100,7 @@ describe("is rejected with Kubernetes' message:", () => {
   for (const [what, kind, body, problem] of cases)
     test(what, () => expect(createProblems(kind, body)).toEqual([problem]));
 
-  test("a list that is too long, before its items are checked", () => {
+  test("a list that is too long, without checking its items", () => {
     const requests = Array.from({ length: 33 }, () => ({ name: "?" }));
     expect(createProblems(resourceClaimKind, claim({ requests }))[0]).toBe(
       "spec.devices.requests: Too many: 33: must have at most 32 items",

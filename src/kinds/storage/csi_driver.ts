@@ -138,7 +138,10 @@ export const csiDriverKind = defineKind<typeof CSIDriver>({
     spec.preventPodSchedulingIfMissing ??= false;
     if ((spec.volumeLifecycleModes ?? []).length === 0) spec.volumeLifecycleModes = ["Persistent"];
   },
-  /** The generation changes only with fields that affect a running driver. It is unset until the first such change. */
+  /**
+   * Increments the generation only if a field that affects a running driver changes. The generation is unset until the
+   * first such change.
+   */
   prepareForUpdate({ spec, metadata }, old) {
     const generationFields = ["tokenRequests", "requiresRepublish", "seLinuxMount"] as const;
     if (metadata !== undefined && generationFields.some((field) => !sameValue(spec[field], old.spec[field])))

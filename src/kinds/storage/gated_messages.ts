@@ -1,4 +1,7 @@
-/** Messages of fields whose feature gate is off (`disabledGate` in schema.ts). They are decoded, and never stored. */
+/**
+ * Schemas for fields behind a disabled feature gate (see `disabledGate` in schema.ts). These fields are decoded but
+ * never stored.
+ */
 import { list, message, optional, required, string, time } from "../schema.ts";
 
 const StorageHealthCondition = message("io.k8s.api.storage.v1.StorageHealthCondition", {

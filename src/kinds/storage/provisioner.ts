@@ -10,7 +10,10 @@ export function checkProvisioner(provisioner: string, path: string): Errors {
   return checkQualifiedName(provisioner.toLowerCase(), path);
 }
 
-/** Parameters are passed to the provisioner unchanged, so only their size is validated. */
+/**
+ * Validates the size of provisioner parameters. Their content is not validated, because it is passed to the provisioner
+ * unchanged.
+ */
 export function checkParameters(parameters: Readonly<Record<string, string>>, path: string): Errors {
   const entries = Object.entries(parameters);
   if (entries.length > maxParameters) return [tooLongValue(path, maxParameters)];

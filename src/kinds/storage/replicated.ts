@@ -1,6 +1,12 @@
 /**
- * Volumes of the `replicated` class: the class parameters, the shape of the PersistentVolume, and the record that names
- * the node that may use it. See volumes/replication/DESIGN.md.
+ * Defines volumes of the `replicated` StorageClass: the class parameters, the PersistentVolume, and the replica record
+ * that stores the replication state. See src/additions/volumes/replication/DESIGN.md.
+ *
+ * - The holder is the node whose pods write to the volume. The standby is the node that receives copies.
+ * - An epoch is the period between two changes of holder.
+ * - A group is a set of volumes that workloads use together. A round is one simultaneous snapshot of a group.
+ * - A pool is a node's storage for volumes and their copies.
+ * - The guard is the fencing mechanism that stops the holder's writes if its lease expires.
  */
 import * as z from "zod/mini";
 import type { PersistentVolume } from "../core/persistent_volume.ts";
@@ -14,14 +20,17 @@ import { volumeAnnotations } from "./volume_annotations.ts";
 
 /** The provisioner of the class, and the CSI driver name of its volumes. The driver is built into the kubelet. */
 export const replicatedDriver = "replicated.wherry.io";
-/** Keeps the PersistentVolume until the holder has moved its data to the trash. */
+/** The finalizer that keeps the PersistentVolume until the holder has moved the volume's data to the trash. */
 export const replicatedFinalizer = "wherry.io/replicated";
-/** On the PersistentVolume: a `ReplicaRecord` as JSON. */
+/** The PersistentVolume annotation that stores the `ReplicaRecord` as JSON. */
 export const replicaAnnotation = "wherry.io/replica";
 
-/** A changed volume is copied to its standby this often. */
+/** How often a changed volume is copied to its standby. */
 export const copyIntervalMs = 10_000;
-/** If no round is confirmed for this long, the holder records the copy's age, even while still Protected. */
+/**
+ * How long the holder waits for the standby to confirm a round before it sets `copiedAt`. This applies even while the
+ * state is still Protected.
+ */
 export const stallMs = 25_000;
 /** How long the record stays in Fencing: the holder's lease (15 s), its watchdog (10 s) and a margin (5 s). */
 export const fencingMs = 30_000;
@@ -31,9 +40,12 @@ const minMaxLossMs = 2 * copyIntervalMs;
 type Texts = Readonly<Record<string, string>>;
 
 export interface ReplicationParameters {
-  /** How long after the holder is lost the standby takes over. Undefined if promotion is manual. */
+  /** How long after the holder fails the standby takes over. Undefined if promotion is manual. */
   readonly failoverAfterMs: number | undefined;
-  /** The volume is Behind, and does not fail over automatically, if its copy lacks writes that are this old. */
+  /**
+   * The maximum acceptable data loss. If the copy is missing writes older than this, the volume is Behind and does not
+   * fail over automatically.
+   */
   readonly maxLossMs: number;
 }
 
@@ -52,7 +64,7 @@ export function checkReplicationParameters(parameters: Texts, path: string): Err
   });
 }
 
-/** A volume has a copy of its class's parameters in `spec.csi.volumeAttributes`. */
+/** Returns a volume's replication parameters, which were copied from its class into `spec.csi.volumeAttributes`. */
 export function replicationParameters({ spec }: Observed<PersistentVolume>): ReplicationParameters {
   const { failoverAfter = "", maxLoss = "" } = spec.csi?.volumeAttributes ?? {};
   const failoverAfterMs = durationMs(failoverAfter);
@@ -77,7 +89,7 @@ export const replicaStates = [
   "Fencing",
   /** The new holder is turning its copy into the volume. */
   "Promoting",
-  /** The record disagrees with a pool. No pod starts until an administrator chooses a copy. */
+  /** The record contradicts the data in a node's pool. No pod starts until an administrator chooses a copy. */
   "Conflict",
 ] as const;
 export type ReplicaState = (typeof replicaStates)[number];
@@ -86,7 +98,7 @@ const ReplicaRecord = z.object({
   version: z.literal(1),
   /** Incremented on every change of the record, to distinguish repeated entries into the same state. */
   sequence: z.int(),
-  /** Increases with every change of the holder. At most one node ever holds an epoch. */
+  /** Increases whenever the holder changes. Each epoch has at most one holder. */
   epoch: z.int().check(z.positive()),
   /** The only node that may mount the volume. */
   holder: z.string().check(z.minLength(1)),
@@ -97,34 +109,36 @@ const ReplicaRecord = z.object({
   /** A human-readable reason for the state. */
   reason: z.optional(z.string()),
   /**
-   * The standby has every write up to this time. It is set while copying has stalled, also if the holder is lost. It is
-   * absent while copies arrive on time, because rounds do not write to the store, and if there is no copy.
+   * The standby has every write up to this time. Set only while copying has stalled, including when the holder has
+   * failed. It is absent if there is no copy, or while copies arrive on time, so that regular rounds do not need to
+   * write to the store.
    */
   copiedAt: z.optional(z.string()),
   /** True while the holder's guard enforces the lease. Only then may the volume fail over automatically. */
   armed: z.boolean(),
-  /** Why a volume with `failoverAfter` would not fail over now, if the cause is not its state or `armed`. */
+  /** The reason why a volume with `failoverAfter` cannot fail over right now, other than its `state` or `armed`. */
   failoverBlocked: z.optional(z.string()),
-  /** The replicated volumes that workloads use together, sorted and including this one. Absent if there is no other. */
+  /** The sorted names of all volumes in this volume's group, including itself. Absent if the volume is used alone. */
   group: z.optional(z.array(z.string())),
-  /** True once the holder has delivered a round of the whole group to a standby that keeps complete rounds. */
+  /** True once the holder has delivered a round for the whole group to a standby that retains complete rounds. */
   copiedTogether: z.optional(z.boolean()),
   /**
-   * With `failoverAfter`: the copy that equals the idle volume. Failing over to it loses no data, whatever its age.
+   * Identifies a copy that is identical to the idle volume, so failing over to it loses no data regardless of its age.
+   * Used only with `failoverAfter`.
    */
   idleCopy: z.optional(z.string()),
-  /** The standbys that had no space for the copy since the volume was last Protected. */
+  /** The standbys that ran out of space for the copy since the volume was last Protected. */
   noSpaceOn: z.optional(z.array(z.string())),
-  /** The node that an administrator chose as the next holder of the group. */
+  /** An administrator's request to make a specific node the group's next holder. */
   requested: z.optional(
     z.object({
       node: z.string(),
       action: z.enum(["switchover", "promote"]),
-      /** The highest epoch in any pool when the choice was made. The next epoch is above it. */
+      /** The highest epoch in any pool at the time of the request. The next epoch must be higher. */
       afterEpoch: z.optional(z.int()),
-      /** A kept snapshot on that node to continue from. */
+      /** The retained snapshot on that node to resume from. */
       snapshot: z.optional(z.string()),
-      /** True if the group may continue from different instants. */
+      /** True if the group's volumes may resume from different points in time. */
       allowMixed: z.optional(z.boolean()),
     }),
   ),
@@ -134,9 +148,12 @@ const ReplicaRecord = z.object({
       from: z.string(),
       at: z.string(),
       kind: z.enum(["switchover", "automatic", "manual", "chosen"]),
-      /** The snapshot that the new holder continues from (default: its own data, or else its newest copy). */
+      /** The snapshot that the new holder resumes from (default: its existing volume data, or else its newest copy). */
       snapshot: z.optional(z.string()),
-      /** In the record that commits a group's promotion: the other volumes, and what each continues from. */
+      /**
+       * The group's other volumes, each with the snapshot that it resumes from. Set only in the record that commits the
+       * group's promotion.
+       */
       followers: z.optional(z.array(z.object({ volume: z.string(), snapshot: z.optional(z.string()) }))),
     }),
   ),
@@ -147,7 +164,10 @@ export function isReplicated({ spec }: Observed<PersistentVolume>): boolean {
   return spec.csi?.driver === replicatedDriver;
 }
 
-/** Undefined for other volumes, and if the record is missing, damaged or too new. No node may mount such a volume. */
+/**
+ * Returns the volume's replica record. Returns undefined if the volume is not replicated, or if the record is missing,
+ * corrupt or from a newer release. No node may mount a replicated volume without a readable record.
+ */
 export function replicaRecordOf(volume: Observed<PersistentVolume>): ReplicaRecord | undefined {
   const text = volume.metadata.annotations?.[replicaAnnotation];
   if (text === undefined || !isReplicated(volume)) return undefined;
@@ -163,8 +183,9 @@ export function firstReplicaRecord(holder: string, nowMs: number): ReplicaRecord
 }
 
 /**
- * The compare-and-swap: a JSON merge patch that replaces the record, and fails with 409 Conflict if the volume has
- * changed since it was read. `changeRecord` in volumes/replication/change_record.ts sends it and retries.
+ * Returns a JSON merge patch that replaces the record with compare-and-swap semantics: it fails with 409 Conflict if
+ * the volume has changed since it was read. `changeRecord` in src/additions/volumes/replication/change_record.ts sends
+ * the patch and retries.
  */
 export function replicaRecordPatch(volume: Observed<PersistentVolume>, next: ReplicaRecord, nowMs: number): unknown {
   const old = replicaRecordOf(volume);
@@ -174,7 +195,7 @@ export function replicaRecordPatch(volume: Observed<PersistentVolume>, next: Rep
   return { metadata: { uid, resourceVersion, annotations: { [replicaAnnotation]: JSON.stringify(record) } } };
 }
 
-/** Why a new pod may not use the volume on this node, or undefined if it may. */
+/** Returns the reason why a new pod may not use the volume on this node, or undefined if it may. */
 export function whyNotMountable(record: ReplicaRecord | undefined, nodeName: string): string | undefined {
   if (record === undefined) return `its annotation ${replicaAnnotation} is missing or unreadable`;
   const { state, holder, standby, reason } = record;
@@ -186,22 +207,22 @@ export function whyNotMountable(record: ReplicaRecord | undefined, nodeName: str
   return undefined;
 }
 
-/** Whether a linearizable read that returned this record renews the node's lease. */
+/** Whether this record allows the node to renew its lease. The record must come from a linearizable read. */
 export function grantsLease(record: ReplicaRecord | undefined, nodeName: string): boolean {
   return record?.holder === nodeName && record.state !== "Fencing";
 }
 
 /**
- * The record after the holder has armed or disarmed its guard, or undefined if the node may not change that now. The
- * holder arms after its guard enforces the lease, and releases the guard only after the disarmed record is committed.
+ * Returns the record with `armed` updated, or undefined if the node may not change it now. The holder sets `armed` only
+ * after its guard is enforcing the lease, and releases the guard only after `armed: false` is committed.
  */
 export function withArmed(record: ReplicaRecord, nodeName: string, armed: boolean): ReplicaRecord | undefined {
   return grantsLease(record, nodeName) ? { ...record, armed } : undefined;
 }
 
 /**
- * How far the standby's copy lags, from the record alone: 0 while copies arrive on time, and undefined if there is no
- * copy. The `copyStatus` operation on the standby has the exact figure.
+ * Estimates the replication lag from the record alone: 0 while copies arrive on time, and undefined if there is no
+ * copy. The standby's `copyStatus` operation reports the exact lag.
  */
 export function copyAgeMs({ state, copiedAt }: ReplicaRecord, nowMs: number): number | undefined {
   const copiedAtMs = timeMs(copiedAt);
@@ -215,7 +236,10 @@ interface VolumeClass {
   readonly reclaimPolicy?: string | undefined;
 }
 
-/** The volume for a claim. It has no node affinity, which is immutable: the scheduler follows the record instead. */
+/**
+ * Builds the PersistentVolume for a claim. It has no node affinity, because that field is immutable. The scheduler uses
+ * the record's holder instead.
+ */
 export function replicatedVolume(
   claim: Observed<PersistentVolumeClaim>,
   storageClass: VolumeClass,

@@ -42,7 +42,7 @@ const defaultAnnotations = [
   "storageclass.beta.kubernetes.io/is-default-class",
 ];
 
-/** Whether claims without a class get this one. */
+/** Whether the class is annotated as the default for claims that specify no class. */
 export function isDefaultClass({ metadata }: DeepReadonly<Pick<StorageClass, "metadata">>): boolean {
   return defaultAnnotations.some((annotation) => metadata?.annotations?.[annotation] === "true");
 }
@@ -81,7 +81,10 @@ function validateUpdate(storageClass: StorageClass, old: Observed<StorageClass>)
   return fields.flatMap((field) => checkImmutable(storageClass[field], old[field], field));
 }
 
-/** If several classes are marked as the default, the newest one is used. A tie is decided by name. */
+/**
+ * Whether this class is the default that actually applies. If several classes are marked as the default, the newest one
+ * wins, and ties are broken by name.
+ */
 function isEffectiveDefault(object: Observed<StorageClass>, all: readonly Observed<StorageClass>[]): boolean {
   const { creationTimestamp, name } = object.metadata;
   const precedes = ({ metadata: other }: Observed<StorageClass>) =>

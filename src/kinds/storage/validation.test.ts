@@ -12,7 +12,7 @@ type Fields = Record<string, unknown>;
 const provisioner = "example.com/disks";
 const driver = { name: "disks.example.com", nodeID: "boat" };
 
-describe("is rejected with Kubernetes' message:", () => {
+describe("validation rejects, with Kubernetes' message,", () => {
   const expression = { key: "zone", values: ["a", "a"] };
   const cases: [string, AnyKind, Fields, string][] = [
     ["a class without a provisioner", storageClassKind, {}, "provisioner: Required value"],

@@ -1,6 +1,6 @@
 /**
- * Annotations through which the binder, the scheduler, provisioners and kubelets coordinate, including third-party
- * ones.
+ * The standard annotations that the volume binder, the scheduler, kubelets and provisioners (including third-party
+ * provisioners) use to coordinate.
  */
 export const volumeAnnotations = {
   /** The claim has been bound. If its volume disappears, the claim becomes Lost. */

@@ -1,11 +1,14 @@
-/** A hold keeps pods from starting on a PersistentVolume while its data is replaced or moved (volumes/hold/). */
+/**
+ * A hold is an annotation that prevents pods from starting on a PersistentVolume while its data is being replaced or
+ * moved. See src/additions/volumes/hold/.
+ */
 import * as z from "zod/mini";
 
 export const holdAnnotation = "wherry.io/hold";
 
 export const VolumeHold = z.looseObject({
   version: z.literal(1),
-  /** The owner, such as "move" or "restore". Only the same operation can resume or release the hold. */
+  /** The operation that owns the hold, such as "move" or "restore". Only that operation can resume or release it. */
   operation: z.string(),
   /** Completes the sentence "The volume is held because ...". */
   reason: z.string(),
@@ -13,11 +16,11 @@ export const VolumeHold = z.looseObject({
   finish: z.string(),
   /** The command that abandons the operation, if there is one. */
   cancel: z.optional(z.string()),
-  /** RFC 3339. */
+  /** When the hold was placed, in RFC 3339. */
   since: z.string(),
-  /** The owner's own state. A hold is resumed only with equal data. */
+  /** Operation-specific state. An operation can resume a hold only if its data is identical. */
   data: z.optional(z.record(z.string(), z.string())),
-  /** Stopped pods that no controller would re-create. They are created again when the hold is released. */
+  /** The stopped pods that no controller would re-create. They are re-created when the hold is released. */
   pods: z.optional(z.array(z.object({ uid: z.string(), manifest: z.record(z.string(), z.unknown()) }))),
 });
 export type VolumeHold = z.infer<typeof VolumeHold>;
@@ -26,7 +29,10 @@ interface Annotated {
   readonly metadata: { readonly name: string; readonly annotations?: Readonly<Record<string, string>> | undefined };
 }
 
-/** Any value of the annotation holds the volume, including one that a person or a later release wrote. */
+/**
+ * Returns the volume's hold, if any. Any value of the annotation counts as a hold, even an unparsable one written by a
+ * user or a newer release.
+ */
 export function holdOf({ metadata }: Annotated): VolumeHold | undefined {
   const text = metadata.annotations?.[holdAnnotation];
   if (text === undefined) return undefined;
@@ -39,7 +45,7 @@ export function holdOf({ metadata }: Annotated): VolumeHold | undefined {
   }
 }
 
-/** For events and errors: why the volume is held, and what to do if it stays held. */
+/** Returns a message for events and errors that explains why the volume is held and how to release it. */
 export function describeHold({ operation, reason, finish, cancel }: VolumeHold): string {
   if (operation === "unknown") return `the volume is held because ${reason}. To release it, run "${finish}"`;
   const alternative = cancel === undefined ? "" : `, or cancel it with "${cancel}"`;
@@ -47,8 +53,8 @@ export function describeHold({ operation, reason, finish, cancel }: VolumeHold):
 }
 
 /**
- * True while a move, an adoption or a restore holds the volume. The API then allows its node affinity and local path to
- * change, and the scheduler assigns none of its pods.
+ * Whether the volume is held by a "move", "adopt" or "restore" operation. During these operations, the API allows
+ * changes to its node affinity and local path, and the scheduler does not schedule pods that use it.
  */
 export function isRelocating(volume: Annotated): boolean {
   const operation = holdOf(volume)?.operation;

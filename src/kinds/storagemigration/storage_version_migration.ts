@@ -44,7 +44,7 @@ export function isInState({ conditions = [] }: Status, state: MigrationState): b
   return conditions.some(({ type, status }) => type === state && status === "True");
 }
 
-/** "secrets", or "widgets.example.com". */
+/** Formats a group and resource, such as "secrets" or "widgets.example.com". */
 export function groupResourceText({ group, resource }: DeepReadonly<GroupResource>): string {
   return group === "" ? resource : `${resource}.${group}`;
 }

@@ -27,7 +27,7 @@ test("each operation follows RFC 6902", () => {
   });
 });
 
-test("a member that an object lacks can be replaced and copied, as in Kubernetes", () => {
+test("replace and copy accept a missing object member, as in Kubernetes", () => {
   const patched = jsonPatch({ metadata: {} }, [
     { op: "replace", path: "/metadata/annotations", value: { a: "1" } },
     { op: "copy", from: "/absent", path: "/copied" },

@@ -7,7 +7,7 @@ import { PatchError } from "./patch_error.ts";
 /** Kubernetes' limits on the number of operations, and on the bytes that copy operations may add. */
 const operationLimit = 10_000;
 const copiedBytesLimit = 3 << 20;
-/** The limit on list items that insertions and removals shift, summed over all operations. */
+/** The maximum total number of list items that one patch's insertions and removals may shift. */
 const movedItemsLimit = 500_000_000;
 
 interface Operation {
@@ -18,8 +18,10 @@ interface Operation {
 }
 
 /**
- * Applies an RFC 6902 patch and returns the result. It may modify `document`. As in Kubernetes, a missing object member
- * can be replaced, and is copied as null. CSI sidecars rely on this to write their first annotation. Throws PatchError.
+ * Applies an RFC 6902 patch and returns the result. May modify `document`. Throws PatchError.
+ *
+ * As in Kubernetes, "replace" accepts a missing object member, and "copy" treats a missing member as null. CSI sidecars
+ * rely on this to write their first annotation.
  */
 export function jsonPatch(document: unknown, patch: unknown): unknown {
   const operations = parse(patch);
@@ -86,7 +88,7 @@ function parse(patch: unknown): Operation[] {
   });
 }
 
-/** RFC 6901. */
+/** Parses a JSON pointer (RFC 6901) into its segments. */
 function pointer(value: unknown, at: number): string[] {
   if (typeof value !== "string" || (value !== "" && !value.startsWith("/")))
     throw new PatchError(`operation ${at}: ${stringifyJson(value)} is not a JSON pointer`, true);
@@ -104,7 +106,10 @@ function isInside(path: readonly string[], outer: readonly string[]): boolean {
   return path.length > outer.length && outer.every((step, at) => step === path[at]);
 }
 
-/** With `lenient`, a missing last member of an object gives undefined instead of an error. */
+/**
+ * Returns the value at `path`. If `lenient` is true and only the final object member is missing, returns undefined
+ * instead of throwing.
+ */
 function read(root: unknown, path: readonly string[], lenient = false): unknown {
   let value = root;
   for (const [depth, step] of path.entries()) {

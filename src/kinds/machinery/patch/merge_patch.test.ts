@@ -4,7 +4,7 @@ import { copyJson, equalJson, type Fields, setField } from "../../../lib/json/fi
 import { isRecord } from "../../../lib/record.ts";
 import { mergePatch } from "./merge_patch.ts";
 
-test("the examples of RFC 7386", () => {
+test("produces the results of the examples in RFC 7386", () => {
   const examples: [unknown, unknown, unknown][] = [
     [{ a: "b" }, { a: "c" }, { a: "c" }],
     [{ a: "b" }, { b: "c" }, { a: "b", b: "c" }],
@@ -49,7 +49,7 @@ const { value: document } = fc.letrec<{ value: unknown }>((tie) => ({
   ),
 }));
 
-test("the difference of two documents turns one into the other, and changes neither", () => {
+test("applying a computed patch yields the target without modifying the original", () => {
   fc.assert(
     fc.property(document, document, (a, b) => {
       const before = copyJson(a);

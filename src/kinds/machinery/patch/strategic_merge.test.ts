@@ -9,7 +9,7 @@ import { strategicMerge } from "./strategic_merge.ts";
 const pod = (containers: unknown, rest: Fields = {}) => deepFreeze({ spec: { containers, ...rest } });
 
 describe("lists of objects", () => {
-  test("merge by their merge key, keep unlisted items, and put new items first", () => {
+  test("are merged by their merge key", () => {
     const original = pod([
       { name: "a", image: "1", env: [{ name: "X", value: "1" }] },
       { name: "b", image: "1" },
@@ -41,7 +41,7 @@ describe("lists of objects", () => {
     expect(strategicMerge(Pod, original, replace)).toEqual(pod([{ name: "c" }]));
   });
 
-  test("are ordered by $setElementOrder; unlisted items keep their position", () => {
+  test("are ordered by $setElementOrder", () => {
     const original = pod([{ name: "sidecar" }, { name: "a" }, { name: "b" }]);
     const patch = {
       spec: {
@@ -75,7 +75,7 @@ describe("lists of objects", () => {
     });
   });
 
-  test("without a merge key in their definition are replaced", () => {
+  test("are replaced if their field has no merge key", () => {
     const original = deepFreeze({ spec: { clusterIPs: ["10.43.0.1"], ports: [{ port: 80 }, { port: 81 }] } });
     const patch = { spec: { clusterIPs: ["10.43.0.2"], ports: [{ port: 80, name: "http" }] } };
     expect(strategicMerge(Service, original, patch)).toEqual({
@@ -127,7 +127,7 @@ describe("objects", () => {
     });
   });
 
-  test("that are new are stored without directives, deleted items and nulls", () => {
+  test("are stored without directives, deleted items or nulls when they are new", () => {
     const patch = {
       spec: {
         containers: [
@@ -175,7 +175,7 @@ function listPatch(from: readonly Item[], to: readonly Item[]): Fields {
 
 const withEnv = (env: unknown) => pod([{ name: "c", env }]);
 
-test("kubectl's patch between two lists turns one into the other, in its order", () => {
+test("kubectl's patch between two lists yields the target list in the right order", () => {
   fc.assert(
     fc.property(items, items, (from, to) => {
       const original = withEnv(from);

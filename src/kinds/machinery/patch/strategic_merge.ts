@@ -139,7 +139,7 @@ function mergeList(strategy: Strategy, original: readonly unknown[], patch: read
 /** A list with an index by merge key, because both patches and lists can be long. */
 class KeyedItems {
   readonly #keyOf: KeyOf;
-  /** Deleted items leave a gap. */
+  /** Each item is wrapped in a tuple, so that undefined can mark a deleted item. */
   readonly #items: (readonly [unknown] | undefined)[] = [];
   readonly #indexes = new Map<string, number[]>();
 
@@ -158,14 +158,14 @@ class KeyedItems {
     this.#items.push([item]);
   }
 
-  /** Deletes every item with the same merge key as `like`. */
+  /** Deletes every item that has the same merge key as `patchItem`. */
   delete(like: unknown): void {
     const name = this.#keyOf(like) ?? "";
     for (const position of this.#indexes.get(name) ?? []) this.#items[position] = undefined;
     this.#indexes.delete(name);
   }
 
-  /** Replaces the first item with the same merge key as `like`, or appends an item if there is none. */
+  /** Replaces the first item that has the same merge key as `patchItem`, or appends an item if there is none. */
   change(like: unknown, update: (present: unknown) => unknown): void {
     const [position] = this.#indexes.get(this.#keyOf(like) ?? "") ?? [];
     if (position === undefined) this.#push(update(undefined));
@@ -205,14 +205,16 @@ function setOrder(
   if (Array.isArray(merged)) setField(result, name, ordered(merged, order, Array.isArray(before) ? before : [], keyOf));
 }
 
-/** Returns an item's merge key. An item without one (undefined) matches no other item. */
+/** Returns an item's merge key, or undefined if it has none. An item without a key matches no other item. */
 type KeyOf = (item: unknown) => string | undefined;
 
 function keyedBy(key: string): KeyOf {
   return (item) => (isRecord(item) ? canonicalJson(ownField(item, key)) : undefined);
 }
 
-/** Returns a lookup for the index of the first item with the same merge key, or -1. */
+/**
+ * Returns a function that finds the index of the first item in `list` with the same merge key as its argument, or -1.
+ */
 function indexesIn(list: readonly unknown[], keyOf: KeyOf): (item: unknown) => number {
   const positions = new Map<string, number>();
   for (const [at, item] of list.entries()) {
@@ -223,8 +225,8 @@ function indexesIn(list: readonly unknown[], keyOf: KeyOf): (item: unknown) => n
 }
 
 /**
- * Sorts the items that `order` lists into that order. The other items keep their relative order, and each is placed
- * before the first listed item that followed it in `before`.
+ * Sorts the items listed in `order` into that order. Unlisted items keep their relative order, and each is placed ahead
+ * of the first listed item that followed it in the original list (`before`).
  */
 function ordered(
   items: readonly unknown[],
@@ -256,7 +258,9 @@ function ordered(
   return [...result, ...others.slice(next)];
 }
 
-/** Removes directives, deleted items and null fields from a patch value that has nothing to be merged with. */
+/**
+ * Removes directives, deleted items and null fields from a patch value that is stored as is instead of being merged.
+ */
 function withoutDirectives<T>(value: T): T;
 function withoutDirectives(value: unknown): unknown {
   if (Array.isArray(value))
