@@ -24,7 +24,7 @@ async function run(): Promise<number> {
     case "inner-door":
       return netnsHelper(rest);
     case "read-deploy-input":
-      // Hidden: a server runs it to parse a user's files without blocking its own event loop.
+      // Hidden: a server runs this command to parse a user's files without blocking its own event loop.
       return (await import("./additions/deploy/read/real/child.ts")).readFromStandardInput();
     default:
       return commandLine();
@@ -99,7 +99,7 @@ async function commandLine(): Promise<number> {
   const { realCommandRunner } = await import("./env/real/host/command_runner.ts");
   const { realTerminal } = await import("./env/real/terminal.ts");
   const { formatError } = await import("./cli/errors.ts");
-  // Without this, the runtime prints a stack trace and source code for an error outside the command's own promise.
+  // Handle errors outside the command's promise. Otherwise, the runtime would print a stack trace and source code.
   for (const event of ["uncaughtException", "unhandledRejection"] as const)
     process.on(event, (error: unknown) => {
       process.stderr.write(`${formatError(error)}\n`);

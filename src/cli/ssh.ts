@@ -2,7 +2,10 @@ import type { RunningCommand } from "../env/command_runner.ts";
 import type { Cli } from "./cli.ts";
 import { UsageError } from "./errors.ts";
 
-/** Docker and the node's files need root, so any other user must have passwordless sudo. */
+/**
+ * A shell prefix that sets $S to "sudo -n" unless the user is root. Docker and the node's files require root, so other
+ * users need passwordless sudo.
+ */
 const asRoot = 'S=; [ "$(id -u)" = 0 ] || S="sudo -n"; ';
 
 /** Runs a shell command on a server as root. `target` is "USER@HOST" or a host alias from the SSH configuration. */
@@ -20,7 +23,7 @@ function checkedTarget(target: string): string {
   throw new UsageError(`"${target}" is not a valid SSH target: use USER@HOST`);
 }
 
-/** Reads all output of a process. If the process fails, rejects with its error output. */
+/** Reads all output of a process. If the process fails, throws an error with its stderr. */
 export async function readOutput(running: RunningCommand, action: string): Promise<string> {
   const decoder = new TextDecoder();
   let text = "";

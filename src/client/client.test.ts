@@ -22,7 +22,7 @@ function begin(sim: Simulation) {
 
 const configMap = (name: string, value = "1") => ({ metadata: { namespace: "default", name }, data: { value } });
 
-test("a client creates, reads, updates and deletes objects, and reports conflicts", () =>
+test("a client creates, reads, updates and deletes objects", () =>
   simulate(1, async (sim) => {
     const { client } = begin(sim);
     const created = await client.create(configMapKind, configMap("a"));
@@ -44,7 +44,7 @@ test("a client creates, reads, updates and deletes objects, and reports conflict
     await expect(client.get(configMapKind, { namespace: "default", name: "a" })).rejects.toMatchObject({ code: 404 });
   }));
 
-test("an informer lists, watches, resumes dropped watches, and lists again after compaction", () =>
+test("an informer stays in sync across dropped watches and compaction", () =>
   simulate(2, async (sim) => {
     const { client, api, clock } = begin(sim);
     await client.create(configMapKind, configMap("old"));
@@ -130,7 +130,7 @@ test("a work queue gives each key to one worker at a time, and deduplicates keys
     expect(await queue.next()).toBeUndefined();
   }));
 
-test("a controller logs a warning for failures, except those in a terminating namespace", () =>
+test("a controller warns about a failure unless the namespace is terminating", () =>
   simulate(5, async (sim) => {
     const queue = new WorkQueue(sim.clock);
     const warned: unknown[] = [];
@@ -177,7 +177,7 @@ test("a controller retries with exponential back-off, and treats NotFound as suc
     expect(attempts).toEqual(["again@10000", "again@11000", "again@12000"]);
   }));
 
-test("repeated events are counted, similar events are combined, and each object is rate-limited", () =>
+test("the event recorder counts repeats, combines similar events and applies a rate limit", () =>
   simulate(6, async (sim) => {
     const { client, clock } = begin(sim);
     const recorder = new EventRecorder({ ...sim, client, component: "tester" });

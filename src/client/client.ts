@@ -50,13 +50,14 @@ const initialEventsEnd = "k8s.io/initial-events-end";
 
 /**
  * The typed API client.
- * - Every method rejects with a StatusError or a connection error.
+ * - Every method throws a StatusError or a connection error on failure.
  * - Returned objects may be shared, so do not modify them. Use `editable()` to get a copy.
  * - The client takes ownership of the objects and patches that are passed to it.
  * - Writes send the object's resourceVersion, and fail with 409 Conflict if it is stale.
  *
- * The transport supplies the identity and, for components that run only on the leader, the term that each write is
- * checked against. Wrapping the transport therefore covers every write of every component that uses this client.
+ * The transport supplies the caller's identity. For components that run only on the leader, it also supplies the
+ * leadership term that each write is checked against. Wrapping the transport therefore intercepts every write made
+ * through this client.
  */
 export class Client {
   readonly #transport: Transport;
@@ -77,7 +78,7 @@ export class Client {
       namespace,
       query: query({ ...parameters }),
     });
-    // Sound: the server responds with the kind's list type, validated against its schema.
+    // Safe cast: the server responds with the kind's list type, validated against its schema.
     const list = result as {
       readonly items?: readonly Observed<T>[] | null;
       readonly metadata?: { readonly resourceVersion?: string; readonly continue?: string };
@@ -134,7 +135,7 @@ export class Client {
     return this.#put(kind, object, "status");
   }
 
-  /** PUT to a subresource that takes the kind itself, like a namespace's finalize. */
+  /** Sends a PUT to a subresource whose body is the object itself, such as a namespace's `finalize`. */
   updateSubresource<T extends KubeObject>(
     kind: Kind<T>,
     subresource: string,
@@ -170,9 +171,7 @@ export class Client {
     );
   }
 
-  /**
-   * Resolves when the server has accepted the request. An object with finalizers or a grace period still exists then.
-   */
+  /** Requests the deletion of an object. An object with finalizers or a grace period still exists when this returns. */
   async delete<T extends KubeObject>(
     kind: Kind<T>,
     name: ObjectName,
@@ -199,8 +198,8 @@ export class Client {
   }
 
   /**
-   * Ends when the server closes the watch or `signal` is aborted. Throws StatusError 410 if the resourceVersion is too
-   * old, in which case the caller must list again.
+   * Yields watch events until the server closes the watch or `signal` is aborted. Throws StatusError 410 if the
+   * resourceVersion is too old, in which case the caller must list again.
    */
   async *watch<T extends KubeObject>(
     kind: Kind<T>,
@@ -210,7 +209,7 @@ export class Client {
     const { namespace, ...parameters } = options;
     const call = { resource: kind, namespace, query: query({ ...parameters }) };
     for await (const event of this.#transport.watch(call, signal)) {
-      // Sound: watch events contain objects of the watched kind. A BOOKMARK contains only metadata.
+      // Safe cast: watch events contain objects of the watched kind. A BOOKMARK contains only metadata.
       const object = event.object as Observed<T>;
       if (event.type === "BOOKMARK") {
         yield {
@@ -257,7 +256,7 @@ export class Client {
   }
 
   async getScale<T extends KubeObject>(kind: Kind<T>, name: ObjectName): Promise<DeepReadonly<Scale>> {
-    // Sound: the scale subresource returns a Scale.
+    // Safe cast: the scale subresource returns a Scale.
     return (await this.#transport.send({
       verb: "get",
       resource: kind,
@@ -283,7 +282,7 @@ function scope(kind: { readonly namespaced: boolean }, { namespace, name }: Obje
   return kind.namespaced ? { namespace, name } : { name };
 }
 
-/** Sound: the server returns an object of the requested kind, validated against its schema. */
+/** Safe cast: the server returns an object of the requested kind, validated against its schema. */
 function observed<T extends KubeObject>(object: unknown): Observed<T> {
   return object as Observed<T>;
 }

@@ -17,7 +17,7 @@ export interface ControllerOptions {
   readonly queue: WorkQueue;
   /** If absent, no metrics are recorded. */
   readonly meters?: ControllerMetrics | undefined;
-  /** These resolve when the caches that `reconcile` reads have synced. No key is processed before then. */
+  /** Promises that resolve when the caches read by `reconcile` have synced. No key is processed before then. */
   readonly synced: readonly Promise<unknown>[];
   /** The number of keys to process concurrently. Default: 1. */
   readonly workers?: number;

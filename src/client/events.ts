@@ -12,7 +12,7 @@ export interface EventOptions {
   readonly log: Log;
   /** The reporting component: "default-scheduler", "kubelet", "deployment-controller". */
   readonly component: string;
-  /** The node, for a kubelet. */
+  /** The node's name, if the component is a kubelet. */
   readonly host?: string;
 }
 
@@ -33,12 +33,13 @@ interface Known {
   count: number;
 }
 
-/** Bursts and refill of client-go's spam filter, for each source and object. */
+/** The token bucket that limits events per source and object. Matches client-go's spam filter. */
 const burst = 25;
 const refillMs = 300_000;
 const knownLimit = 4096;
 /**
- * As in client-go, events are aggregated from the tenth distinct message for one reason, if at most ten minutes apart.
+ * Events with the same reason are combined once there are this many distinct messages, each within `similarMs` of the
+ * previous event. Matches client-go.
  */
 const similarLimit = 10;
 const similarMs = 600_000;

@@ -136,7 +136,7 @@ test("an error response becomes the same StatusError that an in-process client g
   expect((await rejection(transport.send({ verb: "list", resource: nowhere }))).reason).toBe("NotFound");
 });
 
-test("an unreachable server gives a 503 that names it", async () => {
+test("an unreachable server causes a 503 error with the server's URL", async () => {
   const unreachable = httpTransport({ http: realHttpClient, server: "https://127.0.0.1:1", token });
   const error = await rejection(unreachable.send({ verb: "list", resource: configMaps }));
   expect(error.code).toBe(503);
@@ -172,7 +172,7 @@ test("a rejected watch throws its StatusError", async () => {
 });
 
 function nameOf({ type, object }: TransportEvent): string {
-  // Sound: the watch is on config maps, each of which has a name.
+  // Safe cast: the watch is on ConfigMaps, which always have a name.
   const { metadata } = object as { metadata: { name: string } };
   return `${type} ${metadata.name}`;
 }

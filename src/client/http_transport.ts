@@ -14,7 +14,7 @@ export interface HttpTransportOptions {
     readonly certificatePem?: string;
     readonly privateKeyPem?: string;
   };
-  /** Also the default field manager of writes. */
+  /** The User-Agent header. The server also uses it as the default field manager for writes. */
   readonly userAgent?: string;
 }
 
@@ -82,7 +82,8 @@ export function httpTransport(options: HttpTransportOptions): Transport {
           yield { type: event.type, object: event.object };
         }
       } catch (error) {
-        // A broken connection ends the watch normally, as the server may do at any time. The caller then resumes it.
+        // Treat a broken connection as a normal end of the watch, because the server may close a watch at any time
+        // anyway. The caller then resumes it.
         if (error instanceof StatusError) throw error;
       }
     },

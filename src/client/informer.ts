@@ -51,8 +51,8 @@ export class Informer<T extends KubeObject> {
   }
 
   /**
-   * For a kind that a server of an earlier release, or a user's CRD, may not serve. If the server responds with 403 or
-   * 404, the informer counts as synced, keeps its cache, and lists again later.
+   * Allows the kind to be missing, for example on a server of an earlier release or if a CRD is not installed. If the
+   * server responds with 403 or 404, the informer counts as synced, keeps its cache, and retries the list later.
    */
   makeOptional(): this {
     this.#isOptional = true;
@@ -81,7 +81,7 @@ export class Informer<T extends KubeObject> {
     return this.#objects.get(key);
   }
 
-  /** Whether the cache is at least as new as this object, which a write has returned. */
+  /** Whether the cache has caught up with `object`, which is the result of a write. */
   hasSeen(object: AnyObserved): boolean {
     const seen = BigInt(this.#version || "0") >= BigInt(object.metadata.resourceVersion || "0");
     if (seen) return true;
@@ -90,7 +90,7 @@ export class Informer<T extends KubeObject> {
     return cached !== undefined && anyObserved<T>(cached).metadata.resourceVersion === object.metadata.resourceVersion;
   }
 
-  /** Sorted by key. */
+  /** Lists the cached objects, sorted by key. */
   list(namespace?: string): Observed<T>[] {
     if (namespace !== undefined) return this.byIndex(byNamespace, namespace);
     return this.#inOrder([...this.#objects.keys()].sort());
@@ -221,7 +221,7 @@ export interface InformerOptions {
   readonly clock: Clock;
   readonly random: Random;
   readonly log: Log;
-  /** If absent, all objects of the kind. */
+  /** Restricts the objects to cache. If absent, all objects of the kind are cached. */
   readonly select?: SelectOptions;
 }
 
@@ -232,7 +232,7 @@ export interface Handlers<T extends KubeObject> {
   delete?(object: Observed<T>): void;
 }
 
-/** The index that every informer has. */
+/** The name of the namespace index, which every informer has. */
 export const byNamespace = "namespace";
 
 const initialBackoffMs = 400;
@@ -274,7 +274,10 @@ class Index<T extends KubeObject> {
     this.#valuesByKey.delete(key);
   }
 
-  /** The sorted keys. They are cached until the set changes, because the same lists are requested often. */
+  /**
+   * Returns the sorted keys for an index value. The result is cached until the set changes, because the same lists are
+   * requested often.
+   */
   keys(value: string): readonly string[] {
     const sorted = this.#sorted.get(value);
     if (sorted !== undefined) return sorted;

@@ -13,18 +13,18 @@ export class Informers {
   readonly #running: Promise<void>[] = [];
   #signal: AbortSignal | undefined;
 
-  /** With `select`, every informer is restricted to it. */
+  /** If `options.select` is set, it applies to every informer. */
   constructor(options: InformerOptions) {
     this.#options = options;
   }
 
   of<T extends KubeObject>(kind: Kind<T>): Informer<T> {
     const name = `${kind.apiVersion}/${kind.plural}`;
-    // Sound: the entry for a kind's name is always an informer of that kind.
+    // Safe cast: the entry for a kind's name is always an informer of that kind.
     const existing = this.#informers.get(name) as Informer<T> | undefined;
     if (existing !== undefined) return existing;
     const informer = new Informer(kind, this.#options);
-    // Sound for the same reason: the entry is read only for the same kind.
+    // Safe cast: the entry is only ever read back for the same kind.
     this.#informers.set(name, informer as unknown as Informer<KubeObject>);
     if (this.#signal !== undefined) this.#run(name, this.#signal);
     return informer;

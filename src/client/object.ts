@@ -4,7 +4,7 @@ import type { KubeObject, Observed } from "../kinds/kind.ts";
 export type AnyObserved = Observed<KubeObject>;
 
 /**
- * Widens an object to the fields common to all kinds. Sound: `Observed<T>` has these fields for every T, but the
+ * Widens an object to the fields common to all kinds. Safe cast: `Observed<T>` has these fields for every T, but the
  * compiler cannot prove that for a generic T.
  */
 export function anyObserved<T extends KubeObject>(object: Observed<T>): AnyObserved {

@@ -19,14 +19,14 @@ async function clusterOf(...versions: string[]) {
   return { api, client };
 }
 
-test("a format is not used while a node is too old for it", async () => {
+test("rejects a format while a node is too old for it", async () => {
   const { client } = await clusterOf("v1.35.0+wherry.0.2.0.g1a2b3c4d", "v1.35.0+wherry.0.1.0");
   await expect(useFormat(client, "volume-holds")).rejects.toThrow('node "n1" runs 0.1.0');
   expect(await requiredRelease(client)).toBeUndefined();
   await checkVersion(client, "0.1.0");
 });
 
-test("a format is recorded once, and then older versions are rejected", async () => {
+test("rejects older versions once a format has been used", async () => {
   const { api, client } = await clusterOf("v1.35.0+wherry.0.2.0.g1a2b3c4d", "v1.34.0");
   await useFormat(client, "volume-holds");
   await useFormat(client, "volume-holds");
@@ -36,7 +36,7 @@ test("a format is recorded once, and then older versions are rejected", async ()
   await checkVersion(client, "0.2.0-dev+src.00ff00ff");
 });
 
-test("a format is not used while an upgrade may still return a node to an older version", async () => {
+test("rejects a format while an upgrade could still roll back to an older version", async () => {
   const { client } = await clusterOf("v1.35.0+wherry.0.2.0.g1a2b3c4d");
   await pinFormats(client, "0.1.0");
   await expect(useFormat(client, "agents")).rejects.toThrow("is in progress");

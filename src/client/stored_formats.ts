@@ -1,6 +1,7 @@
 /**
- * The gate for data that older releases would mishandle. Call `useFormat` before you store such data. It checks that
- * every node understands the format, and records its use, so that no node goes back to an older release afterwards.
+ * Guards stored data formats that older releases would mishandle. Call `useFormat` before storing such data. It checks
+ * that every node supports the format, and records that the format is in use, so that no node can be downgraded
+ * afterwards.
  */
 import { type ConfigMap, configMapKind } from "../kinds/core/config_map.ts";
 import { nodeKind } from "../kinds/core/node.ts";
@@ -31,7 +32,10 @@ export interface Requirement {
 
 const tooOld = (message: string) => new StatusError(409, "VersionTooOld", message);
 
-/** Rejects with 409 if a node is too old for the format, or if an upgrade may still leave it too old. */
+/**
+ * Records that the format is in use. Throws a 409 error if a node is too old for the format, or could still be too old
+ * when the current upgrade ends.
+ */
 export async function useFormat(client: Client, format: keyof typeof storedFormats): Promise<void> {
   const release = storedFormats[format];
   const problem = `cannot use ${format} until every node runs Wherry ${release} or later`;
@@ -49,19 +53,22 @@ export async function useFormat(client: Client, format: keyof typeof storedForma
   });
 }
 
-/** The newest release that the formats in use require. The record may list formats that this release does not know. */
+/**
+ * Returns the minimum release that supports all formats in use. The record may list formats that are unknown to this
+ * release.
+ */
 export async function requiredRelease(client: Client): Promise<Requirement | undefined> {
   return requirementOf(await read(client));
 }
 
-/** Rejects with 409 if a node that runs `version` would not understand the cluster's data. */
+/** Throws a 409 error if a node running `version` would not support the cluster's data. */
 export async function checkVersion(client: Client, version: string): Promise<void> {
   rejectIfTooOld(await read(client), version);
 }
 
 /**
- * Like `checkVersion`, but also blocks newer formats until `unpinFormats`. This function and `useFormat` write the same
- * object, so only one of them can win a race.
+ * Like `checkVersion`, but also blocks formats newer than `version` until `unpinFormats` is called. This function and
+ * `useFormat` write the same ConfigMap, so they cannot both succeed in a race.
  */
 export function pinFormats(client: Client, version: string): Promise<void> {
   return change(client, async (stored) => {
@@ -97,7 +104,7 @@ function rejectIfTooOld(stored: ConfigMap, version: string): void {
 
 async function read(client: Client): Promise<ConfigMap> {
   try {
-    // Sound: callers copy the object before changing it.
+    // Safe cast: callers copy the object before changing it.
     return (await client.get(configMapKind, formatsConfigMap)) as ConfigMap;
   } catch (error) {
     if (isNotFound(error)) return { metadata: { ...formatsConfigMap } };

@@ -1,12 +1,12 @@
 /**
- * The interface between a client and the API server. In process, it calls the server's registry directly, with
- * authentication, authorization and admission but without serialization. Over the network it is HTTPS
+ * The interface between a client and the API server. The in-process transport calls the server's registry directly,
+ * with authentication, authorization and admission but without serialization. The network transport uses HTTPS
  * (http_transport.ts).
  */
 export interface Transport {
   /**
-   * Sends one request and returns an object, a list or a Status. Rejects with StatusError. The result may be shared, so
-   * do not modify it. The transport takes ownership of `body`.
+   * Sends one request and returns an object, a list or a Status. Throws StatusError on failure. The result may be
+   * shared, so do not modify it. The transport takes ownership of `body`.
    */
   send(call: ApiCall, signal?: AbortSignal): Promise<unknown>;
   /**
@@ -32,7 +32,7 @@ export interface ApiCall {
   /** Query parameters by their names on the wire: limit, continue, labelSelector, fieldSelector, resourceVersion ... */
   readonly query?: Readonly<Record<string, string>> | undefined;
   readonly body?: unknown;
-  /** For patch. */
+  /** The patch's content type. Used only by the "patch" verb. */
   readonly patchType?: PatchType | undefined;
 }
 

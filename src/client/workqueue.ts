@@ -1,7 +1,7 @@
 import type { Clock, Timer } from "../env/clock.ts";
 import { backoffDelayMs } from "../lib/backoff.ts";
 
-/** Is notified as each key moves through the queue. */
+/** Receives a callback as each key moves through the queue. */
 export interface QueueObserver {
   added(key: string): void;
   taken(key: string): void;
@@ -30,7 +30,7 @@ export class WorkQueue {
   #closed = false;
   #observer: QueueObserver | undefined;
 
-  /** Retries wait `retryBaseMs`, doubled with each failure, up to `retryMaxMs`. */
+  /** The first retry waits `retryBaseMs`. The delay doubles with each failure, up to `retryMaxMs`. */
   constructor(clock: Clock, options: { readonly retryBaseMs?: number; readonly retryMaxMs?: number } = {}) {
     this.#clock = clock;
     this.#retryBaseMs = options.retryBaseMs ?? 5;

@@ -1,23 +1,32 @@
-/** Every annotation, label and other name under `wherry.io`. `scripts/tidy.ts` rejects one that is not listed here. */
+/**
+ * The registry of all annotations, labels and other names under `wherry.io`. `scripts/tidy.ts` rejects any name that is
+ * not listed here.
+ */
 
 /** The least privileged identity that can write a key. Administrators can write all of them. */
 export type Writer = "editor" | "node" | "admin" | "root";
 
-/** The widest scope that a key's value can affect. "shared" is a host name, a node port or a Compose network. */
+/**
+ * The widest scope that a key's value can affect. "shared" means a resource that namespaces share: a hostname, a node
+ * port or a Compose network.
+ */
 export type Reach = "object" | "namespace" | "shared" | "node" | "cluster";
 
 export interface Key {
   /** A trailing `*` matches any name. */
   readonly key: string;
   readonly type: "annotation" | "label" | "name" | "container label";
-  /** The kinds that have the key, or for the type "name", the field that holds it. "Pod" includes pod templates. */
+  /**
+   * The kinds that can have the key. "Pod" includes pod templates. If `type` is "name", this is the field that holds
+   * the name instead.
+   */
   readonly on: readonly string[];
   readonly writer: Writer;
   readonly reach: Reach;
   readonly effect: string;
   /**
-   * Valid values, for the tenant property test. It replaces {namespace}, {name}, {host}, {volume}, {uid} and {node}
-   * with those of another namespace.
+   * Valid values, used by the property test for tenant isolation. The test replaces {namespace}, {name}, {host},
+   * {volume}, {uid} and {node} with values from another namespace.
    */
   readonly examples: readonly string[];
 }

@@ -1,8 +1,13 @@
-/** Every operation that a node serves to other nodes. `scripts/tidy.ts` rejects one that is not listed here. */
+/**
+ * The registry of all operations that a node serves to other nodes. `scripts/tidy.ts` rejects any operation that is not
+ * listed here.
+ */
 
 export interface NodeOperation {
   readonly name: string;
-  /** As in the operation's definition. "admins" includes the servers. */
+  /**
+   * The identities that may call the operation. Must match the operation's definition. "admins" includes the servers.
+   */
   readonly allowed: "admins" | "servers";
   readonly effect: string;
 }

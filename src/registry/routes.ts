@@ -1,4 +1,4 @@
-/** Every HTTP route that Wherry serves. `scripts/tidy.ts` rejects one that is not listed here. */
+/** The registry of all HTTP routes that Wherry serves. `scripts/tidy.ts` rejects any route that is not listed here. */
 
 /** The identities that can call a route with the default roles. The access matrix test checks that no others can. */
 export type Callers =
@@ -166,14 +166,14 @@ export const routes: readonly Route[] = [
   ]),
 ];
 
-/** A handler that is mounted at a wildcard, and chooses among its routes itself. */
+/** A handler that is mounted at a wildcard path and does its own routing below that path. */
 export interface Dispatcher {
   /** The pattern that is registered with the router. */
   readonly mount: string;
   readonly file: string;
   /** A pattern that finds the routes in the file. Its groups are `path` and, optionally, `method`. */
   readonly cases: RegExp;
-  /** Precedes each `path`. */
+  /** The prefix to add to each matched `path`. */
   readonly prefix: string;
 }
 
@@ -201,14 +201,14 @@ export const dispatchers: readonly Dispatcher[] = [
 /** The mounts of the resource API. The access matrix has a row for each kind. */
 const resourceMounts = ["/api/*", "/apis/*"];
 
-/** Ignores the names of parameters, and a final slash. */
+/** Normalizes a route pattern for comparison, by removing parameter names and a trailing slash. */
 const shapeOf = (path: string) =>
   path
     .replace(/:\w+\{\.\+\}/, "*")
     .replace(/:\w+/g, ":")
     .replace(/(?<=.)\/$/, "");
 
-/** Whether the registry has a router's pattern. Without a method, or with "ALL", any listed method is enough. */
+/** Whether a router pattern is listed in the registry. If `method` is omitted or "ALL", any method matches. */
 export function isListedRoute(pattern: string, method = "ALL"): boolean {
   const optional = /^(.*)\/:\w+\?$/.exec(pattern)?.[1];
   if (optional !== undefined) return isListedRoute(optional, method) && isListedRoute(pattern.slice(0, -1), method);

@@ -35,7 +35,7 @@ export function commandWithSettings() {
 
 type SettingFlags = ReturnType<ReturnType<typeof commandWithSettings>["opts"]>;
 
-/** Returns only the settings that were given. */
+/** Converts the flags to a source change. Settings without a flag are left undefined. */
 export async function settingsOf(cli: Cli, flags: SettingFlags): Promise<SourceChange> {
   const read = async (file: string) =>
     new TextDecoder().decode(await readNamedFile(cli.env.disk, absolutePath(cli.env.workingDirectory, file)));
@@ -68,7 +68,7 @@ export async function settingsOf(cli: Cli, flags: SettingFlags): Promise<SourceC
   };
 }
 
-/** The keys of Kubernetes' basic-auth and ssh-auth Secrets, and of Flux's Secrets. */
+/** Maps Secret keys to credential fields. Covers Kubernetes basic-auth and ssh-auth Secrets, and Flux's Secrets. */
 const secretKeys: readonly (readonly [key: string, credential: keyof Credentials])[] = [
   ["username", "username"],
   ["password", "token"],

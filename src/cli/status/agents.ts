@@ -1,4 +1,4 @@
-/** The agents of a cluster, as a server sees them, and the agent on this host. */
+/** Reads the status of agent nodes: all agents as reported by a server, or the agent on this host. */
 
 import { z } from "zod";
 import { findLocalNode } from "../../additions/installation/local_node.ts";
@@ -50,7 +50,10 @@ export interface LocalAgent {
   readonly ready: { readonly status: string; readonly message?: string | undefined } | undefined;
 }
 
-/** Requests the agent's Node from every server. Undefined if `dataDir` is not an agent's, or cannot be read. */
+/**
+ * Checks the local agent's connectivity by requesting its Node from every server. Returns undefined if `dataDir` is not
+ * an agent's data directory, or cannot be read.
+ */
 export async function inspectLocalAgent({ env }: Pick<Cli, "env">, dataDir: string): Promise<LocalAgent | undefined> {
   const read = async (path: string) => new TextDecoder().decode(await env.disk.readFile(`${dataDir}/${path}`));
   const files = await Promise.all([
@@ -82,7 +85,10 @@ export async function inspectLocalAgent({ env }: Pick<Cli, "env">, dataDir: stri
   return { nodeName, servers, ready: servers.find(({ ready }) => ready !== undefined)?.ready };
 }
 
-/** The agent on this host, if the command has no kubeconfig with which to see the whole cluster. */
+/**
+ * Inspects the agent on this host, but only if there is no kubeconfig. With a kubeconfig, the command reports on the
+ * whole cluster instead.
+ */
 export async function agentWithoutKubeconfig(cli: Cli, dataDir?: string): Promise<LocalAgent | undefined> {
   if (
     await cli.session().then(

@@ -36,7 +36,10 @@ interface AlreadyRead {
   readonly closedRoutes: readonly ClosedRoute[];
 }
 
-/** Resolves to the API's error if a list cannot be read, because a partial view would show healthy apps as down. */
+/**
+ * Reads the health of all apps. If any list cannot be read, returns the API error instead, because partial data would
+ * make healthy apps look down.
+ */
 export async function readApps(
   cli: Cli,
   { pods, services, closedRoutes }: AlreadyRead,
@@ -71,7 +74,7 @@ export async function readApps(
 export async function readDiskFindings(cli: Cli): Promise<Finding[]> {
   const { api } = await cli.session();
   const forecast = await api.json({ method: "GET", path: legacyForecastPath }).catch(() => undefined);
-  // Sound: the server has validated each node's report.
+  // Safe cast: the server has validated each node's report.
   return isRecord(forecast) && Array.isArray(forecast.nodes)
     ? diskForecastFindings(forecast.nodes as Forecast["nodes"])
     : [];
@@ -87,7 +90,7 @@ export function appCounts(apps: readonly ClusterApp[]): string {
   );
 }
 
-/** This is the format of `-o json`. */
+/** Converts an app to its `-o json` representation. */
 export const appStatus = ({ namespace, kind, name, status: { state, ready, wanted, reason } }: ClusterApp) => ({
   namespace,
   kind,
@@ -100,7 +103,7 @@ export const appStatus = ({ namespace, kind, name, status: { state, ready, wante
 
 const findingsShown = 10;
 
-/** Problems come before warnings. */
+/** Formats the findings, with problems before warnings. */
 export function findingLines(findings: readonly Finding[]): string[] {
   const sorted = findings.toSorted((a, b) => Number(b.severity === "high") - Number(a.severity === "high"));
   const more = sorted.length - findingsShown;

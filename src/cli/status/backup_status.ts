@@ -1,12 +1,12 @@
-/** An item's backups, as `wherry status` reports them. */
+/** The backup status of a volume or other backed-up data, as shown by `wherry status`. */
 import type { BackupResult, ItemProtection } from "../../additions/diagnosis/storage/volume_protection.ts";
 import { formatTime } from "../../kinds/meta/timestamp.ts";
 import { humanDuration } from "../../lib/duration.ts";
 
-/** This is the format of `-o json`. */
+/** The backup status, as printed by `-o json`. */
 export interface BackupStatus {
   readonly result: BackupResult;
-  /** RFC 3339. */
+  /** The time of the last good backup, in RFC 3339 format. */
   readonly lastGood?: string | undefined;
   readonly ageSeconds?: number | undefined;
 }

@@ -1,7 +1,7 @@
 import { expect, test } from "bun:test";
 import { cloneReports } from "./clones.ts";
 
-test("a rejected clone is a problem for five minutes, and a warning for a day", () => {
+test("reports a rejected clone as a problem for five minutes, then as a warning for a day", () => {
   const refusedAt = "2026-01-01T00:00:00Z";
   const nodes = [{ name: "a1", clone: { address: "192.0.2.9", refusedAt } }, { name: "a2" }];
   const after = (minutes: number) => cloneReports(nodes, Date.parse(refusedAt) + minutes * 60_000);

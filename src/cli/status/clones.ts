@@ -2,7 +2,8 @@
 import { ageOf } from "../../lib/duration.ts";
 
 /**
- * A rejected clone exits, so its presence cannot be checked. It counts as a problem at first, and then as a warning.
+ * How long a rejected clone is reported as a problem, before it becomes a warning. This depends only on time, because a
+ * rejected clone exits and there is no way to check whether it still exists.
  */
 const problemMs = 5 * 60_000;
 const warningMs = 24 * 3_600_000;

@@ -12,9 +12,11 @@ import { ExitError, formatError, UsageError } from "../errors.ts";
 import { alignTabs, tableStops } from "../output/tab_writer.ts";
 import { printable } from "../output/table.ts";
 
-/** The interval of the small request that checks whether anything has changed. */
+/** How often to poll the cluster's resourceVersion for changes. */
 const pollMs = 500;
-/** Redraw periodically too, because ages and unreachable servers do not change the resourceVersion. */
+/**
+ * How often to redraw even without a change, because ages and server reachability do not affect the resourceVersion.
+ */
 const redrawMs = 5000;
 
 /** Shows `status`, failing pods and recent warnings on one screen, and redraws on changes until q or Ctrl-C. */
@@ -66,7 +68,8 @@ async function textOf(cli: Cli, status: (capturingCli: Cli) => Promise<unknown>)
     await print(await problemsText(cli));
   } catch (error) {
     if (!(error instanceof ExitError)) text.push(formatError(error));
-    // The status is unhealthy and has printed the cause. Add the details if the API still responds.
+    // ExitError means that the cluster is unhealthy and `status` has printed the cause. Add details if the API still
+    // responds.
     else await print(await problemsText(cli).catch(() => ""));
   }
   return text.join("\n");

@@ -43,7 +43,10 @@ export function faultToleranceText({ members, tolerates, hasQuorum }: Members): 
     : `${counted}: tolerates the loss of ${tolerates} more`;
 }
 
-/** The unreachable members and their downtime; "" if there are none. Includes a witness, which has no Node. */
+/**
+ * Lists the unreachable members and their downtime, or returns "" if there are none. Includes witnesses, which have no
+ * Node object.
+ */
 export function unreachableMembersText({ members }: Members, nowMs: number): string {
   const lost = members.filter(({ connected }) => !connected);
   return lost

@@ -6,12 +6,12 @@ import type { Item } from "../../additions/inventory/item.ts";
 import { printable } from "../output/table.ts";
 import { type BackupStatus, backupStatus, backupText } from "./backup_status.ts";
 
-/** This is the format of `-o json`. */
+/** The report, as printed by `-o json`. */
 export interface OtherDataReport {
   readonly otherData: readonly (Pick<Item, "id" | "kind" | "title" | "namespace" | "node"> & {
     readonly backup: BackupStatus;
   })[];
-  /** The informational findings about data that backups leave out. The others are among the volume problems. */
+  /** Low-severity findings about data that is not backed up. More severe findings are reported as volume problems. */
   readonly backupNotes: readonly Finding[];
 }
 
@@ -26,7 +26,10 @@ export function otherDataReport(input: ProtectionInput & { readonly nowMs: numbe
   return { otherData, backupNotes };
 }
 
-/** Omits successfully saved images and skipped host paths, because there can be many. A note counts the host paths. */
+/**
+ * Formats the "Other data" lines. Omits backed-up images and skipped host paths, because there can be many. Skipped
+ * host paths are counted in a separate note.
+ */
 export function otherDataLines({ otherData }: OtherDataReport): string[] {
   const shown = otherData.filter(({ kind, backup: { result } }) =>
     kind === "image"

@@ -13,7 +13,7 @@ import { printable } from "../output/table.ts";
 import { volumeCluster } from "../volumes/volume_cluster.ts";
 import { type BackupStatus, backupStatus, backupText } from "./backup_status.ts";
 
-/** This is the format of `-o json`. A field that does not apply, or is unknown, is absent. */
+/** A volume's status, as printed by `-o json`. Fields that do not apply or are unknown are omitted. */
 export interface VolumeStatus {
   readonly namespace: string;
   readonly claim: string;
@@ -72,7 +72,10 @@ function volumeStatus(row: VolumeProtection, copyAgeMs: number | undefined, nowM
   };
 }
 
-/** `otherData` goes between the volumes and the problems, which concern both. */
+/**
+ * Formats the volumes, then the `otherData` lines, then the problems. The problems come last, because they can concern
+ * either.
+ */
 export function volumeLines({ volumes, volumeProblems }: VolumesReport, otherData: readonly string[] = []): string[] {
   const width = Math.max(0, ...volumes.map(({ namespace, claim }) => `${namespace}/${claim}`.length));
   const rows = volumes.map(({ namespace, claim, node, backup, replication }) => {

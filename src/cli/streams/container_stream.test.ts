@@ -53,7 +53,7 @@ const exit = (code: number) =>
   );
 
 describe("exec", () => {
-  test("forwards stdout and stderr, and requests the first container with the command unchanged", async () => {
+  test("runs the command in the first container and forwards stdout and stderr", async () => {
     const remote = container([encode(1, "out"), encode(2, "err"), success]);
     const { code, out, err } = await wherry(["exec", "web", "--", "ls", "-l", "a b"], {
       respond,
@@ -127,7 +127,7 @@ describe("exec", () => {
     expect({ code, err }).toEqual({ code: 1, err: "Error from server (InternalError): no such container\n" });
   });
 
-  test("requires --, and lists the pod's containers for an unknown one", async () => {
+  test("rejects a missing -- and an unknown container", async () => {
     expect((await wherry(["exec", "web", "ls"], { respond })).code).toBe(2);
     const { err } = await wherry(["exec", "web", "-c", "no", "--", "ls"], { respond });
     expect(err).toBe("error: container no not found in pod web; it has nginx, side\n");

@@ -4,7 +4,7 @@ import type { Terminal } from "../../env/terminal.ts";
 import { readStatus } from "../../kinds/meta/read_status.ts";
 import { isRecord } from "../../lib/record.ts";
 
-/** The only supported subprotocol, because no other can half-close standard input. */
+/** Only v5 is supported, because earlier subprotocols cannot half-close standard input. */
 export const channelProtocols = ["v5.channel.k8s.io"];
 
 const [stdin, stdout, stderr, statusChannel, resize, halfClose] = [0, 1, 2, 3, 4, 255];

@@ -16,8 +16,7 @@ export interface StreamFlags {
 }
 
 /**
- * Runs exec or attach, connected to `terminal`, until the process exits. Rejects with ExitError if its exit code is not
- * 0.
+ * Runs exec or attach, connected to `terminal`, until the process exits. Throws ExitError if the exit code is not 0.
  */
 export async function streamPod(
   cli: Cli,

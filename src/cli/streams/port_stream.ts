@@ -1,14 +1,15 @@
 import type { RawConnection, WebSocketClientConnection } from "../../env/http.ts";
 
-/** Only v5 can half-close. With v4, the server sees the end of input only when the connection closes. */
+/**
+ * The port-forward subprotocols. Only v5 can half-close; with v4, the server sees the end of input only when the
+ * connection closes.
+ */
 const [v4Protocol, v5Protocol] = ["v4.channel.k8s.io", "v5.channel.k8s.io"];
 export const portProtocols = [v5Protocol, v4Protocol];
 
 const [data, errors] = [0, 1];
 
-/**
- * Pipes a local connection to and from a pod's port until both sides close. Rejects with the server's error, if any.
- */
+/** Pipes a local connection to and from a pod's port until both sides close. Throws if the server reports an error. */
 export async function streamPort(local: RawConnection, pod: WebSocketClientConnection): Promise<void> {
   const sending = (async () => {
     for await (const bytes of local.input) {
@@ -35,7 +36,7 @@ export async function streamPort(local: RawConnection, pod: WebSocketClientConne
     if (failure !== "") throw new Error(failure);
     local.end();
   } catch (error) {
-    // Close both sides, so that neither waits for the one that failed.
+    // Close both connections, so that the working side does not wait for the failed side.
     local.close();
     pod.close(1000);
     throw error;

@@ -116,7 +116,10 @@ export async function showPods(cli: Cli, options: TopPodsOptions): Promise<void>
   return cli.print(usageTable([...titles, "CPU(cores)", "MEMORY(bytes)"], rows, headers));
 }
 
-/** Includes deleted pods, unless a selector is given, because their labels are no longer known. */
+/**
+ * Builds the rows for past pod usage. Deleted pods are included only if there is no selector, because their labels are
+ * no longer known.
+ */
 async function pastPodRows(
   cli: Cli,
   { name, selector: labelSelector, fieldSelector, sortBy, containers }: TopPodsOptions,

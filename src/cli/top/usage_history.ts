@@ -1,4 +1,4 @@
-/** Past resource usage. Each node retains 24 hours of it and is queried separately. */
+/** Reads past resource usage. Each node stores its own last 24 hours, and is queried separately. */
 
 import {
   type PastUsage,

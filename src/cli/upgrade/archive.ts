@@ -12,14 +12,17 @@ export interface LocalArchive extends ArchiveInfo {
   readonly path: string;
 }
 
-/** Unlike `Disk`, this does not need write permission, and does not hold the file in memory. */
+/**
+ * Streams a file, following symlinks. Avoids `Disk`, which would need write permission or load the whole file into
+ * memory.
+ */
 async function* read(cli: Cli, path: string): AsyncGenerator<Uint8Array> {
   const directory = path.slice(0, path.lastIndexOf("/")) || "/";
   for await (const entry of cli.env.files.walk(path))
     yield* entry.type === "symlink" ? read(cli, absolutePath(directory, entry.target ?? "")) : entry.read();
 }
 
-/** Replaces each directory with the release archives in it. */
+/** Expands each directory argument to the release archives that it contains. File arguments are returned unchanged. */
 export async function findArchives(cli: Cli, given: readonly string[]): Promise<string[]> {
   const { files, disk, workingDirectory } = cli.env;
   const found: string[] = [];
@@ -40,7 +43,9 @@ export async function findArchives(cli: Cli, given: readonly string[]): Promise<
   return found;
 }
 
-/** Compares the file with `expected`, or else with its line in the SHA256SUMS file beside it. */
+/**
+ * Verifies the file's SHA-256 checksum against `expected`, or else against the SHA256SUMS file in the same directory.
+ */
 export async function verifyArchive(cli: Cli, file: string, expected: string | undefined): Promise<LocalArchive> {
   const path = absolutePath(cli.env.workingDirectory, file);
   if ((await cli.env.files.kindOf(path)) !== "file") throw new Error(`cannot read the archive ${file}: no such file`);

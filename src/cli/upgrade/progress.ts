@@ -52,7 +52,9 @@ export function upgradeLines({ archive, version, backup, nodes, startedAt, start
   ];
 }
 
-/** Prints each change until the upgrade ends. The server restarts meanwhile, so failed requests are repeated. */
+/**
+ * Prints progress until the upgrade ends. Failed requests are retried, because the server restarts during the upgrade.
+ */
 export async function followUpgrade(cli: Cli, started: Upgrade): Promise<void> {
   const { clock } = cli.env;
   const printed = new Set<string>();

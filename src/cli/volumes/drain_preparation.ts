@@ -1,4 +1,8 @@
-/** The first step of `wherry drain`: a pod is evicted only once its replicated volumes are ready to follow it. */
+/**
+ * The first step of `wherry drain`: before a pod is evicted, prepares its replicated volumes to move to another server.
+ * The "holder" is the node with a volume's live data, and the "standby" is the node with its copy. Volumes that must
+ * move together form a "group".
+ */
 import { isReady } from "../../additions/diagnosis/pod_view.ts";
 import { takeInventory } from "../../additions/inventory/inventory.ts";
 import type { VolumeCluster } from "../../additions/volumes/cluster.ts";
@@ -27,21 +31,22 @@ import { describeHold, holdOf } from "../../kinds/storage/volume_hold.ts";
 import type { Cli } from "../cli.ts";
 import { volumeCluster } from "./volume_cluster.ts";
 
-/** `catchUpMs` is the time for a lagging standby to catch up, and `recordMs` for the holder to record that. */
+/** How long to wait for a lagging standby to catch up. */
 const catchUpMs = 60_000;
+/** How long to then wait for the holder to record that the volume is protected. */
 const recordMs = 3000;
 const dayMs = 86_400_000;
 
 export interface Preparation {
   /** The reasons why volume groups cannot be moved. */
   readonly errors: readonly string[];
-  /** The volumes that need not leave, because their workload has a replica on every other server. */
+  /** The volumes that can stay on the node, because their workload already has a replica on every other server. */
   readonly staying: readonly string[];
 }
 
 /**
- * Gives each group that the pods use a current copy on a server where they can run. A volume without a standby stays,
- * as a local volume does.
+ * Ensures that each volume group used by `pods` has an up-to-date copy on a server where the pods can run. A volume
+ * without a standby stays on the node, like a local volume.
  */
 export async function prepareVolumesToLeave(
   cli: Cli,
@@ -82,13 +87,13 @@ export async function prepareVolumesToLeave(
         errors.push(`cannot move ${claims.join(" and ")} (use --allow-downtime to evict the pods anyway): ${problem}`);
     }
   } catch (error) {
-    // Draining does not require permissions for volumes.
+    // Ignore these errors, because a user does not need access to volumes to drain a node.
     if (!isForbidden(error) && !isNotFound(error)) throw error;
   }
   return { errors, staying };
 }
 
-/** Whether each of the group's pods has a ready replica on all of the servers, and no replica that is down. */
+/** Whether each pod of the group has a ready replica on every one of `servers`, and none of its replicas is down. */
 function isRunningOnAll(
   { workloads }: ReplicaGroup,
   pods: readonly Observed<Pod>[],
@@ -135,7 +140,10 @@ async function prepareGroup(
   return (await waitForRound(cluster, names, Math.min(remainingMs(), catchUpMs))) ?? whyNotProtected(cluster, names);
 }
 
-/** Checks the replica records, because a replication round can succeed but omit files, as in a nested subvolume. */
+/**
+ * Waits for the volumes to become Protected, and returns the reason if they do not. A successful replication round is
+ * not enough, because it can omit files, such as those in a nested subvolume.
+ */
 async function whyNotProtected(
   { client, clock }: VolumeCluster,
   names: readonly string[],

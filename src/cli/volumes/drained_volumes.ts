@@ -1,4 +1,4 @@
-/** The last step of `wherry drain`. The leader moves replicated volumes off a drained node; this waits for that. */
+/** The last step of `wherry drain`: waits while the leader moves replicated volumes off the drained node. */
 import { sleep } from "../../env/clock.ts";
 import { nodeKind } from "../../kinds/core/node.ts";
 import { persistentVolumeKind } from "../../kinds/core/persistent_volume.ts";
@@ -8,7 +8,10 @@ import type { Cli } from "../cli.ts";
 import { volumeCluster } from "./volume_cluster.ts";
 
 const pollMs = 200;
-/** The leader starts a move immediately if it can, so a volume without progress for this long is considered stuck. */
+/**
+ * How long a volume may make no progress before it is considered stuck. The leader starts a move immediately if a move
+ * is possible.
+ */
 const startTimeoutMs = 15_000;
 const movingStates: readonly string[] = ["Switching", "Promoting", "Copying"];
 
@@ -17,7 +20,10 @@ function whyStuck({ state, standby, reason }: ReplicaRecord): string {
   return `a pod still uses it, or its standby ${standby} is cordoned, is not ready or cannot run its pods`;
 }
 
-/** Resolves to the reasons why the drain has failed. A volume without a standby stays, as a local volume does. */
+/**
+ * Waits until the replicated volumes have moved off `node`, and returns an error message for each volume that has not.
+ * A volume without a standby stays on the node, like a local volume.
+ */
 export async function waitForVolumesToLeave(
   cli: Cli,
   node: string,
@@ -26,7 +32,7 @@ export async function waitForVolumesToLeave(
 ): Promise<string[]> {
   const { client, clock } = await volumeCluster(cli);
   const { items } = await client.listAll(persistentVolumeKind).catch((error) => {
-    // Draining does not require permissions for volumes.
+    // Ignore these errors, because a user does not need access to volumes to drain a node.
     if (isForbidden(error) || isNotFound(error)) return { items: [] };
     throw error;
   });

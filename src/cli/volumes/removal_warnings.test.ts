@@ -19,7 +19,7 @@ function warning(change: Partial<ReplicaRecord>, node: string, copies: Remaining
   )[1];
 }
 
-test("removing a member distinguishes a lost volume, a copy to promote and a lost standby", () => {
+test("the warning differs for a lost volume, a promotable copy and a lost standby", () => {
   expect(warning({}, "a")).toContain("shop/db has no complete copy on a reachable node, so the cluster loses it");
   const behind = { standby: "b", state: "Behind" } as const;
   const copy = { node: "b", volume: "pv-db", ageMs: 300_000 };
@@ -28,18 +28,18 @@ test("removing a member distinguishes a lost volume, a copy to promote and a los
   expect(warning(behind, "c")).toBeUndefined();
 });
 
-test("offers a copy based on the nodes' pools, not on the replica record", () => {
+test("suggests a copy that a node actually has, regardless of the replica record", () => {
   expect(warning({ standby: "b", state: "Protected" }, "a")).toContain("has no complete copy");
   const former = { node: "c", volume: "pv-db", ageMs: 5000 };
   expect(warning({ standby: "b", state: "Copying" }, "a", [former])).toEndWith("wherry volume promote pv-db --to c");
 });
 
-test("host paths are lost with their node too", () => {
+test("warns that the node's host paths are lost", () => {
   const items = takeInventory({ pods: [pod("db", podSpec(["/srv/pg", "/var/run/docker.sock"]))] });
   expect(removalWarnings(items, "n1", []).slice(1, -1)).toEqual(["  shop (host path)  unknown size  /srv/pg"]);
 });
 
-test("the warning names pods that freeze, and a copy that lacks the rest of its group", () => {
+test("warns about frozen pods and about copies from different points in time", () => {
   const record = { standby: "b", state: "Protected" } as const;
   const copy = { node: "b", volume: "pv-db", ageMs: 5000 };
   expect(warning({ ...record, armed: true }, "a", [copy])).toMatch(/pods there freeze.*only if three votes remain/);

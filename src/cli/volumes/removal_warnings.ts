@@ -4,16 +4,19 @@ import { replicaRecordOf } from "../../kinds/storage/replicated.ts";
 import { humanDuration } from "../../lib/duration.ts";
 import { printable } from "../output/table.ts";
 
-/** A complete copy of a volume on a node that stays. */
+/** A complete copy of a volume on a node that remains in the cluster. */
 export interface RemainingCopy {
   readonly node: string;
   readonly volume: string;
   readonly ageMs: number;
-  /** True if the node lacks the workload's other volumes from the same instant. */
+  /** True if the node does not have copies of the workload's other volumes from the same point in time. */
   readonly isMixed?: boolean;
 }
 
-/** The warning for volumes with automatic failover: a removed node cannot renew their leases, so their pods freeze. */
+/**
+ * The warning for volumes with automatic failover. A removed node cannot renew the volumes' leases, so the pods that
+ * use them are frozen.
+ */
 export const freezeNote = "Its pods there freeze";
 
 const section = (heading: string, lines: readonly string[], ...advice: string[]): string[] =>

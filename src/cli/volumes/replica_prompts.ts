@@ -9,7 +9,10 @@ import { isNotFound } from "../../kinds/meta/status_error.ts";
 import type { Cli } from "../cli.ts";
 import { UsageError } from "../errors.ts";
 
-/** Accepts a claim in the current namespace, or a PersistentVolume, which need not exist any more. */
+/**
+ * Resolves an argument to a PersistentVolume name. Accepts a claim in the current namespace, or the name of a
+ * PersistentVolume, even a deleted one.
+ */
 export async function volumeNameOf(cli: Cli, client: Client, argument: string): Promise<string> {
   const name = argument.replace(/^pvc?\//, "");
   if (argument.startsWith("pv/")) return name;
@@ -23,7 +26,8 @@ export async function volumeNameOf(cli: Cli, client: Client, argument: string): 
   const volume = await client.get(persistentVolumeKind, { name: volumeName }).catch((error) => {
     if (!isNotFound(error)) throw error;
   });
-  // A deleted PersistentVolume can still have copies. Trust the claim's phase then, because only the binder sets it.
+  // A deleted PersistentVolume can still have copies. In that case rely on the claim's phase, which only the volume
+  // binder sets.
   if (volume === undefined ? claim.status.phase === "Pending" : !volumeOfClaim(claim, [volume]))
     throw new Error(
       `claim "${namespace}/${name}" is not bound to the volume ${volumeName}; see "wherry describe pvc ${name}"`,

@@ -14,7 +14,10 @@ import type { Cli } from "../cli.ts";
 import { UsageError } from "../errors.ts";
 import { alignTabs, describeStops } from "../output/tab_writer.ts";
 
-/** Accepts "TYPE NAME" and "TYPE/NAME", with kubectl's names for the types, and "path /DIRECTORY". */
+/**
+ * Parses the arguments that name a deleted item: "TYPE NAME" or "TYPE/NAME", with kubectl's type names, or "path
+ * /DIRECTORY".
+ */
 export async function parseSubject(cli: Cli, first: string, second: string | undefined) {
   if (first === "path") {
     if (!second?.startsWith("/")) throw new UsageError('give an absolute path, as in "path /srv/shop/pgdata"');
@@ -53,7 +56,7 @@ export function trashTable(deletions: readonly Deletion[], nowMs: number): strin
   );
 }
 
-/** Prints the table, and for each deletion that does not expire, why and how to get it back. */
+/** Prints the trash table. For each entry that never expires, also prints the reason and how to restore it. */
 export async function printTrashTable(cli: Cli, deletions: readonly Deletion[]): Promise<void> {
   await cli.print(trashTable(deletions, cli.env.clock.now()));
   for (const deletion of deletions) {

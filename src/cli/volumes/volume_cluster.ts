@@ -1,4 +1,4 @@
-/** Gives a command the typed client and the node caller that the code in `volumes/` works with. */
+/** Builds the `VolumeCluster` that the code in `volumes/` needs: a typed API client, and a way to call the nodes. */
 import { connectedCluster, type VolumeCluster } from "../../additions/volumes/cluster.ts";
 import type { Cli } from "../cli.ts";
 

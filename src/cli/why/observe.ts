@@ -35,8 +35,8 @@ import type { DiagnosisTarget } from "./target.ts";
 import { ownersOf, workloadView } from "./workload.ts";
 
 /**
- * Reads the input of a diagnosis. Skips what the user may not read, so that permission to view an application is enough
- * to diagnose it.
+ * Reads the cluster state needed for a diagnosis. Skips objects that the user may not read, so that permission to view
+ * an application is enough to diagnose it.
  */
 export async function observe(cli: Cli, { kind, object }: DiagnosisTarget): Promise<Observation> {
   const session = await cli.session();
@@ -78,7 +78,7 @@ export async function observe(cli: Cli, { kind, object }: DiagnosisTarget): Prom
       ? []
       : ingressesTo(relatedServices, await emptyIfForbidden(readList(api, ingressKind, namespace)));
   const [, allJobs = []] = parts;
-  // Sound: these objects were listed as Jobs.
+  // Safe cast: these objects were listed as Jobs.
   const jobs = (allJobs as readonly unknown[] as readonly Observed<Job>[]).filter(({ metadata }) =>
     [metadata, ...owners.ancestors(metadata)].some(({ uid }) => uid === object.metadata?.uid),
   );
@@ -129,8 +129,8 @@ export async function observe(cli: Cli, { kind, object }: DiagnosisTarget): Prom
 const historyPeriodMs = 7 * 86_400_000;
 
 /**
- * Reads the event history. A node's events are in the default namespace. Empty if the server has no history, because it
- * is an earlier release or the history is disabled.
+ * Reads the event history of a namespace. Node events are in the default namespace. Returns an empty list if the server
+ * runs an earlier release or has the history disabled.
  */
 export async function pastEvents(
   api: Session["api"],
@@ -198,7 +198,7 @@ async function configTimesOf({ api, namespace }: Session, pods: readonly Observe
     const name = path.slice(path.indexOf("/") + 1);
     const resource = resourcePath(kind === "Secret" ? secretKind : configMapKind, namespace, name);
     const response = await api.json({ method: "GET", path: resource, accept: metadataOnly }).catch(() => undefined);
-    // Sound: the server returns a validated object.
+    // Safe cast: the server returns a validated object.
     const metadata = (response as AnyObject | undefined)?.metadata;
     const createdMs = timeMs(metadata?.creationTimestamp);
     if (metadata === undefined || createdMs === undefined) return [];

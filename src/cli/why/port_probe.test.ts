@@ -5,7 +5,7 @@ import { isPortClosed } from "./port_probe.ts";
 
 const clock: Clock = { now: () => 0, monotonicMs: () => 0, schedule: () => ({ cancel: () => undefined }) };
 
-/** A pod that responds only once the client has half-closed the connection. */
+/** Probes a fake pod that responds only after the client has half-closed the connection. */
 function probe(errorText: string): Promise<boolean> {
   const halfClosed = Promise.withResolvers<void>();
   async function* messages() {
@@ -16,12 +16,12 @@ function probe(errorText: string): Promise<boolean> {
     if (frame.join() === "255,0") halfClosed.resolve();
   };
   const connection = { protocol: "v5.channel.k8s.io", messages: messages(), send, close: () => undefined };
-  // Sound: the probe uses nothing else.
+  // Safe cast: the probe calls only `webSocket`.
   const api = { webSocket: async () => connection } as unknown as ApiConnection;
   return isPortClosed({ api, clock }, { namespace: "shop", name: "web" }, 80);
 }
 
-test("a probe half-closes its connection, and reports a port as closed only if the connection is refused", async () => {
+test("reports a port as closed only if the connection is refused", async () => {
   expect(await probe("")).toBe(false);
   expect(await probe("error forwarding port 80 to pod: timed out")).toBe(false);
   expect(await probe("error forwarding port 80 to pod: connection refused")).toBe(true);

@@ -4,8 +4,9 @@ import { podKind } from "../../kinds/core/pod.ts";
 import { portProtocols } from "../streams/port_stream.ts";
 
 /**
- * The node retries a refused connection from a helper process inside the pod, which can take seconds on a busy host.
- * An open port rarely costs this much, because most servers close a connection that the client has half-closed.
+ * The probe timeout. It is long because the node retries a refused connection from a helper process inside the pod,
+ * which can take seconds on a busy host. Probing an open port rarely takes this long, because most servers close the
+ * connection once the client has half-closed it.
  */
 const timeoutMs = 3000;
 const [v5Protocol] = portProtocols;

@@ -1,4 +1,7 @@
-/** Reads the parts of an app's reachability that its Services and Ingresses do not show. */
+/**
+ * Checks whether an app is reachable, using data beyond its Service and Ingress objects: events, TLS Secrets and port
+ * probes.
+ */
 
 import {
   ingressEventSelector,
@@ -19,7 +22,7 @@ import { isRecord } from "../../lib/record.ts";
 import type { Cli } from "../cli.ts";
 import { isPortClosed } from "./port_probe.ts";
 
-/** Reads the events of Ingresses, and only the metadata of Secrets. Omits what the user may not read. */
+/** Reads Ingress events and the metadata of TLS Secrets. Omits anything that the user may not read. */
 export async function readIngressChecks(
   api: ApiConnection,
   ingresses: readonly Observed<Ingress>[],
@@ -35,7 +38,7 @@ export async function readIngressChecks(
       .json({ method: "GET", path, accept: metadataList, query: query({ fieldSelector: tlsSecretSelector }) })
       .catch(() => undefined),
   ]);
-  // Sound: the items of a list have metadata.
+  // Safe cast: the items of a list have metadata.
   return { events, tlsSecrets: isRecord(secrets) ? ((secrets.items ?? []) as readonly Named[]) : undefined };
 }
 

@@ -3,10 +3,12 @@ import { humanDuration } from "../../lib/duration.ts";
 import { printable } from "../output/table.ts";
 import { wrapText } from "../output/word_wrap.ts";
 
-/** The number of timeline steps to print. `-o json` has all of them. */
+/** The maximum number of timeline steps to print. `-o json` includes every step. */
 const stepsShown = 12;
 
-/** Formats a diagnosis: the problem first, and the fix last, next to the prompt. */
+/**
+ * Formats a diagnosis. The problem comes first and the fix comes last, so that the fix is right above the shell prompt.
+ */
 export function whyText(diagnosis: Diagnosis, nowMs: number, width: number): string {
   const inNamespace = diagnosis.namespace === undefined ? "" : ` in ${diagnosis.namespace}`;
   const text = [`${diagnosis.subject}${inNamespace}: ${diagnosis.state}`];

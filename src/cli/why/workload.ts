@@ -24,13 +24,13 @@ interface Owned {
   readonly ownerReferences?: readonly (Owner & { readonly controller?: boolean | undefined })[] | undefined;
 }
 
-/** Resolves ownership: a pod's ReplicaSet and its Deployment, or a Job's CronJob. */
+/** Indexes objects by UID, to follow ownership chains such as pod -> ReplicaSet -> Deployment or Job -> CronJob. */
 export function ownersOf(parts: readonly AnyObject[]) {
   const byUid = new Map(parts.map((part) => [part.metadata?.uid ?? "", part]));
   const ancestors = (metadata: Owned): Owner[] => {
     const owner = metadata.ownerReferences?.find(({ controller }) => controller === true);
     if (owner === undefined) return [];
-    // Sound: the server checked its metadata against the published type.
+    // Safe cast: the server has validated the object's metadata.
     const next = byUid.get(owner.uid)?.metadata as Owned | undefined;
     return [owner, ...(next === undefined ? [] : ancestors(next))];
   };
@@ -51,7 +51,7 @@ export async function workloadView(
 ): Promise<WorkloadView | undefined> {
   const spec = isRecord(object.spec) ? object.spec : {};
   const inner = isRecord(spec.jobTemplate) && isRecord(spec.jobTemplate.spec) ? spec.jobTemplate.spec : spec;
-  // Sound: the server has validated the workload's pod template.
+  // Safe cast: the server has validated the workload's pod template.
   const template = inner.template as DeepReadonly<PodTemplateSpec> | undefined;
   if (template?.spec === undefined) return undefined;
   const session = await cli.session();
@@ -59,7 +59,7 @@ export async function workloadView(
   const type = kind.kind;
   const revised =
     type === "Deployment" || type === "StatefulSet" || type === "DaemonSet"
-      ? // Sound: objects of these kinds were checked by the server.
+      ? // Safe cast: the server has validated objects of these kinds.
         ({ type, object: object as unknown as Observed<Deployment & StatefulSet & DaemonSet> } as Workload)
       : undefined;
   const history = revised === undefined ? [] : await rolloutHistory(session, revised).catch(() => []);

@@ -3,17 +3,20 @@ import type { AnyKind } from "../../kinds/kind.ts";
 
 /** Untyped API access: any kind, any path, Tables and streams. */
 export interface RestClient {
-  /** Sends one request and parses the JSON response. Rejects with StatusError, or with ConnectionFailed. */
+  /** Sends one request and parses the JSON response. Throws StatusError or ConnectionFailed. */
   json(request: ApiRequest, signal?: AbortSignal): Promise<unknown>;
-  /** The response's bytes as they arrive, for logs and watches. Rejects as `json` does. */
+  /** Streams the response body, for logs and watches. Throws the same errors as `json`. */
   stream(request: ApiRequest, signal?: AbortSignal): Promise<AsyncIterable<Uint8Array>>;
-  /** "https://127.0.0.1:6443". */
+  /** The server's URL, such as "https://127.0.0.1:6443". */
   readonly server: string;
 }
 
 /** The CLI's connection, which can also proxy requests and open WebSockets. */
 export interface ApiConnection extends RestClient {
-  /** Forwards a request with our credentials in place of its own. Rejects with the reason if there is no response. */
+  /**
+   * Forwards a request to the API server, replacing its credentials with this connection's. Throws if there is no
+   * response.
+   */
   relay(request: RelayedApiRequest): Promise<RelayedResponse>;
   webSocket(path: string, query: Query, protocols: readonly string[]): Promise<WebSocketClientConnection>;
 }
@@ -35,7 +38,7 @@ export interface ApiRequest {
   readonly contentType?: string;
   /** Sent as JSON. */
   readonly body?: unknown;
-  /** Receives the texts of the Warning header, in place of the client's own handler. */
+  /** Receives each message in the Warning header, instead of the client's default handler. */
   readonly warn?: (text: string) => void;
 }
 

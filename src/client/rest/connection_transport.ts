@@ -28,7 +28,7 @@ export function connectionTransport(api: RestClient): Transport {
           const lines = (rest + decoder.decode(chunk, { stream: true })).split("\n");
           rest = lines.pop() ?? "";
           for (const line of lines.filter((each) => each !== "")) {
-            // The server sends only watch events here.
+            // Safe cast: the server sends only watch events here.
             const event = parseJson(line) as TransportEvent | { readonly type: "ERROR"; readonly object: unknown };
             if (event.type === "ERROR") throw readStatus(500, JSON.stringify(event.object));
             yield event;

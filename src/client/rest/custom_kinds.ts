@@ -2,10 +2,13 @@ import { type AnyKind, apiVersionOf, connectVerbs } from "../../kinds/kind.ts";
 import { message } from "../../kinds/schema.ts";
 import type { DiscoveredGroup } from "./discovery.ts";
 
-/** Clients have no schema for custom resources: the server validates them and supplies the columns. */
+/**
+ * An empty schema. The client needs no schema for custom resources, because the server validates them and supplies the
+ * table columns.
+ */
 const unknownFields = message("custom", {});
 
-/** The discovered resources as kinds, for `KindRegistry.setCustom`, which ignores those that are built in. */
+/** Converts discovered resources to kinds for `KindRegistry.setCustom`, which ignores any built-in kinds among them. */
 export function customKinds(groups: readonly DiscoveredGroup[]): AnyKind[] {
   return groups.flatMap(({ metadata, versions }) =>
     versions.flatMap(({ version, resources }) =>

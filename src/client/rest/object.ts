@@ -23,7 +23,10 @@ export interface AnyMeta {
   readonly [field: string]: unknown;
 }
 
-/** Sound: the server responds with a JSON object whose metadata has the published types. */
+/**
+ * Treats a response as an object. Safe cast: the server responds with a JSON object whose metadata has the published
+ * types.
+ */
 export function anyObject(response: unknown): AnyObject {
   return response as AnyObject;
 }
@@ -49,7 +52,7 @@ export async function readObject<T extends KubeObject>(
   name: string,
 ): Promise<Observed<T>> {
   const response = await api.json({ method: "GET", path: resourcePath(kind, namespace, name) });
-  // Sound: the object at this path was validated against the kind's schema.
+  // Safe cast: the object at this path was validated against the kind's schema.
   return response as Observed<T>;
 }
 
@@ -60,11 +63,11 @@ export async function readList<T extends KubeObject>(
   select: { readonly labelSelector?: string | undefined; readonly fieldSelector?: string | undefined } = {},
 ): Promise<readonly Observed<T>[]> {
   const { items } = await readItems(api, { method: "GET", path: resourcePath(kind, namespace), query: query(select) });
-  // Sound: a list holds objects of its kind, from which the server omits only apiVersion and kind.
+  // Safe cast: the list's items are objects of this kind, and lack only apiVersion and kind.
   return items.map((item) => ({ ...item, apiVersion: kind.apiVersion, kind: kind.kind }) as unknown as Observed<T>);
 }
 
-/** All pages of a list. */
+/** Fetches all pages of a list. */
 async function readItems(
   api: RestClient,
   request: ApiRequest,
@@ -93,12 +96,12 @@ export async function readAnyList(
   return { items: items.map((item) => ({ ...item, apiVersion: kind.apiVersion, kind: kind.kind })), resourceVersion };
 }
 
-/** "pod/nginx", "deployment.apps/nginx". */
+/** Formats a name as "pod/nginx" or "deployment.apps/nginx". */
 export function shortName(kind: Pick<AnyKind, "singular" | "group">, name: string): string {
   return `${kind.group === "" ? kind.singular : `${kind.singular}.${kind.group}`}/${name}`;
 }
 
-/** `pod "nginx"`, `deployment.apps "nginx"`. */
+/** Formats a name as `pod "nginx"` or `deployment.apps "nginx"`. */
 export function quotedName(kind: Pick<AnyKind, "singular" | "group">, name: string): string {
   return `${kind.group === "" ? kind.singular : `${kind.singular}.${kind.group}`} "${name}"`;
 }

@@ -21,7 +21,10 @@ export async function* readLines(stream: AsyncIterable<Uint8Array>): AsyncGenera
   if (rest !== "") yield rest;
 }
 
-/** Ends when the server, `signal` or --request-timeout ends the watch. Throws the StatusError of an ERROR event. */
+/**
+ * Yields watch events until the server, `signal` or --request-timeout ends the watch. Throws an ERROR event as a
+ * StatusError.
+ */
 export async function* watchEvents(
   api: RestClient,
   request: ApiRequest,
