@@ -18,19 +18,25 @@ import type { ConnectionBudget } from "./relay/tcp.ts";
 import type { FlowBudget } from "./relay/udp.ts";
 import type { UdpSockets } from "./relay/udp_sockets.ts";
 
-/** The interface to the ingress proxy (http/ingress_proxy.ts), which is loaded with the first state that needs it. */
+/**
+ * The interface to the ingress proxy (http/ingress_proxy.ts). That module is loaded only once a state has HTTP
+ * listeners.
+ */
 export interface HttpServer {
   readonly status: HttpStatus;
-  /** By route key. */
+  /** Request metrics, by route key. */
   readonly metrics: Readonly<Record<string, HttpMetrics>>;
-  /** Routes and endpoints take effect immediately, and ports when `opened` resolves. */
+  /** Applies a state. Routes and endpoints take effect immediately. The ports are open once `opened` resolves. */
   apply(state: HttpState): { readonly lastPickMs: number; readonly opened: Promise<void> };
   handOver(): void;
   stop(): void;
   abort(): void;
 }
 
-/** A port with a `problem` is not open. Opening it is retried. */
+/**
+ * The status of each HTTP port. If a port has a `problem`, it is not open, and the ingress proxy keeps trying to open
+ * it.
+ */
 export interface HttpStatus {
   readonly listeners: readonly { readonly port: number; readonly address?: string; readonly problem?: string }[];
 }
@@ -44,27 +50,27 @@ export interface DataplaneOptions {
   readonly resolver: Resolver;
   readonly loadHttp: (budget: ConnectionBudget) => Promise<HttpServer>;
   /**
-   * Starts the thread for Services whose traffic all goes through the userspace proxy, when the first one appears. If
-   * absent, they are forwarded on the main thread.
+   * Starts the worker thread that forwards Services whose traffic all goes through the userspace proxy. Called when the
+   * first such Service appears. If this option is absent, these Services are forwarded on the main thread.
    */
   readonly startThread?: ((budget: SharedBudget) => Promise<TcpRelays>) | undefined;
   readonly clock: Clock;
   readonly log: Log;
-  /** Where the private sockets are bound. */
+  /** The address to bind the private sockets to (see `PrivateSocket`). */
   readonly privateAddress?: string;
   readonly maxConnections: number;
-  /** The limit of concurrent UDP flows. */
+  /** The maximum number of concurrent UDP flows. */
   readonly maxFlows: number;
-  /** The interval of the check for rules that another process has removed. */
+  /** How often to check for, and restore, rules that another process has removed. */
   readonly restoreIntervalMs?: number;
 }
 
-/** A private socket. */
+/** A listening socket of the userspace proxy on a host-local address. nftables redirects a Service's traffic to it. */
 interface PrivateSocket {
   /** The listener's key. */
   readonly key: string;
   readonly relay: LiveRelay;
-  /** Whether the socket gets all of its Service's traffic, rather than the little that the kernel cannot forward. */
+  /** True if the socket gets all of its Service's traffic. False if it gets only what the kernel cannot forward. */
   readonly takesAllTraffic: boolean;
 }
 
@@ -72,7 +78,7 @@ interface LiveListener {
   readonly frontend: string;
   listener: Listener;
   readonly relays: Map<Relay["audience"], PrivateSocket>;
-  /** The nftables elements of the listener, which are programmed if it wins its frontend. */
+  /** The listener's nftables elements. They are not programmed if another listener serves the same frontend. */
   elements: readonly Element[];
 }
 
@@ -86,15 +92,18 @@ export interface DataplaneStatus {
 }
 
 /**
- * A connection from just before an endpoint's removal may still be in the endpoint's accept queue. The endpoint may
- * stop listening once the removal is acknowledged, which would reset that connection, so the acknowledgement is
- * delayed.
+ * How long to wait after removing an endpoint before acknowledging the removal. A connection made just before the
+ * removal may still be in the endpoint's accept queue. The endpoint may stop listening as soon as the removal is
+ * acknowledged, which would reset that connection.
  */
 const settleMs = 100;
 const dnsPort = 53;
 const noHttp: HttpState = { listeners: [], certificates: [] };
 
-/** Applies states, one at a time, to the private sockets and balancers of this process and to the nftables table. */
+/**
+ * Applies each desired proxy state to this process's sockets and load balancers, and to the nftables table. States are
+ * applied one at a time.
+ */
 export class Dataplane {
   readonly #options: DataplaneOptions;
   readonly #address: string;
@@ -103,7 +112,7 @@ export class Dataplane {
   #thread: Promise<TcpRelays> | undefined;
   readonly #flows: FlowBudget;
   readonly #live = new Map<string, LiveListener>();
-  /** The sockets of Services that the kernel or the thread has just taken over. */
+  /** Sockets that will close shortly, because the kernel or the worker thread now forwards their Service. */
   readonly #closing = new Set<PrivateSocket>();
   #dns: DnsServer | undefined;
   readonly #health: HealthChecks;
@@ -112,7 +121,7 @@ export class Dataplane {
   /** The state that was last programmed. It is needed again if another process takes or releases an HTTP port. */
   #state: ProxyState | undefined;
   #programmedHttpPorts = "";
-  /** Undefined until the kernel has been probed. */
+  /** Whether the kernel can forward Service traffic. Undefined until the kernel has been probed. */
   #kernelForwards: boolean | undefined;
   /** Whether the kernel may still forward to removed endpoints. */
   #isKernelStale = false;
@@ -148,8 +157,8 @@ export class Dataplane {
   }
 
   /**
-   * Resolves when the state is in effect. If a part fails, applies the other parts and then rejects. In both cases, the
-   * userspace proxy no longer picks removed endpoints.
+   * Applies a state, and resolves when it is in effect. If one step fails, the other steps still run and then this
+   * method throws. In both cases, the userspace proxy no longer picks removed endpoints.
    */
   async apply(state: ProxyState): Promise<void> {
     const { clock } = this.#options;
@@ -158,7 +167,7 @@ export class Dataplane {
     if (waitMs > 0) await sleep(clock, waitMs);
   }
 
-  /** Stops accepting connections, and either removes the rules or leaves them for a successor. */
+  /** Stops accepting connections, and either removes the nftables rules or leaves them for the next proxy process. */
   stop(options: { readonly removeRules: boolean }): Promise<void> {
     return this.#enqueue(async () => {
       this.#ownsRules = false;
@@ -174,7 +183,7 @@ export class Dataplane {
     });
   }
 
-  /** Leaves the rules to a successor, but keeps accepting connections on this proxy's sockets. */
+  /** Stops maintaining the rules, so that the next proxy process can take them over. Keeps accepting connections. */
   disown(): void {
     this.#http?.handOver();
     this.#ownsRules = false;
@@ -194,7 +203,7 @@ export class Dataplane {
     return done;
   }
 
-  /** Returns the latest time at which a removed endpoint can have been picked. */
+  /** Applies a state. Returns the latest time at which a removed endpoint may have been picked for a connection. */
   async #apply(state: ProxyState): Promise<number> {
     if (!this.#ownsRules) throw new Error("Cannot apply a state: this proxy is being stopped or replaced");
     this.#kernelForwards ??= await this.#probeKernel();
@@ -257,8 +266,9 @@ export class Dataplane {
   }
 
   /**
-   * Returns the sockets that are no longer needed, to be closed once the kernel stops redirecting to them. The sockets
-   * of a Service that the kernel takes over stay open a little longer, for connections that were just redirected.
+   * Updates the endpoints of the open sockets, and returns the sockets that are no longer needed. The caller closes the
+   * `idle` sockets once the kernel stops redirecting to them. The `takenOver` sockets stay open a little longer, to
+   * accept connections that were just redirected.
    */
   async #replaceEndpoints(wanted: ReadonlyMap<string, Listener>) {
     const lastPicks: Promise<number>[] = [];

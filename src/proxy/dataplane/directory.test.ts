@@ -10,7 +10,7 @@ import { ProxyDirectory } from "./directory.ts";
 
 const silent: Log = { debug() {}, info() {}, warn() {}, error() {}, with: () => silent };
 
-test("reads back the last state with its own changes, ignoring torn lines and older change logs", () => {
+test("reads back the last state and its changes, ignoring partial lines and stale change logs", () => {
   const path = mkdtempSync(join(tmpdir(), "wherry-directory-"));
   const listener = (port: number): Listener => ({
     key: `s${port}`,
@@ -32,11 +32,11 @@ test("reads back the last state with its own changes, ignoring torn lines and ol
     let last = change(state(1, 1), state(2, 1, 2));
     last = change(last, state(3, 2));
     expect(read()).toEqual(last);
-    // A torn line, which was never acknowledged.
+    // Simulate a partially written line. Such a change was never acknowledged.
     for (const name of readdirSync(path).filter((file) => file.startsWith("changes")))
       appendFileSync(join(path, name), '{"from":3,"to"');
     expect(read()).toEqual(last);
-    // A new run numbers its states from 1 again, so the old changes would match its generations.
+    // A restarted control plane numbers its states from 1 again, so the stale changes would appear to apply.
     directory = new ProxyDirectory(path);
     directory.readState(silent);
     directory.writeState(state(1, 7));

@@ -73,7 +73,10 @@ export class ProxyDirectory {
     return lines.map((line) => checkChange(JSON.parse(line)));
   }
 
-  /** Each state.json names its own change log, so writing a state atomically discards the previous log. */
+  /**
+   * The path of the current change log. Each state.json names its own change log, so writing a new state.json
+   * atomically invalidates the previous log.
+   */
   get #changesPath(): string {
     return join(this.path, `changes-${this.#changesNumber}.jsonl`);
   }
@@ -86,7 +89,10 @@ export class ProxyDirectory {
     else appendFileSync(this.#changesPath, line, { mode: 0o600 });
   }
 
-  /** Private keys are stored elsewhere, because this directory is on disk. */
+  /**
+   * Saves the full state and starts a new change log. TLS private keys go to `TlsKeyStore` instead, to keep them off
+   * the disk.
+   */
   writeState(state: ProxyState): void {
     const before = this.#changesPath;
     this.#changesNumber++;
@@ -114,7 +120,7 @@ export class ProxyDirectory {
           Array.isArray(entry) && typeof entry[0] === "string" && Number.isInteger(entry[1]) && entry[1] < 65536,
       );
     } catch {
-      // The ports are only a preference. Without them, UDP flows take longer to recover after a restart.
+      // Saved ports are optional. Without them, UDP flows only take longer to recover after a restart.
       return [];
     }
   }
@@ -164,8 +170,8 @@ export class ProxyDirectory {
   }
 
   /**
-   * The proxy of the directory that this one was copied from, if it runs in the same network namespace, where its rules
-   * would conflict with a new proxy's.
+   * If this directory is a copy, returns the original directory's proxy. Returns undefined if that proxy runs in
+   * another network namespace, because its rules then cannot conflict with a new proxy's rules.
    */
   predecessor(): { readonly pid: number; readonly directory: ProxyDirectory } | undefined {
     const pid = this.holder();
@@ -219,7 +225,10 @@ function startTime(pid: number): string {
   return fields[19] ?? "";
 }
 
-/** Distinguishes a directory from its copies, wherever it is mounted. Returns "" if it does not exist. */
+/**
+ * Returns an ID (device and inode) that differs between a directory and its copies, regardless of the mount path.
+ * Returns "" if the directory does not exist.
+ */
 function directoryIdOf(path: string): string {
   const found = statSync(path, { bigint: true, throwIfNoEntry: false });
   return found === undefined ? "" : `${found.dev}:${found.ino}`;

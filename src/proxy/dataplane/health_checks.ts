@@ -6,7 +6,7 @@ interface Served {
   readonly listening: Listening;
 }
 
-/** No genuine health check request is longer than this. */
+/** The maximum size of a request's headers. Real health check requests are much smaller. */
 const headLimitBytes = 8192;
 
 /**
@@ -40,7 +40,7 @@ export class HealthChecks {
     }
   }
 
-  /** Each node port with the private port that serves it. */
+  /** Yields each health check node port together with the local port that nftables redirects it to. */
   *ports(): Iterable<readonly [nodePort: number, privatePort: number]> {
     for (const [port, { listening }] of this.#served) yield [port, listening.port];
   }

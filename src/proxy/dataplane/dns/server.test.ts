@@ -47,7 +47,7 @@ describe.each([
   ["Bun's sockets", bunTcp],
   ["node:net", nodeTcp],
 ] as const)("over %s", (_, tcp) => {
-  test("a response that needs TCP arrives complete, through two servers", async () => {
+  test("forwards a large response through two servers, truncated over UDP and complete over TCP", async () => {
     const exchange = upstreamExchange(bunUdp, tcp);
     const through =
       (server: { udpPort: number; tcpPort: number }): Exchange =>
@@ -61,7 +61,7 @@ describe.each([
   });
 });
 
-test("queues few responses for a client that pipelines queries without reading, and sends all once it reads", async () => {
+test("applies backpressure to a client that pipelines queries without reading the responses", async () => {
   const client = { responses: 0, isFull: true, isPaused: false, isClosed: false };
   const stream: Stream = {
     write: () => ++client.responses > 0 && !client.isFull,
@@ -93,7 +93,7 @@ test("queues few responses for a client that pipelines queries without reading, 
   expect(client).toMatchObject({ responses: 500, isClosed: true });
 });
 
-test("rules survive the state file, and a state without them is still read", () => {
+test("DNS override rules survive a JSON round trip and are optional", () => {
   const { rules } = overrideRecords('template IN A lan {\nanswer "{{ .Name }} A 192.0.2.1"\n}');
   expect(checkDnsState(JSON.parse(JSON.stringify({ ...names, rules })), "names").rules).toEqual(rules);
   expect(checkDnsState(names, "names").rules).toBeUndefined();

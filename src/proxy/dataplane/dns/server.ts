@@ -10,7 +10,7 @@ export interface DnsServerOptions {
   readonly clock: Clock;
   readonly resolver: Resolver;
   readonly address: string;
-  /** The ports to listen on. With 0, the kernel chooses. */
+  /** The ports to listen on. If a port is 0, the kernel chooses a free port. */
   readonly ports: { readonly udp: number; readonly tcp: number };
 }
 
@@ -20,10 +20,10 @@ export interface DnsServer {
   close(): void;
 }
 
-/** The limit and the idle timeout of TCP connections. Few clients use TCP, and only briefly. */
+/** The maximum number of TCP connections. It can be low because few clients use TCP, and only briefly. */
 const maxStreams = 256;
 const idleTimeoutMs = 10_000;
-/** Pipelined queries in progress per connection. Each response can have 64 KiB. */
+/** The maximum number of concurrent queries per connection. It bounds memory use: a response can be 64 KiB. */
 const maxPipelined = 16;
 
 /** Answers DNS queries on a private address, over UDP and TCP. */
@@ -88,7 +88,7 @@ class QueryStream implements StreamEvents {
     this.#proceed();
   }
 
-  /** Starts the queries that have arrived, and pauses reading while the client does not read its responses. */
+  /** Processes the buffered queries. Pauses reading if the write buffer is full or too many queries are in flight. */
   #proceed(): void {
     if (this.#closed.signal.aborted) return;
     const isBusy = () => this.#isFull || this.#inFlight >= maxPipelined;

@@ -24,7 +24,7 @@ async function queryOverUdp(
   signal: AbortSignal,
 ): Promise<Uint8Array> {
   const { promise, resolve, reject } = Promise.withResolvers<Uint8Array>();
-  // The promise can be rejected while the socket is being opened, before it is awaited.
+  // Avoid an unhandled rejection: the promise can be rejected while the socket is opening, before it is awaited.
   promise.catch(() => undefined);
   const stop = () => reject(new Error("the query was cancelled"));
   signal.addEventListener("abort", stop, { once: true });
@@ -75,7 +75,7 @@ async function queryOverTcp(tcp: TcpSockets, endpoint: EndpointAddress, query: U
     return await promise;
   } finally {
     signal.removeEventListener("abort", stop);
-    // Only after the promise has settled: a reset can report `closed` synchronously.
+    // Close the connection only after the promise has settled, because `reset` can call `closed` synchronously.
     if (stream === undefined) connecting.cancel();
     else stream.reset();
   }

@@ -33,7 +33,7 @@ export class AccessLog {
     this.#clock = clock;
   }
 
-  /** Checks for the file at most every 5 s. `nowMs` is monotonic. */
+  /** Whether logging is enabled. Checks for the file at most every 5 s. `nowMs` is the monotonic time. */
   isOn(nowMs: number): boolean {
     if (nowMs < this.#nextCheckMs) return this.#isOn;
     this.#nextCheckMs = nowMs + checkIntervalMs;
@@ -62,7 +62,7 @@ export class AccessLog {
       }
       await appendFile(this.#path, text);
     } catch {
-      // The file was removed, which disables the log, or the disk is full, which must not affect requests.
+      // Either the file was removed to disable logging, or the disk is full. Neither must affect requests.
       this.#isOn = false;
     }
   }

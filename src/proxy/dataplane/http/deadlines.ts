@@ -1,7 +1,7 @@
 import type { Clock, Timer } from "../../../env/clock.ts";
 
 export interface Expiring {
-  /** On the monotonic clock. */
+  /** The deadline, in monotonic time. */
   deadlineMs: number;
   /** The item's index while it is watched, or else -1. Only Deadlines may change it. */
   slot: number;
@@ -10,8 +10,9 @@ export interface Expiring {
 }
 
 /**
- * Many deadlines with one timer, which runs only while there are any. Every request passes through here, so the items
- * are in an array: JavaScriptCore's Set retains deleted entries until the next full garbage collection.
+ * Tracks many deadlines with a single timer, which runs only while items are watched. Every request adds and removes an
+ * item, so the items are in an array rather than a Set: JavaScriptCore's Set retains deleted entries until the next
+ * full garbage collection.
  */
 export class Deadlines {
   readonly #clock: Clock;
@@ -23,7 +24,9 @@ export class Deadlines {
     this.#clock = clock;
   }
 
-  /** Call again after making `deadlineMs` earlier. A later deadline needs no call. */
+  /**
+   * Starts watching an item. Call this again if `deadlineMs` is moved earlier. Extending the deadline needs no call.
+   */
   watch(item: Expiring): void {
     if (item.slot < 0) item.slot = this.#watched.push(item) - 1;
     if (item.deadlineMs + precisionMs < this.#sweepMs) this.#schedule(item.deadlineMs);

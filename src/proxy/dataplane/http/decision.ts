@@ -28,7 +28,7 @@ export interface Decision {
   readonly response?: LocalResponse;
   /** Applied to both local and backend responses. */
   readonly responseChanges: readonly HttpHeaderChange[];
-  /** To be called when the request completes. */
+  /** Callbacks to run when the request completes, for example to release a concurrency limit. */
   readonly releases?: readonly (() => void)[];
   readonly call?: {
     readonly backend: LiveBackend;
@@ -47,7 +47,10 @@ const errorDecision = (status: number, match?: Match<LiveRoute>): Decision => ({
 
 const statusWithoutRoute: Readonly<Record<NoMatch, number>> = { badPath: 400, none: 404, tooLong: 414 };
 
-/** Asynchronous only if an access filter is, or while a regular expression engine is being loaded. */
+/**
+ * Routes a request and applies the route's filters. Returns a promise only if an access filter is asynchronous or the
+ * regular expression engine is still loading.
+ */
 export function decide(
   client: Client,
   request: ClientRequest,

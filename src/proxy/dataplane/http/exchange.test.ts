@@ -91,7 +91,7 @@ describe("an HTTP/1.1 connection", () => {
     expect(rejected).toStartWith("HTTP/1.1 404 ");
   });
 
-  test("sends no body after HEAD, or with 204 and 304", async () => {
+  test("sends no body for HEAD requests or for statuses 204 and 304", async () => {
     const to = await server((socket) =>
       socket.on("data", (chunk) => {
         const status = /\/(\d+) /.exec(String(chunk))?.[1];
@@ -207,14 +207,14 @@ describe("a streamed body", () => {
   });
 });
 
-describe("an endpoint", () => {
-  test("that refuses connections is skipped, also for requests with a body", async () => {
+describe("endpoint failures and removal", () => {
+  test("skips an endpoint that refuses connections, even if the request has a body", async () => {
     const good = bench.backend(async (request) => new Response(await request.text()));
     await bench.apply({ a: [{ to: [await closedEndpoint(), await closedEndpoint(), good] }] });
     for (let n = 0; n < 6; n++) expect(await bench.text("a", "/", { method: "POST", body: `${n}` })).toBe(`${n}`);
   });
 
-  test("that closes keep-alive connections loses no request", async () => {
+  test("loses no request when an endpoint closes keep-alive connections", async () => {
     const closing = await server((socket) => {
       socket.once("data", () => {
         socket.write(ok("one"));
@@ -226,7 +226,7 @@ describe("an endpoint", () => {
     for (let n = 0; n < 10; n++) expect(await bench.text("a", "/")).toBe("one");
   });
 
-  test("that closes in the middle of a response causes a reset of the client's connection", async () => {
+  test("resets the client's connection if the endpoint closes in the middle of a response", async () => {
     const dying = await server((socket) =>
       socket.once("data", () => socket.end("HTTP/1.1 200 OK\r\nContent-Length: 100\r\n\r\nhalf")),
     );
@@ -234,7 +234,7 @@ describe("an endpoint", () => {
     expect(bench.text("a", "/")).rejects.toThrow();
   });
 
-  test("that fails gives 500, 502, 503 or 504, depending on the cause", async () => {
+  test("responds with 500, 502, 503 or 504, depending on the cause of the failure", async () => {
     const silent = await server(() => {});
     const resetting = await server((socket) => socket.once("data", () => socket.destroy()));
     await bench.apply({
@@ -255,7 +255,7 @@ describe("an endpoint", () => {
     expect(await bench.text("gone", "/")).toContain("try again");
   });
 
-  test("that was removed gets no new requests, and finishes those in flight", async () => {
+  test("lets in-flight requests finish on a removed endpoint but sends it no new requests", async () => {
     const release = Promise.withResolvers<void>();
     const old = bench.backend(async () => {
       await release.promise;
@@ -272,8 +272,8 @@ describe("an endpoint", () => {
   });
 });
 
-describe("a backend", () => {
-  test("gets the client's real address, not forged headers", async () => {
+describe("forwarding to a backend", () => {
+  test("replaces forged client address headers with the real address", async () => {
     const echo = bench.backend((request) => Response.json(Object.fromEntries(request.headers)));
     await bench.apply({ "shop.example": [{ to: [echo] }] });
     const headers = {
@@ -300,7 +300,7 @@ describe("a backend", () => {
     expect(Object.keys(received)).not.toContain("x_forwarded_for");
   });
 
-  test("for gRPC is reached over HTTP/2, and its trailers are forwarded", async () => {
+  test("forwards gRPC over HTTP/2, including trailers", async () => {
     const grpc = http2.createServer();
     grpc.on("stream", (stream, headers) => {
       if (headers[":path"] === "/fail") {
@@ -332,7 +332,7 @@ describe("a backend", () => {
     expect(await bench.text("a", "/", { method: "POST", body: "plain" })).toBe("plain");
   });
 
-  test("with TLS is not verified by default", async () => {
+  test("does not verify a TLS backend's certificate by default", async () => {
     const { selfSigned } = await import("./tls/self_signed.ts");
     const { certificate, key } = selfSigned("pod", Date.now());
     const server = Bun.serve({
@@ -359,7 +359,7 @@ describe("a route", () => {
     expect(received).toStartWith("HTTP/1.1 413 ");
   });
 
-  test("with an affinity cookie sends a client to the same endpoint again", async () => {
+  test("keeps a client on the same endpoint with an affinity cookie", async () => {
     const names = ["one", "two", "three"];
     const endpoints = names.map((name) => bench.backend(() => new Response(name)));
     const affinityCookie = { name: "stay", maxAgeSeconds: 60 };
@@ -394,7 +394,7 @@ describe("a route", () => {
     expect(copies).toEqual(["POST real"]);
   });
 
-  test("requires a password, and changes request and response headers", async () => {
+  test("applies basic authentication together with header filters", async () => {
     const echo = bench.backend((request) =>
       Response.json(Object.fromEntries(request.headers), { headers: { server: "secret", "x-kept": "1" } }),
     );

@@ -41,14 +41,17 @@ const idempotent: ReadonlySet<string> = new Set(["GET", "HEAD", "PUT", "DELETE",
 /** The maximum size of a request body that is buffered so that the request can be resent. */
 const maxReplayBytes = 64 << 10;
 const defaultMaxAttempts = 8;
-/** The maximum number of backends that one request can crash. */
+/**
+ * How many endpoints may fail after receiving a request before retries stop. This limits the damage from a request that
+ * crashes its backend.
+ */
 const maxFailedSends = 3;
-/** The pause between retries doubles, up to this multiple of the route's backoff. */
+/** The retry delay doubles with each retry, up to this multiple of the route's configured backoff. */
 const maxBackoffFactor = 10;
 const mirrorTimeoutMs = 60_000;
 const never = Number.POSITIVE_INFINITY;
 
-/** A request and its response: the choice of endpoint, retries, timeouts, and back-pressure in both directions. */
+/** Proxies one request and its response. Handles endpoint selection, retries, timeouts and back-pressure. */
 export class Exchange implements ClientEvents, UpstreamEvents, EndpointOutcome, Expiring, TunnelOwner {
   deadlineMs = never;
   slot = -1;
@@ -73,10 +76,10 @@ export class Exchange implements ClientEvents, UpstreamEvents, EndpointOutcome, 
   #isReused = false;
   #connecting: { cancel(): void } | undefined;
   #call: UpstreamRequest | undefined;
-  /** The backend's side of a WebSocket. */
+  /** The backend connection after a protocol upgrade, such as to WebSocket. */
   #tunnel: Wire | undefined;
   #mirrors: readonly Mirror[] = [];
-  /** The request body from its start, for as long as it may have to be resent. */
+  /** The request body received so far, buffered for retries. Undefined once the request can no longer be resent. */
   #replayBody: Uint8Array[] | undefined = [];
   #replayBytes = 0;
   #receivedBytes = 0;
@@ -88,7 +91,10 @@ export class Exchange implements ClientEvents, UpstreamEvents, EndpointOutcome, 
   /** The response status, or 0 until the response starts. */
   #status = 0;
   #hasConnectTimedOut = false;
-  /** The Gateway API's deadlines on the monotonic clock: for this attempt's response headers, and for the request. */
+  /**
+   * The monotonic deadlines from the Gateway API's timeouts: one for the current attempt's response headers, and one
+   * for the entire request.
+   */
   #responseDeadlineMs = never;
   #requestDeadlineMs = never;
   #isFinished = false;
@@ -191,7 +197,7 @@ export class Exchange implements ClientEvents, UpstreamEvents, EndpointOutcome, 
       return;
     }
     this.#endpoint = endpoint;
-    // After a stale connection, the next attempt opens a new one.
+    // If the previous attempt failed on a reused connection, open a new connection this time.
     const open = this.#isReused ? undefined : endpoint.take(idempotent.has(this.#request.method));
     this.#isReused = open !== undefined;
     if (open !== undefined) {
@@ -202,7 +208,10 @@ export class Exchange implements ClientEvents, UpstreamEvents, EndpointOutcome, 
     this.#restartTimeout();
   }
 
-  /** Schedules another attempt, if the route's retry policy has one left and the whole request can be sent again. */
+  /**
+   * Schedules a retry under the route's retry policy. Returns false if no retries are left or the request body is no
+   * longer buffered.
+   */
   #retryByPolicy(): boolean {
     const policy = this.#route?.retryPolicy;
     if (policy === undefined || this.#retries >= policy.attempts || this.#replayBody === undefined) return false;
@@ -220,7 +229,7 @@ export class Exchange implements ClientEvents, UpstreamEvents, EndpointOutcome, 
     return true;
   }
 
-  /** Called after an endpoint has failed. */
+  /** Retries the request after an endpoint has failed, or responds with an error if no retry is allowed. */
   #tryAnother(): void {
     if (this.#route?.retryPolicy === undefined) this.#attempt();
     else if (!this.#retryByPolicy()) this.#respondLocally(errorPage(this.#hasConnectTimedOut ? 504 : 502));
@@ -247,8 +256,8 @@ export class Exchange implements ClientEvents, UpstreamEvents, EndpointOutcome, 
     this.#call = call;
     this.#isBackendFull = false;
     for (const part of this.#replayBody ?? []) this.#isBackendFull = !call.send(part, 0, part.length);
-    // The backend may now act on the request even if it does not respond. Only a retryable status shows that it did
-    // not.
+    // From here on, the backend may act on the request even if it never responds. So a non-idempotent request is resent
+    // only if the backend responds with a status that the retry policy lists.
     if (!idempotent.has(this.#request.method) && !this.#route?.retryPolicy?.codes.length) this.#replayBody = undefined;
     this.#restartTimeout();
     if (this.#isRequestComplete) call.finish(undefined);
@@ -301,7 +310,7 @@ export class Exchange implements ClientEvents, UpstreamEvents, EndpointOutcome, 
     return this.#isRequestComplete ? "responseHead" : "requestBody";
   }
 
-  /** Call after progress, or when the exchange starts to wait for something else. */
+  /** Restarts the timeout for the current wait state. Call this after any progress and whenever the state changes. */
   #restartTimeout(): void {
     if (this.#isFinished) return;
     const { edge, deadlines, monotonicMs } = this.#dependencies;
@@ -392,7 +401,7 @@ export class Exchange implements ClientEvents, UpstreamEvents, EndpointOutcome, 
 
   informationalResponse(status: number, headers: Headers): void {
     this.#restartTimeout();
-    // The proxy has sent 100 Continue itself.
+    // Do not forward 100 Continue, because the proxy has already sent its own.
     if (status !== 100) this.#client.sendInformational(status, headers);
   }
 
@@ -409,12 +418,13 @@ export class Exchange implements ClientEvents, UpstreamEvents, EndpointOutcome, 
     this.#replayBody = undefined;
     this.#responseDeadlineMs = never;
     this.#restartTimeout();
-    // Only a response without a body has its Content-Length among the headers.
+    // Remove framing headers that a filter may have added. HEAD and 304 responses have no body, so they keep their
+    // Content-Length header.
     const headers =
       changed === backendHeaders || this.#request.method === "HEAD" || status === 304
         ? changed
         : withoutFraming(changed);
-    // With a length, the stream would end before the trailers that carry gRPC's status.
+    // Send gRPC responses without a length. Otherwise the stream would end before the trailers with the gRPC status.
     this.#client.startResponse(status, headers, this.isGrpc && length > 0 ? chunkedBody : length, spellings);
   }
 

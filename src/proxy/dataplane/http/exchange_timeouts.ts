@@ -1,26 +1,26 @@
-/** Selects the timeout that applies to an exchange at each moment. Pure. */
+/** Selects the timeout for an exchange (a proxied request), based on what the exchange is waiting for. */
 import type { HttpSettings } from "../../../ingress/http_settings.ts";
 import type { HttpRoute } from "../../../ingress/http_state.ts";
 
 /** The event that an exchange is waiting for. */
 export type Wait =
-  /** The access filters, which have their own shorter timeouts. */
+  /** Waiting for the access filters, which have their own shorter timeouts. */
   | "decision"
-  /** The pause before a retry, which has its own timer. */
+  /** Waiting for the retry delay, which has its own timer. */
   | "backoff"
   | "connection"
-  /** More of the request body from the client. */
+  /** Waiting for the client to send more of the request body. */
   | "requestBody"
-  /** The backend reading the request body. */
+  /** Waiting for the backend to read the request body. */
   | "backendRead"
   | "responseHead"
-  /** Traffic in either direction: a started response, a gRPC call or a WebSocket. */
+  /** Waiting for traffic in either direction on a started response, a gRPC call or a WebSocket. */
   | "stream"
-  /** The client reading the response. The client's connection enforces this timeout. */
+  /** Waiting for the client to read the response. The client's connection enforces this timeout. */
   | "clientRead";
 
 const podConnectMs = 2000;
-/** Includes the DNS lookup and internet latency. */
+/** The connect timeout for backends outside the cluster. It allows for the DNS lookup and internet latency. */
 const externalConnectMs = 10_000;
 
 export function timeoutOf(

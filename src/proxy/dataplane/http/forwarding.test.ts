@@ -43,9 +43,9 @@ const invalidFields = [
   ["connection", "admin"],
 ];
 
-describe("from a client", () => {
+describe("input from a client", () => {
   test.each(invalidFields)(
-    "the HTTP/2 field %j: %j is forwarded neither as a header nor as a trailer",
+    "rejects the invalid HTTP/2 field %j: %j in headers and in trailers",
     async (name, value) => {
       const backend = await rawBackend(bench);
       await bench.apply({ a: [{ to: [backend] }] });
@@ -75,7 +75,7 @@ describe("from a client", () => {
     expect(received(backend)).not.toContain("admin");
   });
 
-  test("valid trailers are dropped, because they have passed no filter", async () => {
+  test("drops request trailers, which could bypass filters", async () => {
     const backend = await rawBackend(bench);
     await bench.apply({ a: [{ to: [backend] }] });
     dial(bench).send(
@@ -93,7 +93,7 @@ describe("from a client", () => {
     ["/", "a\\b"],
     ["/", "u@a"],
     ["/", ""],
-  ])("the target %j with the host %j is rejected by both protocols", async (target, host) => {
+  ])("rejects the target %j with the host %j over HTTP/1.1 and HTTP/2", async (target, host) => {
     const backend = await rawBackend(bench);
     await bench.apply({ "": [{ to: [backend] }] });
     expect(await bench.raw(`GET ${target} HTTP/1.1\r\nHost: ${host}\r\n\r\n`)).toStartWith("HTTP/1.1 400 ");
@@ -108,7 +108,7 @@ describe("from a client", () => {
     ["too many headers", `GET / HTTP/1.1\r\nHost: a\r\n${"X: 1\r\n".repeat(300)}\r\n`, 431],
     ["LF line ends", "GET / HTTP/1.1\nHost: a\n\n", 400],
     ["a TLS handshake", "\x16\x03\x01\x02\x00", 400],
-  ])("a connection's second request with %s gets its error at once", async (_, request, status) => {
+  ])("immediately rejects a second request with %s on a keep-alive connection", async (_, request, status) => {
     await bench.apply({ a: [{ to: [bench.backend(() => new Response("done"))] }] });
     const client = dial(bench).send(get);
     await client.receives("done");
@@ -127,7 +127,7 @@ describe("from a client", () => {
     await client.receives("\r\nETag: 1\r\nx-lower: 2\r\nContent-Length: 4\r\n");
   });
 
-  test("bytes that follow an upgrade request reach the backend only after it has switched protocols", async () => {
+  test("holds back data after an upgrade request until the backend switches protocols", async () => {
     const backend = await rawBackend(bench);
     await bench.apply({ a: [{ to: [backend] }] });
     dial(bench).send("GET / HTTP/1.1\r\nHost: a\r\nConnection: upgrade\r\nUpgrade: chat\r\n\r\nearly");
@@ -137,9 +137,9 @@ describe("from a client", () => {
   });
 });
 
-describe("from a backend", () => {
+describe("input from a backend", () => {
   test.each(["", "Connection: upgrade\r\nUpgrade: h2c\r\n", "Connection: upgrade\r\nUpgrade: x, HTTP/2.0\r\n"])(
-    "101 opens no tunnel after a request with %j",
+    "rejects a 101 response to a request with the headers %j",
     async (headers) => {
       const backend = await rawBackend(bench);
       await bench.apply({ a: [{ to: [backend] }] });
@@ -169,7 +169,7 @@ describe("from a backend", () => {
   }
 
   test.each(invalidFields)(
-    "the HTTP/2 field %j: %j is forwarded neither as a header nor as a trailer",
+    "rejects the invalid HTTP/2 field %j: %j in headers and in trailers",
     async (name, value) => {
       expect(await respondByHttp2(headersFrame(1, [":status", "200", name, value], true))).toStartWith("HTTP/1.1 502 ");
       const output = await respondByHttp2(
@@ -189,8 +189,8 @@ describe("from a backend", () => {
   });
 });
 
-describe("from a filter", () => {
-  test("framing headers are dropped, and an invalid head gets 500", async () => {
+describe("output of a filter", () => {
+  test("cannot inject framing headers or line breaks", async () => {
     const backend = await rawBackend(bench);
     const set = [
       { name: "Content-Length", value: "7" },
@@ -213,7 +213,7 @@ describe("from a filter", () => {
   });
 });
 
-describe("a backend that reads a request and closes", () => {
+describe("retries when a backend closes the connection after reading the request", () => {
   const crashing = () => rawBackend(bench, ({ socket }) => socket.on("data", () => socket.destroy()));
   const count = (backends: RawBackend[]) => received(...backends).match(/ \/order /g)?.length;
 
@@ -223,21 +223,21 @@ describe("a backend that reads a request and closes", () => {
     ["LOCK", 1],
     ["GET", 3],
     ["PUT", 3],
-  ])("gets a %s request %d time(s) in total", async (method, times) => {
+  ])("sends a %s request %d time(s) in total", async (method, times) => {
     const backends = await Promise.all([1, 2, 3, 4, 5].map(crashing));
     await bench.apply({ a: [{ to: backends }] });
     await dial(bench).send(`${method} /order HTTP/1.1\r\nHost: a\r\nContent-Length: 1\r\n\r\nx`).receives(" 502 ");
     expect(count(backends)).toBe(times);
   });
 
-  test("gets a GET once if the route turns retries off", async () => {
+  test("does not retry a GET if the route disables retries", async () => {
     const backends = await Promise.all([1, 2].map(crashing));
     await bench.apply({ a: [{ to: backends, retries: { maxAttempts: 1 } }] });
     expect((await bench.get("a", "/order")).status).toBe(502);
     expect(count(backends)).toBe(1);
   });
 
-  test("gets a POST once on a connection that was reused", async () => {
+  test("does not retry a POST on a reused connection", async () => {
     const backend = await rawBackend(bench);
     await bench.apply({ a: [{ to: [backend] }] });
     const client = dial(bench).send(`${get}POST /order HTTP/1.1\r\nHost: a\r\n\r\n`);
@@ -248,7 +248,7 @@ describe("a backend that reads a request and closes", () => {
     expect(count([backend])).toBe(1);
   });
 
-  test("after refusing the HTTP/2 stream leaves it to the client to resend a POST", async () => {
+  test("passes REFUSED_STREAM on to the client instead of retrying a POST", async () => {
     const backend = await rawBackend(bench);
     await bench.apply({ a: [{ to: [backend], protocol: "h2c" }] });
     const client = dial(bench)
@@ -264,7 +264,7 @@ describe.each([
   ["Bun's sockets", bunWires],
   ["node's sockets", nodeWires],
 ])("a TLS backend on %s", (_, wires) => {
-  test("is verified if the route requires it, and gets the scheme https", async () => {
+  test("is verified against the route's CA and server name", async () => {
     const tlsBench = new HttpBench(wires);
     bench.cleanUp(() => tlsBench.close());
     const [ca, otherCa] = [await pki.createCa("ca", 1), await pki.createCa("other", 1)];
@@ -296,7 +296,7 @@ describe.each([
 });
 
 describe("a backend with a DNS name", () => {
-  test("is reached at its current addresses round robin, but never at loopback, link-local or cluster addresses", async () => {
+  test("is reached only at resolved addresses that are not loopback, link-local or in the cluster", async () => {
     const dialled: string[] = [];
     const backend = bench.backend(() => new Response("far", { headers: { connection: "close" } }));
     const dnsBench = new HttpBench({

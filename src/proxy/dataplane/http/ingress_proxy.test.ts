@@ -8,7 +8,7 @@ import { HttpBench, requestHttp2 } from "./ingress_proxy.test_support.ts";
 import { bunWires } from "./transport/wire_bun.ts";
 import { nodeWires } from "./transport/wire_node.ts";
 
-/** The behaviour that the sockets of every runtime must provide. */
+/** These tests run against the socket implementation of each runtime. */
 describe.each([
   ["Bun's sockets", bunWires],
   ["node's sockets", nodeWires],
@@ -30,7 +30,7 @@ describe.each([
     expect((await bench.get("other.example", "/")).status).toBe(404);
   });
 
-  test("stops using a backend, also its open connections, while a NetworkPolicy restricts the pods behind it", async () => {
+  test("stops forwarding to a backend while a NetworkPolicy restricts its pods", async () => {
     const nodePort = bench.backend(() => new Response("pod"));
     const hosts = { "": [{ to: [nodePort] }] };
     await bench.apply(hosts);

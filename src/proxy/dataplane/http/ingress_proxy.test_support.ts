@@ -1,4 +1,4 @@
-/** An ingress proxy with real sockets on free ports, and backends for it. */
+/** Test fixture that runs an ingress proxy and its backends on real sockets with free ports. */
 
 import type http2 from "node:http2";
 import { tmpdir } from "node:os";
@@ -34,7 +34,7 @@ let count = 0;
 export class HttpBench {
   readonly ingressProxy: IngressProxy;
   readonly budget = { limit: 1000, open: 0, refused: 0 };
-  /** Takes effect with the next `apply`. */
+  /** The proxy's settings. Changes take effect with the next call to `apply`. */
   settings: Partial<HttpSettings> = {};
   /** If false, the proxy listens on every IPv4 and IPv6 address. */
   isLoopbackOnly = true;
@@ -46,7 +46,7 @@ export class HttpBench {
   securePort = 0;
   readonly #cleanUps: (() => unknown)[] = [];
 
-  /** Its directory does not exist until a test creates it. */
+  /** The path of the access log. Its directory does not exist until a test creates it. */
   readonly accessLogPath = join(tmpdir(), `wherry-http-${process.pid}-${count++}`, "access.log");
 
   constructor(wires: Wires = bunWires, clock: Clock = realClock) {
@@ -79,7 +79,7 @@ export class HttpBench {
     return { address, port: server.port ?? 0 };
   }
 
-  /** Applies the same hosts to both listeners. */
+  /** Configures the HTTP listener and the HTTPS listener with the same hosts. */
   async apply(
     hosts: Readonly<Record<string, readonly TestRoute[]>>,
     certificates: readonly HttpCertificate[] = [],

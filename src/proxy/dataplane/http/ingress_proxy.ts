@@ -28,21 +28,24 @@ export interface IngressProxyOptions {
   readonly clock: Clock;
   readonly random: Random;
   readonly log: Log;
-  /** See AccessLog. */
+  /** The path of the access log. Requests are logged only while this file exists (see `AccessLog`). */
   readonly accessLogPath: string;
   /** The limit on client connections, shared with the Service proxy. */
   readonly budget: ConnectionBudget;
-  /** For backends outside the cluster. */
+  /** Resolves the DNS names of backends outside the cluster. */
   readonly lookup: Lookup;
   /** The IP addresses of all interfaces of this host. */
   readonly localAddresses?: () => readonly string[];
 }
 
-/** The retry interval for a port that another process holds. */
+/** How often to retry listening on a port that another process holds. */
 const retryIntervalMs = 5000;
 const fallbackName = "wherry.invalid";
 
-/** Serves the HTTP part of the state: listeners, routes, certificates. */
+/**
+ * The HTTP reverse proxy for Ingresses and Gateways. It serves the listeners, routes and certificates of an
+ * `HttpState`.
+ */
 export class IngressProxy implements HttpServer {
   readonly #options: IngressProxyOptions;
   readonly #listenerOptions: ListenerOptions;
@@ -122,19 +125,19 @@ export class IngressProxy implements HttpServer {
     };
   }
 
-  /** By route key. */
+  /** Request metrics, by route key. */
   get metrics(): Readonly<Record<string, RouteMetrics>> {
     return Object.fromEntries(this.#metrics);
   }
 
-  /** For tests, which listen on port 0. */
+  /** The ports that are actually bound. Used by tests, which listen on port 0. */
   get boundPorts(): readonly number[] {
     return [...this.#listeners.values()].map(({ boundPort }) => boundPort);
   }
 
   /**
-   * Routes, certificates and endpoints take effect immediately. `opened` resolves once every port has been tried.
-   * `lastPickMs` is the latest time at which a removed endpoint can have been picked.
+   * Applies a state. Routes, certificates and endpoints take effect immediately. `opened` resolves once the proxy has
+   * tried to open every port. `lastPickMs` is the latest time at which a removed endpoint may have been picked.
    */
   apply(state: HttpState): { readonly lastPickMs: number; readonly opened: Promise<void> } {
     this.#certificates = this.#certificatesOf(state.certificates);
@@ -168,15 +171,18 @@ export class IngressProxy implements HttpServer {
     for (const [key] of replaced) this.#listeners.delete(key);
     for (const [key, listener] of wanted) this.#listeners.set(key, listener);
     this.#pruneMetrics(state);
-    // Open new listeners before closing the old ones. A port that gets its first TLSRoute has a new socket, and must
-    // not refuse clients in between.
+    // Open new listeners before closing old ones, so that no client is refused while a port's socket is replaced. That
+    // happens, for example, when a port gets its first TLSRoute.
     const opened = this.#open().finally(() => {
       for (const [, listener] of replaced) this.#retire(listener);
     });
     return { lastPickMs, opened };
   }
 
-  /** Hands over to a successor, which gets the new clients. Requests in flight here finish normally. */
+  /**
+   * Starts handing the ports over to the next proxy process, which will get all new clients. Requests in flight finish
+   * normally.
+   */
   handOver(): void {
     this.#retrying?.cancel();
     for (const listener of this.#listeners.values()) listener.handOver();
@@ -248,6 +254,6 @@ export class IngressProxy implements HttpServer {
   }
 }
 
-/** A listener is replaced if any of these changes. */
+/** Identifies a listener. If any of these fields changes, the listener is replaced. */
 const keyOf = ({ address, port, tls, tlsRoutes, unavailable }: HttpListener) =>
   JSON.stringify([address, port, tls, tlsRoutes !== undefined, unavailable]);

@@ -1,18 +1,21 @@
 import type { Headers, Spellings } from "./messages/fields.ts";
 import type { ClientCa, PeerCertificate, Wire } from "./transport/wire.ts";
 
-/** The two sides of an exchange: the client, and the connection to an endpoint. Each uses HTTP/1.1 or HTTP/2. */
+/**
+ * Interfaces for the two sides of an exchange (a proxied request): the client and the backend endpoint. Each side uses
+ * HTTP/1.1 or HTTP/2.
+ */
 
 export interface ClientRequest {
   readonly method: string;
   /** "/path?query", or "*". */
   readonly target: string;
-  /** In lower case, without port. */
+  /** The host name in lower case, without the port. */
   readonly host: string;
-  /** As the client sent it. */
+  /** The Host header or `:authority`, exactly as the client sent it. */
   readonly authority: string;
   readonly headers: Headers;
-  /** Absent with HTTP/2. */
+  /** The original capitalization of the header names. Absent with HTTP/2. */
   readonly spellings?: Spellings;
   /** The body length in bytes, or `chunkedBody`. */
   readonly length: number;
@@ -40,8 +43,9 @@ export interface Client {
   /** Sends a 1xx response other than 101. */
   sendInformational(status: number, headers: Headers): void;
   /**
-   * Starts the response. `length` is the body length in bytes, `chunkedBody`, `untilClose` or `noBody`. The headers
-   * contain no framing, except for the Content-Length of a response without a body, as after HEAD.
+   * Starts the response. `length` is the body length in bytes, `chunkedBody`, `untilClose` or `noBody`. `headers` must
+   * not contain framing headers, except for the Content-Length of a response without a body, such as a response to
+   * HEAD.
    */
   startResponse(status: number, headers: Headers, length: number, spellings?: Spellings): void;
   /** Sends part of the response body. If it returns false, wait for `clientWritable`. */
@@ -49,9 +53,12 @@ export interface Client {
   finish(trailers: Headers | undefined): void;
   /** Aborts a response that has started, in a way that the client detects as an error. */
   abort(): void;
-  /** Signals that the request was not processed, so the client can resend it. Returns false if the protocol cannot. */
+  /**
+   * Tells the client that the request was not processed and can be resent. Returns false if the protocol has no way to
+   * signal this (HTTP/1.1).
+   */
   decline(): boolean;
-  /** Pauses or resumes the request body. A client that waits for 100 Continue gets it. */
+  /** Pauses or resumes reading the request body. Resuming sends 100 Continue if the client is waiting for it. */
   readBody(shouldRead: boolean): void;
   /** Sends 101 and hands over the connection, with the bytes that followed the request. */
   switchProtocols(headers: Headers, upgrade: string, spellings: Spellings): Upgraded | undefined;
@@ -61,7 +68,7 @@ export interface Client {
 
 export interface Upgraded {
   readonly wire: Wire;
-  /** Already read from the wire. */
+  /** Bytes of the new protocol that have already been read from the connection. */
   readonly rest: Uint8Array;
 }
 
@@ -71,22 +78,27 @@ export interface ClientEvents {
   readonly bufferedBytes: number;
   /** Whether this is a gRPC call, whose client may stop reading for a long time. */
   readonly isGrpc: boolean;
-  /** Called first, except that `requestEnded` precedes it for a request without a body. */
+  /**
+   * Starts the exchange. This is the first event, except that `requestEnded` comes first if the request has no body.
+   */
   begin(): void;
   requestData(bytes: Uint8Array, from: number, to: number): void;
-  /** Request trailers are dropped, as in nginx: some backends merge them into the headers, which bypasses filters. */
+  /**
+   * Called at the end of the request body. Request trailers are dropped, as in nginx, because some backends merge them
+   * into the headers, which would bypass the filters.
+   */
   requestEnded(): void;
   clientWritable(): void;
   clientDisconnected(): void;
 }
 
-/** The HTTP protocol on a ClientLink. */
+/** The HTTP protocol handler for a client's TCP connection (`ClientLink`). */
 export interface ClientConnection {
   /** The bytes buffered for this connection, excluding the wire's unwritten bytes. */
   readonly bufferedBytes: number;
   /** Enforces the timeouts between requests. */
   check(nowMs: number): void;
-  /** Accepts no further request, and closes after those in flight. */
+  /** Stops accepting requests, and closes the connection once the requests in flight have finished. */
   drain(): void;
 }
 
@@ -104,7 +116,7 @@ export interface UpstreamRequestHead {
 export interface UpstreamRequest {
   /** The bytes of the request that are not written yet. */
   readonly bufferedBytes: number;
-  /** If it returns false, wait for `callWritable`. */
+  /** Sends part of the request body. If it returns false, wait for `callWritable`. */
   send(bytes: Uint8Array, from: number, to: number): boolean;
   finish(trailers: Headers | undefined): void;
   /** Pauses or resumes the response body. */
@@ -123,7 +135,8 @@ export interface UpstreamEvents {
   switchedProtocols(headers: Headers, upgrade: string, wire: Wire, rest: Uint8Array, spellings: Spellings): void;
   callWritable(): void;
   /**
-   * No event follows. `mayBeProcessed` is false only if an HTTP/2 backend declared that it did not process the request.
+   * Called if the request fails. No further event follows. `mayBeProcessed` is false only if an HTTP/2 backend declared
+   * that it did not process the request.
    */
   callFailed(reason: string, mayBeProcessed: boolean): void;
 }

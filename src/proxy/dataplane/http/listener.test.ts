@@ -66,8 +66,8 @@ describe("certificates", () => {
   });
 });
 
-describe("a port", () => {
-  test("that another process holds is reported and retried, and does not affect other ports", async () => {
+describe("listening ports", () => {
+  test("reports and retries a port that another process holds, while serving the other ports", async () => {
     const [taken, free] = [await freePort(), await freePort()];
     const holder = Bun.spawn([
       process.execPath,
@@ -94,7 +94,7 @@ describe("a port", () => {
     expect(await (await fetch(`http://${address}:${taken}/`)).text()).toBe("served");
   });
 
-  test("on another address is neither a conflict nor a successor", async () => {
+  test("ignores sockets that use the same port on another address", async () => {
     const port = await freePort();
     const holder = Bun.spawn([
       process.execPath,
@@ -115,7 +115,7 @@ describe("a port", () => {
       expect(await (await fetch(`http://${host}:${port}/`)).text()).toBe("served");
   });
 
-  test("that is removed refuses new clients, and finishes requests in flight", async () => {
+  test("finishes in-flight requests on a removed port but refuses new clients", async () => {
     const release = Promise.withResolvers<void>();
     let hasArrived = false;
     const to = bench.backend(async () => {
@@ -137,7 +137,7 @@ describe("a port", () => {
   });
 });
 
-test("an HTTP/2 client that connects during a handover is also moved to the successor", async () => {
+test("moves an HTTP/2 client to the new proxy even if it connects during the handover", async () => {
   const successor = new HttpBench();
   bench.cleanUp(() => successor.close());
   const port = await freePort();

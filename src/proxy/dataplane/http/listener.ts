@@ -29,10 +29,10 @@ export interface ListenerOptions {
 }
 
 const successorPollMs = 50;
-/** The errors on a host that has IPv6 disabled. */
+/** The error codes from listening on IPv6 on a host that has IPv6 disabled. */
 const noIpv6 = /EAFNOSUPPORT|EADDRNOTAVAIL|EPROTONOSUPPORT/;
 
-/** A port of the node, and the clients that are connected to it. */
+/** Listens on one port of the node, and tracks the clients that are connected to it. */
 export class Listener implements ClientOwner, LinkOwner {
   readonly publicListener: PublicListener;
   isDraining = false;
@@ -85,7 +85,7 @@ export class Listener implements ClientOwner, LinkOwner {
     return this.#sockets.length > 0;
   }
 
-  /** Tries to listen. Never rejects: a failure is stored in `problem`. */
+  /** Tries to listen on the port. Never throws: a failure is stored in `problem`. */
   open(): Promise<void> {
     this.#opening ??= this.#open().finally(() => {
       this.#opening = undefined;
@@ -99,7 +99,8 @@ export class Listener implements ClientOwner, LinkOwner {
       this.problem = unavailable;
       return;
     }
-    // With SO_REUSEPORT, the bind could succeed, and each process would get half of the clients.
+    // Check for other processes first. With SO_REUSEPORT, the bind could succeed even though the port is in use, and
+    // each process would then get half of the clients.
     const others = port === 0 ? [] : holdersOf(address, port).filter((holder) => !isProxy(holder));
     if (others.length > 0) {
       this.problem = `port ${port} is in use by ${others.map(nameOf).join(" and ")}`;
@@ -116,7 +117,10 @@ export class Listener implements ClientOwner, LinkOwner {
     }
   }
 
-  /** A separate socket, so that IPv4 works without it and shares its port with a predecessor that has only IPv4. */
+  /**
+   * Listens on IPv6 with a separate socket. This keeps IPv4 working on hosts without IPv6, and lets the IPv4 socket
+   * share its port with an older proxy process that listens only on IPv4.
+   */
   async #listenIpv6(port: number): Promise<WireListening[]> {
     try {
       return [await this.#listen("::", port)];
@@ -193,8 +197,9 @@ export class Listener implements ClientOwner, LinkOwner {
   }
 
   /**
-   * Called if a trusted proxy reports a scheme that differs from this port's. An Ingress is then served as on the port
-   * of that scheme. A Gateway's routes stay with the listener that they are attached to.
+   * Selects the route table when a trusted proxy reports a scheme that differs from this port's scheme. Ingress
+   * requests use the routes of the reported scheme's port (80 or 443). Gateway routes always stay on their own
+   * listener.
    */
   #tableForScheme(isSecure: boolean, request: ClientRequest): RouteTable<LiveRoute> {
     const other = this.#options.ingressTable(isSecure);
@@ -218,7 +223,7 @@ export class Listener implements ClientOwner, LinkOwner {
     this.#drainConnections();
   }
 
-  /** Like `stop`, but keeps accepting until a successor listens on the port. */
+  /** Like `stop`, but keeps accepting clients until the next proxy process listens on the port. */
   handOver(): void {
     this.#drainConnections();
     this.#awaitSuccessor();
@@ -244,7 +249,7 @@ export class Listener implements ClientOwner, LinkOwner {
   }
 }
 
-/** Whether the process is another Wherry proxy: this one's predecessor or successor. */
+/** Whether the process is another Wherry proxy, which shares the port during a handover. */
 function isProxy({ command }: PortHolder): boolean {
   return command.includes("data-plane") && command.includes("--directory");
 }

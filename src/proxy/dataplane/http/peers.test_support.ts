@@ -101,7 +101,7 @@ export async function rawBackend(
   return { address: host, port: (server.address() as net.AddressInfo).port, connections };
 }
 
-/** The backend's connection number `index`, once it has received `text`. */
+/** Waits until the backend's connection at `index` has received `text`, and returns that connection. */
 export async function reached(backend: RawBackend, text = "\r\n\r\n", index = 0): Promise<Peer> {
   await until(
     () => backend.connections[index]?.received.includes(text) === true,
@@ -129,7 +129,10 @@ export const pseudoHeaders = (method: string, path: string, host = "a"): string[
   host,
 ];
 
-/** The history of each stream by ID: its statuses, then "end" or "reset CODE". Stream 0 records "goaway". */
+/**
+ * Summarizes the received frames by stream ID: the response statuses, followed by "end" or "reset CODE". A GOAWAY frame
+ * appears as "goaway" on stream 0.
+ */
 export function http2Outcomes(received: string): Record<number, string> {
   const bytes = Buffer.from(received, "latin1");
   const decoder = new HpackDecoder();

@@ -34,7 +34,10 @@ function listeningOn(port: number, tables = ["tcp", "tcp6"]): readonly Listening
   );
 }
 
-/** Each 32-bit word is in host byte order. A socket on the IPv6 wildcard address usually accepts IPv4 too. */
+/**
+ * Parses a hexadecimal address from /proc/net/tcp or tcp6, where each 32-bit word is in host byte order. The IPv6
+ * wildcard address is returned as 0.0.0.0, because such a socket usually accepts IPv4 too.
+ */
 function addressOf(hex: string): string | undefined {
   if (/^0+$/.test(hex)) return wildcardAddress;
   const [, last] = /^(?:0{16}FFFF0000)?([0-9A-F]{8})$/.exec(hex) ?? [];

@@ -22,7 +22,7 @@ async function outcome(
 }
 const policy = (attempts: number, codes = [503], backoffMs = 1) => ({ retryPolicy: { attempts, codes, backoffMs } });
 
-test("a listed status is retried with the request's body, as often as the policy allows", async () => {
+test("resends a request with its body on a listed status, up to the policy's limit", async () => {
   bench = new HttpBench();
   const post = { method: "POST", body: "order" };
   expect(await outcome(2, policy(2), post)).toEqual([200, "order", "order", "order"]);
@@ -32,7 +32,7 @@ test("a listed status is retried with the request's body, as often as the policy
   expect(await outcome(1, policy(3), { method: "POST", body: "x".repeat(1 << 20) })).toHaveLength(2);
 });
 
-test("the request timeout ends a backoff, and a backend timeout retries only an idempotent request", async () => {
+test("applies the request timeout during backoff, and retries only idempotent requests after a backend timeout", async () => {
   bench = new HttpBench();
   expect((await outcome(1, { ...policy(3, [503], 60_000), requestTimeoutMs: 300 }))[0]).toBe(504);
   const hang = () => new Promise<Response>((resolve) => bench.cleanUp(() => resolve(new Response())));

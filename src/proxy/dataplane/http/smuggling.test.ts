@@ -1,4 +1,4 @@
-/** The key property of the proxy: a strict backend sees exactly the requests that were authorised. */
+/** Request smuggling tests. They check that a strictly parsing backend receives exactly the authorised requests. */
 import { afterAll, beforeAll, expect, test } from "bun:test";
 import { posix } from "node:path";
 import fc from "fast-check";
@@ -19,7 +19,7 @@ beforeAll(async () => {
     { type: "requestHeaders", change: { set: [{ name: "x-checked", value: "yes" }] } },
   ] as const;
   await bench.apply({ a: [{ path: { type: "prefix", value: "/admin" }, to, filters }, { to }] });
-  // The password is cached from now on, so that no later check takes real time.
+  // Send one request to cache the password, so that later password checks complete without a real delay.
   const client = wires.dial();
   client.feed(`GET /admin HTTP/1.1\r\nHost: a\r\nAuthorization: ${credentials}\r\n\r\n`);
   while (wires.backends.length === 0 && client.output === "") await Promise.all([wires.settle(), Bun.sleep(1)]);
@@ -91,7 +91,7 @@ function asHttp1(request: Request, index: number): string {
   return `${head}Transfer-Encoding: chunked\r\n\r\n${chunked(chunks)}${hasTrailers ? "X-Sum: 1\r\n" : ""}\r\n`;
 }
 
-/** `change` may alter any name, value or piece of the body. */
+/** Encodes the requests as HTTP/2 frames. `change` is applied to every header name, header value and body chunk. */
 function asHttp2(all: readonly Request[], change: (text: string) => string = (text) => text): string {
   const frames = all.flatMap((request, index) => {
     const stream = index * 2 + 1;
@@ -130,7 +130,10 @@ const expected = (all: readonly Request[]) =>
     isAuthorised(request) ? [`${request.method} ${pathOf(request, index)} HTTP/1.1 ${request.chunks.join("")}`] : [],
   );
 
-/** For any input, each request was written by the proxy itself, and a request for /admin passed the password check. */
+/**
+ * Asserts that the proxy itself wrote each request's headers, and that each request for /admin passed the password
+ * check.
+ */
 function expectAuthorised(seen: readonly StrictMessage[]): void {
   for (const request of seen) {
     expect([valuesOf(request, "x-real-ip"), valuesOf(request, "x_real_ip")]).toEqual([["192.0.2.7"], []]);
@@ -139,7 +142,7 @@ function expectAuthorised(seen: readonly StrictMessage[]): void {
   }
 }
 
-test("valid HTTP/1.1: the backend sees the authorised requests, however the bytes are split", async () => {
+test("forwards exactly the authorised HTTP/1.1 requests, however the bytes are split", async () => {
   const property = fc.asyncProperty(requests, sizes, async (all, sizes) => {
     // The connection closes after a request with a body is denied.
     const last = all.findIndex((request) => !isAuthorised(request) && (request.isChunked || request.chunks.length > 0));
@@ -152,7 +155,7 @@ test("valid HTTP/1.1: the backend sees the authorised requests, however the byte
   await fc.assert(property, parameters);
 });
 
-test("valid HTTP/2: the backend sees the authorised requests, however the bytes are split", async () => {
+test("forwards exactly the authorised HTTP/2 requests, however the bytes are split", async () => {
   const property = fc.asyncProperty(requests, sizes, async (all, sizes) => {
     const { seen } = await run(asHttp2(all), sizes);
     expect(seen.map(summary).sort()).toEqual(expected(all).sort());
@@ -160,13 +163,14 @@ test("valid HTTP/2: the backend sees the authorised requests, however the bytes 
   await fc.assert(property, parameters);
 });
 
-test("damaged HTTP/1.1: the backend sees only authorised requests, the same ones for any split", async () => {
+test("forwards only authorised requests from corrupted HTTP/1.1 input", async () => {
   const property = fc.asyncProperty(requests, edits, sizes, async (all, edits, sizes) => {
     const input = edited(all.map(asHttp1).join(""), edits);
     const [whole, split] = [await run(input, []), await run(input, sizes)];
     expectAuthorised([...whole.seen, ...split.seen]);
     const complete = ({ seen }: typeof whole) => seen.filter(({ isComplete }) => isComplete).map(summary);
-    // An early response closes the connection, and the split can determine whether a response is early.
+    // A response that is sent before the request is complete closes the connection. Whether that happens can depend on
+    // how the bytes are split.
     if (!split.client.isClosed && !whole.client.isClosed) expect(complete(split)).toEqual(complete(whole));
     else {
       const [shorter = [], longer = []] = [complete(split), complete(whole)].sort((a, b) => a.length - b.length);
@@ -176,7 +180,7 @@ test("damaged HTTP/1.1: the backend sees only authorised requests, the same ones
   await fc.assert(property, parameters);
 });
 
-test("damaged HTTP/2 fields: the backend sees only authorised requests, and no more than were sent", async () => {
+test("forwards only authorised requests when HTTP/2 fields are corrupted", async () => {
   const changes = fc.array(fc.record({ at: fc.nat(40), text: nasty, where: fc.nat(2) }), {
     minLength: 1,
     maxLength: 3,
@@ -195,7 +199,7 @@ test("damaged HTTP/2 fields: the backend sees only authorised requests, and no m
   await fc.assert(property, parameters);
 });
 
-test("damaged responses: the client gets well-formed ones, and none for another request", async () => {
+test("a corrupted backend response does not affect the next response", async () => {
   const response = (n: number, isChunked: boolean) =>
     isChunked
       ? `HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\n\r\n${chunked([`body ${n}`])}X-Sum: 1\r\n\r\n`

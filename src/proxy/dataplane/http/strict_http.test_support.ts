@@ -2,7 +2,7 @@
 
 export interface StrictMessage {
   readonly line: string;
-  /** Names in lower case. */
+  /** The header fields, with names in lower case. */
   readonly fields: readonly (readonly [name: string, value: string])[];
   readonly body: string;
   readonly isComplete: boolean;
@@ -26,7 +26,7 @@ function readFields(lines: readonly string[]): StrictMessage["fields"] {
   });
 }
 
-/** The last message may be incomplete. Responses are those to requests other than HEAD. */
+/** Parses a sequence of messages, the last of which may be incomplete. Responses to HEAD requests are not supported. */
 export function readStrictly(text: string, kind: "request" | "response"): StrictMessage[] {
   const headEnd = text.indexOf("\r\n\r\n");
   if (text === "") return [];

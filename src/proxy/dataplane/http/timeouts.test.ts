@@ -42,7 +42,7 @@ describe.each([
     return { backend, client: dial(bench, isSecure) };
   }
 
-  /** Moves time until the proxy has closed the connection, and returns how long that took. */
+  /** Advances the clock until the proxy closes the connection, and returns the elapsed time. */
   async function timeUntilClosed(): Promise<number> {
     const startMs = clock.monotonicMs();
     await until(() => {
@@ -70,7 +70,7 @@ describe.each([
     await client.closes();
   });
 
-  test("a connection in use stays open, and is closed after 75 s without a request", async () => {
+  test("closes a keep-alive connection after 75 s without a request", async () => {
     const { backend, client } = await setUp();
     for (let count = 0; count < 4; count++) {
       client.received = "";
@@ -95,7 +95,7 @@ describe.each([
     await client.receives("HTTP/1.1 408 ");
   });
 
-  test("a body that stops gets 408 after 60 s, by HTTP/1.1 and HTTP/2", async () => {
+  test("a stalled request body gets 408 after 60 s, over HTTP/1.1 and HTTP/2", async () => {
     const { backend, client } = await setUp();
     client.send("POST / HTTP/1.1\r\nHost: a\r\nContent-Length: 9\r\n\r\n");
     await reached(backend);
@@ -109,7 +109,7 @@ describe.each([
     for (const connection of backend.connections) await connection.closes();
   });
 
-  test("an HTTP/2 connection without a request is closed, whatever else it sends", async () => {
+  test("closes an idle HTTP/2 connection even if it sends PINGs", async () => {
     const { client } = await setUp();
     const ping = (payload: string) => client.send(frame(frameType.ping, 0, 0, Buffer.from(payload))).receives(payload);
     client.send(http2Start);
@@ -134,7 +134,7 @@ describe.each([
     await client.receives("done");
   });
 
-  test("the read timeout counts between two reads of the response", async () => {
+  test("the read timeout applies between two reads of the response", async () => {
     const { backend, client } = await setUp({ readTimeoutMs: 3 * second });
     client.send(get);
     const server = (await reached(backend)).send("HTTP/1.1 200 OK\r\nContent-Length: 99\r\n\r\n");
@@ -148,7 +148,7 @@ describe.each([
     await client.closes();
   });
 
-  test("a slow response is served, and a silent backend gets 504 after an hour", async () => {
+  test("waits up to an hour for a backend's response before sending 504", async () => {
     const { backend, client } = await setUp();
     client.send(get);
     const server = await reached(backend);
@@ -169,7 +169,7 @@ describe.each([
       "101 OK\r\nConnection: Upgrade\r\nUpgrade: websocket",
     ],
     ["event stream", "", "200 OK\r\nContent-Type: text/event-stream"],
-  ])("an idle %s lives for hours, and is closed after a silent day", async (_, headers, response) => {
+  ])("closes an idle %s only after a day without traffic", async (_, headers, response) => {
     const { backend, client } = await setUp();
     client.send(`GET / HTTP/1.1\r\nHost: a\r\n${headers}\r\n`);
     const server = (await reached(backend)).send(`HTTP/1.1 ${response}\r\n\r\n`);
@@ -194,7 +194,7 @@ describe.each([
     await server.receives("late message");
   });
 
-  test("a client that stops reading is reset, and so is its backend", async () => {
+  test("resets both connections if the client stops reading", async () => {
     const { backend, client } = await setUp();
     client.send(get).socket.pause();
     const server = (await reached(backend)).send("HTTP/1.1 200 OK\r\n\r\n");
@@ -203,7 +203,7 @@ describe.each([
     await server.closes();
   });
 
-  test("an HTTP/2 stream whose window stays closed is reset, even with the whole response queued", async () => {
+  test("resets an HTTP/2 stream if the client never opens its flow-control window", async () => {
     const { backend, client } = await setUp();
     client.send(preface).send(frame(frameType.settings, 0, 0, settingsPayload([setting.initialWindowSize, 1])));
     client.send(headersFrame(1, pseudoHeaders("GET", "/"), true));
@@ -213,7 +213,7 @@ describe.each([
     expect(await http2Outcome(client)).toBe(`200 reset ${errorCode.cancel}`);
   });
 
-  test("a backend that stops reading the upload gets 504 after the send timeout", async () => {
+  test("responds with 504 after the send timeout if the backend stops reading the upload", async () => {
     const { backend, client } = await setUp({ sendTimeoutMs: 5 * second });
     client.send("POST / HTTP/1.1\r\nHost: a\r\nContent-Length: 99999999999\r\n\r\n");
     (await reached(backend)).socket.pause();
@@ -226,7 +226,7 @@ describe.each([
     expect(metrics()?.classes[5]).toBe(1);
   });
 
-  test("the last response of a connection reaches a client that is slow to read it", async () => {
+  test("a slow client receives the complete response before the connection closes", async () => {
     const { backend, client } = await setUp();
     client.send("GET / HTTP/1.1\r\nHost: a\r\nConnection: close\r\n\r\n").socket.pause();
     (await reached(backend)).send(`HTTP/1.1 200 OK\r\nContent-Length: 300003\r\n\r\n${"x".repeat(300_000)}END`);
@@ -237,8 +237,8 @@ describe.each([
   });
 });
 
-describe("a backend that accepts and stays silent", () => {
-  test("does not hold up later requests with its TLS handshake, nor keep a mirror's connection", async () => {
+describe("a backend that accepts connections but never responds", () => {
+  test("has its stalled TLS handshakes and mirror connections closed", async () => {
     const clock = new SteppedClock();
     const bench = new HttpBench(bunWires, clock);
     try {

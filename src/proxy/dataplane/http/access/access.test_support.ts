@@ -1,4 +1,4 @@
-/** Ingresses with annotations, served by a real ingress proxy in front of local backends. */
+/** Test fixture that serves annotated Ingresses with a real ingress proxy in front of local backends. */
 
 import { ingressRoutes } from "../../../../ingress/ingress_routes.ts";
 import {
@@ -19,7 +19,7 @@ export const basic = (credentials: string) => ({
   authorization: `Basic ${Buffer.from(credentials).toString("base64")}`,
 });
 
-/** An Ingress with the given annotations of ingress-nginx. By default it sends "app.test" to the Service "app". */
+/** Builds an Ingress with ingress-nginx annotations. By default it routes "app.test" to the Service "app". */
 export function annotated(name: string, annotations: Texts, path: Partial<PathSpec> = {}) {
   return ingressOf(name, {
     annotations: nginxAnnotations(annotations),
@@ -28,9 +28,9 @@ export function annotated(name: string, annotations: Texts, path: Partial<PathSp
 }
 
 export class AccessBench extends HttpBench {
-  /** By Service name. "app" responds with the request's headers as JSON. */
+  /** Endpoints by Service name. The Service "app" responds with the request's headers as JSON. */
   readonly services = new Map<string, Endpoint[]>();
-  /** By "NAME" in the namespace "shop", or by "NAMESPACE/NAME". */
+  /** Secret data, keyed by "NAMESPACE/NAME", or by "NAME" alone for the namespace "shop". */
   readonly secrets = new Map<string, Texts>();
   readonly configMaps = new Map<string, Texts>();
 
@@ -41,7 +41,7 @@ export class AccessBench extends HttpBench {
     this.services.set("app", [this.backend(echo)]);
   }
 
-  /** Returns the events that the Ingresses get. */
+  /** Configures the proxy with the Ingresses. Returns the events reported for them, as "reason: message". */
   async serve(...ingresses: ReturnType<typeof annotated>[]): Promise<string[]> {
     const secrets = [...this.secrets].map(([reference, texts]) => {
       const [name = "", namespace = "shop"] = reference.split("/").reverse();
@@ -76,7 +76,7 @@ export class AccessBench extends HttpBench {
     return response.status;
   }
 
-  /** The headers that the backend receives. */
+  /** Sends a request and returns the headers that the backend received. */
   async received(headers: Texts = {}, path = "/"): Promise<Texts> {
     const response = await this.get("app.test", path, { headers });
     if (response.status !== 200) throw new Error(`status ${response.status}`);

@@ -27,7 +27,7 @@ export class AccessControl {
     this.#rateLimits = new RateLimits(options.clock);
   }
 
-  /** Never throws or rejects: an unexpected error denies the request. */
+  /** Runs one filter on a request. Never throws: an unexpected error denies the request with 500. */
   check(filter: HttpAccessFilter, access: AccessRequest): AccessVerdict | Promise<AccessVerdict> {
     try {
       const verdict = this.#run(filter, access);
@@ -56,18 +56,22 @@ export class AccessControl {
       case "satisfyAny":
         return this.#satisfyAny(filter, access);
       case "rateLimit":
-        // A limit on the sign-in pages must not throttle every request of the applications behind them.
+        // Exempt the proxy's own authentication subrequests. Otherwise, a rate limit on the authentication service's
+        // Ingress would throttle every application that uses the service.
         return this.#forwardAuth.isSubrequest(request) ? allowed : this.#rateLimits.check(filter, client.address());
       case "clientCertificate":
         return this.#certificates.check(filter, access);
     }
   }
 
-  /** Checks the source, then the password, then the service, as nginx does. If all deny, 401 wins over 403. */
+  /**
+   * Admits the request if any check passes. Like nginx, checks the source IP, then the password, then the
+   * authentication service. If all checks fail, 401 takes precedence over 403.
+   */
   async #satisfyAny(filter: SatisfyAny, access: AccessRequest): Promise<AccessVerdict> {
     const { basicAuth, allowed: allowedSources = [], denied: deniedSources = [] } = filter;
     const service = "subrequest" in filter ? filter : undefined;
-    // Whichever check admits the request, the backend gets no password and no forged identity.
+    // Whichever check admits the request, strip the password and any client-supplied identity headers.
     const remove = [
       ...(basicAuth === undefined ? [] : ["authorization"]),
       ...((service && withoutIdentity(service.subrequest, access.request).remove) ?? []),

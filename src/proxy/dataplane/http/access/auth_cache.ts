@@ -12,7 +12,7 @@ interface Entry {
 
 const entryOverheadBytes = 300;
 
-/** Responses of authentication services. When it is full, the oldest entries are evicted. */
+/** Caches the responses of authentication services. When the cache is full, the oldest entries are evicted. */
 export class AuthCache {
   readonly #clock: Clock;
   readonly #maxBytes: number;
@@ -33,7 +33,7 @@ export class AuthCache {
     this.#delete(key);
     const lifetimeMs = lifetimeOf(response, settings, this.#clock.now());
     if (!(lifetimeMs > 0)) return;
-    // Copied, because a substring would retain the whole response.
+    // Copy the headers, because a substring would keep the entire response in memory.
     const headers = response.headers.map((text) => Buffer.from(text, "latin1").toString("latin1"));
     const bytes = headers.reduce((sum, text) => sum + text.length + 32, entryOverheadBytes);
     const expiresMs = this.#clock.monotonicMs() + lifetimeMs;
@@ -51,7 +51,7 @@ export class AuthCache {
   }
 }
 
-/** The configured duration, unless the response's own headers allow less. */
+/** Returns how long to cache a response: the configured duration, or less if the response's headers require it. */
 function lifetimeOf({ status, headers }: SubrequestResponse, { durations }: AuthCacheSettings, nowMs: number): number {
   const header = (name: string) => headerValues(headers, name).join(",").toLowerCase();
   const control = header("cache-control");

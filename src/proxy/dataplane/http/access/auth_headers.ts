@@ -29,7 +29,10 @@ const describesRequest = /^(x-forwarded-|x-original-|forwarded$)/;
 /** The statuses to which nginx's `add_header` applies unless it is marked `always`. */
 const cookieStatuses = [200, 201, 204, 206, 301, 302, 303, 304, 307, 308];
 
-/** `certificate` has the ssl-client-* headers, if the route verifies client certificates. */
+/**
+ * Builds the subrequest's headers. If the route verifies client certificates, `certificate` holds the ssl-client-*
+ * headers.
+ */
 export function subrequestHeaders(
   { headers: configured }: AuthSubrequest,
   variables: RequestVariables,
@@ -49,12 +52,15 @@ export function subrequestHeaders(
   return headers;
 }
 
-/** Removes the client's own versions of the headers that the authentication service supplies. */
+/**
+ * Returns a header change that strips client-supplied copies of the identity headers, which only the authentication
+ * service may set.
+ */
 export function withoutIdentity({ responseHeaders }: AuthSubrequest, request: ClientRequest): HttpHeaderChange {
   return { remove: spellingsOf(responseHeaders, request) };
 }
 
-/** `response` has the status 2xx, 401 or 403. */
+/** Converts the authentication service's response into a verdict. The status must be 2xx, 401 or 403. */
 export function verdictOf(
   subrequest: AuthSubrequest,
   { status, headers }: SubrequestResponse,
@@ -73,7 +79,7 @@ export function verdictOf(
   const identity = subrequest.responseHeaders
     .map((name) => ({ name, value: asText(headerValues(headers, name).join(", ")) }))
     .filter(({ value }) => value !== "");
-  // The backend and the service log the same request ID.
+  // Pass on the request ID, so that the backend and the authentication service log the same ID.
   const id = subrequest.responseHeaders.includes("x-request-id")
     ? []
     : [{ name: "x-request-id", value: variables.get("req_id") }];
@@ -93,7 +99,10 @@ export function signInRedirect(url: string, variables: RequestVariables, cookies
 
 const headersNamed = (name: string, values: readonly string[]): Headers => values.flatMap((value) => [name, value]);
 
-/** A header change holds text, which is sent as UTF-8. */
+/**
+ * Decodes a raw (Latin-1) header value as UTF-8 if it is valid UTF-8. This is needed because the values in a header
+ * change are encoded as UTF-8 when they are sent.
+ */
 function asText(value: string): string {
   const bytes = Buffer.from(value, "latin1");
   return isUtf8(bytes) ? bytes.toString() : value;

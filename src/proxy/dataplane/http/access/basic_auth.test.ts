@@ -31,10 +31,10 @@ beforeEach(() => {
 });
 afterEach(() => bench.close());
 
-test.each(Object.entries(hashes))("a %s hash admits only its password", async (user, hash) => {
+test.each(Object.entries(hashes))("a %s hash accepts only the correct password", async (user, hash) => {
   bench.secrets.set("users", { auth: `${user}:${hash}\n` });
   expect(await bench.serve(annotated("web", settings))).toEqual([]);
-  // The second time, the correct password is cached.
+  // Run twice, because the correct password is cached in the second round.
   for (let time = 0; time < 2; time++) {
     expect(await bench.status(basic(`${user}:sécret`))).toBe(200);
     for (const wrong of ["Sécret", "", "sécret\0", hash])
@@ -60,7 +60,7 @@ test("missing or malformed credentials get a challenge", async () => {
   }
 });
 
-test("a file may have a BOM, CRLF and comments, and a user's first line applies", async () => {
+test("parses an htpasswd file with a BOM, CRLF, comments and a duplicate user", async () => {
   const lines = [`\uFEFFann:${hashes.apr1}`, `#bob:${hashes.sha1}`, "", `cy:${hashes.des}:Cy`, "ann:{PLAIN}second"];
   bench.secrets.set("users", { auth: lines.join("\r\n") });
   expect(await bench.serve(annotated("web", settings))).toEqual([]);
@@ -68,7 +68,7 @@ test("a file may have a BOM, CRLF and comments, and a user's first line applies"
   expect(await Promise.all(attempts.map((text) => bench.status(basic(text))))).toEqual([200, 200, 401, 401, 401]);
 });
 
-test("auth-map takes a user from each key, and a value cannot add another user", async () => {
+test("auth-map reads exactly one user from each Secret key", async () => {
   bench.secrets.set("users", { ann: `${hashes.sha512}\n`, bob: "{PLAIN}b\neve:{PLAIN}e" });
   await bench.serve(annotated("web", { ...settings, "auth-secret-type": "auth-map" }));
   const attempts = ["ann:sécret", "bob:b", "eve:e"];
@@ -86,7 +86,7 @@ test("a cached password stops working when its hash changes", async () => {
   }
 });
 
-test("many simultaneous requests with one password share a check", async () => {
+test("concurrent requests with the same password share one hash check", async () => {
   bench.secrets.set("users", { auth: `ann:${hashes.sha512}` });
   await bench.serve(annotated("web", settings));
   const statuses = await Promise.all(Array.from({ length: 60 }, () => bench.status(basic("ann:sécret"))));
@@ -107,7 +107,7 @@ describe("the cost of password checks", () => {
     expect(await matchesHash(Buffer.from(long), `{PLAIN}${long}`)).toBe(false);
   });
 
-  test("a slow hash lets other work run", async () => {
+  test("a slow hash does not block the event loop", async () => {
     let hasRun = false;
     setImmediate(() => {
       hasRun = true;

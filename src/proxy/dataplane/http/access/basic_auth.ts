@@ -26,7 +26,10 @@ export class Passwords {
   /** Passwords are cached as an HMAC with this key, so that no plaintext stays in memory. */
   readonly #key = randomBytes(32);
   readonly #correct = new Set<string>();
-  /** A browser sends many requests with the same password at once. They share one check. */
+  /**
+   * Password checks in progress. A browser sends many requests with the same password at once, and these requests share
+   * one check.
+   */
   readonly #checking = new Map<string, Promise<boolean | "busy">>();
   readonly #queue: FairQueue;
 

@@ -1,6 +1,9 @@
 import { cryptAlphabet } from "./digest_crypt.ts";
 
-/** Traditional crypt(3), which `htpasswd -d` and `openssl passwd -crypt` write. The tables are those of FIPS 46-3. */
+/**
+ * Implements traditional DES crypt(3), the hash format of `htpasswd -d` and `openssl passwd -crypt`. The tables come
+ * from FIPS 46-3.
+ */
 
 type Bits = readonly number[];
 
@@ -18,7 +21,7 @@ const finalPermutation = [40, 39, 38, 37, 36, 35, 34, 33].flatMap((first) =>
   [0, -32, 8, -24, 16, -16, 24, -8].map((offset) => first + offset - 1),
 );
 const keyShifts = [1, 1, 2, 2, 2, 2, 2, 2, 1, 2, 2, 2, 2, 2, 2, 1];
-/** Four rows of 16 hexadecimal digits each. */
+/** The eight S-boxes. Each string holds one box: four rows of 16 hexadecimal digits. */
 const sBoxes = [
   "e4d12fb83a6c59070f74e2d1a6cb953841e8d62bfc973a50fc8249175b3ea06d",
   "f18e6b34972dc05a3d47f28ec01a69b50e7ba4d158c6932fd8a13f42b67c05e9",
@@ -62,7 +65,7 @@ function roundKeys(password: Uint8Array): Bits[] {
   });
 }
 
-/** Each set bit of the 12-bit salt swaps two outputs of DES's expansion. */
+/** Returns the DES expansion table, modified by the 12-bit salt: each set bit swaps two of the table's outputs. */
 function saltedExpansion(salt: string): Bits {
   const bits = cryptAlphabet.indexOf(salt.charAt(0)) | (cryptAlphabet.indexOf(salt.charAt(1)) << 6);
   return Array.from({ length: 48 }, (_, output) => {

@@ -2,10 +2,13 @@ import { Buffer } from "node:buffer";
 import { createHash } from "node:crypto";
 import { setImmediate } from "node:timers/promises";
 
-/** The crypt(3) schemes that iterate a digest. Each takes its parameters from `stored` and returns a complete hash. */
+/**
+ * The MD5 and SHA schemes of crypt(3). Each function hashes a password with the salt and round count of the `stored`
+ * hash, and returns the result in the same format.
+ */
 
 export const cryptAlphabet = "./0123456789ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz";
-/** About a millisecond of work. */
+/** How many rounds to hash before yielding to the event loop. This is about a millisecond of work. */
 const roundsPerTick = 250;
 
 export function digest(algorithm: string, parts: readonly Uint8Array[]): Buffer {
@@ -14,7 +17,7 @@ export function digest(algorithm: string, parts: readonly Uint8Array[]): Buffer 
   return hash.digest();
 }
 
-/** "$1$", and Apache's "$apr1$", which differs only in its prefix. */
+/** Computes an MD5 crypt hash ("$1$") or Apache's variant ("$apr1$"), which differs only in its prefix. */
 export async function md5Crypt(password: Buffer, stored: string): Promise<string> {
   const [, id = "", saltText = ""] = stored.split("$");
   const salt = Buffer.from(saltText);
@@ -27,7 +30,7 @@ export async function md5Crypt(password: Buffer, stored: string): Promise<string
   return `$${id}$${saltText}$${encode(hash, [...groups, [11]])}`;
 }
 
-/** "$5$" and "$6$", as specified in "Unix crypt using SHA-256 and SHA-512". */
+/** Computes a "$5$" or "$6$" hash, as specified in "Unix crypt using SHA-256 and SHA-512". */
 export async function shaCrypt(algorithm: "sha256" | "sha512", password: Buffer, stored: string): Promise<string> {
   const [prefix = "", rounds = "5000", saltText = ""] = /^\$.\$(?:rounds=(\d+)\$)?([^$]*)\$/.exec(stored) ?? [];
   const salt = Buffer.from(saltText);
@@ -54,7 +57,10 @@ async function stretch(algorithm: string, first: Buffer, key: Buffer, salt: Buff
   return hash;
 }
 
-/** Group `n` has the bytes n, n + count and n + 2 * count, rotated `step` positions further than the previous group. */
+/**
+ * Returns the order in which SHA crypt encodes the digest, as groups of three byte indexes. Group `n` is [n, n + count,
+ * n + 2 * count], rotated by `n * step` positions.
+ */
 const rotatedGroups = (count: number, step: number): number[][] =>
   Array.from({ length: count }, (_, n) => [0, 1, 2].map((at) => n + count * ((at + n * step) % 3)));
 
@@ -63,7 +69,10 @@ const shaByteOrder = {
   sha512: [...rotatedGroups(21, 1), [63]],
 };
 
-/** Writes each group of bytes, most significant first, as base-64 digits, least significant first. */
+/**
+ * Encodes a hash in crypt's base 64. Each group of bytes is read as a big-endian number, and its digits are written
+ * least significant first.
+ */
 function encode(hash: Buffer, groups: readonly (readonly number[])[]): string {
   let text = "";
   for (const group of groups) {

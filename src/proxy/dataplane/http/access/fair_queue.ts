@@ -3,7 +3,7 @@ import type { Clock } from "../../../../env/clock.ts";
 export interface FairQueueLimits {
   readonly total: number;
   readonly perClient: number;
-  /** A job that has waited longer is not started. */
+  /** The maximum time in the queue. A job that has waited longer is not started. */
   readonly waitMs: number;
 }
 
@@ -11,7 +11,7 @@ export interface FairQueueLimits {
 export class FairQueue {
   readonly #clock: Clock;
   readonly #limits: FairQueueLimits;
-  /** The first client is served next. */
+  /** The start callbacks of the waiting jobs, by client. The first client in the map is served next. */
   readonly #waiting = new Map<string, (() => void)[]>();
   #size = 0;
   #isRunning = false;
@@ -21,7 +21,7 @@ export class FairQueue {
     this.#limits = limits;
   }
 
-  /** Resolves to "busy", without running the job, if the queue is full or the wait was too long. */
+  /** Runs a job in its turn. Returns "busy" without running the job if the queue is full or the wait was too long. */
   async run<T>(client: string, job: () => Promise<T>): Promise<T | "busy"> {
     const queuedMs = this.#clock.monotonicMs();
     if (this.#isRunning) {

@@ -27,7 +27,7 @@ beforeEach(() => {
 });
 afterEach(() => bench.close());
 
-test("2xx admits, 401 and 403 deny, and every other response is an error", async () => {
+test("maps the authentication service's status: 2xx allows, 401 and 403 deny, and all others fail with 500", async () => {
   expect(await bench.serve(annotated("web", url))).toEqual([]);
   const expected = { 200: 200, 202: 200, 204: 200, 401: 401, 403: 403, 302: 500, 404: 500, 429: 500, 503: 500 };
   for (const [authStatus, status] of Object.entries(expected)) {
@@ -39,7 +39,7 @@ test("2xx admits, 401 and 403 deny, and every other response is an error", async
   }
 });
 
-test("the subrequest describes the original request, has no body, and ignores forged headers", async () => {
+test("the subrequest describes the original request without its body or forged headers", async () => {
   bench.services.set("app", [
     bench.backend(async (request) => new Response(`${request.headers.get("x-request-id")} ${await request.text()}`)),
   ]);
@@ -94,7 +94,7 @@ describe("auth-response-headers", () => {
   const settings = { ...url, "auth-response-headers": "X-User, X-Groups,Authorization" };
   const forged = { "x-user": "forged", x_user: "forged", "x.groups": "forged", "X-Groups": "forged" };
 
-  test("reach the backend, and the client's own never do", async () => {
+  test("forwards the service's values to the backend and drops the client's values", async () => {
     const name = Buffer.from("Jürgen").toString("latin1");
     const response = `HTTP/1.1 200 OK\r\nX-User: ${name}\r\nX-Other: no\r\nContent-Length: 0\r\n\r\n`;
     const data = (socket: Bun.Socket) => void socket.write(Buffer.from(response, "latin1"));
@@ -107,7 +107,7 @@ describe("auth-response-headers", () => {
     expect(JSON.stringify(received)).not.toMatch(/forged|x-other|x-groups/);
   });
 
-  test("cannot be forged by a client that another check admits", async () => {
+  test("strips forged values when another check admits the client", async () => {
     bench.secrets.set("users", { auth: "ann:{PLAIN}right" });
     await bench.serve(annotated("web", { ...settings, satisfy: "any", "allowlist-source-range": address }));
     expect(JSON.stringify(await bench.received(forged))).not.toContain("forged");
@@ -125,7 +125,7 @@ test.each([
   [{ "auth-signin": "https://$host/start?rd=$escaped_request_uri" }, "https://app.test/start?rd=%2Fa%3Fb%3D%2520"],
   [{ "auth-signin": "https://sso.test/" }, "https://sso.test/?rd=http://app.test%2Fa%3Fb%3D%2520"],
   [{ "auth-signin": "/in?x=1", "auth-signin-redirect-param": "next" }, "/in?x=1&next=http://app.test%2Fa%3Fb%3D%2520"],
-])("401 redirects with %j", async (settings, location) => {
+])("redirects a 401 to the sign-in page with %j", async (settings, location) => {
   await bench.serve(annotated("web", { ...url, ...settings }));
   respondWith(401, [["set-cookie", "state=1"]]);
   const { status, headers } = await bench.get("app.test", "/a?b=%20");
@@ -140,17 +140,20 @@ test.each([
   ["false", 403, 200, false],
   ["true", 200, 404, true],
   ["true", 403, 200, true],
-])("cookies with auth-always-set-cookie %s, service %d, backend %d", async (always, service, backend, isSet) => {
-  await bench.serve(annotated("web", { ...url, "auth-always-set-cookie": always }));
-  respondWith(service, [
-    ["set-cookie", "a=1"],
-    ["set-cookie", "b=2"],
-  ]);
-  const { headers } = await bench.get("app.test", "/", { headers: { "x-status": String(backend) } });
-  expect(headers.getSetCookie()).toEqual(isSet ? ["a=1", "b=2"] : []);
-});
+])(
+  "forwards cookies as nginx does (auth-always-set-cookie %s, service status %d, backend status %d)",
+  async (always, service, backend, isSet) => {
+    await bench.serve(annotated("web", { ...url, "auth-always-set-cookie": always }));
+    respondWith(service, [
+      ["set-cookie", "a=1"],
+      ["set-cookie", "b=2"],
+    ]);
+    const { headers } = await bench.get("app.test", "/", { headers: { "x-status": String(backend) } });
+    expect(headers.getSetCookie()).toEqual(isSet ? ["a=1", "b=2"] : []);
+  },
+);
 
-describe("a service that fails", () => {
+describe("authentication service failures", () => {
   const closedPort = () => {
     const server = Bun.listen({ hostname: address, port: 0, socket: { data() {} } });
     const { port } = server;
@@ -158,7 +161,7 @@ describe("a service that fails", () => {
     return { address, port };
   };
 
-  test("denies with 500 unless another endpoint responds", async () => {
+  test("responds with 500 if no endpoint of the service is reachable", async () => {
     const working = bench.services.get("auth") ?? [];
     for (const [endpoints, status] of [
       [[], 500],
@@ -178,13 +181,13 @@ describe("a service that fails", () => {
     subrequest: { method: "GET", target: "/", headers: [], responseHeaders: [], alwaysSetCookie: false, timeoutMs },
   });
 
-  test("gives 500 after the timeout", async () => {
+  test("responds with 500 after the timeout", async () => {
     respond = () => new Promise(() => {});
     await bench.apply({ "app.test": [{ to: bench.services.get("app") ?? [], filters: [filterFor(50)] }] });
     expect(await bench.status()).toBe(500);
   });
 
-  test("is not called for a client that its NetworkPolicy does not admit", async () => {
+  test("does not call the service if its NetworkPolicy denies the client", async () => {
     const filter = filterFor(30_000, { filters: [{ type: "sources", allowed: ["10.0.0.0/8"] }] });
     await bench.apply({ "app.test": [{ to: bench.services.get("app") ?? [], filters: [filter] }] });
     expect([await bench.status(), calls]).toEqual([500, []]);
@@ -194,7 +197,7 @@ describe("a service that fails", () => {
 describe("auth-cache-key", () => {
   const settings = { ...url, "auth-cache-key": "$http_a$http_b", "auth-response-headers": "x-user" };
 
-  test("caches by key, with the headers, across states", async () => {
+  test("reuses a cached response and its headers after a configuration update", async () => {
     respond = ({ headers }) => new Response(null, { headers: { "x-user": `${headers.get("a")}` } });
     for (let time = 0; time < 2; time++) {
       await bench.serve(annotated("web", settings));
@@ -204,7 +207,7 @@ describe("auth-cache-key", () => {
     expect(calls).toHaveLength(2);
   });
 
-  test("does not share a result between Ingresses, changed annotations or clients without a key", async () => {
+  test("does not reuse a cached response for another Ingress, changed annotations or an empty key", async () => {
     await bench.serve(annotated("web", settings), annotated("admin", settings, { path: "/admin" }));
     expect([await bench.status({ a: "1" }), await bench.status()]).toEqual([200, 200]);
     respondWith(403);
@@ -242,32 +245,38 @@ describe("an auth-url on the request's own host", () => {
   const signIn = (host: string, annotations: Texts = {}, to = "auth") =>
     annotated(`oauth2-${host}`, annotations, { host, path: "/oauth2", to });
 
-  test.each(["$host", "$http_host", "app.test"])("%s is routed to the Ingress of its path", async (host) => {
-    const limited = signIn("app.test", { "limit-rpm": "1", "limit-burst-multiplier": "0" });
-    await bench.serve(annotated("web", { "auth-url": `https://${host}/oauth2/auth` }), limited);
-    expect(await bench.status({}, "/page", "app.test:1")).toBe(200);
-    expect(calls).toMatchObject([
-      { url: "http://app.test/oauth2/auth", headers: { "x-original-url": "http://app.test:1/page" } },
-    ]);
-    respondWith(401);
-    expect(await bench.status()).toBe(401);
-  });
+  test.each(["$host", "$http_host", "app.test"])(
+    "routes the subrequest for host %s to the Ingress that serves its path",
+    async (host) => {
+      const limited = signIn("app.test", { "limit-rpm": "1", "limit-burst-multiplier": "0" });
+      await bench.serve(annotated("web", { "auth-url": `https://${host}/oauth2/auth` }), limited);
+      expect(await bench.status({}, "/page", "app.test:1")).toBe(200);
+      expect(calls).toMatchObject([
+        { url: "http://app.test/oauth2/auth", headers: { "x-original-url": "http://app.test:1/page" } },
+      ]);
+      respondWith(401);
+      expect(await bench.status()).toBe(401);
+    },
+  );
 
-  test("fails without a loop if no other Ingress serves it", async () => {
+  test("responds with 500 instead of looping if no other Ingress serves the URL", async () => {
     await bench.serve(annotated("web", own));
     expect(await bench.status()).toBe(500);
     await bench.serve(annotated("web", own, { path: "/private" }));
     expect(await bench.status({}, "/private")).toBe(500);
   });
 
-  test("is not approved by another application's catch-all", async () => {
+  test("does not send the subrequest to another application's catch-all route", async () => {
     await bench.serve(annotated("web", own, { path: "/private" }), annotated("catch-all", {}, { host: "" }));
     expect([await bench.status(), await bench.status({}, "/private")]).toEqual([200, 500]);
   });
 
-  test.each(["", "*.test"])("the Host header cannot choose another Ingress's service for the host %j", async (host) => {
-    respondWith(401);
-    await bench.serve(annotated("web", own, { host }), signIn(host), signIn("other.test", {}, "app"));
-    expect([await bench.status({}, "/", "any.test"), await bench.status({}, "/", "other.test")]).toEqual([401, 401]);
-  });
+  test.each(["", "*.test"])(
+    "does not let the Host header select another Ingress's authentication service (Ingress host %j)",
+    async (host) => {
+      respondWith(401);
+      await bench.serve(annotated("web", own, { host }), signIn(host), signIn("other.test", {}, "app"));
+      expect([await bench.status({}, "/", "any.test"), await bench.status({}, "/", "other.test")]).toEqual([401, 401]);
+    },
+  );
 });

@@ -23,7 +23,10 @@ interface Routed {
   readonly call?: { readonly backend: LiveBackend; readonly head: UpstreamRequestHead };
 }
 
-/** Routes a request as the Ingress listener for HTTPS or for HTTP would. Undefined if there is no such listener. */
+/**
+ * Routes a request with the routes of the HTTPS or HTTP Ingress listener. Returns undefined if that listener does not
+ * exist.
+ */
 export type LocalRouter = (
   client: Client,
   request: ClientRequest,
@@ -36,7 +39,10 @@ export interface ForwardAuthOptions {
   readonly route?: LocalRouter;
 }
 
-/** The limits of subrequests in flight for one Ingress route. They bound the connections to a service that hangs. */
+/**
+ * The maximum number of subrequests in flight per route, in total and per client. These limits bound the number of
+ * connections to an unresponsive authentication service.
+ */
 const maxInFlight = 1024;
 const maxInFlightPerClient = 512;
 const logIntervalMs = 60_000;
@@ -69,9 +75,9 @@ export class ForwardAuthenticator {
     certificate: HttpHeaderChange["set"],
   ): Promise<AccessVerdict> {
     const { client, request, match } = access;
-    // The authentication URL is itself protected, so following it would never end.
+    // This is a subrequest, so the authentication URL itself requires authentication. Stop the infinite loop.
     if (this.isSubrequest(request)) return denied(508);
-    // "OPTIONS *" has no path to describe.
+    // "OPTIONS *" has no path that could be reported to the authentication service.
     if (!request.target.startsWith("/")) return denied(400);
     const { subrequest } = service;
     const variables = new RequestVariables(access);
@@ -132,7 +138,8 @@ export class ForwardAuthenticator {
       return route?.(client, local, service.isSecure);
     };
     const { route: found, response, call } = (await routeFor(host)) ?? {};
-    // If the service's Ingress is missing, a catch-all of some other application must not approve requests.
+    // If the authentication service's Ingress is missing, the subrequest may match another application's catch-all
+    // route. That application must not approve requests.
     const isCatchAll = call !== undefined && host !== "" && (await routeFor(""))?.route?.key === found?.key;
     if (call !== undefined && !isCatchAll) return sendSubrequest(call.backend, call.head, clock, subrequest.timeoutMs);
     if (response?.status === 403) return { status: 403, headers: [] };
@@ -164,7 +171,7 @@ export class ForwardAuthenticator {
     log.warn("the authentication service of auth-url failed, so requests get 500", { route, reason });
   }
 
-  /** Undefined if the response must not be cached. */
+  /** Returns the cache key for a request, or undefined if the response must not be cached. */
   #cacheKey(service: AuthService, { request, match }: AccessRequest, variables: RequestVariables): string | undefined {
     const { cache } = service.subrequest;
     if (cache === undefined) return undefined;
@@ -179,7 +186,10 @@ export class ForwardAuthenticator {
     return createHash("sha256").update(JSON.stringify(parts)).digest("base64");
   }
 
-  /** Cached responses survive a new state, but not a change of the annotations. */
+  /**
+   * Serializes the service's settings for the cache key, so that cached responses become invalid when the annotations
+   * change, but not on other configuration updates.
+   */
   #fingerprint(service: AuthService): string {
     const target = "backend" in service ? service.backend.key : service.fixedHost;
     const fingerprint = this.#fingerprints.get(service) ?? JSON.stringify([service.subrequest, target]);
@@ -189,8 +199,9 @@ export class ForwardAuthenticator {
 }
 
 /**
- * The host of the protected Ingress that a request's host matches. A route of "*.example.com" or without a host also
- * serves hosts that other Ingresses define, and their routes must not get to approve its requests.
+ * Returns the host name for routing a subrequest: the entry of `ownHosts` (the protected Ingress's hosts) that matches
+ * the request's host, or "". The request's host cannot be used directly, because a wildcard or hostless route also
+ * matches the hosts of other Ingresses. A client could then choose one of those Ingresses to approve its request.
  */
 function ownHostFor(host: string, ownHosts: readonly string[]): string {
   return [host, `*${host.replace(/^[^.]+/, "")}`].find((name) => ownHosts.includes(name)) ?? "";

@@ -4,9 +4,15 @@ import { hashScheme } from "../../../../ingress/htpasswd_file.ts";
 import { desCrypt } from "./des_crypt.ts";
 import { digest, md5Crypt, shaCrypt } from "./digest_crypt.ts";
 
-/** The cost of the MD5 and SHA schemes grows with the password's length. htpasswd accepts 255 bytes. */
+/**
+ * The maximum password length, because the cost of the MD5 and SHA schemes grows with it. htpasswd itself accepts only
+ * 255 bytes.
+ */
 const maxPasswordBytes = 1024;
-/** bcrypt ignores the rest of a password, but Bun would hash a longer one first. */
+/**
+ * The number of password bytes that bcrypt uses. Passwords are truncated here, because Bun would pre-hash a longer
+ * password instead of truncating it.
+ */
 const bcryptBytes = 72;
 
 /** Whether a password matches an htpasswd hash. The slow schemes do not block the event loop. */
@@ -42,13 +48,16 @@ async function matchesBcrypt(password: Buffer, hash: string): Promise<boolean> {
   return matchesPortableBcrypt(password, hash);
 }
 
-/** The implementation for Deno. It takes a string, so a password that is not UTF-8 never matches. */
+/**
+ * Verifies a bcrypt hash in pure JavaScript, for Deno. The library takes a string, so a password that is not valid
+ * UTF-8 never matches.
+ */
 export async function matchesPortableBcrypt(password: Buffer, hash: string): Promise<boolean> {
   const { compare } = await import("bcryptjs");
   return isUtf8(password) && compare(password.toString(), hash);
 }
 
-/** Compares digests, so that the time reveals neither content nor length. */
+/** Compares two values in constant time. Hashes them first, so that the timing does not reveal their length either. */
 function isEqual(a: string | Buffer, b: string | Buffer): boolean {
   const digestOf = (value: string | Buffer) =>
     digest("sha256", [typeof value === "string" ? Buffer.from(value) : value]);

@@ -2,7 +2,10 @@
 export class InFlight {
   readonly #counts = new Map<string, number>();
 
-  /** Returns the function that ends the request, or undefined if `limit` requests are already in flight. */
+  /**
+   * Counts one request and returns a function that releases it. Returns undefined if `limit` requests are already in
+   * flight.
+   */
   acquire(key: string, limit: number): (() => void) | undefined {
     const count = this.#counts.get(key) ?? 0;
     if (count >= limit) return undefined;

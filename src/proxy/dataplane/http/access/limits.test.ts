@@ -42,7 +42,7 @@ describe("satisfy", () => {
     ["all", { "allowlist-source-range": "127.0.0.1" }, [401, 401, 200]],
     ["all", { "allowlist-source-range": "10.0.0.1" }, [403, 403, 403]],
     ["either", { "allowlist-source-range": "127.0.0.1" }, [401, 401, 200]],
-  ])("%s with a password and %j", async (satisfy, ranges, statuses) => {
+  ])("satisfy=%s combines basic authentication with %j", async (satisfy, ranges, statuses) => {
     bench.secrets.set("users", { auth: "ann:{PLAIN}right" });
     await bench.serve(annotated("web", { satisfy, ...ranges, "auth-type": "basic", "auth-secret": "users" }));
     const attempts = [{}, basic("ann:wrong"), basic("ann:right")];
@@ -52,7 +52,7 @@ describe("satisfy", () => {
 });
 
 describe("rate limits", () => {
-  test("an Ingress has one budget, which survives a new state and also counts failed sign-ins", async () => {
+  test("the limit is per Ingress, counts failed sign-ins and survives configuration updates", async () => {
     bench.secrets.set("users", { auth: "ann:{PLAIN}right" });
     const limits = { "limit-rpm": "1", "limit-burst-multiplier": "2", "auth-type": "basic", "auth-secret": "users" };
     const statuses: number[] = [];
@@ -94,7 +94,7 @@ describe("rate limits", () => {
     return { time, admitted };
   }
 
-  test("admits the burst plus one at once, and then the rate", () => {
+  test("admits burst + 1 requests immediately, then requests at the configured rate", () => {
     const { time, admitted } = limiter([{ requests: 3, perMs: 1000, burst: 15 }]);
     expect(admitted("192.0.2.1")).toBe(16);
     time.nowMs += 1000;
@@ -103,7 +103,7 @@ describe("rate limits", () => {
     expect(admitted("192.0.2.1")).toBe(16);
   });
 
-  test("a request that one limit rejects does not count against the other", () => {
+  test("a request rejected by one limit does not count against the other limit", () => {
     const { time, admitted } = limiter([
       { requests: 1, perMs: 1000, burst: 0 },
       { requests: 1, perMs: 60_000, burst: 2 },
@@ -115,12 +115,12 @@ describe("rate limits", () => {
     expect(perSecond).toEqual([1, 1, 1, 0]);
   });
 
-  test("an IPv6 /64 is one client", () => {
+  test("treats an IPv6 /64 as one client", () => {
     const { admitted } = limiter([{ requests: 1, perMs: 1000, burst: 0 }]);
     expect(["2001:db8::1", "2001:db8::2", "2001:db8:0:1::1"].map((address) => admitted(address))).toEqual([1, 0, 1]);
   });
 
-  test("evicts idle clients to bound memory, but not a client that keeps retrying", () => {
+  test("evicts idle clients but not active clients", () => {
     const { admitted } = limiter([{ requests: 1, perMs: 1000, burst: 0 }], 10);
     expect([admitted("192.0.2.1"), admitted("192.0.2.2")]).toEqual([1, 1]);
     for (let other = 0; other < 50; other++) {

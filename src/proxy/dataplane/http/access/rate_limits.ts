@@ -5,13 +5,17 @@ import { InFlight } from "./in_flight.ts";
 import { isWithin } from "./sources.ts";
 import { type AccessVerdict, allowed, denied } from "./verdict.ts";
 
-/** Leaky buckets, as in nginx's `limit_req ... nodelay`, and counts of requests in flight, as in its `limit_conn`. */
+/**
+ * Limits the request rate with leaky buckets, like nginx's `limit_req ... nodelay`, and limits concurrent requests,
+ * like nginx's `limit_conn`.
+ */
 export class RateLimits {
   readonly #clock: Clock;
   readonly #generationSize: number;
   /**
-   * When each bucket will be empty. A bucket that is used moves to the current generation. When that is full, the
-   * previous generation is dropped, so memory is bounded and only the least recently seen clients are forgotten.
+   * The time at which each bucket will be empty, stored in two generations. Using a bucket moves it to the current
+   * generation. When the current generation is full, it replaces the previous generation. This bounds memory and evicts
+   * only the least recently seen clients.
    */
   #current = new Map<string, number>();
   #previous = new Map<string, number>();
@@ -30,11 +34,11 @@ export class RateLimits {
       const key = `${client} ${requests}/${perMs}`;
       const emptyMs = Math.max(nowMs, this.#current.get(key) ?? this.#previous.get(key) ?? nowMs);
       const intervalMs = perMs / requests;
-      // The margin absorbs rounding errors of the sum.
+      // The 0.001 absorbs floating-point errors that accumulate in `emptyMs`.
       return { key, emptyMs, intervalMs, waitMs: emptyMs - nowMs - (burst + 0.001) * intervalMs };
     });
     const waitMs = Math.max(0, ...buckets.map((bucket) => bucket.waitMs));
-    // A rejected request fills no bucket.
+    // A rejected request does not count against any bucket.
     for (const { key, emptyMs, intervalMs } of buckets) this.#store(key, waitMs > 0 ? emptyMs : emptyMs + intervalMs);
     if (waitMs > 0) return denied(503, ["retry-after", String(Math.ceil(waitMs / 1000))]);
     if (connections === undefined) return allowed;

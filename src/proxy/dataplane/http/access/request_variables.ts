@@ -16,7 +16,7 @@ const toBytes = (text: string): string => Buffer.from(text).toString("latin1");
 
 /** The values of nginx variables for one request. Like header values, they have one character per byte. */
 export class RequestVariables {
-  /** The request's headers as a backend would get them, so that only trusted proxies set the scheme and the host. */
+  /** The request's headers as they would be forwarded to a backend. Their X-Forwarded-* values cannot be forged. */
   readonly forwarded: Headers;
   readonly #access: AccessRequest;
 
@@ -29,9 +29,10 @@ export class RequestVariables {
     return expandVariables(toBytes(template), (name) => this.get(name));
   }
 
-  /** For a request target or a Location header. */
+  /** Expands a template for a request target or a Location header, percent-encoding unsafe characters. */
   expandUrl(template: string): string {
-    // $uri is decoded, and no variable but the request's own target may start a query or a fragment.
+    // Encode "?", "#" and "&" so that a variable cannot start a query or fragment, except in the variables that hold
+    // the request's own query. $uri is already decoded, so its "%" must be encoded too.
     const encoded = (name: AuthVariable) => {
       if (["request_uri", "is_args", "args", "query_string"].includes(name)) return this.get(name);
       return percentEncode(this.get(name), name === "uri" ? /[%?#&]/g : /[?#&]/g);

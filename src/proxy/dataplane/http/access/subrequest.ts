@@ -19,7 +19,7 @@ const maxDiscardedBytes = 64 << 10;
 const discardTimeoutMs = 1000;
 const idempotent: ReadonlySet<string> = new Set(["GET", "HEAD", "PUT", "DELETE", "OPTIONS", "TRACE"]);
 
-/** Sends a request without a body and resolves with the response's headers. Never rejects. */
+/** Sends a request without a body, and returns the response's status and headers, or a failure. Never throws. */
 export function sendSubrequest(
   backend: LiveBackend,
   head: UpstreamRequestHead,
@@ -102,7 +102,7 @@ class Subrequest implements UpstreamEvents, EndpointOutcome {
       this.#stop(reason);
       return;
     }
-    // The service may just have closed an idle connection.
+    // A failure on a reused connection does not count against the endpoint, which may just have closed it as idle.
     if (!this.#isReused) this.#markFailed();
     this.#attempt(reason);
   }
@@ -139,7 +139,7 @@ class Subrequest implements UpstreamEvents, EndpointOutcome {
   informationalResponse(): void {}
   callWritable(): void {}
 
-  /** Releases everything. `failure` is the result unless there already is a response. */
+  /** Cancels all timers and I/O. Resolves the subrequest with `failure`, unless a response has already arrived. */
   #stop(failure: string): void {
     this.#timer?.cancel();
     this.#connectTimer?.cancel();

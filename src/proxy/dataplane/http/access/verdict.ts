@@ -27,7 +27,10 @@ export function denied(status: number, headers: Headers = []): AccessVerdict {
   return { denial: headers.length === 0 ? page : { ...page, headers: [...page.headers, ...headers] } };
 }
 
-/** Many backends, such as CGI and WSGI applications, do not distinguish "x_user" or "x.user" from "x-user". */
+/**
+ * Normalizes a header name for comparison. Many backends, such as CGI and WSGI applications, treat "x_user" and
+ * "x.user" like "x-user".
+ */
 export const canonicalName = (name: string): string => name.toLowerCase().replace(/[^a-z\d]/g, "-");
 
 /** The request's header names that a backend could confuse with one of `names`. */
@@ -36,7 +39,7 @@ export function spellingsOf(names: readonly string[], { headers }: ClientRequest
   return headers.filter((name, at) => at % 2 === 0 && wanted.has(canonicalName(name)));
 }
 
-/** Every value of one header. `name` is in lower case. */
+/** Returns all values of a header. `name` must be in lower case. */
 export function headerValues(headers: Headers, name: string): string[] {
   return headers.filter((_, at) => at % 2 === 1 && headers[at - 1]?.toLowerCase() === name);
 }

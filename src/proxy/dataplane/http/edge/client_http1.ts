@@ -15,17 +15,17 @@ import type { Origin } from "./trusted_proxy.ts";
 /** The first half of the HTTP/2 client preface (RFC 9113, 3.4). */
 const http2Preface = "PRI * HTTP/2.0\r\n\r\n";
 const never = Number.POSITIVE_INFINITY;
-/** The idle timeout while another process takes over. */
+/** The idle timeout while the listener is draining, that is, while another proxy process takes over. */
 const drainTimeoutMs = 5000;
 /**
- * After the last response, further input is read and discarded for this long, because closing immediately could lose
- * the response.
+ * How long to read and discard input after the last response (lingering close). Closing a socket with unread input
+ * resets the connection, and the client could lose the response.
  */
 const lingerMs = 5000;
 const lingerBytes = 4 << 20;
-/** A client that has closed its side is either waiting for the response or gone. */
+/** How long to wait for the response to start after the client half-closes. Such a client may be waiting or gone. */
 const halfCloseTimeoutMs = 10_000;
-/** The next pipelined request is not read while this much of the earlier responses is unwritten. */
+/** Reading of pipelined requests pauses while this many bytes of earlier responses are still unsent. */
 const maxBacklogBytes = 128 << 10;
 const empty = new Uint8Array();
 
@@ -35,7 +35,7 @@ export class Http1Client implements StreamEvents, Client, ClientConnection, Body
   readonly #link: ClientLink;
   readonly #wire: Wire;
   readonly #owner: ClientOwner;
-  /** Applies between requests. During a request, the exchange enforces the timeouts. */
+  /** The deadline between requests. During a request, the `Exchange` enforces the timeouts instead. */
   #deadlineMs = never;
   readonly #head = new HeadReader();
   readonly #body = new BodyReader();
@@ -53,7 +53,7 @@ export class Http1Client implements StreamEvents, Client, ClientConnection, Body
   #isChunked = false;
   #isKeepAlive = false;
   #hasEnded = false;
-  /** No more requests are accepted, and input is discarded. */
+  /** If true, no more requests are accepted, and input is discarded. */
   #isClosing = false;
   #isDetached = false;
   #dropped = 0;
@@ -327,7 +327,7 @@ export class Http1Client implements StreamEvents, Client, ClientConnection, Body
     return { wire: this.#wire, rest };
   }
 
-  /** Hands the wire over to another protocol. */
+  /** Stops handling the connection, so that another protocol can take it over. */
   #detach(): void {
     this.#isDetached = true;
     this.#isClosing = true;

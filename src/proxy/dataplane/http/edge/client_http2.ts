@@ -29,7 +29,7 @@ export class Http2Client implements ClientConnection, Http2ConnectionOwner {
   readonly link: ClientLink;
   readonly owner: ClientOwner;
   readonly http2: Http2Connection;
-  /** By stream ID, until the response has left the stream's queue. */
+  /** The active requests, by stream ID. A request is removed once its entire response has been sent. */
   readonly #requests = new InFlightMap<Http2Request>();
   /** When the connection last had a request. PINGs do not count. */
   #activeMs: number;
@@ -59,7 +59,7 @@ export class Http2Client implements ClientConnection, Http2ConnectionOwner {
     return this.#requests.list().reduce((sum, request) => sum + request.bufferedBytes, 0);
   }
 
-  /** Requests that the client sent before it received the GOAWAY are still served. */
+  /** Starts a graceful shutdown. Requests that the client sent before it received the GOAWAY are still served. */
   drain(): void {
     this.http2.announceLeave("another server is taking over");
     this.link.edge.clock.schedule(goawayGraceMs, () => this.http2.leave("another server is taking over"));
@@ -94,7 +94,7 @@ export class Http2Client implements ClientConnection, Http2ConnectionOwner {
     return discardingOwner;
   }
 
-  /** Responds without a body, so that the response does not depend on the client's flow-control window. */
+  /** Responds with an error status. The response has no body, so the client's flow-control window cannot block it. */
   #reject(stream: Http2Stream, status: number): void {
     this.http2.respond(stream, encodeHeaderList([":status", String(status), "content-length", "0"]), empty);
   }
@@ -142,7 +142,9 @@ class Http2Request implements StreamOwner, Client {
   #head: Uint8Array | undefined;
   #length = 0;
   #headBytes: number | undefined;
-  /** The response bytes queued on the stream, and how many of them had been sent at the last check. */
+  /**
+   * The total number of response bytes queued on the stream. `#sentBytes` is how many had been sent at the last check.
+   */
   #queuedBytes = 0;
   #sentBytes = 0;
   #hasMoved = false;
@@ -194,7 +196,10 @@ class Http2Request implements StreamOwner, Client {
     return this.#hasMoved;
   }
 
-  /** Resets the stream if the client has stopped reading it. A stream that waits behind others is not stalled. */
+  /**
+   * Resets the stream if the client has stopped reading it. A stream does not count as stalled if it is only waiting
+   * for other streams to be sent.
+   */
   check(nowMs: number, isAnyMoving: boolean): void {
     const { waitingBytes, sendWindow } = this.#stream;
     if (waitingBytes === 0 || this.#hasMoved || (sendWindow > 0 && isAnyMoving)) {
@@ -217,7 +222,7 @@ class Http2Request implements StreamOwner, Client {
   data(bytes: Uint8Array, from: number, to: number, isEnd: boolean): void {
     const { length } = this.#request;
     this.#receivedBytes += to - from;
-    // The backend was sent this Content-Length, and would read any excess as the next request.
+    // Reject data beyond the Content-Length, because the backend would parse it as the next request.
     if (length >= 0 && this.#receivedBytes > length) {
       this.#reset(errorCode.protocolError);
       return;

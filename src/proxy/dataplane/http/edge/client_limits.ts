@@ -12,12 +12,13 @@ export class Usage {
   }
 }
 
+/** A connection whose buffered bytes count towards the limits. */
 export interface BufferHolder {
-  /** The value that was last reported. */
+  /** The number of buffered bytes that was last reported to `ClientLimits.charge`. */
   readonly bufferedBytes: number;
-  /** Reports the current value with `ClientLimits.charge`. */
+  /** Measures the buffered bytes again, and reports the change to `ClientLimits.charge`. */
   remeasure(): void;
-  /** Resets the connection and reports 0. */
+  /** Resets the connection and reports zero buffered bytes. */
   evict(): void;
 }
 
@@ -38,8 +39,8 @@ export class ClientLimits {
   }
 
   /**
-   * Counts one more connection, unless that exceeds a limit. `key` is undefined for a proxy, which represents many
-   * clients, so only the total limits apply.
+   * Counts a new connection. Returns undefined if it would exceed a limit. `key` identifies the client. It is undefined
+   * for a proxy, which represents many clients and is subject only to the total limits.
    */
   admit(key: string | undefined): Usage | undefined {
     const usage = this.#clients.get(key ?? "") ?? new Usage(key ?? "");
@@ -79,9 +80,11 @@ export class ClientLimits {
     return this.#total.bufferedBytes > maxBufferedBytes ? "maxBufferedBytes" : undefined;
   }
 
-  /** Resets the fullest connections of the client that buffers the most, until the limits are met. */
+  /**
+   * Resets connections until the limits are met, starting with the largest buffer of the client that buffers the most.
+   */
   #evict(usage: Usage): void {
-    // Buffers drain without a report, so the recorded values may be too high.
+    // Measure again first. Connections do not report when their buffers shrink, so the recorded values may be too high.
     const suspects = this.#total.bufferedBytes > this.limits.maxBufferedBytes ? this.#clients.values() : [usage];
     for (const { holders } of suspects) for (const holder of holders) holder.remeasure();
     for (let limit = this.#excess(usage); limit !== undefined; limit = this.#excess(usage)) {

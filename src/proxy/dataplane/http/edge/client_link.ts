@@ -11,20 +11,20 @@ import { canonicalAddress, type Origin, originOf } from "./trusted_proxy.ts";
 
 /** The interface that client connections use to call their listener. */
 export interface ClientOwner {
-  /** See `Wires.afterEvents`. */
+  /** Defers a callback until the current socket events have been handled. See `Wires.afterEvents`. */
   readonly afterEvents: (callback: () => void) => void;
   /** Whether the listener is draining. Each connection then closes after its current request. */
   readonly isDraining: boolean;
   exchange(client: Client, request: ClientRequest): ClientEvents;
-  /** Switches to HTTP/2 without ALPN (prior knowledge). `first` has already been read. */
+  /** Switches to HTTP/2 without ALPN (prior knowledge). `first` holds the bytes that have already been read. */
   switchToHttp2(link: ClientLink, first: Uint8Array): void;
 }
 
 export interface LinkOwner {
   readonly publicListener: PublicListener;
-  /** The port has TLSRoutes, so the ClientHello must be read before any handshake starts. */
+  /** Whether the port has TLSRoutes. If so, the ClientHello must be read before a handshake starts. */
   readonly routesByServerName: boolean;
-  /** `hello` contains every byte that the client has sent. */
+  /** Routes the connection by its SNI server name. `hello` holds every byte that the client has sent so far. */
   route(link: ClientLink, serverName: string, hello: Uint8Array): void;
   /** Called when the PROXY header and the TLS handshake are complete. */
   serve(link: ClientLink): void;
@@ -40,7 +40,7 @@ const empty = Buffer.alloc(0);
 export class ClientLink implements StreamEvents, CheckedConnection, BufferHolder {
   readonly wire: AcceptedWire;
   readonly edge: Edge;
-  /** Undefined until HTTP or a TLSRoute starts. */
+  /** The protocol handler. Undefined until the connection starts serving HTTP or a TLSRoute. */
   connection: ClientConnection | undefined;
   bufferedBytes = 0;
   readonly #owner: LinkOwner;
@@ -48,7 +48,7 @@ export class ClientLink implements StreamEvents, CheckedConnection, BufferHolder
   #peer: Origin;
   #isTrusted = false;
   #usage: Usage | undefined;
-  /** Concurrent HTTP/2 requests that count as connections. */
+  /** The number of concurrent HTTP/2 requests beyond the first. Each counts as an additional connection. */
   #extraCount = 0;
   /** The received part of the PROXY header. Undefined if no header is expected. */
   #preamble: Buffer | undefined;
@@ -66,7 +66,10 @@ export class ClientLink implements StreamEvents, CheckedConnection, BufferHolder
     this.#peer = { address: wire.address(), publicListener: owner.publicListener };
   }
 
-  /** `mayHavePreamble` is true if the listener can read a PROXY header. */
+  /**
+   * Starts handling the connection, or resets it if a limit is reached. `mayHavePreamble` is true if the listener
+   * supports the PROXY protocol.
+   */
   start(mayHavePreamble: boolean): void {
     const { edge, wire } = this;
     const { address } = this.#peer;
@@ -86,7 +89,7 @@ export class ClientLink implements StreamEvents, CheckedConnection, BufferHolder
     else this.#open(empty);
   }
 
-  /** `address` is undefined while the client is not known. */
+  /** Counts the connection against the limits. `address` is undefined until the PROXY header identifies the client. */
   #admit(address: string | undefined): void {
     this.#isTrusted = address !== undefined && this.edge.trustedProxies.has(address);
     this.#usage = this.edge.limits.admit(address === undefined || this.#isTrusted ? undefined : clientKey(address));
@@ -147,7 +150,10 @@ export class ClientLink implements StreamEvents, CheckedConnection, BufferHolder
     return true;
   }
 
-  /** Call when a buffer has grown because one side is slower than the other. This may reset the connection. */
+  /**
+   * Reports the connection's buffered bytes to the limits. Call this when a buffer has grown. If a limit is exceeded,
+   * the connection may be reset.
+   */
   remeasure(): void {
     this.#report(this.wire.unwrittenBytes + (this.connection?.bufferedBytes ?? 0));
   }
@@ -178,7 +184,7 @@ export class ClientLink implements StreamEvents, CheckedConnection, BufferHolder
     this.remeasure();
   }
 
-  // The wire's events until HTTP starts.
+  // Socket events. These handlers apply only until the protocol handler takes over.
 
   data(chunk: Uint8Array): void {
     if (this.#hello !== undefined) this.#readHello(Buffer.concat([this.#hello, chunk]));

@@ -54,7 +54,7 @@ describe.each([
         expect(await seenBy(dial(bench, isSecure, { host }))).toStartWith(`${host} `);
   });
 
-  test("take X-Forwarded-* from trusted proxies only, and for each request", async () => {
+  test("read X-Forwarded-* per request, and only from trusted proxies", async () => {
     bench.settings = { trustedProxies: [address, "10.0.0.0/8"] };
     await bench.apply({ a: [{ to: [echo()] }] });
     const forwardedRequest = get(
@@ -104,7 +104,7 @@ describe.each([
       const request = get("X-Forwarded-For: 6.6.6.6\r\n");
       expect(await seenBy(dial(bench), header.toString("latin1") + request)).toStartWith("192.0.2.7 http ");
 
-      // A relay puts the header and the handshake into one segment, as load balancers do.
+      // This fake load balancer sends the PROXY header and the ClientHello in one TCP segment, as real ones do.
       const balancer = await rawBackend(bench, ({ socket }) =>
         socket.once("data", (hello: Buffer) => {
           const onward = dial(bench, false, { port: bench.securePort }).send(Buffer.concat([header, hello]));
@@ -133,7 +133,7 @@ describe.each([
       expect(await seenBy(dial(bench, isSecure, secondClient))).toStartWith("127.0.0.2 ");
   });
 
-  test("limit connections for each client and in total, handshakes included", async () => {
+  test("limit connections per client and in total, including unfinished handshakes", async () => {
     bench.settings = { maxConnectionsPerClient: 2, maxConnections: 3 };
     await bench.apply({ a: [{ to: [echo()] }] });
     const held = [dial(bench), dial(bench, false, { port: bench.securePort })];
@@ -150,7 +150,7 @@ describe.each([
     expect(await seenBy(dial(bench))).toStartWith(`${address} `);
   });
 
-  test("count concurrent HTTP/2 requests as connections, except those of a trusted proxy", async () => {
+  test("count concurrent HTTP/2 requests as connections, unless the client is a trusted proxy", async () => {
     bench.settings = { maxConnectionsPerClient: 2, trustedProxies: [secondClient.localAddress] };
     const backend = await rawBackend(bench);
     await bench.apply({ a: [{ to: [backend] }] });
@@ -168,7 +168,7 @@ describe.each([
   test.each([
     ["maxBufferedBytesPerClient", "--ingress-max-buffer-per-client was"],
     ["maxBufferedBytes", "--ingress-max-buffer was"],
-  ])("reset the client that exceeds %s at once, and no other", async (limit, warning) => {
+  ])("reset only the client that exceeds %s", async (limit, warning) => {
     bench.settings = { [limit]: 500_000 };
     const large = bench.backend(() => new Response(Buffer.alloc(1 << 20)));
     await bench.apply({ a: [{ to: [echo()] }], large: [{ to: [large] }] });
@@ -184,7 +184,7 @@ describe.each([
     expect(await seenBy(bystander)).toStartWith("127.0.0.2 ");
   });
 
-  test("stop reading pipelined requests while their responses are unread, and lose none", async () => {
+  test("pause pipelined requests until the client reads the responses", async () => {
     bench.settings = { maxBufferedBytesPerClient: 4 << 20 };
     const body = `${"x".repeat(50_000)}|`;
     await bench.apply({ a: [{ filters: [{ type: "answer", status: 200, body }] }] });

@@ -25,7 +25,7 @@ export class Edge {
   trustedProxies = new CidrSet([]);
   proxyProtocolFrom = new CidrSet([]);
   readonly limits = new ClientLimits(defaultHttpSettings, (limit, client) => this.#exceeded(limit, client));
-  /** File descriptors, shared with the Service proxy. */
+  /** The file descriptor budget, shared with the Service proxy. */
   readonly budget: ConnectionBudget;
   readonly clock: Clock;
   readonly #log: Log;

@@ -11,7 +11,7 @@ test.each([
   ["PROXY UNKNOWN\r\n", undefined],
   [binary("20000000"), undefined],
   [binary(`2121002820010db8${"00".repeat(11)}01${"00".repeat(16)}000101bb04000100`), "2001:db8::1"],
-])("the header %j names the client %s", (text, address) => {
+])("parses the header %j with the client address %s", (text, address) => {
   expect(parse(`${text}GET`)).toEqual({ length: text.length, address });
 });
 
@@ -28,7 +28,7 @@ test.each([
   expect(parse(text)).toBe("invalid");
 });
 
-test("every prefix of a header is incomplete, and no damaged header throws or overruns", () => {
+test("handles truncated and corrupted headers safely", () => {
   const endpoint = fc.record({ address: fc.ipV4(), port: fc.nat(65_535) });
   const property = fc.property(
     fc.constantFrom(1, 2),

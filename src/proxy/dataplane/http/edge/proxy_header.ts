@@ -1,4 +1,4 @@
-/** Parses the header of HAProxy's PROXY protocol, versions 1 and 2. Pure. */
+/** Parses the header of HAProxy's PROXY protocol, versions 1 and 2. Does no I/O. */
 import { Buffer } from "node:buffer";
 import { formatIp, parseIp } from "../../../../lib/ip.ts";
 
@@ -12,7 +12,7 @@ const textSignature = Buffer.from("PROXY ");
 const binarySignature = Buffer.from("\r\n\r\n\0\r\nQUIT\n");
 const maxTextBytes = 107;
 const binaryFixedBytes = 16;
-/** Far more than the extensions that load balancers add. */
+/** The maximum size of a version 2 header. It leaves ample space for the extensions that load balancers add. */
 const maxBinaryBytes = 8192;
 const [localCommand, proxyCommand] = [0x20, 0x21];
 /** The size of one address, indexed by the header's family and transport byte. */

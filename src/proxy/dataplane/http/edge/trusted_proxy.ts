@@ -1,4 +1,4 @@
-/** Reads the client information that a trusted proxy reports in `X-Forwarded-*` headers. Pure. */
+/** Reads the client information that a trusted proxy reports in `X-Forwarded-*` headers. */
 import { type CidrSet, parseCidr } from "../../../../ingress/cidr.ts";
 import { formatIp } from "../../../../lib/ip.ts";
 import type { PublicListener } from "../interfaces.ts";
@@ -9,7 +9,10 @@ export interface Origin {
   readonly publicListener: PublicListener;
 }
 
-/** `peer` describes the proxy's own connection. It supplies any value that is missing or invalid in the headers. */
+/**
+ * Returns the client's address, scheme, port and host as the headers report them. Missing or invalid values fall back
+ * to `peer`, which describes the proxy's own connection.
+ */
 export function originOf(headers: Headers, peer: Origin, trusted: CidrSet): Origin {
   const list = (name: string) => listOf(headers, name);
   const scheme = list("x-forwarded-proto").at(-1)?.toLowerCase();
@@ -32,8 +35,8 @@ export function originOf(headers: Headers, peer: Origin, trusted: CidrSet): Orig
 }
 
 /**
- * Each proxy appends its peer, so the client is the last address that is not a trusted proxy. Earlier entries come from
- * the client and can be forged.
+ * Finds the client in an X-Forwarded-For chain. Each proxy appends its peer's address, so the client is the last
+ * address that is not a trusted proxy. Earlier entries come from the client and can be forged.
  */
 function clientOf(chain: readonly string[], peer: string, trusted: CidrSet): string {
   let client = peer;
@@ -47,7 +50,9 @@ function clientOf(chain: readonly string[], peer: string, trusted: CidrSet): str
   return client;
 }
 
-/** An IPv4-mapped address becomes IPv4. Undefined if the text is not an address. */
+/**
+ * Normalizes an IP address, converting an IPv4-mapped address to IPv4. Returns undefined if the text is not an address.
+ */
 export function canonicalAddress(text: string): string | undefined {
   const ip = text.includes("/") ? undefined : parseCidr(text);
   return ip && formatIp(ip);

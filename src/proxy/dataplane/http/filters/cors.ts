@@ -50,7 +50,7 @@ export function corsOutcome(cors: Cors, { method, headers }: ClientRequest): Cor
   };
 }
 
-/** In "https://*.example.com", the wildcard matches one or more labels. */
+/** Whether an origin matches a pattern. In "https://*.example.com", the wildcard matches one or more labels. */
 function matchesOrigin(pattern: string, origin: string): boolean {
   if (pattern === "*" || pattern.toLowerCase() === origin.toLowerCase()) return true;
   const star = pattern.indexOf("*");

@@ -31,7 +31,7 @@ function planFor(filters: readonly HttpFilter[], options: RequestOptions = {}): 
   const match = table.find(request);
   if (typeof match === "string") throw new Error(match);
   const client = { publicListener: { port, portText: String(port), isSecure }, address: () => "192.0.2.7" };
-  // The cast is sound, because a plan uses no other part of the client.
+  // Safe cast: `Plan` uses no other member of the client.
   const plan = new Plan(client as Client, request, match, () => 0.5);
   plan.applyFilters(filters);
   return plan;
@@ -107,7 +107,7 @@ describe("a rewrite", () => {
       { path: { type: "regex", value: "/api(/|$)(.*)" }, target: "/api/a/b?c" },
       "/a/b?c",
     ],
-  ])("of %s", (_, filter, options, target) => {
+  ])("rewrites %s", (_, filter, options, target) => {
     expect(planFor([filter], options).target).toBe(target);
   });
 });

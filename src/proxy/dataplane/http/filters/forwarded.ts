@@ -14,12 +14,17 @@ const proxyHeaders: ReadonlySet<string> = new Set([
   "x-original-forwarded-for",
   "x-original-forwarded-host",
 ]);
-/** Many backends treat "x_real_ip" as "x-real-ip". */
+/**
+ * Whether only the proxy may set a header. Underscores count as dashes, because many backends treat "x_real_ip" as
+ * "x-real-ip".
+ */
 const isProxyHeader = (name: string) =>
   proxyHeaders.has(name) || (name.includes("_") && proxyHeaders.has(name.replaceAll("_", "-")));
 const idPattern = /^[\w\-.:=+/@]{1,128}$/;
 
-/** Returns a new list of the request's headers for a backend, plus those that ingress-nginx adds by default. */
+/**
+ * Returns the headers to send to a backend: the client's headers plus the headers that ingress-nginx adds by default.
+ */
 export function forwardedHeaders(client: Client, request: ClientRequest, newId: () => string): string[] {
   const { headers } = request;
   const sent: string[] = [];

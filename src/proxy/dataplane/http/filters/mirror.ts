@@ -5,7 +5,7 @@ import type { LiveBackend } from "../routing/live_route.ts";
 import type { Wire } from "../transport/wire.ts";
 import type { Endpoint, EndpointConnection, EndpointOutcome } from "../upstream/endpoints.ts";
 
-/** The buffer limit for a mirror that is slower than the backend. Beyond it, the mirrored request is abandoned. */
+/** The maximum number of bytes to buffer for a slow mirror. If it is exceeded, the mirrored request is abandoned. */
 const maxWaitingBytes = 256 << 10;
 
 /** A mirrored request, whose response is discarded. It never delays the original request. */
@@ -22,7 +22,7 @@ export class Mirror implements UpstreamEvents, EndpointOutcome, Expiring {
   #isEndPending = false;
   #isFinished = false;
 
-  /** The copy is abandoned at `deadlineMs`. */
+  /** The mirrored request is abandoned if it has not finished by `deadlineMs`. */
   constructor({ balancer }: LiveBackend, head: UpstreamRequestHead, deadlines: Deadlines, deadlineMs: number) {
     this.deadlineMs = deadlineMs;
     this.#deadlines = deadlines;

@@ -23,7 +23,10 @@ function withCaptures(value: string, { captures }: Match<unknown>): string {
   return value.replace(/\$(\d)/g, (_, digit: string) => encodePath(captures[Number(digit)] ?? ""));
 }
 
-/** The part of the path after the route's prefix, as the client sent it unless dot segments make that unsafe. */
+/**
+ * Returns the part of the path after the route's prefix. Keeps the client's percent-encoding if the raw path splits
+ * cleanly at the prefix and the remainder has no dot segments. Otherwise, re-encodes the normalized path.
+ */
 function afterPrefix(rawPath: string, { route, path }: Match<unknown>): string {
   const prefix = route.path.type === "prefix" ? (normalPath(asBytes(route.path.value)) ?? "").replace(/\/$/, "") : "";
   let end = 0;

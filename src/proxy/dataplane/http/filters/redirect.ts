@@ -8,7 +8,7 @@ type Redirect = Extract<HttpFilter, { type: "redirect" }>;
 
 const defaultPorts: Readonly<Record<string, number>> = { http: 80, https: 443 };
 
-/** The redirect response. The port is omitted if it is the scheme's default. */
+/** Builds the response of a redirect filter. The port is omitted if it is the scheme's default. */
 export function redirectResponse(
   to: Redirect,
   request: ClientRequest,

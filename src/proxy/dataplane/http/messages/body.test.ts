@@ -3,7 +3,9 @@ import fc from "fast-check";
 import { BodyReader } from "./body.ts";
 import { BadMessage, chunkedBody, type Headers } from "./head.ts";
 
-/** Reads `text` in pieces that end at `cuts`. `rest` has the bytes that follow the body. */
+/**
+ * Feeds `text` to a `BodyReader`, split at the offsets in `cuts`. In the result, `rest` holds the bytes after the body.
+ */
 function read(text: string, length: number, cuts: readonly number[] = []) {
   const reader = new BodyReader();
   const result = { body: "", trailers: undefined as Headers | undefined, ends: 0, rest: "" };
@@ -28,7 +30,7 @@ function read(text: string, length: number, cuts: readonly number[] = []) {
 const chunked = "5;name=value\r\nhello\r\n1\r\n \r\nA\r\nworld12345\r\n0\r\nX-Sum: 7\r\n\r\nGET";
 
 describe("a chunked body", () => {
-  test("is the same however its bytes are split", () => {
+  test("is parsed identically regardless of how its bytes are split", () => {
     fc.assert(
       fc.property(fc.array(fc.nat(chunked.length)), (cuts) => {
         expect(read(chunked, chunkedBody, cuts)).toEqual({

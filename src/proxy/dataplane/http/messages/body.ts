@@ -2,9 +2,9 @@ import { Buffer } from "node:buffer";
 import { BadMessage, chunkedBody, type Headers, parseTrailers, untilClose } from "./head.ts";
 
 export interface BodySink {
-  /** The sink may retain the bytes. */
+  /** Receives part of the body. The sink may retain the bytes without copying them. */
   bodyData(bytes: Uint8Array, from: number, to: number): void;
-  /** Called once. */
+  /** Called once, at the end of the body. */
   bodyEnded(trailers: Headers | undefined): void;
 }
 
@@ -54,7 +54,10 @@ export class BodyReader {
     return isComplete;
   }
 
-  /** Returns where the next message begins, or `bytes.length`. Throws BadMessage. */
+  /**
+   * Reads body bytes into the sink. Returns the offset of the next message, or `bytes.length`. Throws BadMessage if the
+   * chunked encoding is malformed.
+   */
   read(bytes: Uint8Array, from: number, sink: BodySink): number {
     let at = from;
     while (at < bytes.length && this.#state !== "none") {
@@ -129,7 +132,7 @@ export class BodyReader {
     }
   }
 
-  /** Reads lines up to an empty one, which is nearly always the first. */
+  /** Reads trailer lines up to the empty line that ends them. Most bodies have no trailers. */
   #readTrailers(bytes: Uint8Array, from: number, sink: BodySink): number {
     let at = from;
     while (at < bytes.length) {

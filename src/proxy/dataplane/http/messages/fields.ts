@@ -7,17 +7,23 @@
 /** Alternating names and values. Names are in lower case. */
 export type Headers = readonly string[];
 
-/** How the sender of an HTTP/1.1 message wrote its header names, by lower-case name. */
+/** Maps each lower-case header name to the capitalization that the sender of an HTTP/1.1 message used. */
 export type Spellings = ReadonlyMap<string, string>;
 
 export const maxFieldCount = 256;
 
-/** By character code: 1 for the characters of a field name or a method (RFC 9110, 5.6.2). */
+/**
+ * A lookup table by character code. An entry is 1 if the character is valid in a field name or method (RFC 9110,
+ * 5.6.2).
+ */
 export const tokenChars = new Uint8Array(256);
 for (const char of "!#$%&'*+-.^_`|~0123456789ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz")
   tokenChars[char.charCodeAt(0)] = 1;
 
-/** By character code: 1 for the characters of a field value, which excludes all control characters but the tab. */
+/**
+ * A lookup table by character code. An entry is 1 if the character is valid in a field value: any character except a
+ * control character other than tab.
+ */
 export const valueChars = new Uint8Array(256).map((_, code) => ((code >= 32 && code !== 127) || code === 9 ? 1 : 0));
 
 function consistsOf(text: string, chars: Uint8Array): boolean {
@@ -39,7 +45,10 @@ export function isValidMethod(method: string): boolean {
   return method !== "" && method.length <= 64 && consistsOf(method, tokenChars);
 }
 
-/** No "#": a target has no fragment (RFC 9112, 3.2), and servers disagree on whether one is part of the path. */
+/**
+ * Matches an origin-form request target. Excludes "#", because a target has no fragment (RFC 9112, 3.2) and servers
+ * disagree on whether a fragment is part of the path.
+ */
 const originForm = /^\/[!"$-~\x80-\xff]*$/;
 
 export function isValidTarget(method: string, target: string): boolean {
@@ -59,7 +68,7 @@ export function hostOf(authority: string): string | undefined {
 
 const digits = /^\d{1,15}$/;
 
-/** The value of Content-Length. Undefined if it is invalid. */
+/** Parses a Content-Length value. Returns undefined if it is invalid. */
 export function lengthOf(value: string): number | undefined {
   return digits.test(value) ? Number(value) : undefined;
 }
@@ -82,7 +91,9 @@ export function withoutFraming(headers: Headers): Headers {
   return at >= headers.length ? headers : headers.filter((_, at) => !framingFields.has(headers[at - (at % 2)] ?? ""));
 }
 
-/** Whether HTTP/2 fields are valid from index `from` on, where no pseudo-header may follow (RFC 9113, 8.2). */
+/**
+ * Whether the HTTP/2 fields from index `from` onwards are valid regular fields, with no pseudo-headers (RFC 9113, 8.2).
+ */
 export function areValidHttp2Fields(list: Headers, from: number): boolean {
   for (let at = from; at < list.length; at += 2) {
     const name = list[at] ?? "";
@@ -94,7 +105,7 @@ export function areValidHttp2Fields(list: Headers, from: number): boolean {
 
 const isSpace = (code: number) => code === 32 || code === 9;
 
-/** Part of a text without the spaces and tabs around it, which are not part of a field's value. */
+/** Returns `text` from `start` to `end`, without leading and trailing spaces and tabs. */
 export function trimmedValue(text: string, start = 0, end = text.length): string {
   let [from, to] = [start, end];
   while (from < to && isSpace(text.charCodeAt(from))) from++;

@@ -107,7 +107,7 @@ describe("a response head", () => {
       length: 0,
       headers: ["content-length", "5"],
     });
-    // Other proxies tolerate both headers together. The connection is not reused afterwards.
+    // Both headers together are invalid, but other proxies tolerate them. The connection is not reused afterwards.
     expect(response("GET", "HTTP/1.1 200 OK", "Content-Length: 5", "Transfer-Encoding: chunked")).toMatchObject({
       length: chunkedBody,
       isKeepAlive: false,

@@ -12,7 +12,10 @@ import {
   valueChars,
 } from "./fields.ts";
 
-/** Parses the heads of HTTP/1.1 messages (RFC 9112). Anything that two servers could read differently is rejected. */
+/**
+ * Parses HTTP/1.1 message heads, that is, the start line and headers (RFC 9112). To prevent request smuggling, it
+ * rejects anything that two servers could interpret differently.
+ */
 
 export type { Headers } from "./fields.ts";
 
@@ -23,7 +26,7 @@ export const untilClose = -2;
 export const noBody = -3;
 
 export interface MessageHead {
-  /** Excludes hop-by-hop and framing headers. */
+  /** The end-to-end headers, without hop-by-hop and framing headers. */
   readonly headers: Headers;
   readonly spellings: Spellings;
   /** The body length in bytes, `chunkedBody`, or `untilClose` (responses only). */
@@ -38,9 +41,9 @@ export interface RequestHead extends MessageHead {
   readonly method: string;
   /** In origin form ("/path?query"), or "*". */
   readonly target: string;
-  /** In lower case, without port and trailing dot. */
+  /** The host name in lower case, without the port or a trailing dot. */
   readonly host: string;
-  /** As the client sent it. */
+  /** The host and port, exactly as the client sent them. */
   readonly authority: string;
   readonly isHttp10: boolean;
   readonly expectsContinue: boolean;
@@ -50,7 +53,7 @@ export interface ResponseHead extends MessageHead {
   readonly status: number;
 }
 
-/** An invalid message, with the status that rejects it. */
+/** The error for an invalid message. `status` is the HTTP status to reject the message with. */
 export class BadMessage extends Error {
   override readonly name = "BadMessage";
   readonly status: number;
@@ -113,7 +116,10 @@ function readHeaders(text: string, from: number, framing: Framing): string[] {
   return headers;
 }
 
-/** Returns true if the header is a hop-by-hop or framing header, which is not forwarded. */
+/**
+ * If the header is a hop-by-hop or framing header, records it in `framing` and returns true. These headers are not
+ * forwarded.
+ */
 function takeFraming(name: string, value: string, framing: Framing): boolean {
   switch (name) {
     case "content-length":
@@ -139,7 +145,8 @@ function takeFraming(name: string, value: string, framing: Framing): boolean {
       if (value.toLowerCase() !== "100-continue") throw bad(`Expect "${value}" cannot be met`, 417);
       framing.expectsContinue = true;
       return true;
-    // These are hop-by-hop too, except "Proxy", which CGI programs would obey as HTTP_PROXY (httpoxy).
+    // These headers are dropped too. "Proxy" is not hop-by-hop, but CGI programs would use it as HTTP_PROXY (the
+    // httpoxy vulnerability).
     case "keep-alive":
     case "proxy-connection":
     case "te":
@@ -178,10 +185,13 @@ function applyConnectionHeader(framing: Framing, headers: string[], isKeepAliveB
 
 const requestLine = /^([^ ]+) ([!-~\x80-\xff]+) HTTP\/1\.([01])\r\n/;
 const absoluteForm = /^https?:\/\/([^/?]+)(.*)$/i;
-/** After these upgrades, the connection would carry further HTTP requests past the routes. */
+/** Upgrade protocols to ignore, because the upgraded connection would carry HTTP requests that bypass routing. */
 const httpUpgrade = /(^|[\s,])(h2c?|http|tls)(?![\w-])/i;
 
-/** `text` spans the request line to the empty line, with one character per byte. Throws BadMessage. */
+/**
+ * Parses a request head. `text` runs from the request line through the empty line, with one character per byte. Throws
+ * BadMessage if it is invalid.
+ */
 export function parseRequestHead(text: string): RequestHead {
   const [line, method = "", rawTarget] = requestLine.exec(text) ?? [];
   if (line === undefined || rawTarget === undefined || !isValidMethod(method)) throw bad("invalid request line");
@@ -252,7 +262,7 @@ export function parseResponseHead(text: string, method: string): ResponseHead {
   return { status, headers, spellings, length: Number(framing.length), isKeepAlive, upgrade };
 }
 
-/** Header lines after the last chunk. Throws BadMessage. */
+/** Parses the trailer lines after the last chunk. Throws BadMessage if they are invalid. */
 export function parseTrailers(text: string): Headers {
   return readHeaders(text, 0, newFraming());
 }

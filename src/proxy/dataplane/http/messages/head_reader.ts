@@ -2,14 +2,14 @@ import { Buffer } from "node:buffer";
 import { tokenChars } from "./fields.ts";
 import { BadMessage } from "./head.ts";
 
-/** The size limit of one head: enough for large cookies, and small enough for many connections. */
+/** The maximum size of a message head. It allows large cookies but bounds the memory use of many connections. */
 export const maxHeadBytes = 64 << 10;
 
 const end = Buffer.from("\r\n\r\n", "latin1");
 const empty = Buffer.alloc(0);
 const [cr, lf] = [13, 10];
 
-/** Finds message heads in a connection's bytes. Buffers at most one incomplete head. */
+/** Finds HTTP/1.1 message heads (start line and headers) in a byte stream. Buffers at most one incomplete head. */
 export class HeadReader {
   #held: Buffer = empty;
   #heldBytes = 0;
@@ -24,7 +24,10 @@ export class HeadReader {
     return this.#held.length;
   }
 
-  /** Returns the offset after the head, or the chunk's length. Throws BadMessage if it is too large or not HTTP. */
+  /**
+   * Reads from `chunk`. Returns the offset after the head, or the chunk's length if the head is incomplete. Throws
+   * BadMessage if the head is too large or is not HTTP.
+   */
   read(chunk: Uint8Array, from: number): number {
     const found = this.#heldBytes > 0 ? -1 : Buffer.prototype.indexOf.call(chunk, end, from);
     const to = found + end.length;
@@ -33,7 +36,7 @@ export class HeadReader {
     return to;
   }
 
-  /** Returns the complete head once, and otherwise undefined. */
+  /** Returns the completed head and clears it. Returns undefined if no head is complete. */
   take(): string | undefined {
     const text = this.#text;
     this.#text = undefined;
@@ -50,7 +53,8 @@ export class HeadReader {
       this.#text = held.toString("latin1", 0, found + end.length);
       return from + found + end.length - before;
     }
-    // Reject these early. Such a head would never end, so its sender would have to wait for the timeout.
+    // Reject non-HTTP input and bare LF line endings now. Such input never contains the end of a head, so the sender
+    // would otherwise have to wait for the timeout.
     if (tokenChars[held[0] ?? 0] !== 1) throw new BadMessage(400, "the message is not HTTP");
     for (let at = held.indexOf(lf, before); at >= 0; at = held.indexOf(lf, at + 1))
       if (held[at - 1] !== cr) throw new BadMessage(400, "a line ends with LF instead of CRLF");
@@ -58,7 +62,10 @@ export class HeadReader {
     return chunk.length;
   }
 
-  /** The buffer doubles, so that a head that arrives byte by byte is not copied for each byte. */
+  /**
+   * Appends bytes to the partial head and returns it. The buffer doubles in size when it is full, so that a head that
+   * arrives byte by byte is not copied for each byte.
+   */
   #append(bytes: Uint8Array): Buffer {
     const needed = this.#heldBytes + bytes.length;
     if (needed > this.#held.length) {

@@ -12,10 +12,13 @@ import {
 } from "./fields.ts";
 import { chunkedBody } from "./head.ts";
 
-/** "malformed" resets the stream (RFC 9113, 8.1.1). A number is the status that rejects a well-formed request. */
+/**
+ * A valid request, "malformed" if the stream must be reset (RFC 9113, 8.1.1), or the HTTP status to reject a
+ * well-formed request with.
+ */
 export type Http2RequestResult = ClientRequest | "malformed" | 400 | 431;
 
-/** Parses an HTTP/2 request. An accepted request keeps its meaning when it is serialised as HTTP/1.1. */
+/** Parses an HTTP/2 request. Accepts only requests that can be forwarded over HTTP/1.1 with the same meaning. */
 export function readHttp2Request(list: HeaderList, isEnd: boolean): Http2RequestResult {
   if (list === oversizedHeaders) return 431;
   const head = readRequestHead(list);

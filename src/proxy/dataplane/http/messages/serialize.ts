@@ -6,7 +6,10 @@ import { chunkedBody } from "./head.ts";
 
 export const noSpellings: Spellings = new Map();
 
-/** Names are written as their sender wrote them, else as in `defaults`, else in lower case. */
+/**
+ * Serializes headers. Each name's capitalization comes from `spellings` (the sender's original) or, failing that, from
+ * `defaults`. Other names are written in lower case.
+ */
 export function headerLines(headers: Headers, spellings = noSpellings, defaults = noSpellings): string {
   let text = "";
   for (let at = 0; at < headers.length; at += 2) {
@@ -16,13 +19,13 @@ export function headerLines(headers: Headers, spellings = noSpellings, defaults 
   return text;
 }
 
-/** The framing header, or "" if the body ends when the connection closes. */
+/** Returns the Content-Length or Transfer-Encoding line, or "" if the body ends when the connection closes. */
 export function lengthLine(length: number, spellings = noSpellings, defaults = noSpellings): string {
   if (length === chunkedBody) return headerLines(["transfer-encoding", "chunked"], spellings, defaults);
   return length >= 0 ? headerLines(["content-length", String(length)], spellings, defaults) : "";
 }
 
-/** Returns false if the wire's buffer is full. */
+/** Writes one chunk of a chunked body. Returns false if the write buffer is full. */
 export function writeChunk(wire: Wire, bytes: Uint8Array, from: number, to: number): boolean {
   if (to === from) return true;
   wire.writeText(`${(to - from).toString(16)}\r\n`);

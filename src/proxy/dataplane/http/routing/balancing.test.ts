@@ -1,4 +1,4 @@
-/** Canaries, cookie affinity and hashing, which ingress-nginx implements in Lua. */
+/** Tests canaries, cookie affinity and upstream hashing, the features that ingress-nginx implements in Lua. */
 import { afterAll, beforeAll, describe, expect, test } from "bun:test";
 import { basicAuth, credentials, IngressBench, nginxIngress } from "./ingress_bench.test_support.ts";
 
@@ -37,7 +37,7 @@ describe("a canary", () => {
     [{ "canary-by-cookie": "beta", ...all }, { cookie: "beta=never" }, "main"],
     [{ ...byHeader, "canary-by-cookie": "beta" }, { "x-canary": "never", cookie: "beta=always" }, "main"],
   ])("with %j sends %j to %s", async (annotations, headers, expected) => {
-    // The canary is the older Ingress.
+    // Create the canary first, to check that it does not take over the route by being the older Ingress.
     expect(await bench.apply(canary(annotations), main())).toEqual([]);
     expect(await service(headers)).toBe(expected);
   });
@@ -50,7 +50,7 @@ describe("a canary", () => {
     expect(count).toBeWithin(15, 90);
   });
 
-  test("inherits access control and rewrites, and an event lists its ignored annotations", async () => {
+  test("inherits access control and rewrites from the main Ingress", async () => {
     const events = await bench.apply(
       main({ ...basicAuth, "rewrite-target": "/x" }),
       canary({ ...all, "rewrite-target": "/y" }),
@@ -63,7 +63,7 @@ describe("a canary", () => {
     expect(events).toEqual(["AnnotationIgnored: a canary inherits these from Ingress shop/main: rewrite-target"]);
   });
 
-  test("has its own affinity only with the legacy behaviour", async () => {
+  test("uses its own affinity annotation only with affinity-canary-behavior: legacy", async () => {
     const own = { ...all, affinity: "cookie" };
     expect(await bench.apply(main(), canary(own))).toEqual([expect.stringMatching(/inherits .*: affinity$/)]);
     expect(await setCookie()).toBeUndefined();
@@ -71,7 +71,7 @@ describe("a canary", () => {
     expect(await setCookie()).toStartWith("INGRESSCOOKIE=");
   });
 
-  test("gets no requests if it has no pods or is closed", async () => {
+  test("gets no requests if it has no pods or has an unsupported access-control annotation", async () => {
     for (const unusable of [canary(all, "/", "empty"), canary({ ...all, "auth-type": "digest" })]) {
       await bench.apply(main(), unusable);
       expect(await service()).toBe("main");
@@ -103,7 +103,7 @@ describe("the affinity cookie", () => {
     expect(await attributes()).toEqual(["Path=/", "HttpOnly"]);
   });
 
-  test("has every option that is set", async () => {
+  test("includes every configured attribute", async () => {
     const options = {
       name: "stay",
       path: "/p",

@@ -6,7 +6,10 @@ import type { LiveBackend } from "./live_backend.ts";
 import { compilePattern, type Pattern } from "./pattern.ts";
 import { headerValue } from "./route_table.ts";
 
-/** Decides between a route's main backend and its canary: by session, then header, then cookie, then weight. */
+/**
+ * Chooses between a route's main backend and its canary. The rules apply in this order: session affinity, canary
+ * header, canary cookie, weight.
+ */
 export class Canary {
   readonly backend: LiveBackend;
   readonly #rule: HttpCanary;
@@ -27,7 +30,7 @@ export class Canary {
     return this.#byHeader(headers) ?? byCookie() ?? fraction() < share;
   }
 
-  /** Undefined if the header does not decide. */
+  /** Whether the canary header selects the canary. Returns undefined if the next rule should decide. */
   #byHeader(headers: Headers): boolean | undefined {
     const { header } = this.#rule;
     const value = header && headerValue(headers, header.name);

@@ -1,4 +1,7 @@
-/** No spelling of a path, and no other rule, bypasses a route's access control. */
+/**
+ * Checks that neither an unusual spelling of a path nor another rule can bypass a route's access control. A "guarded"
+ * route is a route with access control.
+ */
 import { afterAll, beforeAll, describe, expect, test } from "bun:test";
 import { posix } from "node:path";
 import fc from "fast-check";
@@ -32,7 +35,7 @@ const servers: Readonly<Record<string, (path: string) => string>> = {
   secondProxy: (path) => posix.normalize(percentDecoded(percentDecoded(path))),
 };
 
-test("a request that passes without a guard is not under the guarded path for any server", () => {
+test("no server interprets an unguarded request's path as a guarded path", () => {
   const guard = [{ type: "sources", allowed: [] }] as const;
   const route = (value: string, isGuarded: boolean): HttpRoute => ({
     key: value,
@@ -102,7 +105,7 @@ describe("with a guarded /admin next to an open /", () => {
     expect(received?.headers.authorization).toBeUndefined();
   });
 
-  test("a long path with many interpretations is rejected, and a long ordinary one is served", async () => {
+  test("rejects a long path only if it has too many interpretations", async () => {
     const tail = "/%2Fa".repeat(1000);
     expect([await status(`/q/..;x//b%2F..%252Fc${tail}`), await status(`/q${tail}`)]).toEqual([400, 200]);
   });
@@ -121,12 +124,12 @@ describe("with a guarded /admin next to an open /", () => {
   });
 });
 
-test("an ambiguous path does not reach a closed route's backend", async () => {
+test("an ambiguous path cannot bypass a route that is disabled for an unsupported annotation", async () => {
   await bench.apply(ingressAt("/"), ingressAt("/admin", { "auth-type": "digest" }));
   expect(await status("/admin/../x")).toBe(503);
 });
 
-test("a guard also applies over HTTP while its own route redirects to HTTPS", async () => {
+test("access control applies over plain HTTP even if the guarded route redirects to HTTPS", async () => {
   await bench.apply(ingressAt("/"), ingressAt("/admin", { ...basicAuth, "force-ssl-redirect": "true" }));
   expect([await status("/admin"), await status("/admin/../x")]).toEqual([308, 401]);
 });
@@ -142,7 +145,7 @@ test("an ImplementationSpecific path guards every path that starts with its text
   ]);
 });
 
-test("a broad regular expression does not hide a guarded path, but a narrow one can open part of it", async () => {
+test("a regular expression overrides a guarded path only if it is more specific", async () => {
   await bench.apply(
     ingressAt("/(.*)", useRegex),
     ingressAt("/api", basicAuth),
@@ -151,7 +154,7 @@ test("a broad regular expression does not hide a guarded path, but a narrow one 
   expect([await status("/api/x"), await status("/x"), await status("/api/public/x")]).toEqual([401, 200, 200]);
 });
 
-test("a broad regular expression does not hide a guarded path with a dot", async () => {
+test("a broad regular expression does not override a guarded path that contains a dot", async () => {
   await bench.apply(ingressAt("/(.*)/?$", useRegex), ingressAt("/.env", basicAuth));
   expect([await status("/.env"), await status("/x")]).toEqual([401, 200]);
 });
@@ -164,13 +167,13 @@ test("an ACME challenge path in a guarded Ingress needs no password", async () =
   expect([await status(path), await status(`${path}/../../../x`), await status("/")]).toEqual([200, 401, 401]);
 });
 
-test("a guarded regular expression that cannot be used closes what it might match", async () => {
+test("a guarded route with an unsupported regular expression returns 503 for every path it might match", async () => {
   const events = await bench.apply(ingressAt("/"), ingressAt("/admin/(?>a|b)", { ...basicAuth, ...useRegex }));
   expect([await status("/admin/a"), await status("/x")]).toEqual([503, 200]);
   expect(events).toEqual([expect.stringMatching(/^PathInvalid: .*\/admin\/\(\?>a\|b\).*503$/)]);
 });
 
-test("a rewrite cannot be steered out of its directory", async () => {
+test("a request cannot use .. to escape the rewrite target's directory", async () => {
   await bench.apply(ingressAt("/app(.*)", { "rewrite-target": "/public/$1" }));
   expect([await status("/app../x"), await status("/app/..;/x"), await status("/app/x..")]).toEqual([400, 400, 200]);
 });
@@ -186,7 +189,7 @@ test("a default backend does not serve a guarded Service under other hostnames",
   expect(await elsewhere()).toBe(200);
 });
 
-test("a closed Ingress is closed on its redirects too", async () => {
+test("an Ingress with an unsupported access-control annotation returns 503 instead of its redirects", async () => {
   const redirects = { "app-root": "/app", "from-to-www-redirect": "true", "permanent-redirect": "https://new.test" };
   await bench.apply(ingressAt("/docs/", { ...redirects, "auth-type": "digest" }, "ImplementationSpecific"));
   for (const target of ["/", "/docs", "/docs/x"]) expect(await status(target)).toBe(503);

@@ -1,4 +1,4 @@
-/** Ingresses served by a real ingress proxy, in front of backends that echo each request. */
+/** Test fixture that serves Ingresses with a real ingress proxy, in front of backends that echo each request. */
 
 import { createHash } from "node:crypto";
 import { once } from "node:events";
@@ -29,7 +29,7 @@ type HeaderMap = Readonly<Record<string, string>>;
 export interface TestResponse {
   readonly status: number;
   readonly headers: HeaderMap;
-  /** Absent if the proxy responded itself. */
+  /** The request as the backend received it. Absent if the proxy responded itself. */
   readonly received?: { readonly pod: string; readonly method: string; readonly target: string; headers: HeaderMap };
 }
 
@@ -38,7 +38,10 @@ export const htpasswd = `ann:{SHA}${createHash("sha1").update("secret").digest("
 export const basicAuth = { "auth-type": "basic", "auth-secret": "users" };
 export const credentials = { authorization: `Basic ${btoa("ann:secret")}` };
 
-/** Annotations are given without the prefix of ingress-nginx. Paths are on `host` unless they name another. */
+/**
+ * Builds an Ingress of the class "nginx". Pass annotation names without the ingress-nginx prefix. Each path's host
+ * defaults to `host`.
+ */
 export function nginxIngress(name: string, annotations: Readonly<Record<string, string>>, specs: IngressSpecs) {
   const paths = (specs.paths ?? []).map((path) => ({ host, ...path }));
   return ingressOf(name, { className: "nginx", annotations: nginxAnnotations(annotations), ...specs, paths });
@@ -63,7 +66,7 @@ export class IngressBench {
     return this.#ports.get(service) ?? [];
   }
 
-  /** Returns the warning events. */
+  /** Configures the proxy with the Ingresses. Returns their warning events, as "reason: message". */
   async apply(...ingresses: ReturnType<typeof ingressOf>[]): Promise<string[]> {
     const users = stored({ metadata: { name: "users" }, data: { auth: btoa(htpasswd) } });
     const slices = (namespace: string, name: string) =>
@@ -116,7 +119,7 @@ export class IngressBench {
   }
 }
 
-/** Sends the target byte for byte; `fetch` would normalise it. */
+/** Sends a request over a raw socket, because `fetch` would normalise the target. */
 export async function send(to: net.NetConnectOpts, request: TestRequest): Promise<TestResponse> {
   const { method = "GET", target, body = "" } = request;
   const sent = { host: request.host ?? host, ...request.headers, ...(body && { "content-length": body.length }) };

@@ -10,7 +10,10 @@ export interface FilterStep<T> {
 
 const signatures = new WeakMap<HttpFilter, string>();
 
-/** The guards of `alsoGuardedBy` that the matched route does not have itself. Equal guards run once. */
+/**
+ * Returns the access-control filters (guards) that a request inherits from the routes in `alsoGuardedBy`. Omits
+ * duplicates, and filters that the matched route already has.
+ */
 export function inheritedGuards<T>({ route, alsoGuardedBy = [] }: Match<T>): FilterStep<T>[] {
   if (alsoGuardedBy.length === 0) return [];
   const seen = new Set(route.filters?.map(signatureOf));

@@ -8,7 +8,7 @@ import type { LiveBackend } from "./live_backend.ts";
 
 export type { LiveBackend };
 
-/** The runtime data that the ingress proxy holds for a route of the state. */
+/** The ingress proxy's runtime data for one configured route. */
 export interface LiveRoute {
   readonly key: string;
   readonly backends: readonly LiveBackend[];
@@ -16,11 +16,11 @@ export interface LiveRoute {
   readonly weight: number;
   readonly canary: Canary | undefined;
   readonly metrics: RouteMetrics;
-  /** The backends that its filters call. */
+  /** The backends that the route's filters call: mirrors and authentication services. */
   readonly filterBackends: ReadonlyMap<HttpBackend, LiveBackend>;
 }
 
-/** Keeps each backend's balancer across states, so that its record of failed endpoints survives. */
+/** Retains each backend's load balancer across configuration updates, so that failed endpoints are remembered. */
 export class Backends {
   readonly #endpoints: Endpoints;
   readonly #nowMs: () => number;

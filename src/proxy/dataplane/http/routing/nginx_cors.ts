@@ -18,7 +18,7 @@ export function nginxCorsOutcome({ origins, headers }: NginxCors, request: Clien
   return request.method === "OPTIONS" ? { change, response: { status: 204, headers: [], body: "" } } : { change };
 }
 
-/** In "https://*.example.com", the wildcard matches exactly one label. */
+/** Whether an origin matches an allowed pattern. In "https://*.example.com", the wildcard matches exactly one label. */
 function matchesOrigin(allowed: string, origin: string): boolean {
   if (allowed === origin) return true;
   const [before = "", after] = allowed.split("*");

@@ -1,4 +1,4 @@
-/** Fixed examples of ingress-nginx's behaviour. They also run where nginx_comparison/ is skipped. */
+/** Fixed examples of ingress-nginx's behaviour. Unlike the tests in nginx_comparison/, these do not need nginx. */
 import { afterAll, beforeAll, expect, test } from "bun:test";
 import { IngressBench, nginxIngress, type TestRequest } from "./ingress_bench.test_support.ts";
 
@@ -49,7 +49,7 @@ test("from-to-www-redirect keeps the port, the path and the query", async () => 
   expect([status, headers.location]).toEqual([308, "http://shop.test:81/a/?b"]);
 });
 
-test("enable-cors sends a literal * by default, and never mirrors an origin that is not listed", async () => {
+test("enable-cors sends a literal * by default and never echoes an unlisted origin", async () => {
   const allowed = async (annotations: Record<string, string>) => {
     const request = { target: "/", headers: { origin: "https://other.test" } };
     return (await send("/", { "enable-cors": "true", ...annotations }, request)).headers["access-control-allow-origin"];

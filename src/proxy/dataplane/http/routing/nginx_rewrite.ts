@@ -6,12 +6,12 @@ import { encodePath, encodeQueryText, encodeUnprintable, pathOf, queryOf } from 
 /** A ".." segment, as any common server would recognise it. */
 const parentSegment = /[/\\]\.\.(?:[/\\;]|$)/;
 
-/** These variables hold decoded text. */
+/** Whether a variable's value is percent-decoded text. */
 const isDecoded = ({ variable }: HttpVariable) => variable === "capture" || variable === "uri";
 
 /**
- * The target after nginx's `rewrite ... break`. Undefined if the request would put a ".." segment into it, as
- * "/app../x" does when "/app(.*)" is rewritten to "/public/$1".
+ * Returns the request target after nginx's `rewrite ... break`. Returns undefined if the request would introduce a ".."
+ * segment. For example, "/app../x" would do so when "/app(.*)" is rewritten to "/public/$1".
  */
 export function rewrittenTarget(rewrite: NginxRewrite, context: RequestContext): string | undefined {
   const expanded = expand(rewrite.path, context);

@@ -1,7 +1,10 @@
 import { percentDecoded } from "./request_path.ts";
 
 const ambiguous = /[%\\;]|\/\/|\/\./;
-/** Ordinary URLs have only a few interpretations. The limits bound the work that one request can cause. */
+/**
+ * Limits on the number and total length of a path's interpretations ("readings"), to bound the work per request.
+ * Ordinary URLs have only a few.
+ */
 const maxReadings = 64;
 const maxTotalLength = 32_768;
 
@@ -10,11 +13,14 @@ const withSingleSlashes = (path: string) => path.replace(/\/{2,}/g, "/");
 /** Decodes the escapes that do not change the structure of a path: all except those of . / \ ; ? # and %. */
 const withTextDecoded = (path: string) => path.replace(/%(?!2[35ef]|3[bf]|5c)[0-9a-f]{2}/gi, percentDecoded);
 
-/** Each stage is a transformation that only some servers apply. A server applies at most one step of each stage. */
+/**
+ * The stages of path processing, in order. Each stage lists alternative transformations, and a given server applies at
+ * most one of them.
+ */
 const stages: readonly (readonly ((path: string) => string)[])[] = [
   // Servlet containers remove ";name=value" before they decode.
   [withoutParameters],
-  // The URL standard decodes only dots. A second proxy in the pod may decode again.
+  // A WHATWG URL parser decodes only dots. Other servers decode everything, or even twice if the pod has its own proxy.
   [(path) => path.replace(/%2e/gi, "."), percentDecoded, (path) => percentDecoded(percentDecoded(path))],
   [(path) => path.replace(/[?#].*/s, "")],
   [(path) => path.replaceAll("\\", "/")],
@@ -43,7 +49,7 @@ export function pathReadings(rawPath: string): Iterable<string> | undefined {
   return readings;
 }
 
-/** RFC 3986, 5.2.4: empty segments count, and ".." stops at the root. */
+/** Removes dot segments as in RFC 3986, 5.2.4. Empty segments are preserved, and ".." stops at the root. */
 function withoutDotSegments(path: string): string {
   if (!path.includes("/.")) return path;
   const segments = path.split("/").slice(1);

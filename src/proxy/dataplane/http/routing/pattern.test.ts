@@ -68,7 +68,7 @@ test("common patterns do not need RE2", () => {
     expect(planRegex(pattern, "start", true)).toMatchObject({ engine: "native", maxLength: 8192 });
 });
 
-test("both engines accept what JavaScript does on the common syntax, and every match has the literal prefix", async () => {
+test("agrees with JavaScript's RegExp on the common syntax", async () => {
   const { regex } = fc.letrec<{ regex: string; atom: string }>((tie) => ({
     atom: fc.oneof(
       { maxDepth: 3 },

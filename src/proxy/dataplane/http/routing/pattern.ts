@@ -6,19 +6,22 @@ export type PatternResult = readonly (string | undefined)[] | undefined | "tooLo
 /** Tests a string that has one character per byte. */
 export type Pattern = (input: string) => PatternResult;
 
-/** A cache, because every state repeats the patterns of the previous one. */
+/** Compiled patterns, cached because every configuration update repeats most of the previous patterns. */
 const cache = new Map<string, Pattern | undefined>();
 const maxCached = 2000;
 
 let re2: typeof import("re2js") | undefined;
 let loading: Promise<void> | undefined;
 
-/** RE2 is loaded with the first pattern that needs it. No pattern may be run until this promise has resolved. */
+/**
+ * Returns a promise while RE2 is loading, and undefined otherwise. RE2 is loaded when the first pattern needs it. Await
+ * the promise before running any pattern.
+ */
 export function patternsLoading(): Promise<void> | undefined {
   return loading;
 }
 
-/** Undefined if the pattern is invalid or not supported. */
+/** Compiles a PCRE pattern. Returns undefined if the pattern is invalid or unsupported. */
 export function compilePattern(pattern: string, anchoring: Anchoring, ignoreCase = false): Pattern | undefined {
   const key = `${anchoring} ${ignoreCase} ${pattern}`;
   if (cache.has(key)) return cache.get(key);

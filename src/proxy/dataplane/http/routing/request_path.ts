@@ -5,8 +5,8 @@ import { Buffer } from "node:buffer";
 const needsNormalising = /%|\/\/|\/\.|^[^/]/;
 
 /**
- * The path that routes match, as in nginx: escapes are decoded, and empty and dot segments are removed. Undefined if
- * the path climbs above the root or has an invalid escape. The backend receives the path as the client sent it.
+ * Normalises a path for route matching, as nginx does: decodes escapes, and removes empty and dot segments. Returns
+ * undefined if the path climbs above the root or has an invalid escape. The backend still receives the original path.
  */
 export function normalPath(path: string): string | undefined {
   if (!needsNormalising.test(path)) return path;
@@ -24,12 +24,12 @@ export function normalPath(path: string): string | undefined {
   return `/${segments.join("/")}${isDirectory && segments.length > 0 ? "/" : ""}`;
 }
 
-/** Invalid escapes are left as they are. */
+/** Decodes percent escapes. Invalid escapes are left unchanged. */
 export function percentDecoded(text: string): string {
   return text.replace(/%([0-9a-f]{2})/gi, (_, hex: string) => String.fromCharCode(Number.parseInt(hex, 16)));
 }
 
-/** Converts Unicode text from the state to UTF-8, with one character per byte. */
+/** Encodes text as UTF-8, and returns a string with one character per byte. */
 export function asBytes(text: string): string {
   return /^[\x20-\x7e]*$/.test(text) ? text : Buffer.from(text).toString("latin1");
 }
@@ -46,7 +46,7 @@ export function encodeQueryText(text: string): string {
   return text.replace(/[^\w\-.~!$'()*,=:@/[\]]/g, percentEncoded);
 }
 
-/** For text that is already encoded: escapes only spaces, control characters and bytes outside ASCII. */
+/** Escapes only spaces, control characters and non-ASCII bytes. Use it for text that is already percent-encoded. */
 export function encodeUnprintable(text: string): string {
   return text.replace(/[^!-~]/g, percentEncoded);
 }
@@ -64,6 +64,6 @@ export function queryOf(target: string): string {
 
 /** The first value of a parameter; undefined if it is absent. */
 export function queryValue(query: string, name: string): string | undefined {
-  // The constructor would drop a "?" that the query starts with.
+  // The constructor strips one leading "?". Add one, so that a "?" at the start of the query is preserved.
   return new URLSearchParams(`?${query}`).get(name) ?? undefined;
 }

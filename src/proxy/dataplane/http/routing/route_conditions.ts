@@ -15,11 +15,11 @@ export type Condition = (request: RoutedRequest) => boolean;
 
 const noCaptures: readonly string[] = [];
 
-/** Tests a normalised path. Undefined if the route's regular expression cannot be run. */
+/** Returns a function that matches a normalised path, or undefined if the route's regular expression is unusable. */
 export function pathTest(match: HttpPathMatch): Pattern | undefined {
   if (match.type === "regex") return compilePattern(match.value, "start", match.ignoreCase);
   if (match.type === "textPrefix") {
-    // Not normalised: "/." is a prefix of "/.git".
+    // Do not remove dot segments here, because the prefix "/." must match "/.git".
     const text = percentDecoded(asBytes(match.value)).replace(/\/{2,}/g, "/");
     return (path) => (path.startsWith(text) ? noCaptures : undefined);
   }
@@ -56,7 +56,7 @@ function valueTest({ type, value }: HttpValueMatch): (actual: string | undefined
   return (actual) => actual !== undefined && Array.isArray(pattern?.(actual));
 }
 
-/** Several headers of one name count as one, joined by commas. */
+/** Returns a header's value. If the header occurs several times, the values are joined with commas. */
 export function headerValue(headers: Headers, name: string): string | undefined {
   let found: string | undefined;
   for (let at = 0; at < headers.length; at += 2)

@@ -58,7 +58,7 @@ describe("the path", () => {
     ["regex", "/a(b|c)", "/x/ac", false],
     ["regex", "(", "/(", false],
     ["prefix", "/käse", "/k%C3%A4se/1", true],
-  ])("the %s match %s is tested against %s", (type, value, target, matches) => {
+  ])("matches a %s path %s against %s", (type, value, target, matches) => {
     expect(find([host("", route("it", { type, value }))], "a", target)).toBe(matches ? "it" : "none");
   });
 
@@ -78,7 +78,7 @@ describe("the path", () => {
   });
 });
 
-test("among routes with one path, the first whose method, headers and query match wins", () => {
+test("the first route that matches the method, headers and query wins", () => {
   const hosts = [
     host(
       "",

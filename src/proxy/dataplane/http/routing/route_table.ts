@@ -12,11 +12,13 @@ export interface Match<T> {
   readonly route: HttpRoute;
   /** The data that the table's owner stores with the route. */
   readonly data: T;
-  /** Normalised, without the query. */
+  /** The normalised request path, without the query. */
   readonly path: string;
   /** The match of a regular expression, followed by its groups. */
   readonly captures: readonly (string | undefined)[];
-  /** Other routes whose access control also applies, because the backend may interpret the path as one of theirs. */
+  /**
+   * Other routes whose access control also applies, because the backend may interpret the path as belonging to them.
+   */
   readonly alsoGuardedBy?: readonly Match<T>[];
 }
 
@@ -38,15 +40,15 @@ interface HostRoutes<T> {
 }
 
 interface Wildcard<T> extends HostRoutes<T> {
-  /** ".example.com" */
+  /** The host name without the "*", such as ".example.com". */
   readonly suffix: string;
   readonly isOneLabel: boolean;
 }
 
-/** The hosts and routes of one listener. `find` must wait for `patternsLoading`. */
+/** The hosts and routes of one listener. Await `patternsLoading` before calling `find`. */
 export class RouteTable<T> {
   readonly #exact = new Map<string, HostRoutes<T>>();
-  /** Sorted by descending length. */
+  /** The wildcard hosts, longest suffix first. */
   readonly #wildcards: Wildcard<T>[] = [];
   #others: HostRoutes<T> = { entries: [], hasGuards: false };
 
@@ -118,7 +120,8 @@ function entryOf<T>(route: HttpRoute, data: T): Entry<T> {
   const matchPath = pathTest(route.path);
   if (matchPath !== undefined) return { ...entry, matchPath };
   if (!isGuarded(route)) return { ...entry, matchPath: () => undefined };
-  // Skipping a guarded route would pass its requests to an open one. Close everything that the pattern could match.
+  // This route has access control and an unusable pattern. Skipping it would pass its requests to an unprotected route,
+  // so respond with 503 to every path that the pattern could match.
   const prefix = asBytes(literalPrefix(route.path.value)).toLowerCase();
   return {
     ...entry,
@@ -127,7 +130,10 @@ function entryOf<T>(route: HttpRoute, data: T): Entry<T> {
   };
 }
 
-/** Routes are ordered by the length of their pattern, so an open "/(.*)" comes before a guarded "/api". */
+/**
+ * Fills in each entry's `hidden` list. Routes are ordered by pattern length, so an unprotected "/(.*)" comes before a
+ * protected "/api" and would otherwise bypass its access control.
+ */
 function noteHiddenRoutes<T>(entries: readonly Entry<T>[]): void {
   const literals = entries.map(({ route: { path } }) =>
     // A single dot, as in "/.env", is almost always meant literally.

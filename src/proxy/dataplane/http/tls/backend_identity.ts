@@ -1,13 +1,16 @@
 import { checkServerIdentity, type PeerCertificate } from "node:tls";
 import type { BackendVerification } from "../../../../ingress/http_state.ts";
 
-/** Why a backend's certificate, whose chain is already verified, does not have the expected name. */
+/**
+ * Returns an error if a backend's certificate does not have the expected name. The caller must already have verified
+ * the certificate chain.
+ */
 export function identityProblem(
   { name, altNames }: BackendVerification,
   certificate: PeerCertificate,
 ): Error | undefined {
   if (altNames === undefined) return checkServerIdentity(name, certificate);
-  // The runtime writes a name that contains a comma as a JSON string, with the comma escaped.
+  // Splitting on ", " is safe, because the runtime escapes any comma inside a name.
   const present = (certificate.subjectaltname ?? "").split(", ");
   const hasDnsNames = present.some((altName) => altName.startsWith("DNS:"));
   const isMatch = altNames.some(

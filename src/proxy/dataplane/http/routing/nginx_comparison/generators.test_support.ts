@@ -11,10 +11,10 @@ const oneOf = fc.constantFrom;
 const joined = (parts: fc.Arbitrary<string>, minLength: number, maxLength: number) =>
   fc.array(parts, { minLength, maxLength }).map((all) => all.join(""));
 const concat = (...parts: fc.Arbitrary<string>[]) => fc.tuple(...parts).map((all) => all.join(""));
-/** Present in one case out of `rarity`. */
+/** Generates the annotations in one of every `rarity` cases, and no annotations otherwise. */
 const sometimes = (rarity: number, annotations: fc.Arbitrary<Annotations>) =>
   fc.oneof({ arbitrary: fc.constant<Annotations>({}), weight: rarity - 1 }, { arbitrary: annotations, weight: 1 });
-/** The first annotation is always present. */
+/** Generates a group of related annotations. The first is always present, and the others are optional. */
 const group = (model: Record<string, fc.Arbitrary<string>>): fc.Arbitrary<Annotations> =>
   fc.record(model, { requiredKeys: Object.keys(model).slice(0, 1) });
 
@@ -93,7 +93,7 @@ const regexRule = fc.record({
 });
 const site = fc.tuple(fc.oneof(textRule, textRule, regexRule), optionalAnnotations);
 
-/** nginx rejects two locations for one path, so each path occurs once. */
+/** Generates the Ingresses of one host. Their paths are unique, because nginx rejects duplicate locations. */
 export const sites: fc.Arbitrary<Site[]> = fc
   .tuple(
     fc.uniqueArray(site, {

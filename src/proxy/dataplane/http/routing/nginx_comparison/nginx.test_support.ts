@@ -77,7 +77,10 @@ function directives(site: Site, port: number, directory: string): string {
   ].join("\n");
 }
 
-/** Longer paths come first. A Prefix becomes an exact location and a location for its subpaths. */
+/**
+ * Returns the nginx `location` selectors, longest path first. A Prefix path gets two locations: an exact match and a
+ * match for its subpaths.
+ */
 function selectors(sites: readonly Site[]): [selector: string, site: Site][] {
   const isRegex = sites.some(usesRegex);
   const exactPaths = sites.filter(({ type }) => type === "Exact").map(({ path }) => path);

@@ -35,7 +35,10 @@ interface Case {
 
 const hasGuard = ({ annotations }: Site, status: number) =>
   (status === 401 && "auth-type" in annotations) || (status === 403 && "allowlist-source-range" in annotations);
-/** Whether a guard of another route may apply: the path is ambiguous, or a regular expression may hide that route. */
+/**
+ * Whether another route's access control may apply, because the path is ambiguous or a regular expression may shadow
+ * that route.
+ */
 const mayInheritGuard = ({ sites, request }: Case) =>
   /[\\;]|\/\/|\/\.|%(?:2[35ef]|3[bf]|5c)/i.test(pathOf(request.target)) || sites.some(({ path }) => path.includes("("));
 const differsOnlyInLocation = ({ ours, theirs }: Case, normalise: (location: string) => string) =>
@@ -51,7 +54,7 @@ const redirectsToDecodedPath = ({ annotations }: Site) =>
     (name.endsWith("-redirect") ? /\$uri/ : /:\/\/.*\$\d/).test(value),
   );
 
-/** Each has a row in the table of differences in docs/reference/ingress-nginx.md. */
+/** The intended differences from nginx. Each has a row in the table in docs/reference/ingress-nginx.md. */
 const intendedDifferences: Readonly<Record<string, (testCase: Case) => boolean>> = {
   "access control of another route": (testCase) => {
     const { sites, ours, theirs } = testCase;
@@ -111,7 +114,8 @@ test.skipIf(nginxBinary === undefined)(
     );
     await fc.assert(property, { seed: 1, numRuns: 50 });
     if (process.env.FUZZ_FACTOR !== undefined) console.log(Object.fromEntries(tally));
-    // The generators must reach backends, redirects and guards, or agreement would mean nothing.
+    // Check that the generated requests reached backends, redirects and access checks. Otherwise the test proves
+    // nothing.
     for (const status of [200, 204, 301, 302, 400, 401, 404]) expect(tally.get(`same ${status}`)).toBeGreaterThan(0);
   },
 );
